@@ -139,6 +139,11 @@ void holt_channel_write_view(struct holt_writer *out, const struct holt_cluster_
     holt_write_u8(out, member->is_linked);
   }
   holt_write_u32(out, view->loyalty_ms);
+  for (uint32_t i = 0; i < view->count; i++) {
+    if (view->members[i].diagnosis.health == HOLT_HEALTHY) continue;
+    holt_write_u8(out, (uint8_t)i);
+    holt_diagnosis_write(out, view->members[i].diagnosis);
+  }
 }
 
 bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *in) {
@@ -167,5 +172,10 @@ bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *
     member->is_linked = holt_read_u8(in) != 0;
   }
   if (holt_reader_left(in) >= 4) view->loyalty_ms = holt_read_u32(in);
+  while (!in->failed && holt_reader_left(in) > 0) {
+    uint8_t place = holt_read_u8(in);
+    if (place >= view->count) break; /* Fields of a later release follow. */
+    view->members[place].diagnosis = holt_diagnosis_read(in);
+  }
   return !in->failed;
 }

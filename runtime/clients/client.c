@@ -3,7 +3,7 @@
  * - The link is up: HELLO says which index the client has seen. The member answers WELCOME once it has
  *   applied that, so no read goes back, and whatever is open is sent to it.
  * - The link falls, or is silent for two election time-outs: the dialer finds the next member.
- * - The member is closing, or it refuses, has no state, no leader or applies nothing: the client moves on.
+ * - The member is closing, or it refuses, has no state, no leader or is ailing: the client moves on.
  * - The home cluster is back: the client moves once a probe has reached it.
  * - The member has too many clients: a probe reaches the new address, then the client says MOVING until the
  *   member has released it from its calls. If that takes too long, the client stays.
@@ -372,6 +372,12 @@ static void problem(struct holt_cluster *cluster, char *out, size_t cap) {
     snprintf(out, cap, "%s", holt__is_served(c) ? "" : text);
 }
 
+static struct holt_diagnosis health(const struct holt_cluster *cluster) {
+  const struct holt_client *c = holt_cluster_owner(cluster);
+  const struct holt_cluster_member *member = holt__is_served(c) ? find(&c->view, c->view.member) : NULL;
+  return member ? member->diagnosis : (struct holt_diagnosis){HOLT_HEALTHY, HOLT_CAUSE_NONE};
+}
+
 static void status(struct holt_cluster *cluster, struct holt_cluster_status *out) {
   const struct holt_client *c = holt_cluster_owner(cluster);
   out->cluster_id = c->cluster_id;
@@ -426,6 +432,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .day_clock = holt__client_clock,
                                                       .member_id = member_id,
                                                       .member_name = member_name,
+                                                      .health = health,
                                                       .status = status};
   struct holt_client *c = holt_alloc(sizeof *c);
   c->end = (struct holt_clients_end){

@@ -25,6 +25,7 @@ struct holt_cluster_backend {
   const struct holt_day_clock *(*day_clock)(struct holt_cluster *cluster);
   uint64_t (*member_id)(struct holt_cluster *cluster, const char *name);
   const char *(*member_name)(struct holt_cluster *cluster, uint64_t id);
+  struct holt_diagnosis (*health)(const struct holt_cluster *cluster);
   void (*status)(struct holt_cluster *cluster, struct holt_cluster_status *out);
 };
 

@@ -12,13 +12,13 @@
 #include <string.h>
 
 #include "cluster/agreed.h"
+#include "cluster/checkup.h"
 #include "cluster/clock.h"
 #include "cluster/drive.h"
 #include "cluster/formation/formation.h"
 #include "cluster/hello.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
-#include "cluster/serving.h"
 #include "cluster/storage/storage.h"
 #include "cluster/time/agreement.h"
 
@@ -174,6 +174,12 @@ static void dispatch(struct holt_cluster *c, struct holt_link *link, struct holt
   case HOLT__TIME:
     holt__time_on_report(c, next, &in);
     break;
+  case HOLT__HEALTH:
+    holt__checkup_on_report(c, next, &in);
+    break;
+  case HOLT__RECALL:
+    holt__recall_on_message(c, next, &in);
+    break;
   case HOLT__DECLINED:
     holt__claims_on_declined(c, &in);
     break;
@@ -222,7 +228,8 @@ static void tick(struct holt_cluster *c) {
   holt__time_tick(c);
   holt__clock_tick(c);
   holt__quota_tick(c);
-  holt__serving_tick(c);
+  holt__checkup_tick(c);
+  holt__recall_tick(c);
   if (c->proxy) c->proxy->tick(c->proxy_arg);
 }
 
@@ -292,7 +299,7 @@ static void init_modules(struct holt_cluster *c) {
   holt__version_init(c);
   holt__time_init(c);
   holt__clock_init(c);
-  holt__serving_init(c);
+  holt__checkup_init(c);
   holt__hello_init(c);
   holt__requests_init(c);
   holt__membership_init(c);
@@ -304,8 +311,8 @@ static void free_modules(struct holt_cluster *c) {
   holt__membership_free(c);
   holt__requests_free(c);
   holt__hello_free(c);
-  holt__serving_free(c);
   holt__time_free(c);
+  holt__checkup_free(c);
   holt__clock_free(c);
   holt__version_free(c);
   holt__quota_free(c);
@@ -450,6 +457,7 @@ static const struct holt_cluster_backend member_backend = {.tick = tick,
                                                            .describe = describe,
                                                            .member_id = holt__member_id,
                                                            .member_name = holt__member_name,
+                                                           .health = holt__checkup_own,
                                                            .status = holt__member_status};
 
 int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,

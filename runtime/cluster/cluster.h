@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/list.h"
+#include "cluster/health.h"
 #include "cluster/time/day_clock.h"
 #include "collections/collections.h"
 #include "env/env.h"
@@ -236,6 +237,7 @@ struct holt_cluster_member {
   uint64_t id;
   uint8_t role; /* enum holt_raft_member_role */
   bool is_self, is_leader, is_linked, can_lead;
+  struct holt_diagnosis diagnosis;
   uint64_t match;         /* at the leader: log index it holds; elsewhere 0 */
   uint64_t last_heard_ms; /* ago; at the leader, else 0 */
   bool has_clock;
@@ -249,8 +251,9 @@ struct holt_cluster_status {
   const char *role;  /* "follower", "candidate", "leader", "learner", "none"; "client" */
   char leader[HOLT_NAME_MAX + 1]; /* "" when none is known */
   uint64_t term, commit, applied, first, last, snapshot_index, log_bytes, state_hash;
-  char problem[400]; /* why it is in no cluster, or who is connected that should not; "" */
-  const char *disk;  /* "none" (in memory), "ok", "full", "failed" */
+  char problem[400];               /* why it is in no cluster, or who is connected that should not; "" */
+  const char *disk;                /* "none" (in memory), "ok", "full", "failed" */
+  struct holt_diagnosis diagnosis; /* see holt_cluster_health */
   bool has_quorum;
   uint64_t no_quorum_ms;           /* for how long there has been none */
   char via[HOLT_NAME_MAX + 1];     /* the member that serves this client; "" */
@@ -261,6 +264,8 @@ struct holt_cluster_status {
   struct holt_cluster_member members[HOLT_RAFT_MEMBERS_MAX];
 };
 void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_status *out);
+/* The health of this member, or of the member that serves this client. A client without one is healthy. */
+struct holt_diagnosis holt_cluster_health(const struct holt_cluster *cluster);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
 /* The ids of members are odd, and those of clients even. */

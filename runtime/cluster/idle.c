@@ -1,11 +1,11 @@
 /* idle.c - how much time a simulation may skip for this node (struct holt_upkeep in env/env.h).
  *
  * The tick and the timer of raft have any slack, so the deadlines that the tick looks for are named here. */
+#include "cluster/checkup.h"
 #include "cluster/clock.h"
 #include "cluster/drive.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
-#include "cluster/serving.h"
 
 enum { ELECTIONS = 10 }; /* after a fault, until a leader that can be elected has been */
 
@@ -19,6 +19,7 @@ static uint64_t left_ms(uint64_t due_ms, uint64_t now_ms) {
 
 static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   struct holt_cluster *c = arg;
+  if (!holt__checkup_is_idle(c)) return 0;
   if (calm_ms < ELECTIONS * c->config.election_ms || c->closing_ms) return 0;
   if (!holt__requests_are_idle(c) || !holt__operator_is_idle(c)) return 0;
   uint64_t now = holt__cluster_now(c);
@@ -31,7 +32,6 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
 static void skipped(void *arg, uint64_t skipped_ms) {
   struct holt_cluster *c = arg;
   if (c->raft) holt_raft_postpone(c->raft, skipped_ms);
-  holt__serving_skip(c, skipped_ms);
 }
 
 void holt__idle_start(struct holt_cluster *c, struct holt_upkeep *upkeep) {

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/checkup.h"
 #include "cluster/formation/formation.h"
 #include "cluster/requests/requests.h"
 #include "cluster/serving.h"
@@ -34,6 +35,7 @@ static void view_member(struct holt_cluster *c, const struct holt_raft_member *m
   *out = (struct holt_cluster_member){.id = member->id,
                                       .role = member->role,
                                       .can_lead = member->can_lead,
+                                      .diagnosis = holt__checkup_of(c, member->id),
                                       .is_linked = member->id == c->self || next != NULL};
   snprintf(out->name, sizeof out->name, "%s", holt_cluster_member_name(c, member->id));
   snprintf(out->address, sizeof out->address, "%s", label ? label->address : address);
@@ -50,7 +52,7 @@ void holt_cluster_view(struct holt_cluster *c, struct holt_cluster_view *out) {
   out->can_serve = can_serve(c, out->problem, sizeof out->problem);
   out->is_ready = holt_cluster_is_ready(c);
   out->is_closing = c->closing_ms != 0;
-  out->is_ailing = holt__serving_is_ailing(c);
+  out->is_ailing = holt__checkup_is_ailing(c);
   out->count = holt_cluster_has_state(c) ? c->machine.conf.count : 0;
   for (uint32_t i = 0; i < out->count; i++) view_member(c, &c->machine.conf.members[i], &out->members[i]);
 }

@@ -30,7 +30,7 @@ struct holt_cluster_view {
   bool can_serve;      /* it has the state, and the others take what it proposes for clients */
   char problem[256];   /* why it cannot */
   bool is_ready, is_closing;
-  bool is_ailing; /* it applies nothing, though the others may */
+  bool is_ailing; /* its clients are better off at another member */
   uint32_t count; /* 0 without the state */
   struct holt_cluster_member members[HOLT_RAFT_MEMBERS_MAX];
 };

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/checkup.h"
 #include "cluster/drive.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
@@ -34,6 +35,7 @@ static void fill_member(struct holt_cluster *c, const struct holt_raft_status *r
   out->id = member->id;
   out->role = member->role;
   out->can_lead = member->can_lead;
+  out->diagnosis = holt__checkup_of(c, member->id);
   out->is_self = member->id == c->self;
   out->has_clock = holt__time_offset_of(c, member->id, &out->clock_offset_ms);
   out->is_leader = member->id == c->leader;
@@ -75,12 +77,17 @@ void holt__member_status(struct holt_cluster *c, struct holt_cluster_status *out
   }
 }
 
+struct holt_diagnosis holt_cluster_health(const struct holt_cluster *c) {
+  return c->backend->health(c);
+}
+
 void holt_cluster_status(struct holt_cluster *c, struct holt_cluster_status *out) {
   memset(out, 0, sizeof *out);
   snprintf(out->name, sizeof out->name, "%s", c->name);
   snprintf(out->leader, sizeof out->leader, "%s", c->leader_name);
   out->member_id = c->self;
   out->disk = holt__disk_state(c);
+  out->diagnosis = holt_cluster_health(c);
   out->has_quorum = holt__quorum_is_there(c);
   out->no_quorum_ms = holt__quorum_missing_ms(c);
   out->pending = holt__ops_count(c);

@@ -1,7 +1,7 @@
 /* give_back.c - see give_back.h. */
 #include "collections/give_back.h"
 
-#include <stdio.h>
+#include <string.h>
 
 #include "collections/kind.h"
 
@@ -37,8 +37,8 @@ void holt_reserve_digest(struct holt_buf bytes, struct holt_writer *digest) {
 
 static void begin_nacks(struct holt_command *nacks, struct holt_writer *out,
                         const struct holt__command_object *queue) {
-  char name[256];
-  snprintf(name, sizeof name, "%.*s", (int)queue->name.len, (const char *)queue->name.data);
+  char name[UINT8_MAX + 1] = "";
+  memcpy(name, queue->name.data, queue->name.len); /* Its length has come from one byte. */
   holt_command_begin(nacks, out, false);
   holt_command_object(nacks, queue->kind, name, queue->options);
 }

@@ -42,7 +42,8 @@ static uint8_t best_priority(const struct holt_raft_conf *conf) {
   return best;
 }
 
-/* Drawn from [T, 2T); each step of priority below the best waits half a T more, at most 2T. */
+/* Drawn from [T, 2T); each step of priority below the best waits half a T more, at most 2T. Health goes
+ * before priority: a member waits 3T more if another one is healthier. */
 void holt__raft_reset_election_timer(struct holt_raft *r) {
   if (is_early(r)) { /* after the turns of the others */
     ask_early_in(r, turn_ms(r) * (r->conf.count - 1));
@@ -57,6 +58,7 @@ void holt__raft_reset_election_timer(struct holt_raft *r) {
     uint64_t more = behind * election / 2;
     wait += more < 2 * election ? more : 2 * election;
   }
+  if (r->report_count > 0 && holt__raft_has_healthier(r)) wait += 3 * election;
   r->election_at_ms = r->now_ms + wait;
 }
 
@@ -98,7 +100,7 @@ void holt__raft_on_leader_gone(struct holt_raft *r, uint64_t id) {
   r->leader = 0;
   r->saw_leader_go = true;
   int self = holt__raft_conf_find(&r->conf, r->options.self);
-  if (self < 0 || !holt__raft_may_campaign(r)) return;
+  if (self < 0 || !holt__raft_may_campaign(r) || holt__raft_has_healthier(r)) return;
   uint64_t turns = 0, behind = 0;
   for (int i = 0; i < (int)r->conf.count; i++) {
     const struct holt_raft_member *m = &r->conf.members[i];

@@ -176,7 +176,7 @@ static bool has_caught_up(struct holt_raft *r, uint64_t id) {
   if (!p || p->state != PROGRESS_REPLICATE) return false;
   if (r->now_ms >= p->heard_ms + r->options.election_ms) return false;
   if (p->match < p->catch_up_target) return false;
-  bool is_quick = r->now_ms - p->catch_up_began_ms < r->options.election_ms;
+  bool is_quick = r->now_ms - p->catch_up_began_ms < r->options.election_ms + holt__raft_write_ms(r, id);
   p->catch_up_target = holt__raft_log_last(r);
   p->catch_up_began_ms = r->now_ms;
   return is_quick || p->match == holt__raft_log_last(r);
@@ -201,7 +201,7 @@ static bool promote(struct holt_raft *r) {
   return true;
 }
 
-/* The voter that may lead and was heard lately, of the highest priority, with the longest log. */
+/* The voter that may lead and was heard lately: the healthiest, then by its log, then by its priority. */
 static struct holt__raft_progress *best_heir(struct holt_raft *r) {
   struct holt__raft_progress *best = NULL;
   uint8_t best_priority = 0;
@@ -212,6 +212,8 @@ static struct holt__raft_progress *best_heir(struct holt_raft *r) {
     if (r->now_ms >= p->heard_ms + r->options.election_ms) continue;
     bool is_better =
         !best || p->match > best->match || (p->match == best->match && m->priority > best_priority);
+    if (best && holt__raft_health(r, p->id) != holt__raft_health(r, best->id))
+      is_better = holt__raft_health(r, p->id) < holt__raft_health(r, best->id);
     if (!is_better) continue;
     best = p;
     best_priority = m->priority;
@@ -255,6 +257,20 @@ static void tell_to_stand(struct holt_raft *r, uint64_t id) {
   holt__raft_out(r, HOLT_RAFT_TIMEOUT_NOW, id);
 }
 
+bool holt__raft_should_yield(struct holt_raft *r) {
+  enum holt_health own = holt__raft_health(r, r->options.self);
+  const struct holt__raft_progress *successor = own == HOLT_HEALTHY || HOLT_BUG(34) ? NULL : best_heir(r);
+  if (!successor || holt__raft_health(r, successor->id) >= own) {
+    r->yield_at_ms = 0;
+    return false;
+  }
+  if (r->yield_at_ms == 0) {
+    r->yield_at_ms = r->now_ms + r->options.stall_ms;
+    r->yield_index = r->commit;
+  }
+  return r->now_ms >= r->yield_at_ms && successor->match >= r->yield_index;
+}
+
 void holt__raft_hand_over(struct holt_raft *r) {
   struct holt__raft_progress *heir = best_heir(r);
   if (heir) tell_to_stand(r, heir->id);
@@ -270,7 +286,7 @@ void holt__raft_transfer(struct holt_raft *r, uint64_t id) {
   int place = holt__raft_conf_find(&r->conf, id);
   if (!holt__raft_member_votes(&r->conf, place) || !r->conf.members[place].can_lead) return;
   r->transfer_to = id;
-  r->transfer_until_ms = r->now_ms + r->options.election_ms;
+  r->transfer_until_ms = r->now_ms + r->options.election_ms + 2 * holt__raft_write_ms(r, id);
   r->transfer_sent = false;
 }
 

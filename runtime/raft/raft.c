@@ -201,6 +201,7 @@ uint64_t holt_raft_hash(const struct holt_raft *r) {
                        r->log.base_index,
                        r->log.base_term,
                        r->transfer_to,
+                       left(r, r->yield_at_ms),
                        left(r, r->heard_ms + r->options.election_ms),
                        left(r, r->election_at_ms),
                        left(r, r->early_until_ms),
@@ -209,6 +210,8 @@ uint64_t holt_raft_hash(const struct holt_raft *r) {
                        r->read_count};
   uint64_t hash = 1;
   for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) hash = mix(hash, values[i]);
+  for (size_t i = 0; i < r->report_count; i++)
+    hash = mix(mix(mix(hash, r->reports[i].id), r->reports[i].health), r->reports[i].sync_ms);
   for (size_t i = 0; i < r->log.count; i++) {
     const struct holt_raft_entry *e = &r->log.entries[r->log.head + i];
     hash = mix(mix(mix(hash, e->term), e->type), r->log.slots[r->log.head + i].seq > r->durable_seq);

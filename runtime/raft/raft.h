@@ -168,7 +168,7 @@ struct holt_raft_options {
   uint64_t seed;          /* for election time-outs */
   uint32_t election_ms;   /* time-outs are drawn from [election, 2 election) */
   uint32_t heartbeat_ms;  /* at most a third of election_ms */
-  uint32_t stall_ms;      /* a leader whose disk stood still that long hands over; 0: election_ms */
+  uint32_t stall_ms;      /* a leader hands over to a member that was healthier so long; 0: election_ms */
   uint32_t append_bytes;  /* payload of one append; one entry may exceed it */
   uint32_t chunk_bytes;   /* of one piece of a snapshot */
   uint32_t inflight_messages, inflight_bytes; /* per member */
@@ -204,6 +204,9 @@ void holt_raft_free(struct holt_raft *raft);
 
 /* --- Events --------------------------------------------------------------------------------------- */
 
+/* From best to worst. Members send these numbers to each other. */
+enum holt_health { HOLT_HEALTHY, HOLT_SLOW, HOLT_STALLED, HOLT_FAILED };
+
 enum holt_raft_event_type {
   HOLT_RAFT_EV_TIME = 1,  /* the deadline of the last update has come */
   HOLT_RAFT_EV_BOOTSTRAP, /* conf: begin a cluster; only an empty member, only on somebody's order */
@@ -223,6 +226,7 @@ enum holt_raft_event_type {
   HOLT_RAFT_EV_STEP_DOWN,       /* hand over when possible, be a follower */
   HOLT_RAFT_EV_OVERTAKEN,       /* id: a heartbeat to it has passed messages that are still on their way */
   HOLT_RAFT_EV_LEADER_GONE,     /* id: its connection closed, and a new one was refused */
+  HOLT_RAFT_EV_HEALTH,          /* id (this member or another), health, sync_ms: how long its disk takes */
 };
 
 struct holt_raft_event {
@@ -236,6 +240,8 @@ struct holt_raft_event {
   size_t count;
   uint64_t tag, id, seq, index;
   int code;
+  enum holt_health health;
+  uint32_t sync_ms;
 };
 
 /* --- Effects -------------------------------------------------------------------------------------- */

@@ -63,6 +63,13 @@ struct holt__raft_read {
   uint64_t tag, index, round, epoch;
 };
 
+/* The last HOLT_RAFT_EV_HEALTH of a member that is not healthy. */
+struct holt__raft_report {
+  uint64_t id;
+  uint32_t sync_ms;
+  enum holt_health health;
+};
+
 /* In order of meaning. NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
 struct holt_raft {
   struct holt_raft_options options;
@@ -80,7 +87,7 @@ struct holt_raft {
   /* what is durable of it */
   uint64_t seq, durable_seq, vote_seq; /* last persist; last durable; the last that wrote term or vote */
   uint64_t stable;                     /* last index whose persist is durable */
-  uint64_t disk_moved_ms;              /* when the oldest open persist began to be waited for */
+  uint64_t vote_durable_ms;            /* when `vote_seq` became durable */
   uint64_t reset_seq;                  /* the persist that replaced the log by a snapshot */
   uint64_t known;                      /* commit index stored before the start; beyond it, see commit */
   uint64_t rolled_back;                /* see holt_raft_persist */
@@ -100,6 +107,8 @@ struct holt_raft {
   bool is_in_the_way;      /* never leads, but has entries that a candidate lacks */
   struct holt_raft_conf conf;
   uint64_t conf_index;
+  struct holt__raft_report reports[HOLT_RAFT_MEMBERS_MAX];
+  size_t report_count;
 
   /* candidate */
   uint32_t granted, refused; /* bits by place in conf */
@@ -115,6 +124,7 @@ struct holt_raft {
   uint64_t transfer_to, transfer_until_ms;
   bool transfer_sent;
   uint64_t give_way_at_ms;           /* a leader that may not lead tries to hand over again */
+  uint64_t yield_at_ms, yield_index; /* when it yields to a healthier member with that entry; 0: never */
   bool is_lease_void;                /* somebody was told to stand for election in this term */
   struct holt_raft_snapshot sending; /* what members in SNAPSHOT receive; index 0: none */
   uint64_t round, round_sent_ms;
@@ -188,6 +198,19 @@ void holt__raft_conf_at(const struct holt_raft *r, uint64_t index, struct holt_r
 /* Take the one at the end of the log. */
 void holt__raft_conf_refresh(struct holt_raft *r);
 
+/* --- health.c ------------------------------------------------------------------------------------------ */
+
+void holt__raft_on_health(struct holt_raft *r, const struct holt_raft_event *event);
+enum holt_health holt__raft_health(const struct holt_raft *r, uint64_t id);
+/* The time that a slow member needs to make a write durable. It is 0 for a healthy member. */
+uint64_t holt__raft_write_ms(const struct holt_raft *r, uint64_t id);
+/* Whether this member is stalled while a persist is open, so that it could not record a vote. */
+bool holt__raft_is_stalled(const struct holt_raft *r);
+/* Whether a voter that may lead is healthier than this member. */
+bool holt__raft_has_healthier(const struct holt_raft *r);
+/* Whether votes of the present term may still wait for slow disks. A new election would void them. */
+bool holt__raft_awaits_votes(const struct holt_raft *r);
+
 /* --- election.c ---------------------------------------------------------------------------------------- */
 
 void holt__raft_become_follower(struct holt_raft *r, uint64_t term, uint64_t leader);
@@ -249,6 +272,8 @@ int holt__raft_change(struct holt_raft *r, const struct holt_raft_change *change
 void holt__raft_members_advance(struct holt_raft *r);
 void holt__raft_transfer(struct holt_raft *r, uint64_t id);
 void holt__raft_transfer_advance(struct holt_raft *r);
+/* Whether a successor has been healthier than this leader for options.stall_ms, and has kept up. */
+bool holt__raft_should_yield(struct holt_raft *r);
 /* Tell the best other member to stand for election, if there is one. */
 void holt__raft_hand_over(struct holt_raft *r);
 void holt__raft_on_timeout_now(struct holt_raft *r, const struct holt_raft_message *m);
@@ -280,6 +305,5 @@ void holt__raft_overruled(struct holt_raft *r, uint64_t index);
 void holt__raft_outdated(struct holt_raft *r);
 /* The highest known commit index: learned since the start, or stored before it. */
 uint64_t holt__raft_known(const struct holt_raft *r);
-bool holt__raft_is_stalled(const struct holt_raft *r);
 
 #endif /* HOLT_RAFT_RAFT_IMPL_H */

@@ -93,7 +93,7 @@ void holt__raft_become_leader(struct holt_raft *r) {
   HOLT_ASSERT(r->role != HOLT_RAFT_LEADER);
   r->role = HOLT_RAFT_LEADER;
   r->leader = r->options.self;
-  r->transfer_to = 0;
+  r->transfer_to = r->yield_at_ms = 0;
   r->is_lease_void = r->is_in_the_way = false;
   r->round = r->lease_round = 0;
   r->lease_until_ms = 0;

@@ -112,6 +112,14 @@ enum holt_session_verdict holt_sessions_begin(struct holt_sessions *sessions, ui
   return HOLT_BUG(135) ? HOLT_SESSION_NEW : HOLT_SESSION_DUPLICATE;
 }
 
+struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint64_t client, uint64_t seq) {
+  const struct holt__session *session = holt_map_get(&sessions->clients, client);
+  size_t at = session ? place_of(session, seq) : 0;
+  if (session == NULL || at == session->count) return holt_buf(NULL, 0);
+  const struct answer *found = &session->answers[session->head + at];
+  return found->seq == seq ? holt_buf(found->data, found->len) : holt_buf(NULL, 0);
+}
+
 static void make_room(struct holt__session *session) {
   if (session->head + session->count < session->cap) return;
   if (session->head > session->cap / 2) {

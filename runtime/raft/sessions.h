@@ -43,6 +43,8 @@ enum holt_session_verdict holt_sessions_begin(struct holt_sessions *sessions, ui
                                               uint64_t low, struct holt_buf *result);
 /* The answer of an operation that was NEW; copied. */
 void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq, struct holt_buf result);
+/* The answer that is kept for an operation, borrowed until the next change. It is empty if there is none. */
+struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint64_t client, uint64_t seq);
 /* The number of clients open. */
 size_t holt_sessions_count(const struct holt_sessions *sessions);
 

@@ -58,10 +58,6 @@ uint64_t holt__raft_known(const struct holt_raft *r) {
   return r->known > r->commit ? r->known : r->commit;
 }
 
-bool holt__raft_is_stalled(const struct holt_raft *r) {
-  return r->seq > r->durable_seq && r->now_ms >= r->disk_moved_ms + r->options.stall_ms && !HOLT_BUG(34);
-}
-
 /* --- Making room --------------------------------------------------------------------------------------- */
 
 static int grow(struct holt_raft *r, void **array, size_t *cap, size_t need, size_t item_bytes) {
@@ -234,14 +230,10 @@ static void step_down(struct holt_raft *r) {
   holt__raft_become_follower(r, r->term, 0);
 }
 
-/* A leader that no majority answers, or whose disk stands still, is none (thesis 6.2). Before every event, so
+/* A leader that no majority answers is none (thesis 6.2). Before every event, so
  * that one which slept does not act on what it believed before. */
 static void check_leadership(struct holt_raft *r) {
   if (r->role != HOLT_RAFT_LEADER) return;
-  if (holt__raft_is_stalled(r)) {
-    step_down(r);
-    return;
-  }
   if (r->now_ms < r->check_quorum_at_ms) return;
   r->check_quorum_at_ms = r->now_ms + r->options.heartbeat_ms;
   if (!holt__raft_has_quorum(r) && !HOLT_BUG(19)) holt__raft_become_follower(r, r->term, 0);
@@ -249,13 +241,16 @@ static void check_leadership(struct holt_raft *r) {
 
 static void on_time(struct holt_raft *r) {
   if (r->role == HOLT_RAFT_LEADER) {
-    if (r->now_ms >= r->heartbeat_at_ms) holt__raft_broadcast_heartbeat(r);
+    if (holt__raft_should_yield(r))
+      step_down(r);
+    else if (r->now_ms >= r->heartbeat_at_ms)
+      holt__raft_broadcast_heartbeat(r);
     return;
   }
   if (r->now_ms < r->election_at_ms) return;
   if (r->known > r->commit && !r->is_installing)
     holt__raft_commit_to(r, r->known); /* so that it can be read without a leader */
-  if (holt__raft_may_campaign(r)) {
+  if (holt__raft_may_campaign(r) && !holt__raft_awaits_votes(r)) {
     holt__raft_campaign(r, !HOLT_BUG(118), false);
     return;
   }
@@ -285,8 +280,8 @@ static int bootstrap(struct holt_raft *r, const struct holt_raft_conf *conf) {
 static int persisted(struct holt_raft *r, uint64_t seq) {
   if (seq > r->seq) return HOLT_EINVAL;
   if (seq <= r->durable_seq) return 0;
+  if (r->durable_seq < r->vote_seq) r->vote_durable_ms = r->now_ms;
   r->durable_seq = seq;
-  r->disk_moved_ms = r->now_ms;
 #if HOLT_RAFT_BUG == 11
   if (r->bug_last[seq % 64] > r->stable) r->stable = r->bug_last[seq % 64];
   if (r->stable > holt__raft_log_last(r)) r->stable = holt__raft_log_last(r);
@@ -390,6 +385,9 @@ static int act(struct holt_raft *r, const struct holt_raft_event *event) {
   case HOLT_RAFT_EV_STEP_DOWN:
     step_down(r);
     return 0;
+  case HOLT_RAFT_EV_HEALTH:
+    holt__raft_on_health(r, event);
+    return 0;
   case HOLT_RAFT_EV_LEADER_GONE:
     holt__raft_on_leader_gone(r, event->id);
     return 0;
@@ -397,11 +395,16 @@ static int act(struct holt_raft *r, const struct holt_raft_event *event) {
   return HOLT_EINVAL;
 }
 
+/* A proposal promises nothing about this member's term or vote. So a member whose disk has stopped can still
+ * finish its work, or give it back, under a new leader. */
+static bool passes_disk(const struct holt_raft *r, const struct holt_raft_message *m) {
+  return m->type == HOLT_RAFT_FORWARD && holt__raft_health(r, r->options.self) != HOLT_HEALTHY;
+}
+
 /* What is to be written in this step gets the next number; messages wait for what they depend on. */
 static void seal(struct holt_raft *r, struct holt_raft_persist *persist) {
   memset(persist, 0, sizeof *persist);
   if (r->vote_changed || r->persist_from || r->truncate_from || r->snapshot_changed) {
-    if (r->seq == r->durable_seq) r->disk_moved_ms = r->now_ms;
     persist->seq = ++r->seq;
     persist->has_vote = r->vote_changed;
     persist->term = r->term;
@@ -420,14 +423,12 @@ static void seal(struct holt_raft *r, struct holt_raft_persist *persist) {
   }
   uint64_t gate = r->vote_seq > r->durable_seq ? r->vote_seq : 0;
   for (size_t i = 0; i < r->out_count && !HOLT_BUG(202); i++)
-    if (r->out[i].after_seq < gate) r->out[i].after_seq = gate;
+    if (r->out[i].after_seq < gate && !passes_disk(r, &r->out[i].message)) r->out[i].after_seq = gate;
 }
 
 static uint64_t next_deadline(const struct holt_raft *r) {
   if (r->role != HOLT_RAFT_LEADER) return r->election_at_ms;
   uint64_t at = r->heartbeat_at_ms < r->check_quorum_at_ms ? r->heartbeat_at_ms : r->check_quorum_at_ms;
-  uint64_t stall = r->disk_moved_ms + r->options.stall_ms;
-  if (r->seq > r->durable_seq && stall < at) at = stall;
   return r->transfer_to && r->transfer_until_ms < at ? r->transfer_until_ms : at;
 }
 

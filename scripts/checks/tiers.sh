@@ -9,7 +9,7 @@ slow=(
   'spec/bus/(crowd|delivery|graphs|links)_spec.lua'
   'spec/cli/(bad_input|commands|import|queue_cli|repl|shell|shell_verbs|up)_spec.lua'
   'spec/clients/(again_(changes|held|jobs|maps|objects|remote)|client_(fleet|histories|machines|kit|rights|verbs|workers))_spec.lua'
-  'spec/cluster/(deploys|disk|faults|formation|joiner|log_memory|members|old_copy|rolling|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
+  'spec/cluster/(deploys|disk|faults|formation|health|joiner|log_memory|members|old_copy|rolling|sick_process|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
   'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'
   'spec/compat/(api_upgrade|clients_upgrade|journal_upgrade|mixed|upgrade|verbs|workflow_upgrade)_spec.lua'
   'spec/http/(generated|libraries|monitor|nginx|run_timeline)_spec.lua'

@@ -300,6 +300,8 @@ void holt__rsim_host_start(struct rsim *w, struct rsim_host *h) {
   h->life++;
   h->timer_us = h->paused_until_us = h->starved_until_us = 0;
   h->wait_count = 0;
+  h->outdone_ms = 0;
+  memset(h->health_of, 0, sizeof h->health_of);
   h->apply_is_due = h->saw_leader_go = false;
   holt__rsim_watch_start(w, h);
   if (HOLT_BUG(39) && w->event_count > 0 && h->conf.count == 0) begin_alone(h);
@@ -392,6 +394,27 @@ void holt__rsim_host_after(struct rsim *w, struct rsim_host *h, int rc) {
   arm(w, h);
 }
 
+static enum holt_health health_of(struct rsim *w, struct rsim_host *h) {
+  const struct rsim_disk *d = &h->self->disk;
+  if (d->write_count > 0 && d->stall_until_us > w->now_us) return HOLT_STALLED;
+  return d->slow_until_us > w->now_us ? HOLT_SLOW : HOLT_HEALTHY;
+}
+
+/* A host learns the health of all members when its timer fires, so its knowledge is often out of date. */
+static void report_health(struct rsim *w, struct rsim_host *h) {
+  for (size_t i = 0; i < sizeof w->hosts / sizeof w->hosts[0]; i++) {
+    struct rsim_host *other = &w->hosts[i];
+    if (!other->is_up) continue;
+    struct holt_raft_event event = {.type = HOLT_RAFT_EV_HEALTH,
+                                    .now_ms = holt__rsim_host_now(w, h),
+                                    .id = other->self->id,
+                                    .health = health_of(w, other),
+                                    .sync_ms = w->config.election_ms / 2};
+    if (event.health == HOLT_HEALTHY && h->health_of[event.id & 15] == HOLT_HEALTHY) continue;
+    if (holt_raft_driver_step(&h->driver, &event) == 0) h->health_of[event.id & 15] = event.health;
+  }
+}
+
 static void on_timer(struct rsim *w, struct rsim_host *h, const struct rsim_event *e) {
   if (e->value != h->timer_us) return; /* an earlier one took its place */
   h->timer_us = 0;
@@ -406,6 +429,7 @@ static void on_timer(struct rsim *w, struct rsim_host *h, const struct rsim_even
     arm(w, h);
     return;
   }
+  report_health(w, h);
   holt__rsim_host_after(w, h, holt_raft_driver_time(&h->driver, holt__rsim_host_now(w, h)));
 }
 

@@ -108,8 +108,7 @@ struct rsim_file { /* a snapshot on disk */
   size_t len;
 };
 
-struct rsim_write {  /* a persist under way */
-  uint64_t began_ms; /* by the clock of its host */
+struct rsim_write { /* a persist under way */
   uint64_t seq, term, vote, truncate_from, snapshot_index;
   uint64_t note, rolled_back;
   bool has_vote, is_reset;
@@ -130,8 +129,7 @@ struct rsim_disk {
   struct rsim_file file[RSIM_FILES]; /* index 0: none */
   struct rsim_write *writes;         /* ring of those under way, oldest first */
   size_t write_head, write_count, write_cap;
-  size_t syncing;    /* so many of them are being synced */
-  uint64_t moved_ms; /* by the clock of its host: the last sync that ended */
+  size_t syncing; /* so many of them are being synced */
   uint64_t slow_until_us, stall_until_us;
   bool is_broken, is_full; /* the next write fails */
 };
@@ -212,6 +210,8 @@ struct rsim_host {
   size_t incoming_len, incoming_cap;
   struct holt_raft_snapshot incoming_meta;
   bool apply_is_due;
+  enum holt_health health_of[16]; /* what its core was told, as heard_from */
+  uint64_t outdone_ms;     /* since when it leads, stalled, beside a healthy successor; 0: it does not */
   bool saw_leader_go;      /* since it last heard a leader */
   uint64_t uplink_free_us; /* when all that it has sent will have left */
   struct rsim_wait waits[RSIM_WAITS];

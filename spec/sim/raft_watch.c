@@ -366,13 +366,29 @@ static void check_answers(struct rsim *w, struct rsim_host *h, const struct holt
   }
 }
 
-/* A leader whose disk stands still for long must have handed over. */
+/* Whether a healthy voter that may lead answers this leader, and has all that is committed. */
+static bool has_successor(struct rsim *w, struct rsim_host *h) {
+  struct holt_raft_status status;
+  holt_raft_status(h->raft, &status);
+  for (const struct holt_raft_peer_status *p = status.peers; p < status.peers + status.peer_count; p++) {
+    if (h->health_of[p->id & 15] != HOLT_HEALTHY || p->match < status.commit) continue;
+    if (holt__rsim_host_now(w, h) >= p->heard_ms + w->config.election_ms) continue;
+    for (const struct holt_raft_member *m = h->conf.members; m < h->conf.members + h->conf.count; m++)
+      if (m->id == p->id && m->can_lead && m->role == HOLT_RAFT_VOTER) return true;
+  }
+  return false;
+}
+
+/* A leader whose disk stands still for long must have handed over, if it has a successor. */
 static void check_stall(struct rsim *w, struct rsim_host *h, const struct holt_raft_update *update) {
-  const struct rsim_disk *d = &h->self->disk;
   char name[24];
-  if (update->role != HOLT_RAFT_LEADER || d->write_count == 0) return;
-  uint64_t began_ms = d->writes[d->write_head].began_ms;
-  uint64_t waits_ms = holt__rsim_host_now(w, h) - (d->moved_ms > began_ms ? d->moved_ms : began_ms);
+  bool is_stalled = update->role == HOLT_RAFT_LEADER && h->health_of[h->self->id & 15] == HOLT_STALLED;
+  if (!is_stalled || !has_successor(w, h)) {
+    h->outdone_ms = 0;
+    return;
+  }
+  if (h->outdone_ms == 0 || h->outdone_ms < h->leads_since_ms) h->outdone_ms = holt__rsim_host_now(w, h);
+  uint64_t waits_ms = holt__rsim_host_now(w, h) - h->outdone_ms;
   if (waits_ms > 2 * (uint64_t)w->config.election_ms)
     holt__rsim_fail(w, "stalled_leader", "%s leads though its disk has stood still for %llu ms",
                     name_of(h, name), (ull)waits_ms);
@@ -463,7 +479,8 @@ void holt__rsim_watch_send(struct rsim *w, struct rsim_host *h, const struct hol
   const struct rsim_disk *disk = &h->self->disk;
   bool is_pre = m->flags & HOLT_RAFT_PRE;
   char name[24];
-  if (!is_pre && m->term > disk->term)
+  bool promises_term = !is_pre && m->type != HOLT_RAFT_FORWARD;
+  if (promises_term && m->term > disk->term)
     holt__rsim_fail(w, "early_message", "%s sent a message of term %llu while its disk says %llu",
                     name_of(h, name), (ull)m->term, (ull)disk->term);
   switch (m->type) {

@@ -3,11 +3,13 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local health = require("holt.cluster.health")
 local must = require("holt.util.must")
 
 local M = {}
 
 local WORKFLOW_NAME_MAX = 100
+local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 
 ---@class holt.api.Caller What asks for an operation.
 ---@field may? fun(right: string, name: string): boolean Default: everything is allowed.
@@ -25,6 +27,7 @@ local WORKFLOW_NAME_MAX = 100
 ---@field caller holt.api.Caller
 ---@field timeout? number
 ---@field has_left? boolean
+---@field needs_member? boolean The call fails or waits while its member applies no writes.
 ---@field package used holt.api.SharedHandle[]
 local Call = {}
 Call.__index = Call
@@ -114,6 +117,16 @@ function Call:admit(request)
   end
 end
 
+---Raises if the member cannot answer now, so that a program need not wait for a time-out before it asks another one.
+---@param request table
+function Call:check_health(request)
+  local is_local = self.caller.is_shell or request.stale
+  self.needs_member = not is_local and self.operation.uses_objects
+  if self.needs_member and health.is_unfit(self.node) then
+    error(health.refusal(self.node), 0)
+  end
+end
+
 ---@return holt.Node
 function Call:cluster()
   if not self.node.cluster_settings.has_cluster then
@@ -181,8 +194,10 @@ function Call:wait(seconds, f)
     return f(seconds)
   end
   local ended, ok, result = core.gate(), true, nil
+  local has_ended = false
   local task = core.go_quiet(function()
     ok, result = pcall(f, seconds)
+    has_ended = true
     ended:open()
   end)
   local _ <close> = defer(task.cancel, task)
@@ -190,7 +205,13 @@ function Call:wait(seconds, f)
     self.has_left = true
     ended:open()
   end)
-  ended:wait()
+  while not has_ended and not self.has_left do
+    if self.needs_member and health.is_unfit(self.node) then -- the caller asks again, and is then sent elsewhere
+      self.has_left = true
+    else
+      core.doze(HEALTH_CHECK, math.huge, ended)
+    end
+  end
   if not ok then
     error(result, 0)
   end

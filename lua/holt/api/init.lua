@@ -25,6 +25,7 @@ local M = {}
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
+---@field uses_objects? boolean It reads or writes shared objects. This follows from `rights`.
 ---@field has_etag? boolean
 ---@field run fun(call: holt.api.Call, request: table): any Raises error tables. Of a stream: the checks before it begins.
 ---@field feed? fun(call: holt.api.Call, request: table, stream: holt.EventStream)
@@ -52,7 +53,9 @@ M.by_method = {}
 
 for name, operation in pairs(M.by_name) do
   operation.name, operation.errors = name, operation.errors or {}
-  for _, codes in ipairs({ COMMON_ERRORS, OBJECT_ERRORS[operation.rights.name or operation.rights.workflow] }) do
+  local object_errors = OBJECT_ERRORS[operation.rights.name or operation.rights.workflow]
+  operation.uses_objects = object_errors ~= nil
+  for _, codes in ipairs({ COMMON_ERRORS, object_errors }) do
     table.move(codes, 1, #codes, #operation.errors + 1, operation.errors)
   end
   M.list[#M.list + 1] = operation
@@ -96,6 +99,7 @@ function M.run(node, operation, request, caller)
     calls.fail("invalid", "%s", problem)
   end
   call:admit(request)
+  call:check_health(request)
   local ok, result = pcall(call.caller.key and once.run or answer, call, request, answer)
   if ok then
     return result

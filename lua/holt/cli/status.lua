@@ -5,6 +5,7 @@ local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
 local limits = require("holt.monitor.limits")
+local health = require("holt.cluster.health")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
 local term = require("holt.cli.lib.term")
@@ -35,6 +36,9 @@ function verb.member_line(member)
   if not member.linked then
     words[#words + 1] = ("not connected for %.0f s"):format(member.last_heard)
   end
+  if member.health_reason then
+    words[#words + 1] = ("%s: %s"):format(member.health:upper(), member.health_reason)
+  end
   if member.lag and member.lag > 0 then
     words[#words + 1] = ("%d behind"):format(member.lag)
   end
@@ -58,12 +62,20 @@ function verb.quota_line(cluster)
   return line .. refused .. (quota.is_near(cluster) and "; see: holt explain full" or "")
 end
 
+---@param cluster table
+local function print_health(cluster)
+  if cluster.health_reason then
+    term.print("health   " .. health.describe(cluster))
+  end
+end
+
 -- A client knows the cluster from its member alone.
 local function print_client(status)
   local cluster = status.cluster
   local of = cluster.name and cluster.name .. "  " or ""
   if cluster.via then
     term.print(("cluster  %sclient of %s, term %d, leader %s"):format(of, cluster.via, status.term, status.leader or "none"))
+    print_health(cluster)
     term.print("session  " .. (cluster.session or "none"))
     term.print("quorum   " .. (cluster.quorum and "yes" or ("NO for %.0f s"):format(cluster.no_quorum)))
   else
@@ -74,6 +86,7 @@ local function print_client(status)
     local words = { member.leader and "leader" or nil }
     words[#words + 1] = member.name == cluster.via and "serves this client" or nil
     words[#words + 1] = cluster.via and not member.linked and "not connected to " .. cluster.via or nil
+    words[#words + 1] = member.health_reason and member.health:upper()
     term.print(("member   %-16s %-8s %-22s %s"):format(member.name or "?", member.role, member.address or "", table.concat(words, ", ")))
   end
 end
@@ -93,6 +106,7 @@ local function print_cluster(status)
   if cluster.state_bytes then -- an older node has no quota
     term.print("state    " .. verb.quota_line(cluster))
   end
+  print_health(cluster)
   if cluster.problem then
     term.print("problem  " .. cluster.problem)
   end

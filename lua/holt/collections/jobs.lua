@@ -7,6 +7,7 @@ local clock = require("holt.cluster.clock")
 local codecs = require("holt.collections.codecs")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
+local health = require("holt.cluster.health")
 local jobs = require("holt.collections.job")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -29,7 +30,7 @@ local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its fi
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 local PATIENCE = 0.2 -- seconds for which a job may wait behind Lua that computes
 local UNUSUAL = { again = true, wrong_version = true, wrong_kind = true, option_conflict = true } -- `ask_first` deals with these
-local ms = jobs.ms
+local ms, is_unfit = jobs.ms, health.is_unfit
 
 local PUT_RULES = {
   delay = { "seconds" },
@@ -253,6 +254,15 @@ local function numbered(self, done, bytes)
   return done, (core.result_of(OP.put, bytes))
 end
 
+-- Whether a sick member has ended the reserve, and given its job back (runtime/cluster/requests/recall.c).
+local function is_recalled(self, found)
+  if type(found) ~= "table" or found.code ~= "busy" then
+    return false
+  end
+  local cluster = core.cluster_status(self.node)
+  return cluster ~= nil and cluster.health_reason ~= nil
+end
+
 -- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.
 local function lease(self, visibility, timeout, deadline, is_over, worker)
   local has_waited = false
@@ -263,10 +273,21 @@ local function lease(self, visibility, timeout, deadline, is_over, worker)
     return take(self, visibility, timeout, may_wait, worker)
   end or take
   while true do
+    if is_unfit(self.node) then -- it would not see its job before the lease is over
+      health.await_fit(self.node, math.max(deadline, core.now() + (timeout or core.patience(self.timeout))), is_over)
+      if is_over() then
+        return nil
+      elseif is_unfit(self.node) then
+        return nil, health.refusal(self.node)
+      end
+    end
     local job, found = scope.admit(self.node)
     local may_wait = deadline == math.huge or core.now() < deadline
     if job then
       job, found = self.job_line:attempt(taker, visibility, timeout, may_wait, has_waited, deadline, is_over)
+    end
+    if not job and may_wait and is_recalled(self, found) then
+      found = 0
     end
     if job or type(found) ~= "number" then
       return job, found and without_pause(found)
@@ -285,6 +306,8 @@ end
 local function lease_after(self, visibility, finished, result)
   local line = self.job_line
   if not self.has_dead or self.is_beginning or not line:is_open() then
+    return nil
+  elseif is_unfit(self.node) then
     return nil
   end
   local job, found = line:attempt(function()

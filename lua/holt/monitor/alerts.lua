@@ -4,6 +4,7 @@ local WAY_OUT = require("holt.util.advice")
 local backlog = require("holt.collections.backlog")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
+local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local privacy = require("holt.monitor.privacy")
@@ -18,6 +19,7 @@ local ALERTS_MAX = 50
 local ADVICE = { -- of alerts that are no error codes
   site_expiry = "Clients refuse an expired certificate. Find out why its renewal failed; the server takes new files within ten seconds.",
   unserved = "The client tries all members that it knows. Start one, or correct its addresses, its keys or the name of its cluster.",
+  sick_member = "Look at the disk and the log of that member (docs/run/health.md). The cluster works around it while a majority is well.",
   near_quota = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
     .. "`holt member quota SIZE` (docs/run/full-state.md).",
   wrong_clock = "Schedules, `at` and workflows follow the median of the voters' clocks. Check the time service (NTP) of that node "
@@ -54,6 +56,17 @@ local function of_clocks(add, status)
   for _, member in ipairs(status.members or {}) do
     if member.clock_wrong and not member.self then
       add("warning", "wrong_clock", "The clock of %s is %s", member.name, clock.problem(member))
+    end
+  end
+end
+
+---@param add function
+---@param members table[]
+local function of_health(add, members)
+  for _, member in ipairs(members) do
+    if member.health_reason then
+      local level = member.health == "slow" and "warning" or "error"
+      add(level, "sick_member", "%s", health.sentence("Member " .. (member.name or member.id), member))
     end
   end
 end
@@ -123,6 +136,7 @@ return function(node, status, seen, rules)
   if status.cluster then
     of_cluster(add, status.cluster)
     of_clocks(add, status)
+    of_health(add, status.members or {})
   end
   if status.cluster and status.role ~= "client" then
     of_quota(add, status.cluster, has_risen("refused_writes", status.cluster.refused_writes))

@@ -7,6 +7,7 @@ local base64 = require("holt.base64")
 local core = require("holt.core")
 local crypto = require("holt.crypto")
 local drain = require("holt.script.drain")
+local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
 local jsonable = require("holt.util.jsonable")
 local origins = require("holt.http.origins")
@@ -32,7 +33,9 @@ function M.unready(node)
     return problem
   end
   local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
-  if cluster and cluster.role == "client" then
+  if cluster and health.is_unfit(node) then
+    return health.describe(cluster) .. (cluster.problem and "; " .. cluster.problem or "")
+  elseif cluster and cluster.role == "client" then
     return not cluster.via and "no member serves this client: " .. (cluster.problem or "none has answered yet")
       or not cluster.quorum and "no leader with a majority is known"
       or nil
@@ -40,7 +43,6 @@ function M.unready(node)
     return cluster.state ~= "member" and (cluster.problem or "this node is not a member yet")
       or not cluster.quorum and "no leader with a majority is known"
       or not core.cluster_has_state(node) and "this member is catching up"
-      or cluster.disk == "full" and "the disk is full"
       or nil
   end
   local _, err = node:ready(0)
@@ -50,7 +52,10 @@ end
 -- Why the node needs a person; nil: it does not.
 local function unhealthy(node)
   local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
-  return cluster and cluster.state == "failed" and (cluster.problem or "this member has stopped") or journals.problem(node)
+  if cluster and cluster.role ~= "client" and cluster.health == "failed" then
+    return cluster.problem or health.describe(cluster)
+  end
+  return journals.problem(node)
 end
 
 -- A bearer token, or the password that a browser asks for.

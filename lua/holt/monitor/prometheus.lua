@@ -3,6 +3,7 @@
 local backlog = require("holt.collections.backlog")
 local connectors = require("holt.connector.stats")
 local core = require("holt.core")
+local health = require("holt.cluster.health")
 local figures = require("holt.workflow.figures")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
@@ -47,6 +48,7 @@ local LIMITS = {
 }
 local CLUSTER = {
   { "cluster_quorum", "quorum", "Whether a leader with a majority is known." },
+  { "cluster_health", "level", "Health of this member, or of this client's member: 0 healthy, 1 slow, 2 stalled, 3 failed." },
   { "cluster_members", "count", "Members of the cluster." },
   { "cluster_term", "term", "The Raft term, which rises with each election." },
   { "cluster_clock_offset_seconds", "clock_offset", "How far this node's clock is ahead of the cluster's time of day." },
@@ -66,6 +68,7 @@ local OF_MEMBER = {
 }
 local MEMBERS = {
   { "member_linked", "linked", "Whether this member has a link with the named member." },
+  { "member_health", "level", "Health that the linked member reports: 0 healthy, 1 slow, 2 stalled, 3 failed." },
   { "member_lag_entries", "lag", "Entries that the member lacks; known at the leader." },
 }
 local QUEUES = {
@@ -277,6 +280,10 @@ return function(node, rules)
   local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
   if cluster then
     cluster.is_leader, cluster.count, cluster.is_full = cluster.role == "leader", #cluster.members, cluster.disk == "full"
+    cluster.level = health.LEVELS[cluster.health]
+    for _, member in ipairs(cluster.members) do
+      member.level = health.LEVELS[member.health]
+    end
     put(out, CLUSTER, { [""] = cluster })
   end
   if cluster and cluster.role == "client" then

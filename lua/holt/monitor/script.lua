@@ -158,7 +158,8 @@ function showState(state) {
   for (const part of document.querySelectorAll(".of-member")) part.hidden = !isMember;
   table("members", ["member", "role", "link", "lag"], members.map(member => [
     member.name ?? member.id, leader && member.name === leader ? "leader" : member.role,
-    member.self ? "this node" : isClient && !cluster.via ? null
+    member.health_reason ? marked(member.health === "slow" ? "warning" : "error", member.health)
+      : member.self ? "this node" : isClient && !cluster.via ? null
       : isClient && member.name === cluster.via ? marked("good", "serves this client")
       : member.linked ? marked("good", "up") : marked("error", "down"), member.lag]));
   show("clients", ...isMember && cluster.clients + cluster.client_sessions > 0

@@ -10,6 +10,7 @@ local M = {}
 
 local HOLD_MAX = 0.5 -- seconds that a closing node leaves events unhandled while it waits for a connected peer
 local LET_GO = 10 -- seconds until a folder that is not let go of is not waited for any longer
+local LET_GO_UNFIT = 1 -- the same at a stalled member, whose disk may hang
 
 local Node = {}
 M.methods = Node
@@ -38,11 +39,12 @@ local function close(node, folders)
     is_last = is_last and (other == node or drain.is_draining(other))
   end
   local seconds = drain.node(node, is_last)
+  local let_go = core.cluster_is_unfit(node) and LET_GO_UNFIT or LET_GO
   local holding = core.go_quiet(end_hold, node)
   local is_closed, err = core.node_close(node, true, seconds)
   holding:cancel()
   holding:join()
-  local data, deadline = node[fields.SETTINGS].data, core.now() + LET_GO
+  local data, deadline = node[fields.SETTINGS].data, core.now() + let_go
   while data and core.has_folder(data, folders) and core.now() < deadline do -- so that the next may have it
     core.sleep(0.002)
   end

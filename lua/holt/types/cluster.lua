@@ -79,6 +79,7 @@ function Node:applied(timeout) end
 
 ---The members: `name`, `id`, `address`, `role`, `self`, `leader`, `linked`, `can_lead`; at the leader also `match`, `lag`, `last_heard`.
 ---At a member also `clock_offset` and `clock_wrong`, once they are measured.
+---A linked member has `health`, and `health_reason` unless it is "healthy".
 ---@return table[]|nil members
 ---@return holt.Error? err closed
 function Node:members() end

@@ -21,6 +21,11 @@ function core.cluster_is_leader(node) end
 ---@return boolean
 function core.cluster_has_state(node) end
 
+---Whether this member, or the member of this client, is stalled or has failed.
+---@param node holt.Node
+---@return boolean
+function core.cluster_is_unfit(node) end
+
 ---@param node holt.Node
 ---@param which integer|string An id, or a name.
 ---@return string|integer|nil other The name, or the id.

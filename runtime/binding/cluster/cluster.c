@@ -1,6 +1,7 @@
 /* cluster.c - a node's place in its cluster as Lua sees it: settings and status. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "binding/cluster/quota.h"
 #include "binding/objects/object_impl.h"
@@ -111,6 +112,11 @@ static void set_clock(lua_State *L, int64_t offset_ms) {
   set_bool(L, "clock_wrong", llabs(offset_ms) > HOLT_CLOCK_WRONG_MS);
 }
 
+static void set_health(lua_State *L, struct holt_diagnosis diagnosis) {
+  set_text(L, "health", holt_health_name(diagnosis.health));
+  set_text(L, "health_reason", holt_health_reason(diagnosis));
+}
+
 static void push_member(lua_State *L, const struct holt_cluster_member *member, uint64_t last) {
   lua_createtable(L, 0, 11);
   set_text(L, "name", member->name);
@@ -123,6 +129,7 @@ static void push_member(lua_State *L, const struct holt_cluster_member *member, 
   set_bool(L, "linked", member->is_self || member->is_linked);
   set_bool(L, "can_lead", member->can_lead);
   if (member->has_clock) set_clock(L, member->clock_offset_ms);
+  if (member->is_linked) set_health(L, member->diagnosis);
   if (!member->is_linked || member->match > 0) set_seconds(L, "last_heard", member->last_heard_ms);
   if (member->match == 0) return; /* known at the leader only */
   set_integer(L, "match", member->match);
@@ -137,6 +144,7 @@ static void push_status(lua_State *L, const struct holt_cluster_status *status) 
   set_text(L, "state", status->state);
   set_text(L, "role", status->role);
   set_text(L, "disk", status->disk);
+  if (strcmp(status->state, "connecting") != 0) set_health(L, status->diagnosis);
   set_text(L, "problem", status->problem);
   set_text(L, "leader", status->leader);
   set_integer(L, "term", status->term);
@@ -195,6 +203,13 @@ static int l_time(lua_State *L) {
 static int l_is_leader(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
   lua_pushboolean(L, cluster != NULL && holt_cluster_is_leader(cluster));
+  return 1;
+}
+
+/* cluster_is_unfit(node): whether this member, or the member of this client, is stalled or has failed */
+static int l_is_unfit(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  lua_pushboolean(L, cluster != NULL && holt_cluster_health(cluster).health >= HOLT_STALLED);
   return 1;
 }
 
@@ -281,6 +296,7 @@ void holt__binding_cluster(lua_State *L) {
   static const luaL_Reg functions[] = {{"cluster_status", l_status},
                                        {"cluster_time", l_time},
                                        {"cluster_is_leader", l_is_leader},
+                                       {"cluster_is_unfit", l_is_unfit},
                                        {"cluster_has_state", l_has_state},
                                        {"cluster_member", l_member},
                                        {"cluster_self", l_self},

@@ -105,6 +105,25 @@ struct blame {
   struct holt_buf words;           /* of a client's member; empty: none */
 };
 
+/* Append the sickest member to `out`. Among equals it is the one that has taken the call. */
+static void say_health(const struct holt_cluster_status *status, char *out, size_t cap) {
+  const struct holt_cluster_member *worst = NULL;
+  int worst_rank = 0;
+  for (uint32_t i = 0; i < status->member_count; i++) {
+    const struct holt_cluster_member *member = &status->members[i];
+    bool is_own = member->is_self || strcmp(member->name, status->via) == 0;
+    int rank = 2 * (int)member->diagnosis.health + is_own;
+    if (!member->is_linked || rank <= worst_rank) continue;
+    worst = member;
+    worst_rank = rank;
+  }
+  if (worst == NULL || worst->diagnosis.health == HOLT_HEALTHY) return;
+  size_t len = strlen(out);
+  snprintf(out + len, cap - len, "; member '%s' %s %s: %s", worst->name,
+           worst->diagnosis.health == HOLT_FAILED ? "has" : "is", holt_health_name(worst->diagnosis.health),
+           holt_health_reason(worst->diagnosis));
+}
+
 /* Why there is no quorum: what keeps this node out, or the members that are not linked; and a full disk.
  * Returns whether this node is a client that no member serves. */
 static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t cap) {
@@ -133,6 +152,7 @@ static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t c
     is_first = false;
   }
   if (!is_first && len < cap) snprintf(out + len, cap - len, "; start them, or repair the network");
+  if (strcmp(status->disk, "full") != 0) say_health(status, out, cap);
   free(status);
   return is_unserved;
 }
@@ -146,6 +166,8 @@ static int fail(lua_State *L, struct lua_node *node, const struct blame *blame, 
     snprintf(subject, sizeof subject, "%s", blame->what);
   struct holt_cluster *cluster = holt__open_cluster(node, NULL);
   bool is_waiting = code == HOLT_ENOLEADER || code == HOLT_EUNKNOWN || code == HOLT_ETIMEOUT;
+  bool is_sick = cluster != NULL && holt_cluster_health(cluster).health != HOLT_HEALTHY;
+  is_waiting |= code == HOLT_EBUSY && is_sick;
   bool is_unserved = is_waiting && cluster != NULL && say_more(cluster, code, more, sizeof more);
   const char *then = "";
   if (code == HOLT_EUNKNOWN)
@@ -153,6 +175,7 @@ static int fail(lua_State *L, struct lua_node *node, const struct blame *blame, 
   if (code == HOLT_EBUSY)
     then = ": the leader took nothing more until the time-out (it may be handing over); nothing was done, "
            "try again";
+  if (code == HOLT_EBUSY && is_sick) then = ": nothing was done, try again";
   if (code == HOLT_ETOOLARGE)
     then = ": split it, or raise the option cluster.max_entry_bytes (at most 7 MiB) on all members";
   if (blame->words.len > 0)

@@ -7,6 +7,7 @@
  *   membership/                     joining, leaving, and handing over the lead
  *   requests/                       this node's writes and reads, from the call to the answer
  *   hello.c serving.c               what this member tells the others of itself
+ *   checkup.c health.c              the health of this member, and of the others
  *   clock.c version.c quota.c       what the leader agrees on through the log
  *   time/                           the cluster's time of day; clients use a part of it
  *   storage/                        the data folder, snapshots and backups
@@ -81,7 +82,7 @@ struct holt_cluster {
   struct holt__version *version;
   struct holt__time *time;
   struct holt__clock *clock;
-  struct holt__serving *serving;
+  struct holt__checkup *checkup;
   struct holt__hello *hello;
   struct holt__requests *requests;
   struct holt__membership *membership;

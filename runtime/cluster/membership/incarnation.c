@@ -1,5 +1,6 @@
 /* incarnation.c - one id of this node, with its Raft: begun or resumed, admitted, and discarded. */
 #include "cluster/agreed.h"
+#include "cluster/checkup.h"
 #include "cluster/hello.h"
 #include "cluster/membership/membership_impl.h"
 #include "cluster/requests/requests.h"
@@ -14,6 +15,7 @@ static struct holt_raft_options raft_options(struct holt_cluster *c, uint64_t cl
   options.cluster = cluster_id;
   options.seed = holt_env_random(c->env);
   options.election_ms = (uint32_t)c->config.election_ms;
+  options.stall_ms = holt__checkup_yield_ms(c);
   options.heartbeat_ms = (uint32_t)c->config.heartbeat_ms;
   if (c->config.keep_entries) options.keep_entries = c->config.keep_entries;
   holt__quota_fit_log(c, &options);

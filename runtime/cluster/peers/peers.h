@@ -19,6 +19,8 @@ enum {
   HOLT__CLAIM,
   HOLT__DECLINED,
   HOLT__PRESENT,
+  HOLT__HEALTH,
+  HOLT__RECALL,
   HOLT__ASK_TIME = 15,
   HOLT__TIME,
 };
@@ -44,6 +46,9 @@ struct holt__neighbour {
   bool is_told;                   /* a problem with this neighbour was reported */
   bool is_closing;                /* it has announced that it is closing */
   struct holt_remote_clock clock; /* see time/agreement.c */
+  /* checkup.c */
+  struct holt_diagnosis diagnosis;
+  uint32_t sync_ms;
   /* lane.c */
   bool takes_pieces;
   bool is_overtaken;             /* a heartbeat has passed other messages to it; the core is not told yet */

@@ -55,8 +55,10 @@ bool holt__rights_allow_message(struct holt__neighbour *next, uint8_t kind, stru
   case HOLT__VOIDED:
   case HOLT__REFUSED:
   case HOLT__ASK_TIME:
-  case HOLT__TIME:  /* only the clocks of voters count */
-  case HOLT__CLAIM: /* claim.c looks at each one */
+  case HOLT__TIME: /* only the clocks of voters count */
+  case HOLT__HEALTH:
+  case HOLT__RECALL: /* recall.c takes only its questions */
+  case HOLT__CLAIM:  /* claim.c looks at each one */
     return true;
   case HOLT__JOIN:
     if (is_itself(next, &rest)) return true;

@@ -45,4 +45,8 @@ void holt__claims_add(struct holt_cluster *c, uint64_t seq);
 void holt__claims_on_claim(struct holt_cluster *c, struct holt__neighbour *from, struct holt_reader *in);
 void holt__claims_on_declined(struct holt_cluster *c, struct holt_reader *in);
 
+/* Give back the jobs that this member has reserved, and is too sick to see. */
+void holt__recall_tick(struct holt_cluster *c);
+void holt__recall_on_message(struct holt_cluster *c, struct holt__neighbour *from, struct holt_reader *in);
+
 #endif /* HOLT_CLUSTER_REQUESTS_REQUESTS_H */

@@ -72,6 +72,7 @@ struct holt__requests {
   struct holt__outbox outbox;
   uint64_t window_bytes_max, answer_bytes_max; /* what the memory allows: see agreed.h */
   struct holt__claims claims;
+  uint64_t recalled_ms; /* when recall.c last asked */
 
   /* reads.c */
   struct holt_list reads;

@@ -280,6 +280,20 @@ const char *holt__disk_state(const struct holt_cluster *c) {
   return is_waiting(c) && c->disk->trouble.code == HOLT_ENOSPC ? "full" : "ok";
 }
 
+void holt__disk_sample(const struct holt_cluster *c, struct holt_health_sample *sample) {
+  sample->has_failed = c->disk->is_failed;
+  sample->has_shortage = is_waiting(c);
+  if (!c->disk->store) return;
+  struct holt_store_activity activity = holt_store_activity(c->disk->store);
+  sample->syncs = activity.jobs;
+  sample->is_syncing = activity.is_busy;
+}
+
+void holt__disk_probe(struct holt_cluster *c) {
+  if (!c->disk->store || c->state == STATE_FAILED || is_waiting(c)) return;
+  holt_store_probe(c->disk->store);
+}
+
 bool holt__disk_problem(const struct holt_cluster *c, char *out, size_t cap) {
   if (c->dir && is_waiting(c))
     snprintf(out, cap, "%s", c->disk->trouble.message);

@@ -43,6 +43,10 @@ void holt__disk_commit(struct holt_cluster *c);
 uint64_t holt__disk_boot(const struct holt_cluster *c);
 /* "none", "ok", "full" or "failed". */
 const char *holt__disk_state(const struct holt_cluster *c);
+/* Fill in what the disk contributes to the member's health. */
+void holt__disk_sample(const struct holt_cluster *c, struct holt_health_sample *sample);
+/* See holt_store_probe. */
+void holt__disk_probe(struct holt_cluster *c);
 /* Whether a problem prevents writing: `out` describes it. */
 bool holt__disk_problem(const struct holt_cluster *c, char *out, size_t cap);
 /* Why the last write failed, borrowed until the loop turns; NULL: it has not failed. */

@@ -237,6 +237,16 @@ static void do_change(const struct command *c) {
                .type = HOLT_RAFT_EV_CHANGE, .changes = changes, .count = count, .tag = ++lab.next_tag});
 }
 
+/* health n1 slow sync=300: all members that are up learn it. */
+static void do_health(const struct command *c) {
+  struct holt_raft_event event = {
+      .type = HOLT_RAFT_EV_HEALTH, .id = node_id(c->word[1]), .sync_ms = (uint32_t)number_of(c, "sync", 0)};
+  if (has_word(c, "slow")) event.health = HOLT_SLOW;
+  if (has_word(c, "stalled")) event.health = HOLT_STALLED;
+  for (unsigned id = 1; id <= LAB_NODES; id++)
+    if (lab.nodes[id].is_up) lab_step(&lab.nodes[id], event);
+}
+
 static void do_event(const struct command *c) {
   static const struct {
     const char *name;
@@ -512,18 +522,43 @@ static const struct {
   unsigned words_min;
   void (*run)(const struct command *c);
 } COMMANDS[] = {
-    {"nodes", 2, do_nodes},     {"node", 2, do_node},        {"log-of", 4, do_log_of},
-    {"crash", 2, do_crash},     {"restart", 2, do_restart},  {"campaign", 2, do_campaign},
-    {"tick", 2, do_tick},       {"sleep", 2, do_tick},       {"propose", 3, do_propose},
-    {"read", 2, do_read},       {"change", 4, do_change},    {"transfer", 2, do_event},
-    {"step-down", 2, do_event}, {"fail-disk", 2, do_event},  {"unreachable", 3, do_event},
-    {"gone", 3, do_event},      {"overtaken", 3, do_event},  {"leader-gone", 3, do_event},
-    {"persist", 1, do_persist}, {"apply", 1, do_apply},      {"snapshot", 3, do_snapshot},
-    {"store", 2, do_store},     {"deliver", 1, do_messages}, {"drop", 1, do_messages},
-    {"double", 1, do_messages}, {"park", 1, do_messages},    {"unpark", 1, do_messages},
-    {"cut", 2, do_cut},         {"heal", 1, do_heal},        {"stabilize", 1, do_stabilize},
-    {"send", 4, do_send},       {"status", 1, do_tell},      {"log", 1, do_tell},
-    {"members", 1, do_tell},    {"progress", 1, do_tell},    {"waiting", 1, do_waiting},
+    {"nodes", 2, do_nodes},
+    {"node", 2, do_node},
+    {"log-of", 4, do_log_of},
+    {"crash", 2, do_crash},
+    {"restart", 2, do_restart},
+    {"campaign", 2, do_campaign},
+    {"tick", 2, do_tick},
+    {"sleep", 2, do_tick},
+    {"propose", 3, do_propose},
+    {"read", 2, do_read},
+    {"change", 4, do_change},
+    {"transfer", 2, do_event},
+    {"step-down", 2, do_event},
+    {"fail-disk", 2, do_event},
+    {"unreachable", 3, do_event},
+    {"gone", 3, do_event},
+    {"overtaken", 3, do_event},
+    {"leader-gone", 3, do_event},
+    {"health", 3, do_health},
+    {"persist", 1, do_persist},
+    {"apply", 1, do_apply},
+    {"snapshot", 3, do_snapshot},
+    {"store", 2, do_store},
+    {"deliver", 1, do_messages},
+    {"drop", 1, do_messages},
+    {"double", 1, do_messages},
+    {"park", 1, do_messages},
+    {"unpark", 1, do_messages},
+    {"cut", 2, do_cut},
+    {"heal", 1, do_heal},
+    {"stabilize", 1, do_stabilize},
+    {"send", 4, do_send},
+    {"status", 1, do_tell},
+    {"log", 1, do_tell},
+    {"members", 1, do_tell},
+    {"progress", 1, do_tell},
+    {"waiting", 1, do_waiting},
     {"times", 1, do_tell},
 };
 

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local desks = require("holt.collections.serving.desk")
+local health = require("holt.cluster.health")
 local tables = require("holt.util.tables")
 local values = require("holt.collections.queue_values")
 
@@ -30,6 +31,9 @@ end
 local RULES = {
   kind = "queue",
   room = function(desk)
+    if health.is_unfit(desk.node) then
+      return 0, true
+    end
     local size, err, _, available = core.object_size(desk.box, true)
     size = desk.about.rate ~= POP and available or size
     if not size then -- for an object of another kind, the claim says what is wrong

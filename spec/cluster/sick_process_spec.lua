@@ -1,0 +1,47 @@
+-- What a simulation cannot show of health: Lua that never returns, an idle disk, and a thread that hangs in a sync.
+local test = require("holt.test")
+
+-- Each sync waits for as long as the file that HANG names exists.
+local HANGING_DISK = [[
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+int fdatasync(int fd) {
+  while (access(getenv("HANG"), F_OK) == 0) usleep(10000);
+  return (int)syscall(SYS_fdatasync, fd);
+}
+]]
+local MEMBER = "holt = require 'holt' node = holt.node { cluster = { members = %d } }"
+
+describe("a real member", function()
+  it("hands the lead over when its Lua never returns, and the others say why", function()
+    local nodes, by_name = {}, {}
+    for i = 1, 3 do
+      nodes[i] = test.start({ name = "n" .. i, script = MEMBER:format(3), connect = { table.unpack(nodes) } })
+      by_name["n" .. i] = nodes[i]
+    end
+    local name = nodes[1]:wait_for("node:ready(0) and node:leader()")
+    local other = name == "n1" and nodes[2] or nodes[1]
+    by_name[name]:eval("holt.go(function() holt.sleep(0.1) while true do os.execute 'sleep 0.01' end end) return true")
+    other:wait_for(("(node:leader() or %q) ~= %q"):format(name, name), 60)
+    local reason = other:wait_for("for _, m in ipairs(node:members()) do if m.health == 'stalled' then return m.health_reason end end")
+    assert.matches("its script", reason)
+    by_name[name]:kill()
+  end)
+
+  it("finds a hanging disk while it is idle, ends on a signal all the same, and keeps its data", function()
+    local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_DISK))))
+    local node = test.start({ name = "n1", script = MEMBER:format(1), flags = { "--data", test.folder() .. "/data" },
+      env = { LD_PRELOAD = library, HANG = flag, ASAN_OPTIONS = "verify_asan_link_order=0" } })
+    node:eval("assert(node:map('stock'):set('pear', 1)) holt.sleep(0.5)")
+    test.write("hang", "")
+    node:wait_for("node:status().cluster.health == 'stalled'", 60)
+    assert.matches("health   this member is stalled: its disk", node:holt("status"):wait_output("health[^\n]*"))
+    assert.equal(1, node:stop())
+    assert.matches("does not finish a write", node:output())
+    os.remove(flag)
+    node:restart()
+    node:wait_for("node:map('stock'):get('pear') == 1")
+  end)
+end)
