@@ -12,9 +12,10 @@ local Connection = require("holt.http.connection")
 local Lru = require("holt.http.lru")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local read_keys = require("holt.net.tls").read_all
+local read_files = require("holt.net.tls").read_all
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
+local tls_secret = require("holt.util.tls_secret")
 
 local EVICTABLE = { idle = true, reading = true, leaving = true }
 local FILES_SPARE = 1024 -- descriptors that the server leaves to the node, and waiting connections to requests; a quarter if that is less
@@ -188,6 +189,13 @@ local function watch_connections(self)
 end
 
 --- Keys ---------------------------------------------------------------------------------------------------------------
+
+local function read_keys(key_files)
+  if #key_files == 1 and tls_secret.is_folder(key_files[1]) then
+    return tls_secret.read(key_files[1])
+  end
+  return read_files(key_files)
+end
 
 -- Returns the error, if they cannot be used.
 local function use_keys(self, pem)

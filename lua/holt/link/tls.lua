@@ -1,10 +1,11 @@
 --- The keys of a node for TLS: read from files, and again while the node runs.
 -- The file holds PEM texts in any order: the node's certificate, its private key, certificates of authorities, revocation lists.
--- A file `revoked.crl` in the same folder is read too.
+-- A file `revoked.crl` in the same folder is read too. The keys may also be a folder: see holt.util.tls_secret.
 -- @module holt.link.tls
 local core = require("holt.core")
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
+local tls_secret = require("holt.util.tls_secret")
 
 local M = {}
 
@@ -16,11 +17,14 @@ local SOON = 30 * DAY -- a certificate that ends within this time is warned abou
 
 local REVOKED = "revoked.crl"
 
----The text of a file of keys, and of the revocation list beside it.
+---The text of a file or folder of keys, with the revocation list.
 ---@param path string
 ---@return string|nil
----@return holt.Error? err not_found, permission, io
+---@return holt.Error? err
 function M.read(path)
+  if tls_secret.is_folder(path) then
+    return tls_secret.read(path)
+  end
   local text, why, number = paths.read(path)
   if not text then
     local code = number == 2 and "not_found" or number == 13 and "permission" or "io"
@@ -80,8 +84,9 @@ end
 ---@param text string What the node began with.
 ---@return holt.Task
 function M.watch(node, path, text)
-  if core.path_is_shared(path) then
-    core.log("warn", ("other users of this machine can read %s, which holds a private key; chmod 600 %s"):format(path, path))
+  local exposed = tls_secret.exposed_key(path)
+  if exposed then
+    core.log("warn", ("other users of this machine can read %s, which holds a private key; chmod 600 %s"):format(exposed, exposed))
   end
   return core.go(function()
     local told_at, problem = 0, nil

@@ -6,6 +6,7 @@ local json = require("holt.json")
 local lists = require("holt.util.lists")
 local paths = require("holt.util.paths")
 local term = require("holt.cli.lib.term")
+local tls_secret = require("holt.util.tls_secret")
 local transfer = require("holt.cli.lib.transfer")
 
 local COLOURS = { revoked = "red", expired = "red", ["ends soon"] = "yellow", replaced = "dim", good = "green" }
@@ -87,8 +88,9 @@ local function tell_file(found, path)
   if found.has_key and not lists.find_by(found.certificates, "has_key", true) then
     term.say("warning: the private key in %s fits none of its certificates", path)
   end
-  if found.has_key and core.path_is_shared(path) then
-    term.say("warning: other users of this machine may read the private key in %s; chmod 600 %s", path, folder.quote(path))
+  local exposed = found.has_key and tls_secret.exposed_key(path)
+  if exposed then
+    term.say("warning: other users of this machine may read the private key in %s; chmod 600 %s", exposed, folder.quote(exposed))
   end
 end
 
@@ -149,6 +151,8 @@ return {
     local word = arguments[1]
     if not word then
       return show_issued(values)
+    elseif paths.exists(word .. "/tls.crt") then
+      return show_file(word, transfer.must(tls_secret.read(word)), values)
     end
     local text, why = paths.read(word)
     local is_file = ENDINGS[word:match("%.(%l+)$")]
