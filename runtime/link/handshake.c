@@ -225,9 +225,7 @@ static int check_hello(const struct holt_conn *conn, struct holt_err *err) {
   if (conn->takes_clients && holt_instance_check_member(identity, hello->name, err) != 0)
     return HOLT_EWRONGNAME;
   if (hello->boot == config->boot)
-    return holt_err_set(err, HOLT_ESELF,
-                        "node '%s' would be linked to itself; take its own address out of 'connect'",
-                        config->name);
+    return holt_err_set(err, HOLT_ESELF, "this is the address of node '%s' itself", config->name);
   if (strcmp(hello->channel, config->channel) != 0)
     return holt_err_set(
         err, HOLT_ECHANNEL,

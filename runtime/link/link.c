@@ -53,6 +53,10 @@ void holt__link_tell(struct holt_link *link, const struct holt_peer_notice *noti
 static HOLT_COLD void drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg, int why,
                            bool was_sent) {
   struct holt_links *links = link->links;
+  if (msg->type == HOLT_WIRE_EVENT && holt__seeds_is_vacant(link)) {
+    holt_msg_release(msg);
+    return;
+  }
   if (msg->is_quiet) {
     if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, was_sent);
     holt_msg_release(msg);
@@ -400,6 +404,7 @@ void holt__link_up(struct holt_link *link) {
     in->acked = 0; /* what the last connection was told may have been lost with it */
     in->is_ack_due = in->done > 0;
   }
+  holt__seeds_link_up(link);
   if (holt_list_is_empty(&link->peers)) holt__peer_new(links, link, "");
   holt__link_tell(link, &(struct holt_peer_notice){.event = HOLT_PEER_PEERID});
   HOLT_LIST_EACH(&link->peers, node, next) holt__peer_rest(HOLT_CONTAINER(node, struct holt_peer, link_node));
@@ -535,6 +540,7 @@ static HOLT_COLD int refuse_present(struct holt_link *link, enum holt_lane lane,
 static HOLT_COLD int room_if_absent(struct holt_link *link, enum holt_lane lane, size_t len) {
   struct holt_links *links = link->links;
   if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
+  if (holt__seeds_is_vacant(link)) return 0;
   bool is_full = is_absent_buffer_full(link, lane, len);
   bool has_memory = !holt__links_are_short(links, false, len);
   if (!is_full && has_memory) return 0;

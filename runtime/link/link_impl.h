@@ -8,6 +8,7 @@
  *   handshake.c  who takes whom, and from which number on
  *   proof.c      both sides prove the secret first, when there is one
  *   peer.c       one address that is dialled, with back-off
+ *   seeds.c      all addresses of a host name; what was found at each address
  *   limit.c      who is turned away, how often, and how that is told
  *   throttle.c   peers that flood are read less often
  *   shed.c       what goes first when all links together take too much memory
@@ -26,6 +27,7 @@
 #include "link/link.h"
 #include "link/msg.h"
 #include "link/roam.h"
+#include "link/seeds.h"
 
 #define HOLT_CONTROL_MAX (64 * 1024)  /* control bytes kept for a peer that reads nothing */
 #define HOLT_OUT_BATCH   (128 * 1024) /* bytes gathered for one write */
@@ -161,6 +163,12 @@ enum holt_peer_state {
   HOLT_PEER_ENDED    /* CLOSE is to be told */
 };
 
+/* How an attempt to link has ended. */
+struct holt_dial_result {
+  enum holt_seed_state state;
+  int code;
+};
+
 struct holt_peer {
   struct holt_links *links;
   struct holt_list node;      /* in links->peers, links->client_peers or links->ended */
@@ -176,6 +184,13 @@ struct holt_peer {
   uint64_t delay_ms;
   bool is_met;     /* by hearsay (holt_links_meet), else dialled for ever */
   uint64_t met_ms; /* when it was last heard of */
+
+  /* See seeds.c. */
+  struct holt_dial_result last;
+  struct holt_seed_name *seed_name; /* NULL unless the address has a host name. */
+  struct holt_probe *probe;         /* The probe that has made `conn`, or NULL. */
+  uint64_t parent_number;           /* The peer of the name that has led to this one, or 0. */
+  bool is_hidden;                   /* The owner of the links does not know of it. */
 };
 
 /* How often a limit was reached, and what has not been told of that. */
@@ -420,5 +435,18 @@ void holt__peer_rest(struct holt_peer *peer);
 /* The attempt or the link ended: wait, then dial again. */
 void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err);
 void holt__peer_end(struct holt_peer *peer);
+/* End the peer, and keep its link. */
+void holt__peer_detach(struct holt_peer *peer);
+
+/* seeds.c */
+void holt__seeds_start(struct holt_peer *peer);
+void holt__seeds_stop(struct holt_peer *peer);
+/* The peer's attempt or link has ended, and its state is still that of the attempt. */
+void holt__seeds_failed(struct holt_peer *peer, int code);
+/* Whether the link stands for no other node: it is that of a probe, or of this node's own address. Its buffer
+ * holds up no emit, and what it drops is no loss. */
+bool holt__seeds_is_vacant(const struct holt_link *link);
+/* Afterwards the link has no hidden peer. */
+void holt__seeds_link_up(struct holt_link *link);
 
 #endif /* HOLT_LINK_LINK_IMPL_H */

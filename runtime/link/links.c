@@ -91,13 +91,14 @@ static void farewell(void *arg) {
   for (struct holt_list *node; (node = holt_list_shift(&links->ended)) != NULL;) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
     struct holt_peer_notice notice = {.event = HOLT_PEER_CLOSE};
-    if (links->ops->on_peer != NULL) links->ops->on_peer(links->arg, peer, &notice);
+    if (links->ops->on_peer != NULL && !peer->is_hidden) links->ops->on_peer(links->arg, peer, &notice);
     free_peer(peer);
   }
 }
 
 void holt__links_tell(struct holt_peer *peer, const struct holt_peer_notice *notice) {
   struct holt_links *links = peer->links;
+  if (peer->is_hidden) return;
   if (links->ops->on_peer != NULL && peer->state != HOLT_PEER_ENDED)
     links->ops->on_peer(links->arg, peer, notice);
 }
@@ -179,9 +180,7 @@ void holt_links_disconnect(struct holt_links *links) {
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
     if (*peer->address == '\0') continue;
-    holt_list_remove(&peer->link_node); /* its link lives on, in case the other side dials */
-    peer->link = NULL;
-    holt__peer_end(peer);
+    holt__peer_detach(peer); /* its link lives on, in case the other side dials */
   }
   holt__roam_forget(links);
   close_conns(links, "closed", "the node disconnected");
@@ -241,7 +240,7 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
 struct holt_peer *holt__links_find_address(struct holt_links *links, const char *address) {
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
-    if (holt__link_is_ending(peer->link)) continue;
+    if (peer->is_hidden || holt__link_is_ending(peer->link)) continue;
     if (links->config.is_client || strcmp(peer->address, address) == 0) return peer;
   }
   return NULL;
@@ -266,6 +265,7 @@ int holt_links_connect(struct holt_links *links, const char *address, struct hol
   if (*out != NULL && is_new_choice && (*out)->delay_ms > 0) holt_peer_hurry(*out);
   if (*out == NULL) *out = dial_new(links, address);
   (*out)->is_met = false;
+  holt__seeds_start(*out);
   return 0;
 }
 
@@ -318,8 +318,12 @@ struct holt_link *holt_links_next(struct holt_links *links, struct holt_link *li
 }
 
 static struct holt_peer *peer_at(struct holt_links *links, struct holt_list *node) {
-  if (node == &links->peers) node = links->client_peers.next;
-  return node == &links->client_peers ? NULL : HOLT_CONTAINER(node, struct holt_peer, node);
+  for (;; node = node->next) {
+    if (node == &links->peers) node = links->client_peers.next;
+    if (node == &links->client_peers) return NULL;
+    struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
+    if (!peer->is_hidden) return peer;
+  }
 }
 
 struct holt_peer *holt_links_first_peer(struct holt_links *links) {

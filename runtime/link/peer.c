@@ -72,7 +72,7 @@ static void on_silence(struct holt_peer *peer) {
   holt_err_set(&notice.err, HOLT_ETIMEOUT,
                "%s takes connections and does not answer; is it a node of holt, and is its loop free?",
                peer->address);
-  if (holt_stream_shun(peer->conn->stream))
+  if (peer->probe != NULL || holt_stream_shun(peer->conn->stream))
     holt__conn_close(peer->conn, &notice.err, false); /* this starts the next attempt */
   else
     holt__links_tell(peer, &notice);
@@ -211,6 +211,12 @@ static bool is_given_up(const struct holt_peer *peer) {
   return peer->is_met && !holt_link_is_up(peer->link) && now - since > HOLT_MEET_MS;
 }
 
+void holt__peer_detach(struct holt_peer *peer) {
+  holt_list_remove(&peer->link_node);
+  peer->link = NULL;
+  holt__peer_end(peer);
+}
+
 /* A link whose node is known by name lives on, in case that dials; else the peer is all there is of it. */
 static void leave_to_others(struct holt_peer *peer) {
   if (peer->link->name[0] == '\0') {
@@ -218,19 +224,18 @@ static void leave_to_others(struct holt_peer *peer) {
     holt_peer_close(peer);
     return;
   }
-  holt_list_remove(&peer->link_node);
-  peer->link = NULL;
-  holt__peer_end(peer);
+  holt__peer_detach(peer);
 }
 
 void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err) {
   if (peer->state == HOLT_PEER_ENDED || peer->links->is_closed) return;
   stop_attempt(peer);
-  if (is_given_up(peer)) {
+  int code = err == NULL ? 0 : err->code;
+  holt__seeds_failed(peer, code);
+  if (peer->is_hidden || is_given_up(peer)) {
     leave_to_others(peer);
     return;
   }
-  int code = err == NULL ? 0 : err->code;
   if (code == HOLT_EDUPLICATE && holt_link_is_up(peer->link)) {
     peer->attempts = 0;
     peer->state = HOLT_PEER_RESTING;
@@ -266,6 +271,7 @@ void holt_peer_hurry(struct holt_peer *peer) {
 void holt__peer_end(struct holt_peer *peer) {
   if (peer->state == HOLT_PEER_ENDED) return;
   stop_attempt(peer);
+  holt__seeds_stop(peer);
   peer->state = HOLT_PEER_ENDED;
   holt_list_remove(&peer->node);
   holt_list_push(&peer->links->ended, &peer->node);
@@ -294,7 +300,7 @@ struct holt_link *holt_peer_link(const struct holt_peer *peer) {
   return peer->link != NULL && !holt__link_is_ending(peer->link) ? peer->link : NULL;
 }
 
-void holt_peer_close(struct holt_peer *peer) {
+static void close_link(struct holt_peer *peer) {
   struct holt_link *link = peer->link;
   if (peer->state == HOLT_PEER_ENDED || holt__link_is_ending(link)) return;
   if (link->conn != NULL && link->conn->state == HOLT_CONN_UP) {
@@ -308,4 +314,14 @@ void holt_peer_close(struct holt_peer *peer) {
   stop_attempt(peer);
   holt__roam_forget(peer->links);
   holt__link_doom(link);
+}
+
+void holt_peer_close(struct holt_peer *peer) {
+  close_link(peer);
+  if (peer->seed_name == NULL) return;
+  holt__seeds_stop(peer);
+  HOLT_LIST_EACH(&peer->links->peers, node, next) {
+    struct holt_peer *other = HOLT_CONTAINER(node, struct holt_peer, node);
+    if (other->is_met && other->parent_number == peer->number) close_link(other);
+  }
 }

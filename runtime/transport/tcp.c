@@ -63,6 +63,7 @@ static bool is_safe(const struct holt_transport *transport, const char *address)
 }
 
 static const struct holt_transport_ops tcp_ops = {.name = "tcp",
+                                                  .has_host_names = true,
                                                   .listen = holt__socket_listen,
                                                   .dial = holt__socket_dial,
                                                   .is_safe = is_safe,

@@ -89,8 +89,12 @@ static void tls_free(struct holt_transport *transport) {
   free(tls);
 }
 
-static const struct holt_transport_ops tls_ops = {
-    .name = "tls", .listen = tls_listen, .dial = tls_dial, .is_safe = is_safe, .free = tls_free};
+static const struct holt_transport_ops tls_ops = {.name = "tls",
+                                                  .has_host_names = true,
+                                                  .listen = tls_listen,
+                                                  .dial = tls_dial,
+                                                  .is_safe = is_safe,
+                                                  .free = tls_free};
 
 static int64_t now_s(struct holt_env *env) {
   return (int64_t)holt_env_wall_s(env);

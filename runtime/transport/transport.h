@@ -19,6 +19,7 @@ struct holt_transport_handle {
 
 struct holt_transport_ops {
   const char *name;
+  bool has_host_names; /* Its addresses are "host:port", and the env can look the host up. */
   int (*listen)(struct holt_transport *transport, const char *address, holt_accept_cb cb, void *arg,
                 struct holt_transport_handle **out, char actual[128], struct holt_err *err);
   /* Every failure arrives in `cb`, on a later turn; the handle is gone once `cb` has run. */

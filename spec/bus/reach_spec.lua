@@ -82,6 +82,26 @@ describe("node:ready outside a cluster", function()
     assert.equal(2, #node:peers())
   end)
 
+  it("counts the node's own address as reached, and keeps no events for it", function()
+    local list, count = { address(), address() }, 0
+    local a = make({ name = "a", listen = list[1], connect = list, buffer_max = 5, overflow = "error" })
+    local b = make({ name = "b", listen = list[2], connect = list })
+    local drops, errors = drops_of(a), {}
+    a.events:on("error", function(err) errors[#errors + 1] = err end)
+    b:on("n", function() count = count + 1 end)
+    assert.is_true(a:ready(PATIENCE))
+    assert.is_true(b:ready(PATIENCE))
+    assert.is_true(a:flush(PATIENCE))
+    for _ = 1, 20 do
+      assert(a:emit("n"))
+    end
+    test.wait_until("the events", function() return count == 20 end)
+    for _, peer in ipairs(a:status().peers) do
+      assert.is_true(peer.up)
+    end
+    assert.same({ {}, {} }, { drops, errors })
+  end)
+
   it("names the addresses that were not, and why", function()
     local one, two = address(), address()
     make({ name = "one", listen = one })

@@ -216,7 +216,6 @@ local REFUSALS = {
   wrong_version = true,
   name_in_use = true,
   max_peers = true,
-  self_connect = true,
   no_certificate = true,
   wrong_name = true,
   expired = true,
@@ -230,6 +229,10 @@ local REFUSALS = {
 function M.tells.backoff(node, peer, told)
   local err = told.err
   peer.problem = err and err.message or peer.problem
+  if err and err.code == "self_connect" then -- nodes may share one list of addresses, so this is no failure
+    peer.events:fire("backoff", told.attempt, told.delay, err)
+    return
+  end
   peer.refused = peer.refused or {} -- by address: a client has several
   if err and REFUSALS[err.code] and peer.refused[peer.address] ~= err.code then
     peer.refused[peer.address], peer.told_at = err.code, core.now()

@@ -63,7 +63,10 @@ end
 -- Whether an address is being dialled for the first time.
 function M.is_dialling(node)
   for _, status in ipairs(core.node_peers(node, true)) do
-    if status.connects == 0 and status.attempts == 0 and peers.of(node, status.number, status).wanted then
+    local is_untried = status.connects == 0 and status.attempts == 0
+    if status.probing then
+      return true
+    elseif is_untried and peers.of(node, status.number, status).wanted then
       return true
     end
   end
@@ -138,7 +141,10 @@ local function unlinked(node)
   local list = {}
   for _, status in ipairs(core.node_peers(node)) do
     local peer = peers.of(node, status.number, status)
-    if peer.wanted and status.connects == 0 then
+    local is_reached = status.connects > 0 or status.self
+    if status.probing then
+      list[#list + 1] = ("%s (some of its addresses have not answered yet)"):format(status.address)
+    elseif peer.wanted and not is_reached then
       list[#list + 1] = ("%s (%s)"):format(peer.wanted, peers.problem(node, status.number) or "no answer yet")
     end
   end
@@ -151,7 +157,7 @@ function Node:flush(timeout)
   local deadline = core.now() + (timeout or self.cluster_settings.request_timeout)
   while self:is_open() and M.is_dialling(self) do
     if core.now() >= deadline then
-      return errors.fail("timeout", "flush: no link yet to " .. unlinked(self))
+      return errors.fail("timeout", "flush: no link yet to " .. (unlinked(self) or "an address of a name"))
     end
     core.sleep(0.002)
   end

@@ -89,7 +89,7 @@ end
 
 ---What `holt status --json` shows.
 function Node:status()
-  local list = core.node_peers(self, true)
+  local list = lists.filter(core.node_peers(self, true), function(peer) return not peer.self end)
   for _, peer in ipairs(list) do
     peer.problem = peers.problem(self, peer.number)
     peer.number = nil

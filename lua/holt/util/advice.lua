@@ -63,7 +63,7 @@ return {
   schema_conflict = "Add fields instead of changing them. Or run `holt journal check NEW.proto --db FOLDER`, which names the first "
     .. "affected entry; --accept takes a schema that reads all entries.",
   script_error = "The message names the file and the line.",
-  self_connect = "Take the node's own address out of connect.",
+  self_connect = "The address is the node's own, and counts as reached.",
   stalled = "The peer is overloaded or paused, or its handlers wait. Look at that node.",
   store_lost = "A remote map's store was wiped, or is an older copy. map:resume() continues with what it has; map:clear() empties it.",
   stuck = "The run has used up its attempts, its code does not fit its records, or it has passed a limit. "

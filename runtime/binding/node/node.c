@@ -12,6 +12,7 @@
 #include "binding/events/emit.h"
 #include "binding/node/lua_transport.h"
 #include "binding/node/node_impl.h"
+#include "link/seeds.h"
 
 /* --- The box -------------------------------------------------------------------------------------- */
 
@@ -469,6 +470,14 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
   if (holt_link_is_client(link)) {
     lua_pushboolean(L, 1);
     lua_setfield(L, -2, "client");
+  }
+  if (holt_peer_is_own(peer)) {
+    lua_pushboolean(L, 1);
+    lua_setfield(L, -2, "self");
+  }
+  if (holt_peer_is_probing(peer)) {
+    lua_pushboolean(L, 1);
+    lua_setfield(L, -2, "probing");
   }
   if (status.id != 0) set_hex(L, "id", status.id);
   if (status.boot != 0) set_hex(L, "boot", status.boot);
