@@ -6,17 +6,17 @@ CONFORMANCE='spec/outside/conformance/[a-z]+_conformance_spec.lua' # needs only 
 slow=(
   'scripts/checks/raft-bugs' 'spec/fuzz/.*'
   'examples/(bugs|cache|gateway|orders)/[a-z]+_spec.lua'
-  'spec/bus/(crowd|delivery|graphs|links)_spec.lua'
+  'spec/bus/(crowd|delivery|graphs|host_names|links)_spec.lua'
   'spec/cli/(bad_input|commands|import|queue_cli|repl|shell|shell_verbs|up)_spec.lua'
   'spec/clients/(again_(changes|held|jobs|maps|objects|remote)|client_(fleet|histories|machines|kit|rights|verbs|workers))_spec.lua'
-  'spec/cluster/(deploys|disk|faults|formation|health|joiner|log_memory|members|old_copy|rolling|sick_process|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
+  'spec/cluster/(deploys|disk|faults|formation|growth|health|joiner|log_memory|members|old_copy|rolling|sick_process|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
   'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'
   'spec/compat/(api_upgrade|clients_upgrade|journal_upgrade|mixed|upgrade|verbs|workflow_upgrade)_spec.lua'
   'spec/http/(generated|libraries|monitor|nginx|run_timeline)_spec.lua'
   'spec/journal/journal_(beside|cli|damage|disk|health|key|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"
-  'spec/project/(docs|examples_faults|guide|install|layers|package|parts)_spec.lua'
+  'spec/project/(docs|examples_faults|guide|install|kubernetes|layers|package|parts)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/workflow/workflow_(operations|planted|races)_spec.lua'
 )

@@ -168,6 +168,7 @@ local ELSEWHERE = {
   ["docs/use/mqtt.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/use/bridges.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/run/containers.md"] = "spec/project/containers_spec.lua",
+  ["docs/run/kubernetes.md"] = "spec/project/kubernetes_spec.lua",
   ["docs/run/shell.md"] = "below",
   ["docs/use/simulation.md"] = "spec/kit/sim_spec.lua",
   ["docs/use/stand-ins.md"] = "spec/kit/sim_outside_spec.lua",

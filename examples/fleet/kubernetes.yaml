@@ -1,0 +1,146 @@
+# Three members and two workers. docs/run/kubernetes.md makes the secrets and the scripts that they mount.
+apiVersion: v1
+kind: Service
+metadata: { name: fleet }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # Members are ready only after they have found each other.
+  selector: { app: fleet-member }
+  ports:
+    - { name: links, port: 7001 }
+    - { name: https, port: 8080 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: member }
+spec:
+  serviceName: fleet
+  replicas: 3
+  podManagementPolicy: Parallel # The first member is not ready without the others.
+  selector:
+    matchLabels: { app: fleet-member }
+  template:
+    metadata:
+      labels: { app: fleet-member }
+    spec:
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext: { runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: fleet-member }
+      containers:
+        - name: holt
+          image: holt
+          imagePullPolicy: IfNotPresent
+          args:
+            - run
+            - /fleet/member.lua
+            - --name=$(POD_NAME)
+            - --listen=0.0.0.0:7001
+            - --advertise=$(POD_NAME).fleet:7001
+            - --connect=fleet:7001
+            - --keys=/keys
+            - --data=/var/lib/holt/data
+            - --http=0.0.0.0:8080
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: HOLT_HTTP_TOKEN
+              valueFrom: { secretKeyRef: { name: fleet-http, key: token } }
+          ports:
+            - { name: links, containerPort: 7001 }
+            - { name: https, containerPort: 8080 }
+          startupProbe: # A member reads its data before it answers.
+            httpGet: { scheme: HTTPS, port: https, path: /health }
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /health }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /ready }
+            periodSeconds: 2
+          resources:
+            requests: { cpu: 250m, memory: 512Mi }
+            limits: { memory: 512Mi }
+          volumeMounts:
+            - { name: scripts, mountPath: /fleet, readOnly: true }
+            - { name: keys, mountPath: /keys, readOnly: true }
+            - { name: data, mountPath: /var/lib/holt }
+      volumes:
+        - name: scripts
+          configMap: { name: fleet-scripts }
+        - name: keys
+          secret: { secretName: fleet-member, defaultMode: 0440 }
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 5Gi }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: member }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: fleet-member }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: worker }
+spec:
+  replicas: 2
+  selector:
+    matchLabels: { app: fleet-worker }
+  template:
+    metadata:
+      labels: { app: fleet-worker }
+    spec:
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext: { runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001 }
+      containers:
+        - name: holt
+          image: holt
+          imagePullPolicy: IfNotPresent
+          args:
+            - run
+            - /fleet/worker.lua
+            - --name=worker#$(POD_NAME)
+            - --connect=fleet:7001
+            - --keys=/keys
+            - --http=0.0.0.0:8080
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: HOLT_HTTP_TOKEN
+              valueFrom: { secretKeyRef: { name: fleet-http, key: token } }
+          ports:
+            - { name: https, containerPort: 8080 }
+          livenessProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /health }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /ready }
+            periodSeconds: 2
+          resources:
+            requests: { cpu: 100m, memory: 128Mi }
+            limits: { memory: 128Mi }
+          volumeMounts:
+            - { name: scripts, mountPath: /fleet, readOnly: true }
+            - { name: keys, mountPath: /keys, readOnly: true }
+      volumes:
+        - name: scripts
+          configMap: { name: fleet-scripts }
+        - name: keys
+          secret: { secretName: fleet-worker, defaultMode: 0440 }
