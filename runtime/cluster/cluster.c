@@ -303,11 +303,13 @@ static void init_modules(struct holt_cluster *c) {
   holt__hello_init(c);
   holt__requests_init(c);
   holt__membership_init(c);
+  holt__search_init(c);
   holt__bootstrap_init(c);
 }
 
 static void free_modules(struct holt_cluster *c) {
   holt__bootstrap_free(c);
+  holt__search_free(c);
   holt__membership_free(c);
   holt__requests_free(c);
   holt__hello_free(c);

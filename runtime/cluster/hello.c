@@ -35,6 +35,13 @@ uint8_t holt__hello_flags(const struct holt_cluster *c) {
   return (uint8_t)((c->config.can_lead ? HOLT__CAN_LEAD : 0) | (c->config.is_voter ? HOLT__IS_VOTER : 0));
 }
 
+static uint8_t all_flags(const struct holt_cluster *c, bool is_searching) {
+  uint8_t flags = holt__hello_flags(c) | HOLT__TAKES_PIECES;
+  if (c->closing_ms) flags |= HOLT__IS_CLOSING;
+  if (c->state == STATE_EMPTY && is_searching) flags |= HOLT__IS_SEARCHING;
+  return flags;
+}
+
 static void write_known(struct holt_cluster *c, struct holt_writer *body) {
   uint8_t count = 0;
   size_t at = body->len;
@@ -49,7 +56,7 @@ static void write_known(struct holt_cluster *c, struct holt_writer *body) {
 }
 
 /* Returned: the caller frees it. */
-static struct holt_writer new_head(const struct holt_cluster *c) {
+static struct holt_writer new_head(const struct holt_cluster *c, bool is_searching) {
   struct holt_writer body = {0};
   holt_write_u8(&body, HOLT__HELLO);
   holt_write_text8(&body, c->name);
@@ -61,14 +68,13 @@ static struct holt_writer new_head(const struct holt_cluster *c) {
   holt_write_u32(&body, c->identity.round);
   holt_write_u32(&body, c->config.members);
   holt_write_u8(&body, (uint8_t)c->state);
-  holt_write_u8(
-      &body, (uint8_t)(holt__hello_flags(c) | HOLT__TAKES_PIECES | (c->closing_ms ? HOLT__IS_CLOSING : 0)));
+  holt_write_u8(&body, all_flags(c, is_searching));
   holt_write_u8(&body, c->config.priority);
   return body;
 }
 
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
-  struct holt_writer body = new_head(c);
+  struct holt_writer body = new_head(c, to->awaits_search);
   uint64_t head_hash = holt_hash_bytes(0, body.data, body.len);
   write_known(c, &body);
   holt_write_u8(&body, HOLT_COLLECTIONS_VERSION);
@@ -83,7 +89,7 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
 /* A node outside our cluster reads only the head, and gets no head twice: its link stays idle. */
 void holt__hello_broadcast(struct holt_cluster *c) {
   c->hello->due_ms = holt__cluster_now(c) + HELLO_EVERY_MS;
-  struct holt_writer head = new_head(c);
+  struct holt_writer head = new_head(c, false);
   uint64_t head_hash = holt_hash_bytes(0, head.data, head.len);
   holt_writer_free(&head);
   HOLT__EACH_NEIGHBOUR(c, next) {
@@ -122,6 +128,7 @@ bool holt__hello_read_head(struct holt_cluster *c, struct holt__neighbour *next,
   next->is_voter = flags & HOLT__IS_VOTER && holt__rights_are_full(next);
   next->is_barred = flags & HOLT__IS_VOTER && !next->is_voter;
   next->is_closing = flags & HOLT__IS_CLOSING;
+  next->is_searching = flags & HOLT__IS_SEARCHING;
   next->has_hello = true;
   if (holt__neighbour_is_ours(c, next) && flags & HOLT__TAKES_PIECES) holt__lane_use_pieces(c, next);
   return true;

@@ -55,10 +55,14 @@ function M.problem(given, listens, origins)
   end
 end
 
----Merge the settings `client` and `cluster_name`, which a flag or a variable can give, into the option `cluster`. A client by this way
----drops the options of members, so that one script serves as both.
+---Merge the settings `client`, `join_only` and `cluster_name`, which a flag or a variable can give, into the option `cluster`. A client by
+---this way drops the options of members, so that one script serves as both.
 ---@param settings table Changed; the script's table `cluster` is not.
 function M.merge(settings)
+  if settings.join_only and settings.cluster then
+    settings.cluster = tables.merged({ join = {} }, settings.cluster)
+    settings.cluster.members = nil
+  end
   if not settings.client and not (settings.cluster and (settings.cluster_name or settings.client == false)) then
     return
   end

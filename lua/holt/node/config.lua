@@ -55,6 +55,7 @@ M.rules = {
   request_timeout = { "seconds", default = 5 },
   cluster = { "table" },
   client = { "boolean" },
+  join_only = { "boolean" },
   cluster_name = { "string" },
   secret = { "string", is_hidden = true },
   data = { "string" },

@@ -14,6 +14,7 @@
 ---@field channel? string Only nodes of the same channel link with each other. Default "holt".
 ---@field insecure? boolean Listen outside this machine without encryption.
 ---@field keys? string Use TLS, with this PEM file: the node's certificate and private key, and the certificate of its authority.
+---Or a folder that has them as `tls.crt`, `tls.key` and `ca.crt`.
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
@@ -70,6 +71,7 @@
 ---@field secret? string
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
+---@field join_only? boolean Never begin a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
 ---@field http_reuse_port? boolean Share that port with other nodes of this machine that set it too.
@@ -301,6 +303,7 @@ function Peer:close() end
 
 ---The state of the link: `up`, `address`, `name`, `id`, `boot`, `buffered`, `buffered_bytes`, `acknowledged`, `received`, `dropped`,
 ---`attempts`, `connects`, `encrypted`, and `certificate_until`, the end of the other node's certificate in seconds since 1970.
+---`self` is true if the address is this node's own, and `probing` while further addresses of its name are tried for the first time.
 ---@return table|nil
 ---@return holt.Error? err closed
 function Peer:status() end

@@ -87,6 +87,7 @@ struct holt_cluster {
   struct holt__requests *requests;
   struct holt__membership *membership;
   struct holt__bootstrap *bootstrap;
+  struct holt__search *search;
   struct holt__drive *drive;
 };
 

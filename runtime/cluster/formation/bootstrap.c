@@ -172,6 +172,8 @@ static void pledge(struct holt_cluster *c) {
   HOLT_ASSERT(!identity->was_member);
   if (!choose(c, &conf) || !can_be_led(c, &conf)) return;
   if (holt__conf_place(&conf, c->self) < 0) return;
+  char reason[HOLT__REASON_BYTES];
+  if (holt__search_goes_on(c, reason)) return;
   HOLT__EACH_NEIGHBOUR(c, next) {
     if (is_candidate(c, next) && next->round > identity->round) identity->round = next->round;
   }
@@ -185,6 +187,7 @@ static void pledge(struct holt_cluster *c) {
     identity->pledge.set = 0;
     return;
   }
+  holt__search_report(c);
   holt__cluster_move(c, STATE_PLEDGED);
   holt__hello_broadcast(c);
 }

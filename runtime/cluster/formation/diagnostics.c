@@ -66,13 +66,20 @@ static const char *is_or_are(const struct names *names) {
 }
 
 /* "2 of the 3 nodes … are here: n1, n2", and the nodes that are here in vain */
-static void say_who_is_here(const struct holt_cluster *c, char *out, size_t cap) {
+static void say_who_is_here(struct holt_cluster *c, char *out, size_t cap) {
   struct names here = {0}, barred = {0};
   add_name(&here, c->node_name);
   HOLT__EACH_NEIGHBOUR(c, next) {
     if (!holt__neighbour_is_ours(c, next) || next->wanted != c->config.members) continue;
     if (next->is_voter) add_name(&here, next->name);
     if (next->is_barred) add_name(&barred, next->name);
+  }
+  char reason[HOLT__REASON_BYTES];
+  bool could_begin = c->state == STATE_EMPTY && here.count >= c->config.members;
+  if (could_begin && holt__search_goes_on(c, reason)) {
+    snprintf(out, cap, "it begins no cluster yet, because the cluster '%s' may exist already: %s", c->name,
+             reason);
+    return;
   }
   int len = snprintf(out, cap, "%u of the %u nodes that begin the cluster '%s' are here: %s", here.count,
                      c->config.members, c->name, here.text);

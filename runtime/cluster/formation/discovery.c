@@ -10,7 +10,9 @@
 
 void holt_cluster_link_up(struct holt_cluster *c, struct holt_link *link) {
   if (c->is_closed || holt__neighbour_by_link(c, link)) return;
-  holt__hello_send(c, holt__neighbour_add(c, link));
+  struct holt__neighbour *next = holt__neighbour_add(c, link);
+  holt__search_update(c);
+  holt__hello_send(c, next);
 }
 
 void holt_cluster_link_down(struct holt_cluster *c, struct holt_link *link) {
@@ -66,6 +68,7 @@ static void meet_members(struct holt_cluster *c) {
 }
 
 void holt__formation_tick(struct holt_cluster *c) {
+  holt__search_update(c);
   if (holt__hello_is_due(c)) {
     pace_links(c);
     meet_members(c);
@@ -94,6 +97,7 @@ void holt__formation_on_hello(struct holt_cluster *c, struct holt__neighbour *ne
   if (!holt__neighbour_is_ours(c, next)) return;
   holt__bootstrap_note_member(c, next);
   holt__hello_read_rest(c, next, in);
+  holt__search_update(c);
   bool is_known = before.has_hello && before.id == next->id;
   if (is_known && before.cluster_id == next->cluster_id && before.pledge == next->pledge) return;
   holt__hello_send(c, next);

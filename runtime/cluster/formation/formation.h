@@ -9,6 +9,9 @@
 void holt__formation_tick(struct holt_cluster *c);
 void holt__formation_on_hello(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in);
 
+void holt__search_init(struct holt_cluster *c);
+void holt__search_free(struct holt_cluster *c);
+
 void holt__bootstrap_init(struct holt_cluster *c);
 void holt__bootstrap_free(struct holt_cluster *c);
 void holt__bootstrap_on_void(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in);

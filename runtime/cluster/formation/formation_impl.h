@@ -4,6 +4,17 @@
 
 #include "cluster/formation/formation.h"
 
+/* --- search.c ------------------------------------------------------------------------------------------ */
+
+enum { HOLT__REASON_BYTES = 200 };
+
+/* Call this whenever the neighbours have changed, before the next hello, and on each tick. */
+void holt__search_update(struct holt_cluster *c);
+/* Whether this empty node may still find a cluster, and so must not begin one. Then `reason` says why. */
+bool holt__search_goes_on(struct holt_cluster *c, char reason[HOLT__REASON_BYTES]);
+/* This node has pledged: warn once if its seeds suggest that it was meant to join. */
+void holt__search_report(struct holt_cluster *c);
+
 /* --- bootstrap.c --------------------------------------------------------------------------------------- */
 
 /* A member of a cluster that this node is in no part of yet. */

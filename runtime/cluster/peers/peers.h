@@ -40,6 +40,8 @@ struct holt__neighbour {
   uint8_t version;          /* that the neighbour supports, see version.c */
   uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
   uint32_t load;            /* see holt__serving_load; also 0 if it does not say */
+  bool is_searching;        /* it is empty, and may still find a cluster at its seeds */
+  bool awaits_search;       /* our hellos tell it the same of this node */
   bool can_lead, is_voter;
   bool is_barred;                 /* it would vote, but the rules of its certificate do not allow it */
   bool bars_us;                   /* it says the same of this node */
