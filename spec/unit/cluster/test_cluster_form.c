@@ -407,9 +407,10 @@ static void a_member_that_is_back_at_once_is_told_that_it_will_be_let_in(void **
   for (int i = 0; i < 3; i++) start(room, i, 3);
   for (int i = 0; i < 3; i++) ready(room, i, 10000);
   room->on_cluster = note_name_refusal;
-  kill_one(room, 2);
-  start(room, 2, 3);
-  ready(room, 2, 20000);
+  int follower = leader_of(room) == 2 ? 1 : 2;
+  kill_one(room, follower);
+  start(room, follower, 3);
+  ready(room, follower, 20000);
   assert_int_equal(name_refusal.code, HOLT_ENAMEINUSE);
   if (!strstr(name_refusal.message, "before a restart, it is let in shortly"))
     fail_msg("%s", name_refusal.message);
