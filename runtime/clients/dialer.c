@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "link/roam.h"
 
-enum { LASTED_MS = 1000, REACHED_MS = 1000 };
+enum { LASTED_MS = 1000, REACHED_MS = 1000, LATE_MS = 5 };
 enum { ROUND_MS = 400 }; /* within it a round has begun all its dials */
 
 #define EACH_ADDRESS(d, a)                                                                                   \
@@ -110,6 +110,7 @@ static void on_dialled(void *arg, struct holt_stream *stream, const struct holt_
   address->dial = NULL;
   if (d->present == NULL) {
     d->present = address;
+    d->overlap_ms = 0;
     holt_links_dialled(d->links, address->text, stream, err);
   } else if (stream == NULL) {
     address->failed_ms = now_ms(d);
@@ -198,6 +199,12 @@ static uint64_t draw_pause_ms(const struct holt__dialer *d) {
 
 static const char *dial(void *arg, uint64_t *delay_ms) {
   struct holt__dialer *d = arg;
+  bool is_late = d->overlap_ms != 0 && now_ms(d) > d->overlap_ms + LATE_MS;
+  d->overlap_ms = 0;
+  if (is_late) { /* The own loop stood still, and may not have seen that the last dial has succeeded. */
+    *delay_ms = 1;
+    return NULL;
+  }
   struct holt_link_status link;
   holt_link_status(holt_links_first(d->links), &link);
   if (choose(d, false) == NULL) begin_round(d, d->rounds + 1);
@@ -209,6 +216,7 @@ static const char *dial(void *arg, uint64_t *delay_ms) {
   d->reached = NULL;
   start_dial(address);
   *delay_ms = ROUND_MS / d->count + draw_pause_ms(d);
+  d->overlap_ms = now_ms(d) + *delay_ms;
   return address->text;
 }
 

@@ -34,7 +34,8 @@ struct holt__dialer {
   bool has_served;               /* a member has, since the addresses were last forgotten */
   struct holt__address *reached; /* by a probe: it is dialled first until `reached_ms` is long ago */
   uint64_t reached_ms;
-  char problem[380]; /* of the last node that refused, or could not be reached */
+  uint64_t overlap_ms; /* When the next dial is due while the last one has no answer; 0 if it has one. */
+  char problem[380];   /* of the last node that refused, or could not be reached */
 };
 
 void holt__dialer_init(struct holt__dialer *dialer, struct holt_env *env, struct holt_links *links);

@@ -13,7 +13,7 @@ struct holt_dialer_ops {
   bool (*add)(void *arg, const char *address);
   /* The peer is closed: forget the addresses, and end the dials. */
   void (*forget)(void *arg);
-  /* Begin a dial. Returns its address (borrowed), or NULL if all addresses are being dialled. Unless
+  /* Begin a dial. Returns its address (borrowed), or NULL if no dial is to begin just now. Unless
    * holt_links_dialled is called before, the next call follows after `delay_ms`. */
   const char *(*dial)(void *arg, uint64_t *delay_ms);
   /* What holt_links_dialled began has ended. `has_others`: the address is a name, and has more addresses that

@@ -29,6 +29,26 @@ describe("a fleet of clients", function()
     assert.equal(CLIENTS, follower:eval("node:barrier() and node:counter('writes'):get()"))
   end)
 
+  it("moves with one dial, although the loop of the client stands still meanwhile", function()
+    local shop = fleet.start()
+    local follower = shop:member("follower")
+    local client = test.start({ name = "c", listen = false, connect = { follower }, script = [[
+      node = require("holt").node { cluster = { name = "fleet", client = true, election_timeout = 10 } }
+      assert(node:ready(60))
+      dials = 0
+      node:peers()[1]:on("reconnect", function() dials = dials + 1 end)
+      function kill_and_stall(pid)
+        os.execute("kill -KILL " .. pid)
+        for _ = 1, 6 do os.execute("sleep 0.2") end -- The watchdog turns the loop once after each.
+      end
+    ]] })
+    client:wait_for("dials and #node:members() == 3")
+    client:eval(("kill_and_stall(%d)"):format(follower.process:pid()))
+    follower:wait()
+    client:wait_for("node:counter('writes'):add(1)")
+    assert.equal(1, client:eval("dials"))
+  end)
+
   it("leaves no link, peer or session behind, whether its clients close or are killed", function()
     local shop = fleet.start({ client_timeout = 3 })
     shop:open(30)
