@@ -60,6 +60,9 @@ static void give_up(struct holt_peer *peer) {
                peer->state == HOLT_PEER_SHAKING ? "%s took the connection and gave no answer within %.3g s"
                                                 : "cannot connect to %s: no answer within %.3g s",
                peer->address, (double)peer->link->redial_ms / 1000);
+  if (peer->conn != NULL && holt_transport_tls_is_queued(peer->conn->stream))
+    holt_err_set(&err, HOLT_ETIMEOUT, "%s is busy with the TLS handshakes of others (handshake_timeout)",
+                 peer->address);
   if (peer->state == HOLT_PEER_SHAKING && peer->conn != NULL)
     holt__conn_close(peer->conn, &err, false); /* which leads to the next attempt */
   else

@@ -242,6 +242,7 @@ static void a_node_leaves_a_queue_that_does_not_move(void **state) {
   holt_link_pace(holt_peer_link(dial(&n1, "n0:7000")), 500, 1000);
   holt_sim_run(room, 12000);
   assert_int_equal(n1.notices[HOLT_PEER_CONNECT], 2);
+  assert_non_null(strstr(n1.last_err.message, "handshake_timeout"));
 }
 
 static void the_newest_goes_first_when_the_queue_is_stale(void **state) {
