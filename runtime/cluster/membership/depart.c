@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/checkup.h"
 #include "cluster/clock.h"
 #include "cluster/hello.h"
 #include "cluster/membership/membership_impl.h"
@@ -71,10 +72,12 @@ static struct others count_others(struct holt_cluster *c) {
   return found;
 }
 
-/* The transfer target with the longest log; 0: no other member is closing, so the core may choose. */
+/* The healthiest transfer target with the longest log; 0: no other member is closing, so the core may choose.
+ */
 static uint64_t choose_successor(struct holt_cluster *c) {
   struct holt_raft_status status;
   uint64_t best = 0, match = 0;
+  enum holt_health best_health = HOLT_FAILED;
   bool is_free = true;
   holt_raft_status(c->raft, &status);
   for (size_t i = 0; i < status.peer_count; i++) {
@@ -86,7 +89,10 @@ static uint64_t choose_successor(struct holt_cluster *c) {
     for (uint32_t k = 0; k < c->machine.conf.count; k++) {
       const struct holt_raft_member *member = &c->machine.conf.members[k];
       if (member->id != id || member->role != HOLT_RAFT_VOTER || !member->can_lead) continue;
-      if (!holt__neighbour_by_id(c, id) || status.peers[i].match < match) continue;
+      enum holt_health health = holt__checkup_of(c, id).health;
+      if (!holt__neighbour_by_id(c, id) || health > best_health) continue;
+      if (health == best_health && status.peers[i].match < match) continue;
+      best_health = health;
       best = id;
       match = status.peers[i].match;
     }

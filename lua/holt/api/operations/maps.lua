@@ -127,6 +127,7 @@ local function feed(call, request, stream)
       is_open = stream:send(schema.render(change, CHANGE), { id = watch.revision })
     else
       is_open = watch.revision == told or stream:send(nil, { id = watch.revision })
+      call:check_health(request)
       must(call.node:ready(QUIET)) -- it outlasts an election
     end
     told = watch.revision
