@@ -37,6 +37,9 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field machines holt.test.sim.Machines
 ---@field scenario holt.Scenario
 ---@field stand_ins table<integer|string, holt.test.sim.Service>
+---@field settings holt.test.sim.Settings
+---@field is_calm? boolean No more faults or changes are drawn.
+---@field is_disturbed? boolean A fault or change has happened.
 ---@field busy_lanes table<string, true> The lanes in which a change is under way.
 ---@field skipped table<table, true> The changes that were not possible at their time.
 ---@field failure? { kind: string, message: string, at: integer } Failures of one kind count as the same while a schedule is shrunk.

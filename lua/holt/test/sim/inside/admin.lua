@@ -20,7 +20,7 @@ function commands.status(node)
   if not node.cluster_settings.has_cluster then
     return {}
   end
-  local problem, status = monitor.unready(node), core.cluster_status(node)
+  local problem, status = monitor.unready(node), assert(core.cluster_status(node))
   if problem or status.role == "client" then
     return { problem = problem }
   elseif status.role == "learner" and not node.cluster_settings.stays_learner then
