@@ -5,6 +5,7 @@
 -- @module holt.test.sim.changes.members
 local faults = require("holt.test.sim.faults")
 local lists = require("holt.util.lists")
+local merged = require("holt.util.tables").merged
 local operator = require("holt.test.sim.changes.operator")
 
 local M = {}
@@ -55,7 +56,22 @@ local function survey(run, nodes)
   return statuses
 end
 
--- Without data folders a cluster begins anew when all its members have restarted.
+-- This is --join-only. Without data folders a cluster must be able to begin anew, after all its members have restarted.
+local function forbid_bootstrap(run, node, cluster)
+  if cluster and run.settings.data ~= false then
+    node.options = merged(node.options, { join_only = true })
+  end
+end
+
+-- From their next start on, the clients of a member also dial its copy.
+local function introduce(run, copy, model)
+  for _, node in ipairs(run.nodes) do
+    if node.is_client and lists.find(node.connect, model.name) then
+      node.connect = lists.joined(node.connect, { copy.name })
+    end
+  end
+end
+
 local function await_join(run, node, cluster)
   local joined = operator.ready(run, node, operator.insist).cluster
   if not (cluster and joined) then
@@ -63,7 +79,7 @@ local function await_join(run, node, cluster)
   elseif joined.id == cluster.id then
     run:tell(node.name .. " has joined the cluster")
   elseif joined.name == cluster.name and run.settings.data ~= false then
-    run:fail(("%s has begun a second cluster"):format(node.name), "second cluster")
+    run:fail(("%s is in a second cluster"):format(node.name), "second cluster")
   end
 end
 
@@ -88,6 +104,8 @@ function M.add(run, change)
   local node = run:add { name = change.target, connect = connect, script = model.script, source = model.source, previous = model.previous,
     args = model.args, env = model.env, options = model.options, is_client = false, is_copy = true }
   table.insert(run.scenario.nodes, node.name)
+  forbid_bootstrap(run, node, statuses[model].cluster)
+  introduce(run, node, model)
   run:start(node)
   await_join(run, node, statuses[model].cluster)
   return true
@@ -108,9 +126,7 @@ local function removable(run, statuses)
 end
 
 -- From their next start on, the nodes that dialled the removed member dial all remaining members.
-local function forget(run, removed)
-  lists.remove(run.nodes, removed)
-  lists.remove(run.scenario.nodes, removed.name)
+local function redirect(run, removed)
   for _, node in ipairs(run.nodes) do
     if lists.find(node.connect, removed.name) then
       local names = lists.set(lists.joined(node.connect, lists.pluck(others(run, node), "name")))
@@ -152,6 +168,7 @@ function M.remove(run, change)
   end
   local voters = statuses[node].voters
   run.is_disturbed = true
+  redirect(run, node)
   if voters and (change.is_variant or #voters < REDUNDANT_SIZE) then
     run:tell(node.name .. " is told to leave the cluster")
     if operator.insist(run, node.name .. " has left", function() return operator.ask(run, node, "leave") end).problem then
@@ -161,7 +178,8 @@ function M.remove(run, change)
   run:tell(node.name .. " is stopped for good")
   node.fault = nil
   faults.stop(run, node)
-  forget(run, node)
+  lists.remove(run.nodes, node)
+  lists.remove(run.scenario.nodes, node.name)
   if voters then
     expel(run, node, voters)
   end
@@ -188,6 +206,7 @@ function M.replace(run, change)
   local cluster = statuses[node].cluster
   node.fault = change
   faults.wipe(run, node)
+  forbid_bootstrap(run, node, cluster)
   change:last(run)
   if node.fault == change then
     node.fault = nil
