@@ -43,6 +43,7 @@ local function read_file(folder, file)
   elseif not text:find(file.label .. "-----", 1, true) then
     return errors.fail("invalid", ("%s must hold %s, as PEM text (-----BEGIN …)"):format(path, file.holds))
   end
+  text = text:gsub("\r\n?", "\n")
   local _, damage = core.keys_read(text)
   if damage then
     return errors.fail(damage.code, ("%s: %s"):format(path, damage.message))
