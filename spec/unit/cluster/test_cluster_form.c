@@ -404,13 +404,15 @@ static void note_name_refusal(void *arg, const struct holt_cluster_notice *notic
 static void a_member_that_is_back_at_once_is_told_that_it_will_be_let_in(void **state) {
   (void)state;
   struct room *room = room_new(4);
+  room->stations[0].priority = 10; /* The refusal needs a link to the leader, and n3 dials n1. */
   for (int i = 0; i < 3; i++) start(room, i, 3);
   for (int i = 0; i < 3; i++) ready(room, i, 10000);
+  holt_sim_run(room->sim, 10000);
+  assert_int_equal(leader_of(room), 0);
   room->on_cluster = note_name_refusal;
-  int follower = leader_of(room) == 2 ? 1 : 2;
-  kill_one(room, follower);
-  start(room, follower, 3);
-  ready(room, follower, 20000);
+  kill_one(room, 2);
+  start(room, 2, 3);
+  ready(room, 2, 20000);
   assert_int_equal(name_refusal.code, HOLT_ENAMEINUSE);
   if (!strstr(name_refusal.message, "before a restart, it is let in shortly"))
     fail_msg("%s", name_refusal.message);
