@@ -118,7 +118,7 @@ describe("an empty node", function()
       s:add({ name = "a", script = script, connect = { "n1" } })
       s:run(30)
       assert.matches("is refused (wrong_secret)", problem(s, "a"), 1, true)
-      assert.is_true(s:eval("a", "node:peers()[1]:close() return node:ready(1)"))
+      assert.is_true(s:eval("a", "node:peers()[1]:close() return node:ready(2)"))
     end)
   end)
 
