@@ -4,6 +4,13 @@
 
 #include "cluster/membership/membership.h"
 
+/* The member that an operator has named. */
+struct holt__target {
+  char name[HOLT_NAME_MAX + 2]; /* A name that is cut to this size matches no member. */
+  bool needs_lookup;
+  uint64_t id;
+};
+
 struct holt__membership {
   /* recovery.c */
   struct holt_err damage; /* its code is 0 once the listeners know it */
@@ -24,9 +31,8 @@ struct holt__membership {
   /* operator.c: one request of each kind is under way at most. */
   struct holt_cluster_request *leaving, *transferring, *removing;
   struct holt_list refused; /* further requests, which the next tick answers */
-  uint64_t removing_id, transferring_id;
+  struct holt__target to_remove, successor;
   uint64_t transfer_from; /* the leader when the transfer was asked for */
-  bool is_transfer_bad;   /* no member has the name that was asked for */
   uint64_t work_asked_ms;
 
   /* depart.c */

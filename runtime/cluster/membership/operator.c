@@ -1,7 +1,9 @@
 /* operator.c - the changes that callers ask for at this node: leave, remove a member, transfer the lead.
  *
  * Each is tried again until it has happened, or its deadline has come. A leader that leaves hands over first.
- */
+ * After a restart the applied membership is older than that of the log, so it alone decides nothing. */
+#include <stdio.h>
+
 #include "cluster/membership/membership_impl.h"
 
 static bool take_place(struct holt_cluster *c, struct holt_cluster_request **place,
@@ -16,6 +18,29 @@ static bool take_place(struct holt_cluster *c, struct holt_cluster_request **pla
   *place = request;
   c->membership->work_asked_ms = 0;
   return true;
+}
+
+static bool knows_members(const struct holt_cluster *c) {
+  struct holt_raft_status status;
+  if (!c->raft || c->state == STATE_FAILED) return true; /* It will learn no more. */
+  if (!holt_cluster_has_state(c)) return false;
+  holt_raft_status(c->raft, &status);
+  return holt_cluster_is_ready(c) || c->machine.applied >= status.conf_index;
+}
+
+/* Errors: HOLT_EAGAIN while the members are not known; HOLT_ENOTFOUND. */
+static int look_up(struct holt_cluster *c, struct holt__target *target) {
+  if (!target->needs_lookup) return 0;
+  if (!knows_members(c)) return HOLT_EAGAIN;
+  target->id = holt_cluster_member_id(c, target->name);
+  target->needs_lookup = target->id == 0;
+  return target->id == 0 ? HOLT_ENOTFOUND : 0;
+}
+
+static void set_target(struct holt_cluster *c, struct holt__target *target, const char *name) {
+  *target = (struct holt__target){.needs_lookup = name != NULL};
+  if (name) snprintf(target->name, sizeof target->name, "%s", name);
+  (void)look_up(c, target); /* The next tick repeats a lookup that fails. */
 }
 
 void holt__operator_cancel(struct holt_cluster *c, struct holt_cluster_request *request) {
@@ -33,30 +58,35 @@ void holt_cluster_transfer(struct holt_cluster *c, struct holt_cluster_request *
                            uint64_t timeout_ms) {
   struct holt__membership *m = c->membership;
   if (!take_place(c, &m->transferring, request, timeout_ms)) return;
-  m->transferring_id = name ? holt_cluster_member_id(c, name) : 0;
-  m->is_transfer_bad = name && m->transferring_id == 0;
+  set_target(c, &m->successor, name);
   m->transfer_from = c->leader;
 }
 
 void holt_cluster_remove(struct holt_cluster *c, struct holt_cluster_request *request, const char *name,
                          uint64_t timeout_ms) {
   if (!take_place(c, &c->membership->removing, request, timeout_ms)) return;
-  c->membership->removing_id = holt_cluster_member_id(c, name);
+  set_target(c, &c->membership->to_remove, name);
 }
 
-static bool has_others(const struct holt_cluster *c) {
-  for (uint32_t i = 0; i < c->machine.conf.count; i++) {
-    const struct holt_raft_member *member = &c->machine.conf.members[i];
-    if (member->role == HOLT_RAFT_VOTER && member->id != c->self) return true;
-  }
+static bool has_other_voter(const struct holt_cluster *c, const struct holt_raft_conf *conf) {
+  for (uint32_t i = 0; i < conf->count; i++)
+    if (conf->members[i].role != HOLT_RAFT_LEARNER && conf->members[i].id != c->self) return true;
   return false;
+}
+
+/* Whether other voters may count on this node, so that it must not discard its state on its own. */
+static bool needs_consent(const struct holt_cluster *c) {
+  const struct holt_raft_conf *latest = holt_raft_conf(c->raft);
+  if (c->state == STATE_JOINING) return holt__conf_place(latest, c->self) >= 0;
+  if (c->state != STATE_MEMBER) return false;
+  return has_other_voter(c, latest) || has_other_voter(c, &c->machine.conf);
 }
 
 static void work_on_leaving(struct holt_cluster *c) {
   if (!c->raft) {
     holt__cluster_move(c, STATE_LEFT);
     holt__membership_answer(&c->membership->leaving, 0);
-  } else if (c->state != STATE_MEMBER || !has_others(c)) { /* There is no member to ask. */
+  } else if (!needs_consent(c)) {
     holt__removal_finish(c);
   } else if (holt_cluster_is_leader(c)) {
     holt__leadership_transfer(c, 0);
@@ -67,25 +97,26 @@ static void work_on_leaving(struct holt_cluster *c) {
 
 static void work_on_transfer(struct holt_cluster *c) {
   struct holt__membership *m = c->membership;
-  bool is_done =
-      m->transferring_id ? c->leader == m->transferring_id : c->leader && c->leader != m->transfer_from;
-  if (is_done || m->is_transfer_bad) {
-    holt__membership_answer(&m->transferring, is_done ? 0 : HOLT_ENOTFOUND);
+  int rc = look_up(c, &m->successor);
+  if (rc == HOLT_EAGAIN) return;
+  bool is_done = m->successor.id ? c->leader == m->successor.id : c->leader && c->leader != m->transfer_from;
+  if (is_done || rc != 0) {
+    holt__membership_answer(&m->transferring, rc);
     return;
   }
-  holt__leadership_transfer(c, m->transferring_id);
+  holt__leadership_transfer(c, m->successor.id);
 }
 
 static void work_on_removal(struct holt_cluster *c) {
   struct holt__membership *m = c->membership;
-  if (m->removing_id == 0) {
-    holt__membership_answer(&m->removing, HOLT_ENOTFOUND);
-  } else if (holt__conf_place(&c->machine.conf, m->removing_id) < 0) {
-    holt__membership_answer(&m->removing, 0);
+  int rc = look_up(c, &m->to_remove);
+  if (rc == HOLT_EAGAIN) return;
+  if (rc != 0 || holt__conf_place(&c->machine.conf, m->to_remove.id) < 0) {
+    holt__membership_answer(&m->removing, rc);
   } else if (holt_cluster_is_leader(c)) {
-    holt__change_remove(c, m->removing_id);
+    holt__change_remove(c, m->to_remove.id);
   } else {
-    holt__removal_ask(c, m->removing_id);
+    holt__removal_ask(c, m->to_remove.id);
   }
 }
 
