@@ -87,7 +87,11 @@ describe("node:ready outside a cluster", function()
     local a = make({ name = "a", listen = list[1], connect = list, buffer_max = 5, overflow = "error" })
     local b = make({ name = "b", listen = list[2], connect = list })
     local drops, errors = drops_of(a), {}
-    a.events:on("error", function(err) errors[#errors + 1] = err end)
+    a.events:on("error", function(err)
+      if err.code ~= "duplicate" then -- The two nodes may dial each other at the same time.
+        errors[#errors + 1] = err
+      end
+    end)
     b:on("n", function() count = count + 1 end)
     assert.is_true(a:ready(PATIENCE))
     assert.is_true(b:ready(PATIENCE))
