@@ -14,7 +14,7 @@
 #include "clients/client_impl.h"
 #include "link/roam.h"
 
-enum { DOUBLINGS_MAX = 3 };
+enum { ELECTION_FACTOR = 3, DOUBLINGS_MAX = 3 };
 enum { LINGER_MS = 1000 }; /* at a member that closes, for calls and requests under way */
 enum { PROBE_LEAST_MS = 500, PROBE_MOST_MS = 30000 };
 
@@ -246,6 +246,18 @@ static void link_down(struct holt_clients_end *end, struct holt_link *link) {
   enter(c, HOLT__DIALLING);
 }
 
+/* Whether the member lacks only a leader, and is linked to enough voters to elect one. */
+static bool is_electing(const struct holt_cluster_view *view) {
+  uint32_t voters = 0, linked = 0;
+  if (view->is_ready || view->is_closing || view->is_ailing) return false;
+  for (uint32_t i = 0; i < view->count; i++) {
+    if (view->members[i].role == HOLT_RAFT_LEARNER) continue;
+    voters++;
+    linked += view->members[i].is_linked;
+  }
+  return linked > voters / 2;
+}
+
 /* A client soon leaves a node that is catching up with the cluster, if another address is left to try.
  * Otherwise its patience doubles after each round through all addresses, since a move does not mend a lost
  * majority. */
@@ -253,6 +265,8 @@ static bool is_tired(const struct holt_client *c) {
   uint32_t choices = c->dialer.count, rounds = choices > 0 ? c->moves / choices : 0;
   uint64_t patience_ms = c->dialer.silence_ms << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);
   if (c->unwell_ms == 0 || (holt__is_served(c) && (choices < 2 || c->life != HOLT__RUNNING))) return false;
+  /* No other member has a leader either, and a fleet that moved would slow the election down. */
+  if (rounds == 0 && holt__is_served(c) && is_electing(&c->view)) patience_ms *= ELECTION_FACTOR;
   if (choices < 2 && patience_ms < LINGER_MS) patience_ms = LINGER_MS;
   if (c->state == HOLT__WAITING && c->cluster_id != 0 && c->moves + 1 < choices) patience_ms /= 8;
   if (c->state == HOLT__SERVED && c->view.is_closing && rounds == 0)
