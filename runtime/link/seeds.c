@@ -369,10 +369,24 @@ void holt_links_each_seed(struct holt_links *links, holt_seed_cb cb, void *arg) 
   }
 }
 
+static void note_other_node(void *has_other, const struct holt_seed *seed) {
+  if (seed->state != HOLT_SEED_OWN && seed->state != HOLT_SEED_LINKED) *(bool *)has_other = true;
+}
+
+/* Whether the peer's name has an address at which a node is still to come. The buffer is kept for that node.
+ */
+static bool awaits_other_node(const struct holt_peer *peer) {
+  bool has_other = false;
+  if (peer->seed_name != NULL && uses_probes(peer->seed_name))
+    each_address(peer->seed_name, note_other_node, &has_other);
+  return has_other;
+}
+
 bool holt__seeds_is_vacant(const struct holt_link *link) {
   if (link->name[0] != '\0' || holt_list_is_empty(&link->peers)) return false;
   const struct holt_peer *peer = HOLT_CONTAINER(link->peers.next, struct holt_peer, link_node);
-  return peer->is_hidden || holt_peer_is_own(peer);
+  if (peer->is_hidden) return true;
+  return holt_peer_is_own(peer) && !awaits_other_node(peer);
 }
 
 bool holt_peer_is_own(const struct holt_peer *peer) {
