@@ -189,6 +189,28 @@ describe("after the only clock was wrong, a schedule", function()
     s:wait_output("c1", "schedule 'billing' .* waits")
   end)
 
+  sim("that release 0.3 has run repeats none of those runs while the clock is a week behind", 1, 0, function(s)
+    s:eval(1, "assert(node:map('holt.schedules'):set('billing', { due = ..., node = 'old', plan = 'every 10 s' })) plan(10)", START - 1)
+    assert_running(s)
+    s:skew(1, -7 * DAY)
+    s:run(60)
+    assert.equal(0, runs(s, 0, START - 1))
+    s:skew(1, 0)
+    s:run(11)
+    assert_running(s)
+  end)
+
+  for members = 0, 1 do
+    sim(("that began in 1970 has missed nothing from before its start, with %d members"):format(members), members, 0, function(s)
+      s:skew(1, -START)
+      s:eval(1, "plan(10, 'all')")
+      s:run(5)
+      s:skew(1, 0)
+      assert_running(s)
+      assert.equal(0, runs(s, DAY, START))
+    end)
+  end
+
   sim("repeats no run however often the clock is set #slow", 1, 2, function(s)
     s:each("plan(10, ...)", ({ "all", "skip" })[s.seed % 2 + 1])
     for _ = 1, 40 do
@@ -224,6 +246,18 @@ for _, skew in ipairs { YEAR, -START } do
   end)
 end
 
+sim("an export keeps the limit of a snooze, if that comes first", 1, 0, function(s)
+  s:eval(1, [[
+    local queue, now = node:queue("q"), node:time()
+    assert(queue:put("limit") and queue:reserve():snooze({ at = now + 1000, at_most = 10 }))
+    assert(queue:put("time") and queue:reserve():snooze({ at = now + 20, at_most = 1000 }))
+    assert(node:queue("copy"):import(queue:export()))]])
+  for ready = 0, 2 do
+    s:run(8)
+    assert.equal(ready, s:eval(1, "return node:queue('copy'):size()"))
+  end
+end)
+
 describe("on real processes", function()
   local function start(name, cluster, connect, program)
     local script = ("node = require('holt').node { cluster = { %s } }"):format(cluster)
@@ -253,6 +287,18 @@ describe("on real processes", function()
     assert.matches("member   b [^\n]*clock 75%d%d s behind", shell(a, "status"))
     c:eval("require('holt.core').skew_wall(0)")
     c:wait_for("node:status().cluster.clock_wrong == false")
+  end)
+
+  releases.one("HOLT_OLD", "a member that reaches only a leader of release 0.3 has a time", function(old)
+    local hub = start("hub", "members = 2", nil, old)
+    local function start_spoke(name, cluster, program)
+      local script = ("node = require('holt').node { cluster = { members = 2, %s } }"):format(cluster)
+      local node = test.start { name = name, script = script, connect = { hub }, program = program, listen = false }
+      node:wait_for("node:ready(1)")
+      return node
+    end
+    start_spoke("voter", "can_lead = false", old)
+    start_spoke("learner", "voter = false"):wait_for("node:time(1)")
   end)
 
   releases.one("HOLT_OLD", "nodes of two releases share a schedule, and workflows sleep", function(old)

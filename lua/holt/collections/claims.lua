@@ -127,7 +127,7 @@ end
 ---@param due integer
 ---@return holt.Claims
 function M.add(entry, first, due)
-  local spans = spans_of(entry, ASSUMED)
+  local spans = spans_of(entry, math.max(0, entry.due)) -- The time has passed `due`, so an older release may have run all before it.
   spans[#spans + 1] = { first, due }
   return entry_of(spans, due)
 end

@@ -233,6 +233,10 @@ function M.next_jobs(view, now)
       from = job.from,
       history = M.history_of(job, now),
     }
+    local limit = seconds_of(job.limit_ms)
+    if limit and now + limit < list[i].at then -- An export has one end for each wait, so it takes the earlier one.
+      list[i].delay, list[i].at = limit, nil
+    end
   end
   return list
 end

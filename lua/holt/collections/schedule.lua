@@ -182,7 +182,12 @@ local function last_of(self)
   end
   self.found = found
   local is_other = found.plan and found.plan ~= self.plan
-  return counts_from(position, is_other and began_at(self) or found.since, now), now
+  local was_clock_unset = position < clock.EARLIEST and now >= clock.EARLIEST
+  local since = found.since
+  if is_other or was_clock_unset then
+    since = began_at(self)
+  end
+  return counts_from(position, since, now), now
 end
 
 -- Claim the due time that runs next after `last`. True: only this node has claimed it. False: another node was faster.

@@ -389,6 +389,7 @@ function core.object_past(box, since, prefix) end
 ---@field traceback? string
 ---@field delay_ms? integer
 ---@field at_ms? integer
+---@field limit_ms? integer The longest time that it still waits for `at_ms`.
 ---@field age_ms? integer
 ---@field lease_ms? integer
 ---@field holder? integer

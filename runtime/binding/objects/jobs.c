@@ -1,7 +1,7 @@
 /* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
  *
  * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
- * tenant, reply, from, error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder, history. */
+ * tenant, reply, from, error, traceback, delay_ms, at_ms, limit_ms, age_ms, lease_ms, holder, history. */
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
 
@@ -80,6 +80,7 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
     set_integer(L, "holder", job->holder);
   } else if (job->at_ms != 0) {
     set_integer(L, "at_ms", job->at_ms);
+    if (job->left_ms > 0) set_integer(L, "limit_ms", job->left_ms);
   } else if (job->left_ms > 0) {
     set_integer(L, "delay_ms", job->left_ms);
   }

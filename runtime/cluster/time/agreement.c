@@ -6,7 +6,8 @@
  * - A voter is absent: it counts as showing the cluster's time so far. So a minority never moves that time.
  * - A member starts: it takes the time of another member. If none has one, it waits for all linked voters,
  *   which must be a majority.
- * - A voter runs release 0.3 or earlier: its clock is left out. */
+ * - A voter runs release 0.3 or earlier: its clock is left out. If it leads, a member that reaches no
+ *   majority takes its own clock, as that release does. */
 #include "cluster/time/agreement.h"
 
 #include <stdlib.h>
@@ -54,7 +55,8 @@ static void add_voter(struct holt_cluster *c, struct ballot *ballot, uint64_t id
     ballot->origins_ms[ballot->count++] = origin_of(c, next);
 }
 
-static void take_median(struct holt_cluster *c) {
+/* False: too few voters have answered. */
+static bool take_median(struct holt_cluster *c) {
   const struct holt_clock_report *present = &c->time->clock.present;
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
   struct ballot ballot = {0};
@@ -63,8 +65,8 @@ static void take_median(struct holt_cluster *c) {
     if (role != HOLT_RAFT_LEARNER && role != HOLT_RAFT_DEMOTED) add_voter(c, &ballot, conf->members[i].id);
   }
   const int64_t *previous_ms = present->state == HOLT_TIME_UNKNOWN ? NULL : &present->cluster_origin_ms;
-  if (ballot.count + ballot.old <= ballot.absent + ballot.unanswered) return;
-  if (!previous_ms && ballot.unanswered > 0) return;
+  if (ballot.count + ballot.old <= ballot.absent + ballot.unanswered) return false;
+  if (!previous_ms && ballot.unanswered > 0) return false;
   for (uint32_t i = 0; previous_ms && i < ballot.absent + ballot.unanswered; i++)
     ballot.origins_ms[ballot.count++] = *previous_ms;
   HOLT_ASSERT(ballot.count <= conf->count);
@@ -73,6 +75,7 @@ static void take_median(struct holt_cluster *c) {
   holt_day_clock_set(&c->time->clock,
                      holt_clock_median(ballot.origins_ms, ballot.count, previous_ms, present->now_ms),
                      do_all_report ? HOLT_TIME_AGREED : HOLT_TIME_PARTIAL);
+  return true;
 }
 
 static void take_from_any_voter(struct holt_cluster *c) {
@@ -91,7 +94,9 @@ const struct holt_day_clock *holt__time_clock(struct holt_cluster *c) {
   const struct holt__neighbour *leader = holt__neighbour_by_id(c, c->leader);
   if (leader && holt_day_clock_follow(clock, &leader->clock)) return clock;
   if (clock->present.state == HOLT_TIME_UNKNOWN) take_from_any_voter(c);
-  take_median(c);
+  bool has_old_leader = leader && leader->version < FIRST_VERSION;
+  if (!take_median(c) && has_old_leader)
+    holt_day_clock_set(clock, clock->present.own_origin_ms, HOLT_TIME_PARTIAL);
   return clock;
 }
 
