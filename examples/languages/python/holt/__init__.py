@@ -37,6 +37,7 @@ __all__ = [
 
 _PATIENCE = 2.0  # a member that is silent for so long is left; it doubles with each round through the members
 _POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
+_SIGNAL_TICK = 0.25  # A signal that reaches another thread is handled only when the main thread wakes.
 _TICK = 0.05  # between two looks at the leases
 _LEAVING = 10.0  # the most that a stop waits for the cluster, after `drain`
 _ECHO = 0.5  # a signal that comes again so soon is the same one, sent to the process and to its group
@@ -544,7 +545,8 @@ class Worker:
 
     def wait(self) -> None:
         """Wait until the worker has stopped. Raises the error that has stopped it, such as a refused token."""
-        self._ended.wait()
+        while not self._ended.wait(_SIGNAL_TICK):
+            pass
         if self._error:
             raise self._error
 
