@@ -106,6 +106,8 @@ static void job_done(struct holt_file_job *job, int status) {
   if (failed != 0) {
     uint64_t first = d->first_waiting;
     d->first_waiting = 0;
+    /* A probe or a note has no write that waits, but the owner must learn that the disk has failed. */
+    if (first == 0 && !holt_err_is_shortage(failed)) first = d->last_added + 1;
     if (first != 0) tell(d, first, failed);
   } else if (saved != d->told) {
     d->told = saved;
