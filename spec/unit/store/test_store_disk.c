@@ -333,6 +333,23 @@ static void a_disk_that_fails_is_told_once_and_never_written_again(void **state)
   end(&m);
 }
 
+static void a_probe_tells_nothing_but_a_failed_disk(void **state) {
+  (void)state;
+  struct member m;
+  begin_sim(&m, 4);
+  write_entry(&m, 1);
+  wait_told(&m, 1);
+  holt_store_probe(m.store);
+  holt_sim_run(m.sim, 100);
+  assert_int_equal(m.calls, 1);
+  holt_sim_disk_fail(disk_of(&m), HOLT_FILE_SYNC, 0, HOLT_EIO, 0);
+  holt_store_probe(m.store);
+  holt_sim_run(m.sim, 100);
+  assert_int_equal(m.failed_with, HOLT_EIO);
+  assert_int_equal(m.failed_from, 2);
+  end(&m);
+}
+
 /* A host that writes, truncates, takes snapshots, drops and dies, again and again. */
 static uint64_t live_and_die(uint64_t seed, unsigned *deaths) {
   struct member m;
@@ -426,6 +443,7 @@ int main(void) {
       T(without_room_the_first_lost_write_is_named_and_the_store_goes_on_later),
       T(without_room_a_note_waits_for_the_next_write),
       T(a_disk_that_fails_is_told_once_and_never_written_again),
+      T(a_probe_tells_nothing_but_a_failed_disk),
       T(whatever_a_host_dies_of_its_store_comes_back_and_a_seed_gives_one_run),
       T(a_store_in_memory_answers_on_a_later_turn_and_keeps_nothing),
   };
