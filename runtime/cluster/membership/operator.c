@@ -78,7 +78,6 @@ static bool has_other_voter(const struct holt_cluster *c, const struct holt_raft
 static bool needs_consent(const struct holt_cluster *c) {
   const struct holt_raft_conf *latest = holt_raft_conf(c->raft);
   if (c->state == STATE_JOINING) return holt__conf_place(latest, c->self) >= 0;
-  if (c->state != STATE_MEMBER) return false;
   return has_other_voter(c, latest) || has_other_voter(c, &c->machine.conf);
 }
 
@@ -88,7 +87,7 @@ static void work_on_leaving(struct holt_cluster *c) {
     holt__membership_answer(&c->membership->leaving, 0);
   } else if (!needs_consent(c)) {
     holt__removal_finish(c);
-  } else if (holt_cluster_is_leader(c)) {
+  } else if (c->state == STATE_MEMBER && holt_cluster_is_leader(c)) {
     holt__leadership_transfer(c, 0);
   } else {
     holt__removal_ask(c, c->self);

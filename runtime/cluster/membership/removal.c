@@ -62,6 +62,10 @@ void holt__removal_on_gone(struct holt_cluster *c, const struct holt__neighbour 
   const struct holt__neighbour *leader = c->leader ? holt__neighbour_by_id(c, c->leader) : NULL;
   uint64_t id = holt_read_u64(in);
   if (in->failed || id != c->self) return;
+  if (c->state == STATE_FAILED) { /* It keeps its data, unless it has asked to leave. */
+    if (c->raft && c->membership->leaving) holt__removal_finish(c);
+    return;
+  }
   if (!leader || leader == from || leader->state != STATE_MEMBER) holt__removal_accept(c);
 }
 

@@ -624,6 +624,27 @@ static void one_node_alone_is_a_cluster_of_one_on_disk(void **state) {
   }
 }
 
+static void a_failed_member_has_left_only_when_the_others_have_removed_it(void **state) {
+  (void)state;
+  struct story story;
+  struct waiting leave = {0};
+  struct holt_cluster_status status;
+  begin_story(&story, 5);
+  int leader = leader_of(story.room);
+  struct holt_cluster *c = cluster_of(story.room, (leader + 1) % 3);
+  contradict(c);
+  holt_sim_run(story.room->sim, 100);
+  assert_int_equal(c->state, STATE_FAILED);
+  prepare(&leave);
+  holt_cluster_leave(c, &leave.request, 5000);
+  assert_true(wait(story.room, &leave, 6000));
+  assert_int_equal(leave.code, 0);
+  holt_cluster_status(cluster_of(story.room, leader), &status);
+  assert_int_equal(status.member_count, 2);
+  holt_writer_free(&leave.answer);
+  room_free(story.room);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(one_node_alone_is_a_cluster_of_one_on_disk),
@@ -633,6 +654,7 @@ int main(void) {
       cmocka_unit_test(a_full_disk_holds_up_its_own_member_only),
       cmocka_unit_test(a_majority_without_room_acknowledges_nothing_and_goes_on_later),
       cmocka_unit_test(what_others_dropped_is_remembered_though_the_disk_was_full_when_it_was_told),
+      cmocka_unit_test(a_failed_member_has_left_only_when_the_others_have_removed_it),
       cmocka_unit_test(segments_behind_the_snapshot_are_removed),
       cmocka_unit_test(a_newcomer_without_room_joins_once_there_is_some),
       cmocka_unit_test(a_missing_file_keeps_a_member_from_starting_and_makes_it_no_other_one),
