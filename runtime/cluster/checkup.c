@@ -22,7 +22,7 @@ struct holt__checkup {
   uint64_t reported_ms;
   uint32_t reports_left;
   bool is_warned;      /* The log has said that this member is sick. */
-  bool is_raft_warned; /* Raft takes some member for sick. */
+  bool is_raft_warned; /* Raft has a report about some member. */
 };
 
 void holt__checkup_init(struct holt_cluster *c) {
@@ -150,7 +150,7 @@ void holt__checkup_on_report(struct holt_cluster *c, struct holt__neighbour *fro
   if (in->failed) return;
   bool is_new = diagnosis.cause != from->diagnosis.cause;
   from->diagnosis = diagnosis;
-  from->sync_ms = sync_ms;
+  from->sync_ms = holt__rights_are_full(from) ? sync_ms : 0; /* It can delay elections. */
   if (is_new && diagnosis.cause == HOLT_CAUSE_DISK && holt__rights_are_full(from)) holt__disk_probe(c);
 }
 
@@ -169,18 +169,28 @@ static bool is_any_sick(struct holt_cluster *c) {
   return c->checkup->meter.state.health != HOLT_HEALTHY;
 }
 
-/* A member that is not linked must not count as the healthier one. */
+/* A vote takes two syncs in a row, so even a healthy disk can be too slow for the election time-out. */
+static uint32_t own_sync_for_raft(const struct holt_cluster *c) {
+  uint32_t sync_ms = c->checkup->meter.last_sync_ms;
+  return sync_ms > c->config.election_ms / 3 ? sync_ms : 0;
+}
+
+/* A member that is not linked must not count as the healthier one. Nor must a member of 0.3, which cannot
+ * lead with a slow disk, and does not say whether it has one. */
 static void tell_raft(struct holt_cluster *c) {
   bool has_sick = is_any_sick(c);
-  if (!has_sick && !c->checkup->is_raft_warned) return;
-  c->checkup->is_raft_warned = has_sick;
+  bool has_report = has_sick || own_sync_for_raft(c) > 0;
+  if (!has_report && !c->checkup->is_raft_warned) return;
+  c->checkup->is_raft_warned = has_report;
   for (uint32_t i = 0; c->raft && i < holt_raft_conf(c->raft)->count; i++) {
     struct holt_raft_event event = {.type = HOLT_RAFT_EV_HEALTH,
                                     .id = holt_raft_conf(c->raft)->members[i].id};
     const struct holt__neighbour *next = holt__neighbour_by_id(c, event.id);
     if (event.id == c->self) {
       event.health = health_for_raft(c);
-      event.sync_ms = c->checkup->meter.sync_ms;
+      event.sync_ms = own_sync_for_raft(c);
+    } else if (next && next->version < HOLT__HEALTH_VERSION) {
+      event.health = has_sick ? HOLT_SLOW : HOLT_HEALTHY;
     } else if (next) {
       event.health = next->diagnosis.health;
       event.sync_ms = next->sync_ms;

@@ -6,6 +6,8 @@
  * - The next leader continues from the last time stamp in its log. So while there are later deadlines, an
  *   entry records the time every ten seconds: a change of leaders delays them by no more than that.
  * - A leader that hands over or closes records the time first, so an orderly change costs only its election.
+ * - The leader can commit nothing, as when most disks hang: the time stops, as it does without a leader.
+ *   Otherwise leases would run out while no holder can get or renew them.
  *
  * The time of day:
  * - A job waits for a time of day, and the cluster's time (time/agreement.c) or the job's limit has come:
@@ -16,12 +18,15 @@
 
 #include "cluster/clock.h"
 
-enum { CLOCK_EVERY_MS = 100, CLOCK_NOTED_MS = 10000 };
+enum { CLOCK_EVERY_MS = 100, CLOCK_NOTED_MS = 10000, STUCK_MS = 1500 };
 
 struct holt__clock {
   uint64_t stamp_index, alarm_index; /* of this leader's last entry for each of the two times; 0: none */
   uint64_t stamped_ms;               /* when the entry at stamp_index was proposed */
   uint64_t applied_ms;               /* when the last entry was applied here; 0: never */
+  uint64_t term, commit;             /* of this leader at its last tick */
+  uint64_t
+      stops_ms; /* the time from here on does not count, unless an entry is committed; 0: no entry waits */
 };
 
 void holt__clock_init(struct holt_cluster *c) {
@@ -33,6 +38,24 @@ void holt__clock_free(struct holt_cluster *c) {
 }
 
 /* --- Elapsed time -------------------------------------------------------------------------------------- */
+
+static void stop_while_stuck(struct holt_cluster *c) {
+  struct holt__clock *clock = c->clock;
+  struct holt_raft_status raft;
+  uint64_t now = holt__cluster_now(c);
+  holt_raft_status(c->raft, &raft);
+  bool has_moved = raft.term != clock->term || raft.commit != clock->commit;
+  clock->term = raft.term;
+  clock->commit = raft.commit;
+  if (raft.role != HOLT_RAFT_LEADER || raft.commit == raft.last) {
+    clock->stops_ms = 0;
+  } else if (has_moved || clock->stops_ms == 0) {
+    clock->stops_ms = now + STUCK_MS;
+  } else if (now > clock->stops_ms) {
+    holt_raft_hold_stamps(c->raft, now - clock->stops_ms);
+    clock->stops_ms = now;
+  }
+}
 
 static void pass_time(struct holt_cluster *c) {
   struct holt__clock *clock = c->clock;
@@ -109,9 +132,10 @@ static void ring_alarm(struct holt_cluster *c) {
 
 void holt__clock_tick(struct holt_cluster *c) {
   if (c->state != STATE_MEMBER || !holt_cluster_is_leader(c)) {
-    c->clock->stamp_index = c->clock->alarm_index = 0;
+    c->clock->stamp_index = c->clock->alarm_index = c->clock->stops_ms = 0;
     return;
   }
+  stop_while_stuck(c);
   pass_time(c);
   ring_alarm(c);
 }

@@ -33,7 +33,8 @@ static void measure_disk(struct holt_health_meter *m, const struct holt_health_s
   if (m->last.is_syncing) m->syncing_ms += step_ms;
   if (sample->syncs != m->last.syncs) {
     bool was_slow = m->syncing_ms >= DISK_SLOW * m->unit_ms;
-    m->sync_ms = was_slow ? (uint32_t)least(m->syncing_ms, SYNC_MOST * m->unit_ms) : 0;
+    m->last_sync_ms = (uint32_t)least(m->syncing_ms, SYNC_MOST * m->unit_ms);
+    m->sync_ms = was_slow ? m->last_sync_ms : 0;
     m->syncing_ms = 0;
   }
   if (!sample->is_syncing) m->syncing_ms = 0;

@@ -46,6 +46,7 @@ struct holt_health_meter {
   struct holt_diagnosis state;
   struct holt_diagnosis symptom; /* What the last sample shows by itself. It is never worse than `state`. */
   uint32_t sync_ms;              /* Duration of the last sync if that was slow, else 0. */
+  uint32_t last_sync_ms;         /* The same for any sync, as far as the samples show it. */
   uint64_t unit_ms;
 
   struct holt_health_sample last;

@@ -20,7 +20,8 @@ void holt__raft_on_health(struct holt_raft *r, const struct holt_raft_event *eve
     if (id != event->id && holt__raft_conf_find(&r->conf, id) >= 0) r->reports[kept++] = r->reports[i];
   }
   r->report_count = kept;
-  if (event->health == HOLT_HEALTHY || holt__raft_conf_find(&r->conf, event->id) < 0) return;
+  if (event->health == HOLT_HEALTHY && event->sync_ms == 0) return;
+  if (holt__raft_conf_find(&r->conf, event->id) < 0) return;
   HOLT_ASSERT(kept < HOLT_RAFT_MEMBERS_MAX);
   r->reports[r->report_count++] = (struct holt__raft_report){event->id, event->sync_ms, event->health};
 }

@@ -10,6 +10,11 @@ uint64_t holt_raft_stamp_ms(const struct holt_raft *r, uint64_t now_ms) {
   return stamp > r->stamp_seen_ms ? stamp : r->stamp_seen_ms;
 }
 
+void holt_raft_hold_stamps(struct holt_raft *r, uint64_t duration_ms) {
+  HOLT_ASSERT(r->role == HOLT_RAFT_LEADER);
+  r->stamp_base_ms -= duration_ms; /* It may wrap around; its sum with the time in office does not. */
+}
+
 uint64_t holt__raft_stamp(const struct holt_raft *r) {
   return holt_raft_stamp_ms(r, r->now_ms);
 }

@@ -242,6 +242,52 @@ describe("a slow member with the highest priority", function()
   end
 end)
 
+describe("a cluster whose disks all hang", function()
+  for _, size in ipairs({ 1, 3 }) do
+    scenario("runs the job of a reserve afterwards, with members = " .. size, { nodes = size, args = { tostring(size) } }, function(s)
+      s:eval("n1", "assert(mail:put(0) and mail:reserve():ack() and mail:put(1))")
+      s:run(1)
+      for _, node in ipairs(s.nodes) do
+        s:hang_disk(node)
+      end
+      s:go("n1", "work()")
+      s:run(4 + 20 * s:random())
+      for _, node in ipairs(s.nodes) do
+        s:heal_disk(node)
+      end
+      s:run(20)
+      assert_each_ran_once(s, 1)
+    end)
+  end
+
+  scenario("names the disk to long polls for a lock and a result", { nodes = 1, args = { "1" } }, function(s)
+    s:eval("n1", "node:lock('l', { ttl = 60 }):detach() node:queue('r', { keep = 60 }):put(1, { id = 'a' })")
+    s:go("n1", [[lock = { ask("/v1/locks/l/acquire", '{"wait":20}') }]])
+    s:go("n1", [[result = { ask("/v1/queues/r/results", '{"wait":20,"ids":["a"]}') }]])
+    s:run(1)
+    s:hang_disk("n1")
+    s:go("n1", "stock:set('a', 1)")
+    s:run(15)
+    for _, poll in ipairs({ "lock", "result" }) do
+      local answer = s:eval("n1", poll)
+      assert.equal(503, answer[1])
+      assert.matches("its disk", answer[2])
+    end
+  end)
+end)
+
+describe("members whose syncs are nearly slow", function()
+  scenario("elect a leader in a few terms", {}, function(s, roles)
+    slow_all(s, 0.47)
+    s:go(roles.other, "write_on()")
+    s:run(8)
+    local before = term(s, roles.other)
+    s:crash(roles.leader)
+    s:eval(roles.other, "assert(stock:set('pear', 1, { timeout = 25 }))")
+    assert.is_true(term(s, roles.other) <= before + 3)
+  end)
+end)
+
 for _, size in ipairs({ 3, 5 }) do
   describe(size .. " members with syncs of 1 s", function()
     local given = { nodes = size, args = { tostring(size) } }

@@ -63,7 +63,7 @@ end
 -- Give back what a reserve without a caller has got, or may yet get.
 local function undo(visibility, job, err)
   if not job and type(err) == "table" and err.outcome then
-    job = err:outcome(visibility)
+    job = jobs.await_reserve(err, visibility)
   end
   if job then
     jobs.give_back(job)

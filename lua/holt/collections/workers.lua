@@ -200,7 +200,7 @@ end
 -- The results of a lease, once it is known whether a job was leased.
 local function certain(self, job, err)
   if not job and err and err.outcome then
-    return err:outcome(self.queue.policy.visibility)
+    return jobs.await_reserve(err, self.queue.policy.visibility)
   end
   return job, err
 end

@@ -39,6 +39,7 @@ return {
       end)
       if not lock or call.has_left then
         local _ <close> = lock
+        call:check_health(request)
         fail("closed", "lock '%s': the wait was cut short by a stop or a reload; ask again", request.name)
       end
       return { lease = lock:detach(), fence = lock.fence }

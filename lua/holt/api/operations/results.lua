@@ -29,6 +29,9 @@ local function results(call, request, ids, default)
   local list = call:wait(request.wait, function(seconds)
     return (must(queue:results(ids, tables.merged(call:reading(request), { wait = seconds }))))
   end) or {}
+  if call.has_left then
+    call:check_health(request)
+  end
   local stored
   for _, found in ipairs(list) do
     if found.state == "unknown" then
