@@ -137,6 +137,7 @@ void holt__raft_become_follower(struct holt_raft *r, uint64_t term, uint64_t lea
     r->incoming.index = 0; /* chunks of two leaders never mix */
   r->role = HOLT_RAFT_FOLLOWER;
   r->leader = leader;
+  if (leader != 0) r->settled_term = term;
   r->transfer_to = 0;
   holt__raft_reset_election_timer(r);
 }
@@ -165,7 +166,16 @@ static void won(struct holt_raft *r) {
     holt__raft_become_leader(r);
 }
 
+/* Such a majority can repeat a split election sooner than a slow disk would decide it. */
+static bool has_quick_majority_answered(const struct holt_raft *r) {
+  uint32_t quick = 0;
+  for (uint32_t i = 0; i < r->conf.count; i++)
+    if (holt__raft_write_ms(r, r->conf.members[i].id) == 0) quick |= 1u << i;
+  return holt__raft_conf_majority(&r->conf, quick & (r->granted | r->refused));
+}
+
 static void count_votes(struct holt_raft *r) {
+  if (r->role == HOLT_RAFT_CANDIDATE && has_quick_majority_answered(r)) r->settled_term = r->term;
   if (holt__raft_conf_majority(&r->conf, r->granted))
     won(r);
   else if (holt__raft_conf_blocked(&r->conf, r->refused) && !is_early(r))

@@ -109,6 +109,7 @@ struct holt_raft {
   uint64_t conf_index;
   struct holt__raft_report reports[HOLT_RAFT_MEMBERS_MAX];
   size_t report_count;
+  uint64_t settled_term; /* the last term whose election needs no more votes from slow disks */
 
   /* candidate */
   uint32_t granted, refused; /* bits by place in conf */

@@ -93,6 +93,7 @@ void holt__raft_become_leader(struct holt_raft *r) {
   HOLT_ASSERT(r->role != HOLT_RAFT_LEADER);
   r->role = HOLT_RAFT_LEADER;
   r->leader = r->options.self;
+  r->settled_term = r->term;
   r->transfer_to = r->yield_at_ms = 0;
   r->is_lease_void = r->is_in_the_way = false;
   r->round = r->lease_round = 0;

@@ -250,7 +250,8 @@ static void on_time(struct holt_raft *r) {
   if (r->now_ms < r->election_at_ms) return;
   if (r->known > r->commit && !r->is_installing)
     holt__raft_commit_to(r, r->known); /* so that it can be read without a leader */
-  if (holt__raft_may_campaign(r) && !holt__raft_awaits_votes(r)) {
+  bool is_election_open = r->settled_term != r->term && holt__raft_awaits_votes(r);
+  if (holt__raft_may_campaign(r) && !is_election_open) {
     holt__raft_campaign(r, !HOLT_BUG(118), false);
     return;
   }
