@@ -41,7 +41,7 @@ struct holt_health_sample {
   bool is_syncing, has_shortage, is_held, has_failed;
 };
 
-/* The caller may read the first four fields. */
+/* The caller may read the first five fields. */
 struct holt_health_meter {
   struct holt_diagnosis state;
   struct holt_diagnosis symptom; /* What the last sample shows by itself. It is never worse than `state`. */
