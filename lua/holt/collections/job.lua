@@ -208,27 +208,6 @@ function Job:nack(opts)
   return finish(self, "nack", OP.nack, opts.timeout and { timeout = opts.timeout }, M.nack_args(self, opts))
 end
 
-local LATE_RESERVE = 3600 -- the most seconds to wait for a reserve that has no caller
-
----The job of a reserve whose outcome is unknown, if it comes in that time. A later job is given back: its lease may still hold, because
----the cluster's clock stops during an outage.
----@param unknown holt.Error
----@param seconds number
----@return holt.Job|nil
----@return any err
-function M.await_reserve(unknown, seconds)
-  local job, err = unknown:outcome(seconds)
-  if type(err) == "table" and err.code == "unknown" then
-    core.go_quiet(function()
-      local late = unknown:outcome(LATE_RESERVE)
-      if late then
-        M.give_back(late)
-      end
-    end)
-  end
-  return job, err
-end
-
 ---Give the job back unprocessed: it is ready at once or after `delay` seconds, and this attempt does not count.
 ---@param job holt.Job
 ---@param timeout? number
