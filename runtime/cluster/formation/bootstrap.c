@@ -419,6 +419,15 @@ static void leave_dead_cluster(struct holt_cluster *c) {
   if (holt__incarnation_renew(c) == 0) holt__hello_broadcast(c);
 }
 
+/* The first member of a grown cluster has no seeds. When it returns with an empty folder, the others dial it
+ * before its first election. */
+void holt__bootstrap_give_way(struct holt_cluster *c, const struct holt__neighbour *next) {
+  const struct holt__pledge *own = &c->identity.pledge;
+  bool has_begun_alone = own->set != 0 && own->set == c->cluster_id && own->conf.count == 1;
+  if (!has_begun_alone || !holt__neighbour_is_ours(c, next) || next->state != STATE_MEMBER) return;
+  if (next->cluster_id != c->cluster_id && holt__bootstrap_is_bare(c)) (void)give_up(c);
+}
+
 /* --- On time ------------------------------------------------------------------------------------------- */
 
 void holt__bootstrap_tick(struct holt_cluster *c) {

@@ -93,6 +93,7 @@ static void tell_between(struct holt_cluster *c, struct holt__neighbour *next) {
 void holt__formation_on_hello(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
   const struct holt__neighbour before = *next;
   if (!holt__hello_read_head(c, next, in)) return;
+  holt__bootstrap_give_way(c, next);
   tell_between(c, next);
   if (!holt__neighbour_is_ours(c, next)) return;
   holt__bootstrap_note_member(c, next);

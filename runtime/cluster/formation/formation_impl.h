@@ -24,6 +24,8 @@ struct holt__seen {
 };
 
 void holt__bootstrap_tick(struct holt_cluster *c);
+/* If this node has begun alone and holds nothing yet, it gives that up for the neighbour's cluster. */
+void holt__bootstrap_give_way(struct holt_cluster *c, const struct holt__neighbour *next);
 /* The founder at that place of the pledge; NULL: it is not linked under its id. */
 struct holt__neighbour *holt__bootstrap_founder(struct holt_cluster *c, uint32_t place);
 /* Whether that founder has lost its state: a node with another id has its name. */
