@@ -115,9 +115,10 @@ end
 
 function M.tells.quorum_lost(node)
   local status = core.cluster_status(node)
+  local has_left = status and status.state == "left"
   if status and status.state == "connecting" then
     log(node, "warn", "no member of the cluster '%s' serves this client: %s", status.problem)
-  elseif node:is_open() then
+  elseif node:is_open() and not has_left then
     local names = missing(node)
     local what = names and "; not connected: " .. names .. "; start them, or repair the network" or ""
     log(node, "warn", "the cluster '%s' has lost its majority and takes no writes%s", what)

@@ -17,6 +17,7 @@ local core = require("holt.core")
 local cron = require("holt.collections.cron")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local health = require("holt.cluster.health")
 local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
@@ -59,6 +60,7 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private rival? string The other plan of its id that the log has named.
 ---@field private began number When the script made it, by `core.now`.
 ---@field private warned? integer The claim in the future that the log has named.
+---@field private quiet_until? number No warning of skipped due times is logged before then.
 ---@field private runs table<table, true> The claim and the run under way.
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
@@ -256,6 +258,21 @@ local function pending(self, last, now)
   return list
 end
 
+-- A claim is a write, so a slow cluster cannot keep up with a short interval.
+local function warn_of_slow_claims(self, last, due)
+  if not self.map or self.missed == "all" then
+    return
+  elseif cron.next(self.due, last, self.offset_of) == due or core.now() < (self.quiet_until or 0) then
+    return
+  end
+  local sickness = health.describe(core.cluster_status(self.node) or {})
+  if sickness then
+    self.quiet_until = core.now() + LATE
+    local text = "%s: schedule '%s' skips due times, and %s; missed = 'all' would run each"
+    core.log("warn", text:format(self.node.name, self.id, sickness))
+  end
+end
+
 -- Run the due times after `last` and up to `now`; false: some of them could not run, try again soon.
 local function catch_up(self, last, now)
   for _, due in ipairs(pending(self, last, now)) do
@@ -270,6 +287,7 @@ local function catch_up(self, last, now)
     local own = { current = core.current() } -- a due time that is claimed must run
     local _ <close> = defer(function() self.runs[own] = nil end)
     self.runs[own] = true
+    warn_of_slow_claims(self, last, due)
     local is_ours = claim(self, last, due)
     if not is_ours then
       return is_ours == false and (last_of(self) or last) >= due -- the entry also changes when a member announces a plan
