@@ -159,7 +159,7 @@ describe("a journal that feeds a stream", function()
       other:request("orders.a.Order", tostring(n))
     end
     local node = start(server, "a")
-    await_fed(node)
+    node:wait_for("feed.settled_seq == 50") -- With an empty journal the feed is never behind, even before it has seen the stream.
     node:eval("feed:close() write(51, 60)")
     local asked = server:witness():subscribe("$JS.API.STREAM.MSG.GET.ORDERS")
     node:eval("feed = nats:feed(log, { stream = 'ORDERS', subject = 'orders.a' })")
