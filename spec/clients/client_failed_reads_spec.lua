@@ -1,5 +1,5 @@
 -- A read of a client can be slow, fail or be canceled, and the code around it must not take that for a value.
-local ask = require("holt.collections.client.ask")
+local ask = require("holt.backend.client.ask")
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local errors = require("holt.errors")

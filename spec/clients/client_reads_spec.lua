@@ -1,10 +1,10 @@
 -- What is special about the reads of clients: pages, moves, moments and long polls. again_*_spec.lua has what is the same.
-local ask = require("holt.collections.client.ask")
+local ask = require("holt.backend.client.ask")
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")
-local served_views = require("holt.collections.serving.views")
-local targets = require("holt.collections.client.target")
+local served_views = require("holt.backend.server.views")
+local targets = require("holt.backend.client.target")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout

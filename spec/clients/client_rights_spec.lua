@@ -40,7 +40,7 @@ describe("a client with rules", function()
     local m2 = test.start { name = "m2", script = MEMBER, args = { "2" }, connect = { m1 }, flags = { keys("issue", "m2") } }
     local ear = keys("issue", "ear", "use shop", "write alarms", "serve _holt.emitter.*")
     local script = [[
-      local ask = require "holt.collections.client.ask"
+      local ask = require "holt.backend.client.ask"
       local wait = ask.wait
       function ask.wait(node, limit, name, ...)
         is_tidy = is_tidy or name == "emitters.await_end"

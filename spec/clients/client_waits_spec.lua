@@ -3,7 +3,7 @@ local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")
-local serving = require("holt.collections.serving")
+local serving = require("holt.backend.server")
 
 local PATIENCE = require("holt.test.waiting").timeout
 

@@ -113,7 +113,7 @@ describe("a client in a process", function()
       holt = require "holt"
       node = holt.node { max_tasks = 20, cluster = { name = "shop", members = 1 } }
       asked = 0
-      local serving = require "holt.collections.serving"
+      local serving = require "holt.backend.server"
       local question = serving.question
       function serving.question(...)
         asked = asked + 1

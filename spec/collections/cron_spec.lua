@@ -1,4 +1,4 @@
-local cron = require("holt.collections.cron")
+local cron = require("holt.schedule.cron")
 
 local function at(text)
   local year, month, day, hour, min = text:match("(%d+)-(%d+)-(%d+) (%d+):(%d+)")

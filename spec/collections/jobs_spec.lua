@@ -2,7 +2,7 @@ local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")
-local object = require("holt.collections.object")
+local object = require("holt.objects.object")
 local virtual = require("spec.helper.virtual")
 
 local PATIENCE = require("holt.test.waiting").timeout

@@ -1,6 +1,6 @@
 local holt = require("holt")
 local nodes = require("holt.test")
-local zone = require("holt.collections.zone")
+local zone = require("holt.time.zone")
 
 local function output_of(command)
   local pipe <close> = assert(io.popen("unset LD_PRELOAD; " .. command))

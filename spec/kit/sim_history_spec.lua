@@ -82,7 +82,7 @@ describe("a history", function()
     local script = [[
       holt = require "holt"
       node = holt.node { cluster = { members = 3 } }
-      local pair, txns = node:map("pair"), require "holt.collections.txn"
+      local pair, txns = node:map("pair"), require "holt.objects.txn"
       local run = txns.run
       getmetatable(node).txn = function(self, body)
         local later
@@ -107,7 +107,7 @@ describe("a history", function()
     holt = require "holt"
     node = holt.node { cluster = { members = 3 } }
     jobs = node:queue("jobs", { visibility = 5 })
-    local Queue, object = getmetatable(jobs), require "holt.collections.object"
+    local Queue, object = getmetatable(jobs), require "holt.objects.object"
     local function behind(op, ...) return object.change(jobs, op, object.ops("queue")[op], nil, ..., function() end) end
     if node.name ~= "n1" then return end
     node:ready()

@@ -373,7 +373,7 @@ describe("holt.postgres", function()
   end)
 
   it("is the store of a remote map, which runs each step once and notices a loss", function()
-    local words, store = require("holt.collections.remote.words"), require("holt.collections.remote.postgres").new(db)
+    local words, store = require("holt.remote_map.messages"), require("holt.remote_map.postgres").new(db)
     local map, insert = { name = "steps", id = -1, sure = 0 }, { verb = "insert", texts = { "k", "v" }, step = 1, begins = true }
     store:run(map, { insert }) -- makes the tables
     for _ = 1, 2 do
@@ -386,7 +386,7 @@ describe("holt.postgres", function()
   end)
 
   it("frees a remote map of a leader that stalls while the server sends it a large answer", function()
-    local store = require("holt.collections.remote.postgres").new(db)
+    local store = require("holt.remote_map.postgres").new(db)
     local map = { name = "stall", id = 1, sure = 0 }
     local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
     test.wait_until("it is set", function() return store:run(map, { set })[1] end)
@@ -402,7 +402,7 @@ describe("holt.postgres", function()
         end
         return run(self, sql, ...)
       end
-      require("holt.collections.remote.postgres").new(db):run({ name = "stall", id = 1, sure = 1 },
+      require("holt.remote_map.postgres").new(db):run({ name = "stall", id = 1, sure = 1 },
         { { verb = "get", texts = { "k" }, step = 1 } })]])
     local leader = assert(require("holt.core").spawn({ test.executable, "run", script, "--", server.url, env = CHILD.env }))
     finally(function()

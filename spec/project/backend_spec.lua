@@ -16,7 +16,7 @@ describe("the backend", function()
   it("leaves three Lua files that ask whether their node is a client", function()
     assert.same({
       "lua/holt/cluster/settings.lua",
-      "lua/holt/collections/init.lua",
+      "lua/holt/objects/init.lua",
       "lua/holt/link/peers.lua",
     }, files_with([[cluster_settings\.is_client|settings\.cluster\.client\b|at_client|role\(\) [=~]= "client"]], "lua"))
   end)
@@ -29,7 +29,7 @@ describe("the backend", function()
       end
       return types
     end
-    assert.same(types_of(require("holt.collections.member")), types_of(require("holt.collections.client")))
+    assert.same(types_of(require("holt.backend.member")), types_of(require("holt.backend.client")))
   end)
 
   it("is called by C without the name of a module", function()

@@ -44,8 +44,8 @@ describe("the check of the layers", function()
       late = 'return function() return require("holt.http.web") end',
       protected = 'pcall(require, "holt.journal")',
       wrapped = 'lazy("holt.redis", "new")',
-      listed = 'local names = { map = "holt.collections.map" }',
-      computed = 'require("holt.collections." .. kind)',
+      listed = 'local names = { map = "holt.objects.map" }',
+      computed = 'require("holt.objects." .. kind)',
       peeked = 'return package.loaded["holt.cluster"]',
       dotted = "return package.loaded.holt",
     }

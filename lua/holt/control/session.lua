@@ -282,7 +282,7 @@ end
 ---@param request { name: string, only?: "events"|"object", form?: table, flush?: number }
 function Session:watch(request)
   self.form = request.form or {}
-  local stop, about = require("holt.collections.observe").start(self.peer.node, request, function(item, count, ...)
+  local stop, about = require("holt.objects.observe").start(self.peer.node, request, function(item, count, ...)
     self:put(tables.merged(item, present(self, count, ...)), 1000)
   end)
   self.watches[#self.watches + 1] = stop

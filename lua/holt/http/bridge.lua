@@ -8,7 +8,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
-local observe = require("holt.collections.observe")
+local observe = require("holt.objects.observe")
 local show = require("holt.util.show")
 
 local BACKLOG_BYTES = 1024 * 1024

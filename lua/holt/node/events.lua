@@ -79,7 +79,7 @@ end
 
 function M.dispatch(node, kind, told, ...)
   if kind == "client" then
-    return require("holt.collections.serving")[told](node, ...)
+    return require("holt.backend.server")[told](node, ...)
   end
   tells[kind](node, told.peer ~= 0 and peers.of(node, told.peer, told) or nil, told)
   if kind == "initialized" then

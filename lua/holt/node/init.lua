@@ -30,7 +30,7 @@ local tls = require("holt.link.tls")
 local transport = require("holt.link.transport")
 local watchdog = require("holt.node.watchdog")
 
-require("holt.collections") -- registers with the cluster
+require("holt.objects") -- registers with the cluster
 
 local M = {}
 

@@ -69,7 +69,7 @@ function core.cluster_wants_commits(node, is_wanted) end
 ---@return holt.Error? err
 function core.cluster_wait(node, what, timeout, name) end
 
----At a client: ask its member. See holt.collections.client.ask.
+---At a client: ask its member. See holt.backend.client.ask.
 ---@param node holt.Node
 ---@param timeout number
 ---@param bytes string

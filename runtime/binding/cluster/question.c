@@ -1,5 +1,5 @@
 /* question.c - the questions of clients at their member: queued in the loop, handed to Lua between turns.
- * lua/holt/collections/client/ gives them their meaning. */
+ * lua/holt/backend/client/ gives them their meaning. */
 #include <stdlib.h>
 
 #include "base/log.h"

@@ -1,7 +1,7 @@
 --- The operations of operators on queues: looking at jobs, and steering them. They work whatever the queue's codec.
 -- A search among a queue's dead letters needs the right to read each queue that holds some, with a token as with a certificate.
 -- @module holt.api.operations.backlog
-local backlog = require("holt.collections.backlog")
+local backlog = require("holt.jobs.admin")
 local calls = require("holt.api.call")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")

@@ -47,7 +47,7 @@ return {
     request = schema.object({}), answer = {},
     run = function(call, request)
       local node = request.action == "copy" and member_for(call, "a backup") or call:cluster()
-      return require("holt.collections.transfer").answer(node, request)
+      return require("holt.objects.transfer").answer(node, request)
     end,
   },
 }

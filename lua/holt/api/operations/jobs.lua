@@ -2,7 +2,7 @@
 -- @module holt.api.operations.jobs
 local calls = require("holt.api.call")
 local core = require("holt.core")
-local jobs = require("holt.collections.job")
+local jobs = require("holt.jobs.job")
 local json = require("holt.json")
 local must = require("holt.util.must")
 local once = require("holt.api.once")

@@ -4,7 +4,7 @@ local calls = require("holt.api.call")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
-local values = require("holt.collections.queue_values")
+local values = require("holt.jobs.option_values")
 
 local fail = calls.fail
 local QUEUE = { kinds = { "queue" }, any_codec = true }

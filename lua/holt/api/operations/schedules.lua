@@ -13,7 +13,7 @@ end
 ---@param request table
 ---@return holt.ScheduleInfo[]
 local function list_schedules(call, request)
-  local schedule, list = require("holt.collections.schedule"), {}
+  local schedule, list = require("holt.schedule"), {}
   call:reach("schedules", schedule.MAP)
   if not call.node.cluster_settings.has_cluster then
     return schedule.of_node(call.node)

@@ -3,7 +3,7 @@
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
-local tenants = require("holt.collections.tenants")
+local tenants = require("holt.jobs.tenants")
 
 local QUEUE = { kinds = { "queue" }, any_codec = true }
 local NAME, TENANT = schema.text("The name of the queue.", 255), schema.text("The name of the tenant.", tenants.NAME_MAX)

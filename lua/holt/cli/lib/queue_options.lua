@@ -2,7 +2,7 @@
 -- @module holt.cli.lib.queue_options
 local jobs = require("holt.cli.lib.jobs")
 local term = require("holt.cli.lib.term")
-local values = require("holt.collections.queue_values")
+local values = require("holt.jobs.option_values")
 local verbs = require("holt.cli.lib.verbs")
 
 -- Each flag with its option, and for a table of options its field.

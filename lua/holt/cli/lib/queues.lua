@@ -1,11 +1,11 @@
 --- The verbs of holt queue: their help and their output. The rest comes from the table of operations.
 -- @module holt.cli.lib.queues
-local backlog = require("holt.collections.backlog")
+local backlog = require("holt.jobs.admin")
 local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
-local results = require("holt.collections.results")
-local tenants = require("holt.collections.tenants")
+local results = require("holt.jobs.results")
+local tenants = require("holt.jobs.tenants")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
 

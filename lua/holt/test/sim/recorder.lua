@@ -175,7 +175,7 @@ local function watch_renewals()
 end
 
 local function watch_replies()
-  local jobs = require("holt.collections.jobs")
+  local jobs = require("holt.jobs.methods")
   local put_args = jobs.put_args
   function jobs.put_args(queue, method, item, options, level, ...)
     local args = put_args(queue, method, item, options, level + 1, ...)
@@ -186,9 +186,9 @@ local function watch_replies()
   end
 end
 
--- Every lease, of `reserve` and of `work`, passes through holt.collections.job.
+-- Every lease, of `reserve` and of `work`, passes through holt.jobs.job.
 local function watch_leases()
-  local jobs = require("holt.collections.job")
+  local jobs = require("holt.jobs.job")
   local new, class = jobs.new, nil
   watch_job_methods(jobs)
   watch_shared_acks(jobs)

@@ -1,6 +1,6 @@
---- Reads the lines of `holt import`, and makes the operations that holt.collections.transfer writes. Pure.
+--- Reads the lines of `holt import`, and makes the operations that holt.objects.transfer writes. Pure.
 -- @module holt.cli.lib.entries.read
-local contents = require("holt.collections.contents")
+local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.entries.field")
 local json = require("holt.json")
@@ -91,7 +91,7 @@ local function bytes(line, name, codec)
   return found --[[@as string]]
 end
 
--- The value of an optional field, checked by a rule of holt.collections.contents; null is as good as none.
+-- The value of an optional field, checked by a rule of holt.objects.contents; null is as good as none.
 ---@param line table
 ---@param name string
 ---@param rule? string By default the one of that name.

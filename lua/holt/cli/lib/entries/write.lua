@@ -1,6 +1,6 @@
 --- The lines of JSON that `holt export` prints. Pure.
 -- @module holt.cli.lib.entries.write
-local contents = require("holt.collections.contents")
+local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.entries.field")
 local json = require("holt.json")

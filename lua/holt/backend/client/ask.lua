@@ -1,0 +1,64 @@
+--- How a client asks its member: `ask.call(node, timeout, "part.name", …)` runs that function of holt.backend.server.
+-- Arguments and results travel as MessagePack. After a move the next member gets the same question, so each must be safe to repeat.
+-- @module holt.backend.client.ask
+local core = require("holt.core")
+local errors = require("holt.errors")
+
+local M = {}
+
+local PATIENCE = 3600 -- seconds until a question that the member holds is asked anew
+
+local encode, decode = core.msgpack_encode, core.msgpack_decode
+
+---@param is_decoded boolean|nil
+---@param is_done any
+---@return any ...
+local function results(is_decoded, is_done, ...)
+  if not is_decoded then
+    return nil, is_done
+  elseif not is_done then
+    return errors.fail(...)
+  end
+  return ...
+end
+
+---M.call for a caller that asks again after each time-out, for `limit` seconds in all. A quiet simulation skips these rounds.
+---@param node holt.Node
+---@param timeout number
+---@param limit number
+---@param name string
+---@return any ...
+function M.poll(node, timeout, limit, name, ...)
+  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), limit > timeout and limit - timeout or nil)
+  if not reply then
+    return nil, err
+  end
+  return results(decode(reply))
+end
+
+---The member has applied all that this client has seen. A caller that is canceled, or whose time is over, withdraws the question.
+---@param node holt.Node
+---@param timeout number
+---@param name string
+---@return any ... What the member's function returned; or nil, err.
+function M.call(node, timeout, name, ...)
+  return M.poll(node, timeout, timeout, name, ...)
+end
+
+---One round of a wait of `limit` seconds for a question that the member holds until it has the answer.
+---@param node holt.Node
+---@param limit number
+---@param name string
+---@return any ...
+function M.wait(node, limit, name, ...)
+  return M.poll(node, math.min(PATIENCE, limit), limit, name, ...)
+end
+
+---The same without waiting, for what the present member keeps for this client. It is dropped while no member serves.
+---@param node holt.Node
+---@param name string
+function M.notify(node, name, ...)
+  core.client_notify(node, assert(encode(name, ...)))
+end
+
+return M

@@ -1,0 +1,94 @@
+--- What an emitter does differently at a client: it asks its member who subscribes, and does not follow their changes unless the
+-- script listens to them.
+-- @module holt.backend.client.emitter
+local ask = require("holt.backend.client.ask")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local moment = require("holt.backend.client.snapshot")
+local object = require("holt.objects.object")
+local targets = require("holt.backend.client.target")
+
+local M = {}
+
+local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
+local AGAIN = 1 -- seconds after a failure
+
+---The subscriptions, as `list` of holt.backend.server.emitters gives them.
+---@param self holt.SharedEmitter
+---@param only holt.SubscriptionFilter
+---@return any[]|nil
+---@return holt.Error? err
+local function list_of(self, only)
+  if self.closed then
+    return object.fail(self, "closed", "this handle is closed")
+  end
+  return moment.ask(targets.of(self[1]), "emitters.list", self.name, self.agreement, only)
+end
+
+---@type fun(self: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, holt.Error?
+function M.subscriptions(self, only)
+  local list, err = list_of(self, only)
+  local at = -3
+  return list and function()
+    at = at + 4
+    return list[at], list[at + 1], list[at + 2] or nil, object.decode(self[1], list[at + 3])
+  end, err
+end
+
+---Remove all subscriptions under an id that this client has no more, or that its former process had.
+---@param self holt.SharedEmitter
+---@param id integer
+local function withdraw(self, id)
+  local ops = { 1, object.ops("emitter").withdraw, core.number_key(id), false, false }
+  while self.node:is_open() do
+    local ok, err = core.command(self.node, self.timeout, false, { self[1] }, {}, ops)
+    if ok or not errors.is_transient(err) then
+      return
+    end
+    core.sleep(AGAIN)
+  end
+end
+
+-- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
+---@param self holt.SharedEmitter
+local function withdraw_namesakes(self)
+  local list, seen = list_of(self, { node = self.node.name }) or {}, {}
+  for i = 2, #list, 4 do
+    local id = list[i]
+    if not seen[id] and not core.is_member_id(id) and id ~= core.cluster_self(self.node) then
+      seen[id] = true
+      if ask.call(self.node, PROBE, "emitters.is_gone", self.name, id) and not self.closed then
+        withdraw(self, id)
+      end
+    end
+  end
+end
+
+---The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed.
+---@param self holt.SharedEmitter
+---@param id integer
+---@param is_done boolean|nil
+function M.subscribed(self, id, is_done)
+  if core.cluster_self(self.node) ~= id and self.node:is_open() then
+    core.go_quiet(withdraw, self, id) -- it was written in the next session, whose end would not remove it
+    return
+  elseif not is_done then
+    return
+  end
+  self.sentry = self.sentry or core.go_quiet(function()
+    local _ <close> = defer(function() self.sentry = false end)
+    withdraw_namesakes(self)
+    while next(self.listeners) and not self.closed do
+      local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name)
+      if has_ended then
+        self.internal.destroyed(self)
+      end
+      if not (err and err.code == "timeout") then
+        core.sleep(AGAIN)
+      end
+    end
+  end)
+end
+
+return M

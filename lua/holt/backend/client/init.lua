@@ -1,0 +1,56 @@
+--- The backend of a client, which asks its member. holt.backend.member describes each field.
+-- @module holt.backend.client
+local ask = require("holt.backend.client.ask")
+local core = require("holt.core")
+local emitters = require("holt.backend.client.emitter")
+local errors = require("holt.errors")
+local reads = require("holt.backend.client.reads")
+local targets = require("holt.backend.client.target")
+
+---@type holt.Backend
+return {
+  least_version = 3,
+  may_lead = false,
+  has_one_link = true,
+  words = {
+    joined = { "info", "is a client of the cluster '%s'" },
+    rejoining = { "warn", "the cluster '%s' has no session of this client, which opens a new one; a session ends with a restore, "
+      .. "or after cluster.client_timeout without a link" },
+    waiting = { "warn", "is not served by the cluster '%s' yet: %s" },
+  },
+
+  readers = reads,
+  limit_read = require("holt.backend.client.snapshot").limit,
+  attempt = require("holt.backend.client.snapshot").attempt,
+  with_keys = reads.with_keys,
+  with_contents = reads.with_contents,
+  check = reads.check,
+  holders = function(box, timeout)
+    local target = targets.of(box)
+    return ask.call(target.node, timeout or core.patience(target.timeout), "locks.holders", target.name)
+  end,
+  subscriptions = emitters.subscriptions,
+  further_subjects = function(node, prefix)
+    return ask.call(node, 1, "subjects.served", prefix) or {}
+  end,
+  holds_state = function(node, what)
+    return errors.fail("unsupported", ("%s needs a member, and '%s' is a client; run it where a member runs"):format(what, node.name))
+  end,
+
+  line = require("holt.backend.client.wait_queue").new,
+  idle_workers = function() end,
+  results = require("holt.backend.client.results"),
+  place = require("holt.backend.client.lock").place,
+  await_schedule = function(map, id, found) -- of the clients of one member, one tries
+    return ask.call(map.node, core.patience(map.timeout), "schedules.wait", id, found.due, found.plan, found.last or false)
+  end,
+  watches = function(map)
+    return require("holt.backend.client.polls").new(map[1])
+  end,
+  follow = function() end, -- the member follows the object, and answers the question of the task
+  emitter_opened = function() end, -- a client that only publishes needs no right to serve
+  subscribed = emitters.subscribed,
+  listens_as = function(node, id) -- for a moment a client can be subscribed under its former id, too: see `subscribed`
+    return node.emitter_id == id
+  end,
+}

@@ -1,0 +1,297 @@
+--- The `readers` of a client's backend: a reader of `core` calls the function of its name here, which asks the member. Keys and
+-- values travel as bytes, so codecs run here.
+-- @module holt.backend.client.reads
+local core = require("holt.core")
+local moment = require("holt.backend.client.snapshot")
+local object = require("holt.objects.object")
+local targets = require("holt.backend.client.target")
+local views = require("holt.backend.client.view")
+
+local M = {}
+
+local PAGE, PAGE_MAX = 32 << 10, 512 << 10 -- bytes of a loop's second page, and of later ones, which double while they come quickly
+
+local encode, decode, decoded = core.msgpack_encode, core.msgpack_decode, object.decoded
+
+---@param target holt.Target
+---@param reader string
+---@return string
+local function read_of(target, reader, ...)
+  return (assert(encode(reader, target.text, ...)))
+end
+
+---@param reply string|nil
+---@param err? holt.Error
+---@return any ...
+local function results(reply, err)
+  if not reply then
+    return nil, err
+  end
+  return select(2, assert(decode(reply)))
+end
+
+---@param target holt.Target
+---@param reader string
+---@return any ...
+local function read(target, reader, ...)
+  views.tidy()
+  return results(moment.read(target, read_of(target, reader, ...)))
+end
+
+---@param box holt.Box
+---@param revision integer|nil
+---@param bytes any
+---@return integer|nil revision
+---@return any value
+local function item_of(box, revision, bytes)
+  if not revision then
+    return nil, bytes
+  end
+  local ok, value = core.object_decode(box, bytes)
+  return ok and revision, value
+end
+
+---@param box holt.Box
+---@param reader string
+---@param key any
+---@return any ...
+local function read_key(box, reader, key)
+  local bytes, err = core.object_encode(box, key, true)
+  if not bytes then
+    return nil, err
+  end
+  return read(targets.of(box), reader, bytes)
+end
+
+--- Values and figures -------------------------------------------------------------------------------------------------
+
+---@param box holt.Box
+---@param key any
+---@return integer|nil revision
+---@return any value
+function M.object_item(box, key)
+  return item_of(box, read_key(box, "object_item", key))
+end
+
+---@param box holt.Box
+---@param key any
+---@return any ...
+function M.object_get(box, key)
+  local revision, value = M.object_item(box, key)
+  if revision or value == nil then
+    return value
+  end
+  return nil, value
+end
+
+---@param box holt.Box
+---@return integer|nil revision
+---@return any item
+function M.object_peek(box)
+  return item_of(box, read(targets.of(box), "object_peek"))
+end
+
+---@param box holt.Box
+---@param key any
+---@return any ...
+function M.object_ttl(box, key)
+  return read_key(box, "object_ttl", key)
+end
+
+---@param box holt.Box
+---@param since? integer
+---@param prefix? string
+---@return any ...
+function M.object_past(box, since, prefix)
+  local target = targets.of(box)
+  return read(target, "object_past", since, target.has_prefixes and prefix or nil)
+end
+
+for _, reader in ipairs({ "object_size", "object_number", "object_ends", "object_marks", "object_old_keys", "object_jobs" }) do
+  M[reader] = function(box, ...)
+    return read(targets.of(box), reader, ...)
+  end
+end
+
+for _, reader in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers", "queue_tenant" }) do
+  M[reader] = function(node, name, ...)
+    local target = targets.named(node, "queue", name)
+    if not target then
+      return reader == "queue_remembers" and 0 or nil
+    end
+    return read(target, reader, ...)
+  end
+end
+
+---@param node holt.Node
+---@param name? string
+---@param is_needed? boolean
+---@return any ...
+function M.cluster_objects(node, name, is_needed)
+  return read(targets.all(node), "cluster_objects", name, is_needed)
+end
+
+---It raises its error, since it has none at a member.
+---@param node holt.Node
+---@param most integer
+---@param from? string
+---@return holt.QueueFigures[]
+function M.queue_figures(node, most, from)
+  local list, err = read(targets.all(node), "queue_figures", most, from)
+  return list or error(err, 0)
+end
+
+--- Views --------------------------------------------------------------------------------------------------------------
+
+---@param target holt.Target|nil
+---@param reader string
+---@return holt.ClientView|nil view
+---@return any about Or the error.
+---@return string? page
+local function open(target, reader, ...)
+  if not target then
+    return nil
+  end
+  views.tidy()
+  local opening = read_of(target, reader, ...)
+  local id, revision, about, page, is_last = results(moment.read(target, opening, true))
+  if not id then
+    return nil, revision
+  end
+  return views.new(target, opening, id, revision, is_last), about, page
+end
+
+---@param node holt.Node
+---@param name string
+---@param with_initial? boolean
+---@return any ...
+function M.object_view(node, name, with_initial)
+  return open(targets.named(node, "object", name), "object_view", with_initial)
+end
+
+---@param node holt.Node
+---@param name string
+---@param state? string
+---@return any ...
+function M.queue_view(node, name, state)
+  return open(targets.named(node, "queue", name), "queue_view", state)
+end
+
+---@param box holt.Box
+---@param is_raw? boolean
+---@param prefix? string
+---@param after? string
+---@param limit? integer
+---@return any ...
+function M.object_pairs(box, is_raw, prefix, after, limit)
+  local target = targets.of(box)
+  local view, revision, page = open(target, "object_pairs", is_raw or false, target.has_prefixes and prefix or nil, after, limit)
+  if not view or not page then
+    return nil, revision
+  end
+  local at, count, bytes = 1, 0, PAGE
+  local function next_entry(with_revision)
+    while at > #page do
+      if view.is_closed then
+        return
+      end
+      local began = core.now()
+      local more, is_last = view:turn("entries", bytes)
+      page, at = more, 1
+      bytes = core.now() - began < target.timeout / 8 and math.min(2 * bytes, PAGE_MAX) or bytes
+      if is_last then
+        view:close()
+      end
+    end
+    view:keep()
+    local key, value, changed
+    key, value, changed, at = core.page_entry(page, at)
+    count = count + 1
+    if is_raw then
+      return key, decoded(box, value), changed
+    elseif target.kind == "emitter" then
+      local event, id = core.subscription_of(key)
+      return event, id, decoded(box, value)
+    elseif with_revision then
+      return decoded(box, key, true), decoded(box, value), changed
+    end
+    return target.kind == "queue" and count or decoded(box, key, true), decoded(box, value)
+  end
+  return next_entry, nil, nil, view, revision
+end
+
+--- Several reads of one state -----------------------------------------------------------------------------------------
+
+---Run `f(...)`, whose reads see one state. The member gets `reads` together.
+---@param target holt.Target
+---@param reads string[]
+---@param f function
+---@return any ...
+local function together(target, reads, f, ...)
+  return moment.run(target, function(...)
+    local ok, err = moment.prefetch(target, reads)
+    if not ok then
+      return nil, err
+    end
+    return f(...)
+  end, ...)
+end
+
+---Raise if the handle does not fit its object. The member is asked once, and a transaction does not depend on the reply.
+---@param box holt.Box
+function M.check(box)
+  local _, err = core.object_size(box, true)
+  if err.code ~= "again" then
+    error(err, 0)
+  end
+  local target = targets.of(box)
+  if not target.is_checked then
+    local _, refusal = moment.ask(target, "reads.one", 0, read_of(target, "object_size"))
+    target.is_checked = not refusal or refusal.code == "denied" or error(refusal, 0)
+  end
+end
+
+---Run `f(map, keys)`, which gets these keys.
+---@param map holt.Map
+---@param keys any[]
+---@param f function
+---@return any ...
+function M.with_keys(map, keys, f)
+  if not object.must_wait(map) then
+    return f(map, keys)
+  end
+  local target, reads = targets.of(map[1]), {}
+  for i, key in ipairs(keys) do
+    local bytes, err = core.object_encode(map[1], key, true)
+    if not bytes then
+      return nil, err
+    end
+    reads[i] = read_of(target, "object_item", bytes)
+  end
+  return together(target, reads, f, map, keys)
+end
+
+---Run `f(handle)`, which exports the object.
+---@param handle holt.Object
+---@param f function
+---@return any ...
+function M.with_contents(handle, f)
+  if handle.kind == "remote_map" or not object.must_wait(handle) then
+    return f(handle)
+  end
+  local target, kind = targets.of(handle[1]), handle.kind
+  local reads = { read_of(target, "object_size") }
+  if kind == "counter" then
+    reads[2] = read_of(target, "object_number", core.constants.place.count)
+  elseif kind == "queue" then
+    reads[2], reads[3] = read_of(target, "object_ends"), read_of(assert(targets.named(handle.node, kind, handle.name)), "queue_view", nil)
+  elseif kind == "map" or kind == "record" then
+    reads[2] = read_of(assert(targets.named(handle.node, "object", handle.name)), "object_view", true)
+  end
+  if kind == "queue" or kind == "map" or kind == "record" then
+    reads[#reads + 1] = read_of(target, "object_pairs", false, nil, nil, nil)
+  end
+  return together(target, reads, f, handle)
+end
+
+return M

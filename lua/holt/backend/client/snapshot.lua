@@ -1,0 +1,260 @@
+--- Reads of a client that see one state: the body of a transaction, an export, `get_all`.
+--
+-- - A function runs in a *moment*. It must not wait, but its reads do.
+-- - All reads so far hold at the moment's revision. When a read finds something newer, the member checks the stamps of the earlier ones.
+--   They hold: the moment moves to the member's revision. One does not: the read raises, and the function runs again.
+-- - A read that the moment has made already is not sent again.
+-- - The runs of one function are a *series*. A run begins with the reads of the run before, in one question, which nothing can overtake.
+-- @module holt.backend.client.snapshot
+local ask = require("holt.backend.client.ask")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local targets = require("holt.backend.client.target")
+
+local M = {}
+
+local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip when the member needs them
+local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
+
+---@class holt.Series
+---@field node holt.Node
+---@field deadline? number Without one, each question has the time-out of its object.
+---@field reads? string[] Of the last run.
+---@field target? holt.Target Of one of them.
+
+---@class holt.Moment
+---@field node holt.Node
+---@field series holt.Series
+---@field at? integer
+---@field stamps string[]
+---@field replies table<string, string> By read.
+---@field failure? holt.Error It has ended: `contended` if the function can run again.
+
+---@type holt.Moment|nil
+local current -- while its function runs, and not while that waits for a reply
+local last_id = 0
+
+---@type table<thread, { name: string, seconds: number }>
+local limits = setmetatable({}, { __mode = "k" })
+
+---The option `timeout` of a read: the next question of this coroutine has that time, if it is about this object.
+---@param name string
+---@param seconds number
+function M.limit(name, seconds)
+  limits[coroutine.running()] = { name = name, seconds = seconds }
+end
+
+---@param target holt.Target
+---@return number seconds
+local function take_timeout(target)
+  local thread = coroutine.running()
+  local limit = limits[thread]
+  limits[thread] = nil
+  return limit and limit.name == target.name and limit.seconds or core.patience(target.timeout)
+end
+
+---@param node holt.Node
+---@return holt.Moment|nil
+local function moment_of(node)
+  return current and current.node == node and current or nil
+end
+
+---@param count integer
+---@return integer first Of so many ids for views.
+local function take_ids(count)
+  last_id = last_id + count
+  return last_id - count + 1
+end
+
+---@param moment holt.Moment
+---@param err holt.Error
+local function fail(moment, err)
+  moment.failure = moment.failure or err
+  error(moment.failure, 0)
+end
+
+---@param target holt.Target
+---@return any ...
+local function blamed(target, ...)
+  local first, err = ...
+  if first == nil and err ~= nil then
+    return nil, targets.blame(target, err)
+  end
+  return ...
+end
+
+---@param moment holt.Moment
+---@param has_returned boolean
+---@return any ...
+local function come_back(moment, has_returned, ...)
+  core.forbid_waits(true)
+  current = moment
+  local first, err = ...
+  if not has_returned then
+    error(first, 0)
+  elseif first == nil and errors.is_transient(err, "closed") then
+    fail(moment, err)
+  end
+  return ...
+end
+
+---@param target holt.Target
+---@param timeout number
+---@return any ...
+local function call(target, timeout, ...)
+  return blamed(target, ask.call(target.node, timeout, ...))
+end
+
+---ask.call about a target, also inside a moment.
+---@param target holt.Target
+---@param name string
+---@return any ...
+function M.ask(target, name, ...)
+  local moment, timeout = moment_of(target.node), take_timeout(target)
+  if not moment then
+    return call(target, timeout, name, ...)
+  elseif moment.failure then
+    error(moment.failure, 0)
+  end
+  local deadline = moment.series.deadline
+  current = nil
+  core.forbid_waits(false)
+  return come_back(moment, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
+end
+
+---The state that a moment reads is not available any more. Outside of one, raise the error.
+---@param node holt.Node
+---@param err holt.Error
+function M.lose(node, err)
+  local moment = moment_of(node)
+  if moment then
+    fail(moment, errors.new("contended", err.message))
+  end
+  error(err, 0)
+end
+
+---@param moment holt.Moment
+---@param target holt.Target
+---@param reads string[]
+---@return integer|nil count So many of the first reads have their reply.
+---@return holt.Error? err
+local function fetch(moment, target, reads)
+  local id, earlier = take_ids(#reads), moment.stamps
+  local at, replies, stamps = M.ask(target, "reads.all", id, reads, moment.at, #earlier <= FEW_STAMPS and earlier or nil)
+  if at == "unsure" then
+    at, replies, stamps = M.ask(target, "reads.all", id, reads, moment.at, earlier)
+  end
+  if not at then
+    return nil, replies
+  elseif at == "stale" then
+    fail(moment, errors.new("contended", ("%s: others changed what was read each time before the deadline"):format(target.subject)))
+  end
+  moment.at = at
+  for i, reply in ipairs(replies) do
+    moment.replies[reads[i]], earlier[#earlier + 1] = reply, stamps[i] or nil
+  end
+  return #replies
+end
+
+---Inside a moment: make these reads with as few questions as possible, for the readers that follow.
+---@param target holt.Target
+---@param reads string[]
+---@return true|nil ok
+---@return holt.Error? err
+function M.prefetch(target, reads)
+  local first = 1
+  while first <= #reads do
+    local last, bytes = first, #reads[first]
+    while last < #reads and last - first + 1 < READS_MAX and bytes < QUESTION_BYTES do
+      last, bytes = last + 1, bytes + #reads[last + 1]
+    end
+    local count, err = fetch(assert(moment_of(target.node)), target, table.move(reads, first, last, 1, {}))
+    if not count then
+      return nil, err
+    end
+    first = first + count
+  end
+  return true
+end
+
+---@param target holt.Target
+---@param read string
+---@param is_once? boolean It opens a view, so its reply serves one reader.
+---@return string|nil reply
+---@return holt.Error? err
+function M.read(target, read, is_once)
+  local moment = moment_of(target.node)
+  if not moment then
+    return M.ask(target, "reads.one", take_ids(1), read)
+  end
+  moment.series.target = target
+  table.insert(moment.series.reads, read)
+  if not moment.replies[read] then
+    local count, err = fetch(moment, target, { read })
+    if not count then
+      return nil, err
+    end
+  end
+  local reply = moment.replies[read]
+  moment.replies[read] = not is_once and reply or nil
+  return reply
+end
+
+---@param series holt.Series
+---@param f function
+---@return any ...
+local function run(series, f, ...)
+  if series.target then
+    M.prefetch(series.target, series.reads) -- `f` meets the error of a read itself
+  end
+  series.reads = {}
+  return f(...)
+end
+
+---Run `f(...)` once, in a new moment. What it raises goes to the caller, unless the moment has failed.
+---@param series holt.Series
+---@param f function
+---@return table|nil results As from table.pack.
+---@return holt.Error? err
+function M.attempt(series, f, ...)
+  local moment, outer, thread = { node = series.node, series = series, stamps = {}, replies = {} }, current, coroutine.create(pcall)
+  current = moment
+  core.forbid_waits(true)
+  local results = table.pack(coroutine.resume(thread, run, series, f, ...))
+  local has_yielded = coroutine.status(thread) ~= "dead"
+  coroutine.close(thread)
+  core.forbid_waits(false)
+  current = outer
+  if has_yielded then
+    error("attempt to yield from the body of a txn", 0)
+  elseif not results[1] then
+    error(results[2], 0)
+  elseif not results[2] and (not moment.failure or (errors.is(results[3]) and results[3].code == "canceled")) then
+    error(results[3], 0)
+  elseif moment.failure then
+    return nil, moment.failure
+  end
+  return table.pack(table.unpack(results, 3, results.n))
+end
+
+---Run `f(...)` until its reads have seen one state. Inside a moment it is a part of that.
+---@param target holt.Target
+---@param f function
+---@return any ... What `f` returns; or nil, err.
+function M.run(target, f, ...)
+  if moment_of(target.node) then
+    return f(...)
+  end
+  local is_limited = limits[coroutine.running()] ~= nil
+  local deadline = core.now() + take_timeout(target)
+  while true do
+    local results, err = M.attempt({ node = target.node, deadline = is_limited and deadline or nil }, f, ...)
+    if results then
+      return table.unpack(results, 1, results.n)
+    elseif assert(err).code ~= "contended" or core.now() >= deadline then
+      return nil, err
+    end
+  end
+end
+
+return M

@@ -1,0 +1,158 @@
+--- The backend of a member, and of a node without a cluster: the objects are here. holt.backend.client is the other backend.
+--
+-- `node.backend` is chosen when the node is made. Handles use it for all that differs between the two:
+--
+-- - *Read*: the readers of `core`, such as `core.object_get`. C reads the local state, or calls the backend's `readers`.
+-- - *Submit*: `core.command` and its short forms. The cluster in C proposes the command, or sends it to a member.
+-- - *Wait*: for an item, a lock or a due time.
+-- - *Follow*: the changes of an object.
+--
+-- Every node loads its backend, so a backend requires the modules of the objects only when it needs them.
+-- @module holt.backend.member
+local core = require("holt.core")
+local must = require("holt.util.must")
+
+---@class holt.Backend
+---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
+local M = {
+  least_version = 1, -- of the shared objects, which the cluster certainly has
+  may_lead = true,
+  has_one_link = false, -- true: it has one link at a time, and is no vertex of the graph
+  words = { -- level and text for the log; a text gets the name of the cluster
+    joined = { "info", "joined the cluster '%s'" },
+    rejoining = { "info", "was taken out of the cluster '%s', and joins again" },
+    waiting = { "warn", "is not in the cluster '%s' yet: %s" },
+  },
+}
+
+--- Read ---------------------------------------------------------------------------------------------------------------
+
+---Give the next read of this task a time-out. A local read takes no time.
+---@type fun(name: string, seconds: number)
+function M.limit_read() end
+
+---Run `f(...)` once, on one state; it must not wait. Gives its packed results, or why its reads have failed.
+---@type fun(series: holt.Series, f: function, ...: any): table|nil, holt.Error?
+function M.attempt(_, f, ...)
+  return table.pack(core.unblockable(f, ...))
+end
+
+---Run `f(map, keys)`, which gets these keys, on one state.
+---@type fun(map: holt.Map, keys: any[], f: function): ...
+function M.with_keys(map, keys, f)
+  return f(map, keys)
+end
+
+---Run `f(handle)`, which reads the whole object, on one state.
+---@type fun(handle: holt.Object, f: function): ...
+function M.with_contents(handle, f)
+  return f(handle)
+end
+
+---Raise if a handle does not fit its object.
+---@param box holt.Box
+function M.check(box)
+  must(core.object_size(box))
+end
+
+---The names of the holders of a lock.
+---@type fun(box: holt.Box, timeout?: number): string[]|nil, holt.Error?
+function M.holders(box)
+  local next_holder, err, _, view = core.object_pairs(box)
+  if not next_holder then
+    return nil, err
+  end
+  local names, _ <close> = {}, view
+  for _, turn in next_holder do
+    names[#names + 1] = core.holder_of(turn)
+  end
+  return names
+end
+
+---A function that gives event, id, the node's name if it is known, and metadata of the next subscription, and what to close after the last.
+---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, any
+function M.subscriptions(shared, only)
+  local next_entry, err, _, view = core.object_pairs(shared[1])
+  return next_entry and function()
+    for event, id, meta in next_entry do
+      if event == (only.event or event) then
+        return event, id, nil, meta
+      end
+    end
+  end, view or err
+end
+
+---The subjects with this prefix that other nodes serve, and that `core.node_subjects` lacks.
+---@type fun(node: holt.Node, prefix: string): string[]
+function M.further_subjects()
+  return {}
+end
+
+---Whether this node holds the state of the cluster, which `what` needs.
+---@type fun(node: holt.Node, what?: string): true|nil, holt.Error?
+function M.holds_state()
+  return true
+end
+
+--- Wait and follow ----------------------------------------------------------------------------------------------------
+
+---The line of the tasks that wait for items of a queue.
+---@type fun(queue: holt.Queue, rate: integer): holt.Line|holt.ClientLine
+function M.line(queue, rate)
+  return require("holt.jobs.dispatcher").new(queue, rate)
+end
+
+---How many tasks of this node and of its clients wait for a job, by the name of the queue. A client gives nil.
+---@type fun(node: holt.Node): table<string, integer>|nil
+function M.idle_workers(node)
+  local counts = require("holt.backend.server.queues").idle_workers(node)
+  require("holt.jobs.dispatcher").count_idle(node, counts)
+  return counts
+end
+
+---The results of jobs, once one of them is not pending or `wait` seconds are over.
+---@type fun(queue: holt.Queue, ids: (string|integer)[], wait: number, timeout: number): holt.StoredResult[]|nil, holt.Error?
+function M.results(queue, ids, wait, timeout)
+  local await = require("holt.jobs.results").await
+  return require("holt.objects.object").caught(pcall(await, queue.node, queue.name, ids, wait, timeout, queue))
+end
+
+---A place in a line before that of the log, for a request for a lock. A member waits in the log alone.
+---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
+function M.place() end
+
+---Wait until this node should try to replace the entry of a schedule; false: the entry has changed.
+---@type fun(map: holt.Map, id: string, found: table): boolean|nil, holt.Error?
+function M.await_schedule()
+  return true
+end
+
+---What the watches of a map wait in.
+---@type fun(map: holt.Map): holt.WatchIndex|holt.Polls
+function M.watches(map)
+  return require("holt.objects.watch_index").new(map[1])
+end
+
+---Tasks are about to wait for changes of this object.
+---@param handle holt.Object
+function M.follow(handle)
+  require("holt.objects.object.handle").follow(handle)
+end
+
+---A handle of an emitter was made.
+---@param node holt.Node
+function M.emitter_opened(node)
+  require("holt.objects.emitter").serve(node)
+end
+
+---The write of a subscription under `id` has ended.
+---@type fun(shared: holt.SharedEmitter, id: integer, is_done: boolean|nil)
+function M.subscribed() end
+
+---Whether the node takes the events for subscriptions under this id, which it has or had.
+---@type fun(node: holt.Node, id: integer): boolean
+function M.listens_as()
+  return true
+end
+
+return M

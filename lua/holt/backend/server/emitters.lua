@@ -1,0 +1,72 @@
+--- What a client needs to know of an emitter: its subscriptions with the names of their nodes, which only members have.
+-- @module holt.backend.server.emitters
+local core = require("holt.core")
+local desks = require("holt.backend.server.wait_queue")
+local must = require("holt.util.must")
+local subscriptions = require("holt.objects.emitter.subscriptions")
+
+local M = { later = {} }
+
+local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
+
+---@type holt.DeskRules
+local RULES = {
+  kind = "emitter",
+  room = function(desk)
+    local _, revision = core.object_size(desk.box, true)
+    if revision == 0 then
+      desk:dismiss()
+    end
+    return 0
+  end,
+}
+
+---Event, id, name of the node and encoded metadata of each subscription, in one flat list; false for a name that is not known.
+---@param asker holt.Asker
+---@param name string
+---@param agreement string
+---@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
+---@return any[]
+function M.later.list(asker, name, agreement, only)
+  local next_entry, _, _, view = must(core.object_pairs(desks.box(asker, RULES, name, agreement)))
+  local list, _ <close> = {}, view
+  for event, id, meta in next_entry do
+    if event == (only.event or event) and id == (only.id or id) then
+      local node, n = core.cluster_member(asker.node, id) or false, #list
+      if node == (only.node or node) then
+        list[n + 1], list[n + 2], list[n + 3], list[n + 4] = event, id, node, only.has_meta and meta or false
+      end
+    end
+  end
+  return list
+end
+
+---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.
+---@param asker holt.Asker
+---@param name string
+---@param id integer
+---@return boolean|nil
+---@return holt.Error? err
+function M.later.is_gone(asker, name, id)
+  must(asker:may_read(name))
+  local node, subject = asker.node, subscriptions.SUBJECT:format(id)
+  if core.node_call_patiently(node, subject, ROUTE, { name, "", "", false }) ~= nil then
+    return false
+  end
+  local _, problem = core.node_call(node, subject, ANSWER)
+  if not problem or problem.code ~= "no_responder" then
+    return false
+  end
+  return core.cluster_wait(node, "barrier", ANSWER) -- a member that is cut off has no routes
+end
+
+---Wait until the emitter does not exist, so that a subscriber need not follow the subscriptions of all others.
+---@param asker holt.Asker
+---@param name string
+---@return true
+function M.later.await_end(asker, name)
+  desks.open(asker, RULES, name, ""):wait(asker, "", 1)
+  return true
+end
+
+return M

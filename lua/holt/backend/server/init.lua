@@ -1,0 +1,188 @@
+--- A member answers the questions of its clients: "part.name" is the function `name` of the module `part` beside this one.
+--
+-- - A function of the part's table `now` runs at once, and must not wait. One of `later` runs in a task, which is canceled when the
+--   client withdraws its question or goes.
+-- - Each gets the asker, then the client's arguments, which may be anything. It returns values; it fails by raising or returning an error.
+-- - The client is behind with taking its replies: its further questions wait, in their order.
+-- @module holt.backend.server
+local core = require("holt.core")
+local errors = require("holt.errors")
+local semaphore = require("holt.util.semaphore")
+
+local M = {}
+
+local PARTS = {
+  reads = true,
+  views = true,
+  watches = true,
+  emitters = true,
+  locks = true,
+  queues = true,
+  results = true,
+  schedules = true,
+  subjects = true,
+}
+local PAUSE = 0.005 -- seconds between two checks of a client that is behind
+
+local encode, decode = core.msgpack_encode, core.msgpack_decode
+
+---One connection of a client.
+---@class holt.Asker
+---@field node holt.Node
+---@field connection integer
+---@field kept table<any, { close: fun(self: any) }> What the parts keep for it, under keys of their choice; closed when it goes.
+---@field package tasks table<integer, holt.Task>
+---@field package held holt.LocalSemaphore The questions that wait for room take turns.
+local Asker = {}
+Asker.__index = Asker
+
+---Whether the rules of its certificate let the client read an object.
+---@param name string
+---@param is_quiet? boolean A refusal is not logged.
+---@return true|nil ok
+---@return holt.Error? err
+function Asker:may_read(name, is_quiet)
+  return core.client_may_read(self.node, self.connection, name, is_quiet)
+end
+
+---@param asker holt.Asker
+---@return boolean
+local function is_behind(asker)
+  return not asker.held:is_free() or core.client_is_choked(asker.node, asker.connection)
+end
+
+---Wait until the client has room for a reply. Of all questions that wait for that, only the first checks.
+function Asker:await_room()
+  if not is_behind(self) then
+    return
+  end
+  local _ <close> = self.held:acquire()
+  while core.client_is_choked(self.node, self.connection) do
+    core.sleep(PAUSE)
+  end
+end
+
+---@type table<holt.Node, table<integer, holt.Asker>>
+local askers = setmetatable({}, { __mode = "k" })
+
+---@param node holt.Node
+---@param connection integer
+---@return holt.Asker
+local function asker_of(node, connection)
+  local all = askers[node] or {}
+  askers[node] = all
+  all[connection] = all[connection]
+    or setmetatable({ node = node, connection = connection, kept = {}, tasks = {}, held = semaphore.new(1) }, Asker)
+  return all[connection]
+end
+
+---@type table<string, table<string, function>>
+local found = { now = {}, later = {} }
+
+---@param name any
+---@return function|nil f
+---@return boolean may_wait
+local function find(name)
+  if not (found.now[name] or found.later[name]) and type(name) == "string" then
+    local part, rest = name:match("^(%l+)%.(.+)$")
+    local module = PARTS[part] and require("holt.backend.server." .. part) or {}
+    found.now[name], found.later[name] = (module.now or {})[rest], (module.later or {})[rest]
+  end
+  return found.now[name] or found.later[name], found.later[name] ~= nil
+end
+
+---@param has_returned boolean
+---@return string
+local function reply_of(has_returned, ...)
+  local first, second = ...
+  local err = not has_returned and first or first == nil and second or nil
+  if err == nil then
+    local bytes, problem = encode(true, ...)
+    return bytes or reply_of(false, problem)
+  end
+  return (assert(encode(false, errors.is(err) and err.code or "invalid", errors.is(err) and err.message or errors.text(err))))
+end
+
+---@param asker holt.Asker
+---@param tag integer 0: the client wants no reply.
+---@param f function
+local function answer(asker, tag, f, ...)
+  core.client_reply(asker.node, asker.connection, tag, reply_of(pcall(f, asker, ...)))
+end
+
+---@param asker holt.Asker
+---@param tag integer
+---@param f function
+local function answer_in_turn(asker, tag, f, ...)
+  asker:await_room()
+  answer(asker, tag, f, ...)
+  asker.tasks[tag] = nil
+end
+
+---@param asker holt.Asker
+---@return nil
+---@return holt.Error
+local function unknown(asker)
+  return errors.fail("wrong_version", ("member '%s' does not know what this client asks; update its holt"):format(asker.node.name))
+end
+
+---@param asker holt.Asker
+---@param tag integer
+---@param is_decoded boolean|nil
+---@param name any
+local function begin(asker, tag, is_decoded, name, ...)
+  local f, may_wait = find(is_decoded and name or "")
+  if tag == 0 or not (may_wait or is_behind(asker)) then
+    answer(asker, tag, f or unknown, ...)
+  else
+    asker.tasks[tag] = core.go_uncounted(answer_in_turn, asker, tag, f or unknown, ...)
+  end
+end
+
+---@param node holt.Node
+---@param connection integer
+---@param tag integer
+---@param bytes string
+function M.question(node, connection, tag, bytes)
+  if node:is_open() then
+    begin(asker_of(node, connection), tag, decode(bytes))
+  end
+end
+
+---@param node holt.Node
+---@param connection integer
+---@param tag integer
+function M.withdrawn(node, connection, tag)
+  local asker = (askers[node] or {})[connection]
+  local task = asker and asker.tasks[tag]
+  if task then
+    asker.tasks[tag] = nil
+    task:cancel()
+  end
+end
+
+---@param node holt.Node
+---@param connection integer
+function M.gone(node, connection)
+  local asker = (askers[node] or {})[connection]
+  if not asker then
+    return
+  end
+  askers[node][connection] = nil
+  for _, task in pairs(asker.tasks) do
+    task:cancel()
+  end
+  for _, kept in pairs(asker.kept) do
+    kept:close()
+  end
+end
+
+---The node is closed for good.
+---@param node holt.Node
+function M.closed(node)
+  for connection in pairs(askers[node] or {}) do
+    M.gone(node, connection)
+  end
+end
+
+return M

@@ -1,0 +1,178 @@
+--- The reads of clients: the member runs the reader of the same name, with keys and values as bytes.
+--
+-- A *read* is the reader's name, a target and arguments, in MessagePack. The reads of one question see one state. For reads that must
+-- fit earlier ones the member gives *stamps*, which say what was read at which revision: see holt.backend.client.snapshot.
+-- @module holt.backend.server.reads
+local core = require("holt.core")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local targets = require("holt.backend.server.targets")
+local views = require("holt.backend.server.views")
+local watches = require("holt.backend.server.watches")
+
+local M = { now = {} }
+
+local READS_MAX, REPLY_BYTES = 4096, 4 << 20 -- of one question; the client asks again for the rest
+local JOBS_MAX = 10000
+local CHANGE_FIELDS = 5 -- in a list of core.object_past
+
+local encode, decode = core.msgpack_encode, core.msgpack_decode
+
+---@alias holt.ServedReader fun(asker: holt.Asker, id: integer, target: holt.ServedTarget, ...: any): ...
+
+---@type table<string, holt.ServedReader>
+local READERS = {
+  object_pairs = views.opener("object_pairs"),
+  object_view = views.opener("object_view"),
+  queue_view = views.opener("queue_view"),
+  object_past = function(_, _, target, since, prefix)
+    return watches.past(target, since, prefix)
+  end,
+  object_jobs = function(_, _, target, count)
+    return core.object_jobs(target.box, math.min(count or 0, JOBS_MAX))
+  end,
+}
+for name in ("item peek size number ttl ends marks old_keys"):gmatch("%S+") do
+  local reader = core["object_" .. name]
+  READERS["object_" .. name] = function(_, _, target, argument)
+    return reader(target.box, argument)
+  end
+end
+for _, name in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers", "queue_tenant" }) do
+  READERS[name] = function(asker, _, target, a, b)
+    return core[name](asker.node, target.name, a, b)
+  end
+end
+
+-- Readers without a target.
+---@type table<string, fun(asker: holt.Asker, ...: any): table[]>
+local LISTS = {
+  cluster_objects = function(asker, name, is_needed)
+    if name and is_needed then
+      must(asker:may_read(name))
+    end
+    return lists.filter(must(core.cluster_objects(asker.node)), function(found)
+      return (not name or found.name == name) and asker:may_read(found.name, true)
+    end)
+  end,
+  queue_figures = targets.figures,
+}
+
+---@param asker holt.Asker
+---@param id integer
+---@param reader any
+---@param text any
+---@return string reply
+local function run(asker, id, _, reader, text, ...)
+  if LISTS[reader] then
+    return must(encode(LISTS[reader](asker, ...)))
+  end
+  return must(encode(must(assert(READERS[reader], "not a reader")(asker, id, targets.of(asker, text), ...))))
+end
+
+--- Stamps -------------------------------------------------------------------------------------------------------------
+
+---The revision of an entry, or without a key of the object; 0: there is none.
+---@param target holt.ServedTarget
+---@param key string|false
+---@return integer
+local function revision_of(target, key)
+  if key then
+    return must(core.object_item(target.box, key)) or 0
+  end
+  local size, revision = core.object_size(target.box) -- a reader by name takes another kind for no object
+  return (size and revision or 0) --[[@as integer]]
+end
+
+---Whether the retained changes show that an absent entry was absent at revision `at`, too.
+---@param target holt.ServedTarget
+---@param key string
+---@param at integer
+---@param present integer
+---@return boolean
+local function was_absent(target, key, at, present)
+  local changed = revision_of(target, false)
+  if changed > 0 and changed <= at then
+    return true
+  elseif target.kind ~= "map" and target.kind ~= "record" then
+    return false
+  end
+  local list, upto = core.object_past(target.box, at, key)
+  return list and #list < CHANGE_FIELDS and upto == present or false
+end
+
+---@param asker holt.Asker
+---@param at integer
+---@param present integer
+---@param is_alone boolean The only read of its question. For many, checking the earlier stamps is cheaper than the retained changes.
+---@param reader any
+---@param text any
+---@param key any
+---@return string|false stamp
+---@return boolean is_old The read would have had the same result at revision `at`.
+local function stamp(asker, at, present, is_alone, _, reader, text, key)
+  if LISTS[reader] then
+    return false, at == present
+  end
+  local target = targets.of(asker, text)
+  key = reader == "object_item" and key
+  local revision = revision_of(target, key)
+  local is_old = at == present or (revision > 0 and revision <= at)
+  is_old = is_old or (revision == 0 and is_alone and key and was_absent(target, key, at, present))
+  return must(encode(text, key, revision)), is_old
+end
+
+---@param asker holt.Asker
+---@param stamps string[]
+---@return boolean
+local function hold(asker, stamps)
+  for _, bytes in ipairs(stamps) do
+    local _, text, key, revision = must(decode(bytes))
+    if revision_of(targets.of(asker, text), key) ~= revision then
+      return false
+    end
+  end
+  return true
+end
+
+--- Questions ----------------------------------------------------------------------------------------------------------
+
+---@param asker holt.Asker
+---@param id integer For a view that the read opens.
+---@param read string
+---@return string reply
+function M.now.one(asker, id, read)
+  return run(asker, id, must(decode(read)))
+end
+
+---Reads that fit the earlier ones of a moment.
+---@param asker holt.Asker
+---@param id integer The first of one id for each read.
+---@param reads string[]
+---@param at integer|nil The earlier reads hold at this revision; nil: there are none.
+---@param earlier string[]|nil Their stamps.
+---@return integer|"stale"|"unsure" at All reads hold at this revision; an earlier one does not hold; ask again with `earlier`.
+---@return string[]? replies Of the first reads, at least one.
+---@return (string|false)[]? stamps
+function M.now.all(asker, id, reads, at, earlier)
+  local present, stamps, are_old = must(core.cluster_revision(asker.node)), {}, true
+  for i = 1, math.min(#reads, READS_MAX) do
+    local is_old
+    stamps[i], is_old = stamp(asker, are_old and at or present, present, #reads == 1, must(decode(reads[i])))
+    are_old = are_old and is_old
+  end
+  if not are_old and not earlier then
+    return "unsure"
+  elseif not are_old and not hold(asker, earlier --[[@as string[] ]]) then
+    return "stale"
+  end
+  local replies, bytes = {}, 0
+  while #replies < #stamps and bytes < REPLY_BYTES do
+    local i = #replies + 1
+    replies[i] = run(asker, id + i - 1, must(decode(reads[i])))
+    bytes = bytes + #replies[i]
+  end
+  return are_old and at or present, replies, table.move(stamps, 1, #replies, 1, {})
+end
+
+return M

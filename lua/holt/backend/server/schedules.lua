@@ -1,0 +1,43 @@
+--- Clients with the same schedule all want to write its entry at the same time. Their member lets one of them try, and sends the others
+-- away when the entry has changed.
+-- @module holt.backend.server.schedules
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local desks = require("holt.backend.server.wait_queue")
+
+local M = { later = {} }
+
+local MAP = "holt.schedules"
+
+---`about` of a desk has the `id` of a schedule, and the `due`, `plan` and `last` that its waiters have read.
+---@type holt.DeskRules
+local RULES = {
+  kind = "map",
+  codec = codecs.msgpack,
+  room = function(desk)
+    local seen = desk.about
+    local entry, err = core.object_get(desk.box, seen.id)
+    entry = type(entry) == "table" and entry or {}
+    local has_changed = entry.due ~= seen.due or entry.plan ~= seen.plan
+    local has_moved = seen.last ~= nil and seen.last ~= (entry.last or false)
+    if err or has_changed or has_moved then
+      desk:dismiss()
+    end
+    return 1
+  end,
+}
+
+---True: the client may write the entry that it has read. False: the entry has changed.
+---@param asker holt.Asker
+---@param id string
+---@param due? integer
+---@param plan? string
+---@param last? integer|false False: the entry has none. Clients up to release 0.3 leave it out.
+---@return boolean
+function M.later.wait(asker, id, due, plan, last)
+  local key = table.concat({ id, due or "", plan or "", last or "" }, "\0")
+  local desk = desks.open(asker, RULES, MAP, key, { id = id, due = due, plan = plan, last = last })
+  return desk:wait(asker, id, 1) > 0
+end
+
+return M

@@ -1,0 +1,448 @@
+--- One job: an item of a queue while it is leased to this node.
+-- @module holt.jobs.job
+local clock = require("holt.cluster.clock")
+local contents = require("holt.objects.contents")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local leases = require("holt.objects.lease")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local show = require("holt.util.show")
+
+local M = {}
+
+local OP = object.ops("queue")
+local BY_BACKOFF, UNTRIED = core.constants.nack.backoff, core.constants.nack.untried
+local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
+local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
+local RESULT_AT = #"\x81\xa6result" + 1 -- in the MessagePack of { result = … }
+local FAR = 1e12 -- seconds
+local WAIT_RULES = { timeout = { "seconds" } }
+local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local SNOOZE_RULES = { at = { "seconds" }, at_most = { "seconds" } }
+local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
+
+---Milliseconds for the C side; infinity becomes a very large number.
+function M.ms(seconds)
+  return math.ceil(math.min(seconds, FAR) * 1000)
+end
+
+---@class holt.Job
+local Job = {}
+Job.__index = Job
+
+local function lost(job)
+  local _, err = object.fail(job.queue, "timeout", "job %s: its lease is over; another worker may have the job, or it was canceled", job.id)
+  err.is_lost = true
+  return nil, err
+end
+
+local function finished(job, done)
+  job.is_over = true
+  job.queue.leases[job] = nil
+  if not done then
+    return lost(job)
+  end
+  return true
+end
+
+local function acknowledged(job, done)
+  job.is_acknowledged = job.is_acknowledged or done
+  return finished(job, done)
+end
+
+local function finish(job, what, op, opts, numbers, texts)
+  if job.is_over then
+    return lost(job)
+  end
+  return object.change(job.queue, what, op, opts, { numbers = numbers, texts = texts, is_held = true }, function(done)
+    return (op == OP.ack and acknowledged or finished)(job, done)
+  end)
+end
+
+---Whether the value is a job that `reserve` or `work` has given.
+---@param value any
+---@return boolean
+function M.is_job(value)
+  return getmetatable(value) == Job
+end
+
+---A transaction has ended the job's lease, or has found that it is lost.
+---@param job holt.Job
+---@param is_done boolean
+---@param is_nacked? boolean
+---@return true|nil
+---@return holt.Error? err
+function M.finished(job, is_done, is_nacked)
+  return (is_nacked and finished or acknowledged)(job, is_done)
+end
+
+---The job that each task of `queue:work` is doing.
+---@type table<any, holt.Job>
+M.by_task = setmetatable({}, { __mode = "k" })
+
+---Whether the lease is certainly still valid.
+---@return boolean
+function Job:is_held()
+  return not self.is_over and core.now() < self.ends
+end
+
+---@param value any
+---@param most integer
+---@return string
+local function text_of(value, most)
+  return value == nil and "" or show.cut(type(value) == "string" and value or core.error_text(value), most)
+end
+
+-- The job is done, but its result cannot be kept: those who ask for it are told why, and the log is told once for a handle.
+---@param job holt.Job
+---@param problem string
+---@return string
+local function without_result(job, problem)
+  local queue, why = job.queue, text_of("the result was not kept: " .. problem, ERROR_MAX)
+  if not queue.doubts.result then
+    queue.doubts.result = true
+    core.log("warn", ("%s: queue '%s': job %s is done, but %s"):format(queue.node.name, queue.name, job.id, why))
+  end
+  return why
+end
+
+---The operation that acknowledges a job: "finish" if there is a result that the queue may keep, else "ack".
+---@param job holt.Job
+---@param result any
+---@return "ack"|"finish" operation
+---@return string|false value
+---@return table arguments
+function M.ack_op(job, result)
+  if result == nil or not job.is_kept then
+    return "ack", false, { job.number, job.fence }
+  end
+  local bytes, err = core.msgpack_encode({ result = result }) -- a reply has it one table deeper
+  bytes = bytes and bytes:sub(RESULT_AT)
+  local problem = err and err.message
+    or #bytes > RESULT_MAX and ("it has %d bytes, and at most %d are allowed"):format(#bytes, RESULT_MAX)
+  return "finish", not problem and bytes or "", { job.number, job.fence, problem and without_result(job, problem) or "" }
+end
+
+---@param job holt.Job
+---@param done boolean[]
+---@return true|nil
+---@return holt.Error? err
+local function first_acknowledged(job, _, done)
+  return acknowledged(job, done[1])
+end
+
+-- No result keeps a job from finishing. In a cluster with older members no queue keeps results.
+---@param job holt.Job
+---@param result any
+---@param timeout? number
+---@return true|nil
+---@return holt.Error? err
+local function ack_with(job, result, timeout)
+  local queue, name, value, args = job.queue, M.ack_op(job, result)
+  local deadline = core.now() + (timeout or core.patience(queue.timeout))
+  local ok, done = object.submit(queue.node, deadline, false, { queue[1] }, {}, { 1, OP[name], false, value, args })
+  if not ok and done.code == "too_large" then
+    args[3] = without_result(job, "it does not fit into an entry of the log (cluster.max_entry_bytes)")
+    ok, done = object.submit(queue.node, deadline, false, { queue[1] }, {}, { 1, OP.finish, false, "", args })
+  elseif not ok and (done.code == "wrong_version" or done.code == "invalid") then
+    return finish(job, "ack", OP.ack, { timeout = timeout }, { job.number, job.fence })
+  end
+  return object.applied(first_acknowledged, job, ok, done)
+end
+
+---Acknowledge the job: it is removed from the queue. `nil, err` (`timeout`) if the lease had already expired.
+---@param opts? { result?: any, timeout?: number, fence?: integer }
+---@return true|nil
+---@return holt.Error? err
+function Job:ack(opts)
+  if opts then
+    opts = options.check("job:ack", opts, ACK_RULES)
+    if opts.result ~= nil and opts.fence then
+      error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", 2)
+    elseif opts.result ~= nil and self.is_kept and not self.is_over then
+      return ack_with(self, opts.result, opts.timeout)
+    end
+    opts = object.write_options(opts)
+  end
+  if opts or self.is_over then
+    return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
+  end
+  local queue = self.queue
+  return object.applied(acknowledged, self, core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence))
+end
+
+---The operation that acknowledges a job, for a command that does more. `M.finished` takes its result.
+---@param job holt.Job
+---@param result any
+---@return integer op
+---@return string|nil value
+---@return integer number
+---@return integer fence
+---@return string? text
+function M.ack_args(job, result)
+  if result == nil or not job.is_kept then
+    return OP.ack, nil, job.number, job.fence
+  end
+  local _, value, args = M.ack_op(job, result)
+  return OP.finish, value --[[@as string]], table.unpack(args)
+end
+
+---The numbers and texts of a nack.
+---@param job holt.Job
+---@param opts { delay?: number, error?: any }
+---@return integer[] numbers
+---@return string[] texts
+function M.nack_args(job, opts)
+  return { job.number, job.fence, M.ms(opts.delay or 0), opts.delay and 0 or BY_BACKOFF },
+    { text_of(opts.error, ERROR_MAX), text_of(job.raised, TRACEBACK_MAX) }
+end
+
+---Report a failure: the job is tried again after `delay` seconds, by default after the queue's back-off; after its last attempt
+---it becomes a dead letter.
+---@param opts? { delay?: number, error?: any, timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:nack(opts)
+  opts = options.check("job:nack", opts, NACK_RULES)
+  return finish(self, "nack", OP.nack, opts.timeout and { timeout = opts.timeout }, M.nack_args(self, opts))
+end
+
+---Give the job back unprocessed: it is ready at once or after `delay` seconds, and this attempt does not count.
+---@param job holt.Job
+---@param timeout? number
+---@param delay? number
+---@return true|nil
+---@return holt.Error? err
+function M.give_back(job, timeout, delay)
+  return finish(job, "nack", OP.nack, { timeout = timeout }, { job.number, job.fence, M.ms(delay or 0), UNTRIED }, { "", "" })
+end
+
+local LATE_RESERVE = 3600 -- the most seconds to wait for a reserve that has no caller
+
+---The job of a reserve whose outcome is unknown, if it comes in that time. A later job is given back: its lease may still hold, because
+---the cluster's clock stops during an outage.
+---@param unknown holt.Error
+---@param seconds number
+---@return holt.Job|nil
+---@return any err
+function M.await_reserve(unknown, seconds)
+  local job, err = unknown:outcome(seconds)
+  if type(err) == "table" and err.code == "unknown" then
+    core.go_quiet(function()
+      local late = unknown:outcome(LATE_RESERVE)
+      if late then
+        M.give_back(late)
+      end
+    end)
+  end
+  return job, err
+end
+
+---Give the job back unprocessed: it is ready at once, and this attempt does not count.
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:give_back(opts)
+  return M.give_back(self, options.check("job:give_back", opts, WAIT_RULES).timeout)
+end
+
+-- If the cluster has not taken a `snooze` or `fail`, a worker must not acknowledge the job, whatever its function returns.
+---@param job holt.Job
+---@param ok true|nil
+---@param err? holt.Error
+---@return true|nil
+---@return holt.Error? err
+local function or_undone(job, ok, err)
+  if ok then
+    return true
+  end
+  job.txn_error = err
+  return nil, err
+end
+
+---The version of the shared objects that each timed snooze needs.
+M.SNOOZE_VERSIONS = { snooze_at = 4, snooze_within = 5 }
+
+---The operation that snoozes a job. A snooze without end waits for a time of day: the log keeps time for as long as there is a delay.
+---@param job holt.Job
+---@param method string For messages.
+---@param time any Seconds, or { at = time of day }.
+---@param version number Of the shared objects. Version 3 has only a delay, and 4 has no `at_most`.
+---@return "nack"|"snooze_at"|"snooze_within" operation
+---@return integer[] numbers
+---@return string[] texts
+function M.snooze_op(job, method, time, version)
+  local at = type(time) == "table" and options.check(method, time, SNOOZE_RULES).at or time == math.huge and time
+  local seconds = at and math.max(0, at - clock.now(job.queue.node)) or time
+  if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
+    local text = "%s: expected a number of seconds, 0 or more, or { at = time }, got %s"
+    error(text:format(method, type(time) == "table" and "a table without 'at'" or tostring(time)), options.script_level())
+  elseif at and at >= contents.AT_DOUBTFUL and at < math.huge then
+    options.warn(method .. ": 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
+  end
+  local at_most = type(time) == "table" and time.at_most or math.huge
+  local is_timed = at and (seconds > 0 or clock.state(job.queue.node) == "unknown")
+  if is_timed and at_most < math.huge and version >= 5 then
+    return "snooze_within", { job.number, job.fence, M.ms(at), M.ms(at_most) }, {}
+  elseif is_timed and seconds <= at_most and version >= 4 then
+    return "snooze_at", { job.number, job.fence, M.ms(at) }, {}
+  end
+  return "nack", { job.number, job.fence, M.ms(math.min(seconds, at_most)), UNTRIED }, { "", "" }
+end
+
+---The job comes again after so many seconds, or at a time of day, and this attempt does not count.
+---@param time number|{ at: number, at_most?: number }
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:snooze(time, opts)
+  local name, numbers, texts = M.snooze_op(self, "job:snooze", time, math.huge)
+  opts = options.check("job:snooze", opts, WAIT_RULES)
+  local ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
+  while err and err.code == "wrong_version" and M.SNOOZE_VERSIONS[name] do
+    name, numbers, texts = M.snooze_op(self, "job:snooze", time, M.SNOOZE_VERSIONS[name] - 1)
+    ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
+  end
+  return or_undone(self, ok, err)
+end
+
+---The queue that gets the letter of a `fail`.
+---@param queue holt.Queue
+---@return string
+function M.letters_of(queue)
+  return queue:dead_letter_queue() or show.cut(queue.name, NAME_MAX - #".dead") .. ".dead"
+end
+
+---The numbers and texts of a fail. The last text is the name of the dead letter queue, which the command must create.
+---@param job holt.Job
+---@param why any
+---@return integer[] numbers
+---@return string[] texts
+function M.fail_args(job, why)
+  return { job.number, job.fence }, { text_of(errors.is(why) and why.message or why, ERROR_MAX), "", M.letters_of(job.queue) }
+end
+
+---The job becomes a dead letter now, whatever attempts it has left.
+---@param why? any
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:fail(why, opts)
+  opts = options.check("job:fail", opts, WAIT_RULES)
+  if self.is_over then
+    return lost(self)
+  end
+  local numbers, texts = M.fail_args(self, why)
+  local args = { numbers = numbers, texts = texts, beside = texts[3], is_held = true }
+  local ok, err = object.change(self.queue, "fail", OP.fail, opts, args, function(done)
+    return finished(self, done)
+  end)
+  if not ok and not err.is_lost then
+    err.message = ("job %s has failed (%s), but may not have reached '%s': %s"):format(self.id, texts[1], texts[3], err.message)
+  end
+  return or_undone(self, ok, err)
+end
+
+---Ask the cluster whether the lease still holds. Nothing changes.
+---@param opts? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err
+function Job:confirm(opts)
+  local queue = self.queue
+  local deadline = core.now() + (options.check("job:confirm", opts, WAIT_RULES).timeout or core.patience(queue.timeout))
+  if self.is_over then
+    return false
+  end
+  local condition = { 1, object.IF.leased, core.lease_key(self.number), false, self.fence }
+  local holds, err = object.submit(queue.node, deadline, false, { queue[1] }, condition, {})
+  return holds, holds == nil and err or nil
+end
+
+---Leave the job to another process: a stop or a reload of this node does not give it back.
+---@return string lease For `queue:attach`.
+function Job:detach()
+  local queue = self.queue
+  queue.leases[self] = nil
+  return leases.write(queue.node, "queue", queue.name, self.number, self.fence)
+end
+
+---Extend the lease to so many seconds from the present.
+---@param seconds? number The queue's `visibility`.
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:extend(seconds, opts)
+  seconds = seconds or self.visibility
+  if type(seconds) ~= "number" or seconds <= 0 or seconds ~= seconds then
+    error("job:extend: expected a number of seconds above 0, got " .. tostring(seconds), 2)
+  elseif self.is_over then
+    return lost(self)
+  end
+  local asked = core.now()
+  self.ends = math.min(self.ends, asked + seconds) -- a shorter time may count though its answer is lost
+  return object.change(self.queue, "extend", OP.extend, opts, {
+    numbers = { self.number, self.fence, M.ms(seconds) },
+    is_held = true,
+  }, function(done)
+    if not done then
+      self.is_over, self.queue.leases[self] = true, nil
+      return lost(self)
+    end
+    self.ends = asked + seconds
+    return true
+  end)
+end
+
+function Job:__tostring()
+  return ("holt.job (%s, attempt %d)"):format(self.id, self.attempts)
+end
+
+---The job from the answer to a reserve, which was sent at `asked`.
+---@return holt.Job|nil
+---@return holt.Error? err The body cannot be decoded; the job was already reported as failed.
+function M.new(queue, bytes, asked, visibility)
+  local number, fence, attempts, key, id, from, err, traceback, encoded, is_kept, tenant = core.job_of(bytes)
+  local job = setmetatable({
+    queue = queue,
+    number = number,
+    fence = fence,
+    attempts = attempts,
+    key = key,
+    id = id or tostring(number),
+    tenant = tenant,
+    from = from,
+    error = err,
+    traceback = traceback,
+    is_kept = is_kept, -- the queue keeps results, or the job has a reply
+    visibility = visibility,
+    ends = asked + visibility,
+  }, Job)
+  local ok, body = core.object_decode(queue[1], encoded)
+  if not ok then
+    job:nack({ error = body.message })
+    return nil, body
+  end
+  job.body = body
+  return job
+end
+
+---The job of a lease that any node has detached. It has no body, and its number as its id.
+---@param queue holt.Queue
+---@param lease string
+---@return holt.Job|nil
+---@return holt.Error? err
+function M.attach(queue, lease)
+  local number, fence = leases.read(queue.node, "queue", queue.name, lease)
+  if not number then
+    return nil, fence
+  end
+  return setmetatable({ queue = queue, number = number, fence = fence, id = tostring(number), attempts = 0,
+    visibility = queue.policy.visibility, ends = 0, is_kept = true }, Job)
+end
+
+M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds
+
+object.finish(Job, "job", "fence")
+
+return M

@@ -1,0 +1,259 @@
+--- The options of a queue that concern jobs: those that a handle names, those that are stored with the queue, and the policy of the
+-- handle, which is made of both.
+--
+-- - A handle stores the options that it names once in each run of the script, when that run is active and the node is ready. It compares
+--   first, and writes only what differs. Its first `put` and `reserve` wait for that.
+-- - The members have not agreed on version 4, or the state is full: it tries again. It lacks the right: a warning says so.
+-- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
+-- @module holt.jobs.options
+local core = require("holt.core")
+local errors = require("holt.errors")
+local initial = require("holt.objects.initial")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local quota = require("holt.cluster.quota")
+local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
+local values = require("holt.jobs.option_values")
+
+local M = {}
+
+local OP = object.ops("queue")
+local VISIBILITY_MS, REMEMBER_MS = 30000, core.constants.job.remember_ms
+local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
+local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
+local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too old or too full
+local CONFIGURE_RULES = { timeout = { "seconds" } }
+
+---@class holt.QueueSettings
+---@field own holt.QueueValues What the handle names.
+---@field fallback holt.QueueValues What holds beside `own` while the queue has no stored options.
+---@field stamp? integer Of the stored options that the policy was made of; 0: there were none; nil: none were read at version 4.
+---@field run? holt.Scope The last run of the script for which `own` was stored.
+---@field closing holt.Gate It opens when the handle is closed.
+---@field is_storing? boolean A task still tries that.
+
+--- The policy ---------------------------------------------------------------------------------------------------------
+
+---@param queue holt.Queue
+---@param stored? holt.QueueValues
+local function make_policy(queue, stored)
+  local settings, dead_before = queue.settings, queue.policy and queue.policy.dead
+  local all = tables.merged(stored or settings.fallback, settings.own)
+  local rate = (stored or all).rate or 0
+  local own_rate, remember = stored and 0 or rate, all.remember or REMEMBER_MS
+  queue.policy = {
+    visibility = (all.visibility or VISIBILITY_MS) / 1000,
+    visibility_ms = all.visibility or VISIBILITY_MS,
+    timeout = all.timeout and all.timeout / 1000,
+    attempts = all.attempts or 0,
+    min = all.backoff_min or values.ms(values.BACKOFF_MIN),
+    max = all.backoff_max or values.ms(values.BACKOFF_MAX),
+    dead = all.dead or (all.attempts and queue.name .. ".dead") or "",
+    remember = remember / 1000,
+    keep = all.keep and all.keep / 1000,
+    interval = values.interval(rate),
+    -- The number `pace` of a reserve. Before version 4 the cluster takes all of it for a rate.
+    rate = (settings.stamp or own_rate == 0) and HAS_STAMP | (settings.stamp or 0) << 32 | own_rate or own_rate,
+  }
+  if queue.policy.dead ~= "" and queue.policy.dead ~= dead_before then
+    queue.has_dead = nil
+  end
+end
+
+---The number `remember` of a put. The usual time stands for that of the stored options, so a put that names it adds a millisecond.
+---@param queue holt.Queue
+---@param seconds? number Of the put.
+---@return integer
+function M.remember_ms(queue, seconds)
+  local settings = queue.settings
+  local asked = seconds and values.ms(seconds) or settings.own.remember or (settings.stamp or 0) == 0 and settings.fallback.remember
+  return asked == REMEMBER_MS and asked + 1 or asked or REMEMBER_MS
+end
+
+---Read the stored options, and bring the handle's policy up to date. At a client that asks the member.
+---@param queue holt.Queue
+---@return holt.QueueFigures|nil
+---@return any err
+function M.learn(queue)
+  local figures, err = core.object_jobs(queue[1])
+  if not figures then
+    return nil, err
+  elseif figures.stamp ~= queue.settings.stamp then
+    queue.settings.stamp = figures.stamp
+    make_policy(queue, figures.settings)
+  end
+  return figures
+end
+
+---Whether a member runs a release before version 4 of the shared objects. Once the answer is false, it costs nothing.
+---@param queue holt.Queue
+---@return boolean|nil
+---@return any err
+function M.has_old_members(queue)
+  if queue.settings.stamp then
+    return false
+  end
+  local figures, err = M.learn(queue)
+  return figures and not figures.stamp, err
+end
+
+--- Storing ------------------------------------------------------------------------------------------------------------
+
+---@param queue holt.Queue
+---@param changes holt.QueueValues
+---@param deadline number
+---@return true|nil
+---@return holt.Error? err
+local function write(queue, changes, deadline)
+  local ops = {}
+  for _, args in ipairs(values.operations(changes)) do
+    table.move({ 1, OP.configure, false, false, args }, 1, 5, #ops + 1, ops)
+  end
+  if not ops[1] then
+    return true
+  end
+  local ok, err = object.submit(queue.node, deadline, false, { queue[1] }, {}, ops)
+  return object.applied(function()
+    M.learn(queue)
+    return true
+  end, nil, ok, err)
+end
+
+---@param queue holt.Queue
+---@return true|nil
+---@return holt.Error? err
+local function store_own(queue)
+  local ok, problem = core.cluster_wait(queue.node, "barrier", queue.timeout)
+  if not ok then
+    return nil, problem
+  end
+  local figures, err = M.learn(queue)
+  if not figures then
+    return nil, err
+  elseif not figures.stamp then
+    return errors.fail("wrong_version", "a member runs an older holt, which stores no options; update that member")
+  end
+  local changes = {}
+  for name, value in pairs(queue.settings.own) do
+    changes[name] = (figures.settings or {})[name] ~= value and value or nil
+  end
+  return write(queue, changes, core.now() + queue.timeout)
+end
+
+---@param queue holt.Queue
+---@param run holt.Scope
+---@param release fun()
+local function persist(queue, run, release)
+  local _ <close> = quota.use_reserve()
+  local own, has_warned = queue.settings.own, false
+  local needs_store = own.keep or own.tenant_workers or own.tenant_rate
+  while queue.settings.run == run and not queue.closed and queue.node:is_open() do
+    local ok, err = core.cluster_wait(queue.node, "ready", 60)
+    if ok then
+      ok, err = store_own(queue)
+    end
+    local code = err and err.code
+    if err and not has_warned and (code == "denied" or code == "full" or code == "wrong_version" and needs_store) then
+      has_warned = true
+      core.log("warn", ("%s: queue '%s': its options are not stored: %s"):format(queue.node.name, queue.name, tostring(err)))
+    end
+    if ok or LASTING[code] then
+      break
+    elseif code == "wrong_version" or code == "full" then
+      release()
+    end
+    queue.settings.closing:wait(queue.is_beginning and PAUSE or LONG_PAUSE)
+  end
+  if queue.settings.run == run then
+    queue.settings.is_storing = false
+  end
+  release()
+end
+
+---@param queue holt.Queue
+---@param run holt.Scope
+local function start(queue, run)
+  queue.settings.run, queue.settings.is_storing = run, true
+  core.go_quiet(persist, queue, run, initial.hold(queue))
+end
+
+---The script has asked for this handle: store its options, unless this run has done so. Queues of holt's own store none.
+---@param queue holt.Queue
+function M.store(queue)
+  local settings, run = queue.settings, scope.current() or scope.latest
+  if not next(settings.own) or queue.name:find("^holt%.") or settings.run == run and settings.is_storing then
+    return
+  elseif run.state == "preparing" then
+    core.go_quiet(function()
+      run.decided:wait()
+      if scope.latest == run and settings.run ~= run then
+        start(queue, run)
+      end
+    end)
+  elseif not settings.run or settings.run ~= run and #scope.runs() <= 1 then -- with two runs, a handler may be the old code
+    start(queue, run)
+  elseif not object.must_wait(queue) and (M.learn(queue) or {}).stamp == 0 then -- the queue was destroyed
+    start(queue, run)
+  end
+end
+
+---Wait while the handle's options and initial items are being stored.
+---@param queue holt.Queue
+---@param timeout? number Of the call that waits.
+---@return number left Of that time.
+function M.await(queue, timeout)
+  local deadline = core.now() + (timeout or core.patience(queue.timeout))
+  if queue.is_beginning and not queue.closed then
+    queue.begun:wait(deadline - core.now())
+  end
+  return math.max(0, deadline - core.now())
+end
+
+---Initialise the fields of a new handle.
+---@param queue holt.Queue
+---@param given table Its options.
+---@param fallback? holt.QueueValues
+function M.begin(queue, given, fallback)
+  queue.settings = { own = values.of(given), fallback = fallback or {}, closing = core.gate() }
+  queue.begun, queue.is_beginning = false, false
+  make_policy(queue)
+  if not object.must_wait(queue) then
+    M.learn(queue)
+  end
+end
+
+---Add `options` and `configure` to a class of queues.
+---@param Queue table
+function M.extend(Queue)
+  ---@param opts? holt.ReadOptions
+  ---@return holt.StoredQueueOptions|nil
+  ---@return holt.Error? err
+  function Queue:options(opts)
+    M.await(self, options.check("queue:options", opts, object.READ_RULES).timeout)
+    local figures, err = object.read(self, "options", opts, M.learn, self)
+    if not figures then
+      return nil, err
+    end
+    return values.options(figures.settings or {})
+  end
+
+  ---@param changes holt.QueueChanges
+  ---@param opts? { timeout?: number }
+  ---@return true|nil
+  ---@return holt.Error? err
+  function Queue:configure(changes, opts)
+    object.check_table(self, "configure", changes)
+    local problem = values.problem(self.name, changes, true)
+    if problem then
+      error("queue:configure: " .. problem, options.script_level())
+    end
+    local left = M.await(self, options.check("queue:configure", opts, CONFIGURE_RULES).timeout)
+    if self.closed then
+      return object.fail(self, "closed", "this handle is closed")
+    end
+    return write(self, values.of(changes), core.now() + left)
+  end
+end
+
+return M

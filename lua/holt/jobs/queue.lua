@@ -1,0 +1,258 @@
+--- Shared queues: `node:queue(name)`. What one member pops is gone for all.
+-- @module holt.jobs.queue
+local backlog = require("holt.jobs.admin")
+local codecs = require("holt.objects.codecs")
+local contents = require("holt.objects.contents")
+local core = require("holt.core")
+local initial = require("holt.objects.initial")
+local jobs = require("holt.jobs.methods")
+local loop = require("holt.util.loop")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local queue_options = require("holt.jobs.options")
+local results = require("holt.jobs.results")
+local scope = require("holt.script.scope")
+local values = require("holt.jobs.option_values")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local OP = object.ops("queue")
+local write = core.object_write
+
+local RULES = tables.merged(values.RULES, {
+  codec = { "string|table" },
+  initial = { "table" },
+  request_timeout = { "seconds" },
+  max_batch_bytes = { "integer", min = 1 },
+  events_max = { "integer", min = 1 },
+})
+local POP_RULES = { wait = { "seconds" }, timeout = { "seconds" } }
+local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
+
+---@class holt.Queue: holt.Object
+---@field package twin holt.Queue|false
+---@field settings holt.QueueSettings
+---@field policy table The options that hold for its jobs.
+---@field has_dead? boolean Its dead letter queue exists, or it has none.
+---@field has_read_results? boolean So all members support results.
+---@field failure_period? holt.FailurePeriod
+local Queue = object.class()
+
+-- The time that is left for a write, which comes after the initial items.
+local function after_initial(self, timeout)
+  return self.is_beginning and self.initial and queue_options.await(self, timeout) or timeout
+end
+
+---Append items, all in one step.
+function Queue:push(...)
+  local count = select("#", ...)
+  if count == 1 then
+    local item = ...
+    object.check_value(self, "push", item, "item")
+    local ok, err = write(self[1], OP.push, after_initial(self, core.patience(self.timeout)), nil, item)
+    return ok, err
+  end
+  local list = {}
+  for i = 1, count do
+    local item = select(i, ...)
+    object.check_value(self, "push", item, "item")
+    list[i] = { op = OP.push, value = item }
+  end
+  if count == 0 then
+    return true
+  end
+  return object.run(self, list, after_initial(self, core.patience(self.timeout)), nil, false, true)
+end
+
+local close = Queue.close
+
+---Let go of this handle; who waits for an item gets `closed`.
+function Queue:close()
+  local is_closed = close(self)
+  self.pop_line:wake_all()
+  self.job_line:wake_all()
+  self.settings.closing:open()
+  results.dismiss(self)
+  if self.twin then
+    self.twin:close()
+  end
+  return is_closed
+end
+
+Queue.__close = Queue.close
+
+-- For a caller that waits if it gets no item, the leader may decline a pop without an entry of the log.
+local function take(self, _, timeout, may_wait)
+  return (may_wait and core.object_claim or write)(self[1], OP.pop, timeout)
+end
+
+local function popped(done, found)
+  if done == nil then
+    return nil, found
+  end
+  return found
+end
+
+---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
+function Queue:pop(opts)
+  local wait, timeout = 0, core.patience(self.timeout)
+  if opts ~= nil then
+    opts = options.check("queue:pop", opts, POP_RULES)
+    wait, timeout = opts.wait or 0, opts.timeout or timeout
+  end
+  timeout = after_initial(self, timeout)
+  if wait > 0 then
+    self.node.backend.follow(self)
+  end
+  local deadline = wait > 0 and core.now() + wait or 0
+  while true do
+    local done, item = scope.admit(self.node)
+    local may_wait = wait > 0 and core.now() < deadline
+    if done and wait > 0 then
+      done, item = self.pop_line:attempt(take, nil, timeout, may_wait, true)
+    elseif done then
+      done, item = write(self[1], OP.pop, timeout)
+    end
+    if done == nil then
+      return object.later(item, popped)
+    elseif done then
+      return item
+    end
+    if not may_wait then
+      return nil
+    end
+    self.pop_line:wait(deadline)
+  end
+end
+
+---The first item, which stays.
+function Queue:peek(opts)
+  local revision, item = object.read(self, "peek", opts, core.object_peek, self[1])
+  if not revision and item then
+    return nil, item
+  end
+  return item
+end
+
+---For each place and item, from first to last, as they were when the loop began.
+function Queue:pairs(opts)
+  object.must_prepare(self, "pairs", opts)
+  local next_item, _, _, view = must(core.object_pairs(self[1]))
+  return loop.over(next_item, view)
+end
+
+Queue.internal.export_into = contents.export_jobs
+Queue.internal.check_import = contents.check
+Queue.internal.import_list = contents.import_jobs
+
+function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)
+  local events = self.events
+  if type == "insert" then
+    self.was_empty = self.was_empty or count == 1
+    events:fire_bounded(bytes, "add", new)
+  elseif type == "remove" then
+    events:fire_bounded(bytes, "remove", old)
+  end
+  if (type == "remove" and count == 0) or type == "clear" then
+    self.was_empty = false
+    events:fire_bounded(0, "empty")
+  end
+  if is_last and self.was_empty and (type == "insert" or type == "arrived") then
+    self.was_empty = false
+    events:fire_bounded(0, "not_empty")
+  end
+  if type == "replaced" or type == "resync" then
+    self.was_empty = false
+    events:miss(type == "resync" and count or nil)
+  end
+  if type ~= "remove" and type ~= "clear" then
+    self.pop_line:wake()
+    self.job_line:wake()
+  end
+end
+
+local clear = Queue.clear
+
+-- The queue also holds jobs that are leased, delayed or wait for their key, and the accepted ids.
+local function has_nothing(self)
+  local size, _, beside = core.object_size(self[1])
+  return size == 0 and (beside == 0 or beside == (core.object_jobs(self[1]) or {}).lasting)
+end
+
+---Remove all items, also those that are leased, delayed or wait for their key, and forget the accepted ids;
+---true also when it was empty.
+function Queue:clear(opts)
+  after_initial(self, object.timeout(self, "clear", opts))
+  if (object.must_wait(self) or has_nothing(self)) and not object.fence(opts) then
+    local timeout = object.timeout(self, "clear", opts)
+    local ok, err = core.cluster_wait(self.node, "barrier", timeout)
+    if not ok then
+      return nil, err
+    elseif has_nothing(self) then
+      return true
+    end
+  end
+  return clear(self, opts)
+end
+
+local destroy = Queue.destroy
+
+---The next `node:queue` with this handle's options stores them anew.
+function Queue:destroy(opts)
+  local done, err = destroy(self, opts)
+  self.settings.run = nil
+  return done, err
+end
+
+Queue.internal.asked_for = queue_options.store
+
+---A handle with the same codec for which only the stored options hold; until there are any, those of this handle.
+---@param self holt.Queue
+---@return holt.Queue
+function Queue.internal.by_stored_options(self)
+  if not self.twin and next(self.settings.own) then
+    local given = {}
+    for name, value in pairs(self.given) do
+      given[name] = not values.RULES[name] and name ~= "initial" and value or nil
+    end
+    self.twin = M.new(self.node, self.name, given, 1, self.settings.own)
+  end
+  return self.twin or self
+end
+
+queue_options.extend(Queue)
+jobs.extend(Queue)
+backlog.extend(Queue)
+results.extend(Queue)
+object.finish(Queue, "queue", "kind")
+
+---Get or create; returns at once.
+function M.new(node, name, given, level, fallback)
+  given = options.check("node:queue", given, RULES)
+  local is_no_list = given.initial and tables.count(given.initial) ~= #given.initial
+  local problem = is_no_list and "option 'initial' is a list of items, without nil" or values.problem(name, given)
+  if problem then
+    error("node:queue: " .. problem, level)
+  end
+  local value = codecs.resolve("node:queue", "codec", given.codec, node.cluster_settings.codecs, level)
+  local self = object.new(node, Queue, name, {
+    kind = "queue",
+    key = codecs.raw,
+    value = value,
+    events = EVENTS,
+    options = given,
+  })
+  queue_options.begin(self, given, fallback)
+  jobs.begin(self)
+  self.twin = false
+  self.pop_line = node.backend.line(self, -1) -- a pause holds back only jobs
+  self.job_line = node.backend.line(self, (fallback or self.settings.own).rate or 0)
+  if given.initial and #given.initial > 0 then
+    initial.items(self, given.initial, level)
+  end
+  return self
+end
+
+return M

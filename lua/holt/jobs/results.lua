@@ -1,0 +1,238 @@
+--- How jobs have ended: `result` and `results` of `node:queue(name)`.
+--
+-- Tasks wait at a member, those of clients too. A *board* has the waiters of one queue by the numbers of their jobs, and hears of each
+-- job that leaves the queue. So a job wakes only its own waiters, and waiting adds nothing to the log.
+-- @module holt.jobs.results
+local backlog = require("holt.jobs.admin")
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+
+local M = {}
+
+local ANSWER_BYTES = 1 << 20 -- of the results in one answer; the result that passes it is the last
+local IDS_MAX = 1000
+local RULES = { wait = { "seconds" }, linearizable = { "boolean" }, timeout = { "seconds" } }
+local UNKNOWN, PENDING = { state = "unknown" }, { state = "pending" }
+
+---@class holt.ResultBoard
+---@field box holt.Box
+---@field gates table<integer, table<holt.Gate, true>> By the number of a job.
+
+---@type table<holt.Node, table<string, holt.ResultBoard>>
+local boards = setmetatable({}, { __mode = "k" })
+
+---The gates of the tasks that wait through a handle.
+---@type table<holt.Queue, table<holt.Gate, true>>
+local gates_of = setmetatable({}, { __mode = "k" })
+
+--- Waiting at a member ------------------------------------------------------------------------------------------------
+
+---@param gates? table<holt.Gate, true>
+local function open_all(gates)
+  for gate in pairs(gates or {}) do
+    gate:open()
+  end
+end
+
+---Any other change (a clear, a snapshot, changes that were missed) may concern every job.
+---@param board holt.ResultBoard
+---@param change string
+---@param number string
+local function hear(board, change, _, number)
+  if change == "finish" then
+    return open_all(board.gates[core.number_of_key(number)])
+  end
+  for _, gates in pairs(board.gates) do
+    open_all(gates)
+  end
+end
+
+---Have `gate` opened when one of these jobs leaves its queue, until the result is closed.
+---@param node holt.Node
+---@param name string
+---@param numbers integer[]
+---@param gate holt.Gate
+---@return holt.Guard
+local function enlist(node, name, numbers, gate)
+  boards[node] = boards[node] or {}
+  local board = boards[node][name]
+  if not board then
+    board = { box = core.object_new(node, object.number("queue"), name, "", codecs.raw.core, codecs.raw.core), gates = {} }
+    boards[node][name] = board
+    core.object_watch(board.box, board, hear, nil, true)
+  end
+  local by_number = board.gates
+  for _, number in ipairs(numbers) do
+    by_number[number] = by_number[number] or {}
+    by_number[number][gate] = true
+  end
+  return defer(function()
+    for _, number in ipairs(numbers) do
+      local gates = by_number[number] or {}
+      gates[gate] = nil
+      by_number[number] = next(gates) and gates or nil
+    end
+    if next(by_number) == nil then
+      boards[node][name] = nil
+      core.object_close(board.box)
+    end
+  end)
+end
+
+---@param node holt.Node
+---@param name string
+---@param ids (string|integer)[]
+---@return holt.StoredResult[] results
+---@return table<string, integer> counts By state.
+local function look(node, name, ids)
+  local list, counts, bytes = {}, { pending = 0, unknown = 0, done = 0, failed = 0 }, 0
+  for i, id in ipairs(ids) do
+    local found = bytes > ANSWER_BYTES and PENDING or must(core.queue_result(node, name, backlog.address(id))) or UNKNOWN
+    list[i], counts[found.state], bytes = found, counts[found.state] + 1, bytes + #(found.bytes or "") + #(found.error or "")
+  end
+  return list, counts
+end
+
+---Have `gate` opened when the handle is closed, until the result is closed.
+---@param queue holt.Queue
+---@param gate holt.Gate
+---@return holt.Guard
+function M.tie(queue, gate)
+  local own = gates_of[queue] or {}
+  own[gate], gates_of[queue] = true, own
+  return defer(function() own[gate] = nil end)
+end
+
+---The results of jobs, once one of them is not pending or the time is over. Raises error tables. Only at a member.
+---@param node holt.Node
+---@param name string
+---@param ids (string|integer)[]
+---@param wait number Seconds.
+---@param timeout number Seconds for the other members to confirm that a job is unknown.
+---@param queue? holt.Queue The wait ends when this handle is closed.
+---@return holt.StoredResult[]
+function M.await(node, name, ids, wait, timeout, queue)
+  local deadline, list, counts = core.now() + wait, look(node, name, ids)
+  if counts.unknown > 0 then -- it may have been put at another member a moment ago
+    must(core.cluster_wait(node, "barrier", timeout))
+    list, counts = look(node, name, ids)
+  end
+  if #ids == 0 or counts.pending < #ids or core.now() >= deadline then
+    return list
+  end
+  local numbers, gate = {}, core.gate()
+  for i, found in ipairs(list) do
+    numbers[i] = found.number
+  end
+  local _ <close> = enlist(node, name, numbers, gate)
+  local _ <close> = queue and M.tie(queue, gate)
+  while counts.pending == #ids and core.now() < deadline and not (queue and queue.closed) do
+    gate:wait(math.max(0, deadline - core.now()))
+    gate:shut()
+    list, counts = look(node, name, numbers)
+  end
+  return list
+end
+
+---The handle was closed: end the waits through it.
+---@param queue holt.Queue
+function M.dismiss(queue)
+  open_all(gates_of[queue])
+end
+
+--- Methods ------------------------------------------------------------------------------------------------------------
+
+---@param queue holt.Queue
+---@param method string
+---@param ids (string|integer)[]
+---@param opts holt.ResultOptions
+---@return holt.JobResult[]|nil
+---@return holt.Error? err
+local function read(queue, method, ids, opts)
+  if opts.linearizable or not queue.has_read_results or queue.closed then -- a client saves this question from then on
+    local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
+    local figures, err = object.read(queue, method, reading, core.object_jobs, queue[1])
+    if not figures then
+      return nil, err
+    elseif not figures.stamp then
+      return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that member")
+    end
+    queue.has_read_results = true
+  end
+  local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.patience(queue.timeout))
+  if queue.closed then
+    return object.fail(queue, "closed", "this handle is closed")
+  elseif not list then
+    return nil, problem
+  end
+  local results = {}
+  for i, found in ipairs(list) do
+    results[i] = { id = ids[i], state = found.state, error = found.error }
+    if found.bytes then
+      local is_decoded, value = core.msgpack_decode(found.bytes)
+      if not is_decoded then
+        return nil, value
+      end
+      results[i].result = value
+    end
+  end
+  return results
+end
+
+---The end of a sentence that begins with "there is no job".
+---@param keep? number The queue's option; 0: it has none; nil: that is not known.
+---@return string
+function M.why_unknown(keep)
+  return keep == 0 and ", and the queue keeps no results: it has no option 'keep'"
+    or keep and (", and none with this id has ended in the last %.10g s"):format(keep) or " and no result of it"
+end
+
+---Add these methods to a class of queues.
+---@param Queue table
+function M.extend(Queue)
+  ---@param ids (string|integer)[]
+  ---@param opts? holt.ResultOptions
+  ---@return holt.JobResult[]|nil
+  ---@return holt.Error? err
+  function Queue:results(ids, opts)
+    if type(ids) ~= "table" or #ids == 0 or #ids > IDS_MAX then
+      error(("queue:results: expected a list of 1 to %d ids or numbers of jobs"):format(IDS_MAX), 2)
+    end
+    for i = 1, #ids do
+      backlog.check_id("queue:results", ids[i])
+    end
+    return read(self, "results", table.move(ids, 1, #ids, 1, {}), options.check("queue:results", opts, RULES))
+  end
+
+  ---@param id string|integer
+  ---@param opts? holt.ResultOptions
+  ---@return boolean|nil is_done
+  ---@return any value
+  ---@return string? lost
+  function Queue:result(id, opts)
+    backlog.check_id("queue:result", id)
+    opts = options.check("queue:result", opts, RULES)
+    local list, err = read(self, "result", { id }, opts)
+    local found = list and list[1]
+    if not found then
+      return nil, err
+    elseif found.state == "pending" then
+      return object.fail(self, "timeout", "job '%s' has not ended %s", id,
+        (opts.wait or 0) > 0 and ("within %g s; check that a worker runs"):format(opts.wait) or "yet; the option 'wait' waits for it")
+    elseif found.state == "unknown" then
+      local stored = self:options({ timeout = opts.timeout })
+      return object.fail(self, "not_found", "there is no job '%s'%s", id, M.why_unknown(stored and (stored.keep or 0)))
+    elseif found.state == "failed" then
+      return false, found.error or "no reason was given"
+    elseif found.error then
+      return true, nil, found.error
+    end
+    return true, found.result
+  end
+end
+
+return M

@@ -1,0 +1,454 @@
+--- Workers of a queue: `queue:work({ workers = 4 }, fn)`. Each leases a job, runs the function, and reports the result.
+--
+-- - The function returns: the job is done. It returns `nil, err` or raises an error: the job is tried again later.
+-- - It fails because the state is full: the job comes again, and the attempt does not count. Its writes may use the quota's reserve.
+-- - The function waits or computes: the loop renews its lease (runtime/binding/objects/renewal.c).
+-- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one.
+-- - A lease is lost (the cluster cannot be reached in time): the function is canceled, because another worker may have the job.
+-- - The function outlasts the option `timeout`: it is canceled, and the attempt has failed.
+-- - Their scope drains: they take no further job, and finish those under way. At the end of a stop these functions are canceled, and their
+--   jobs are given back.
+-- - They replace the workers of a former run: each begins once there is room beside the jobs that those still work on.
+-- @module holt.jobs.worker
+local arguments = require("holt.util.arguments")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local failures = require("holt.jobs.failures")
+local hints = require("holt.script.hints")
+local jobs = require("holt.jobs.job")
+local object = require("holt.objects.object")
+local pieces = require("holt.script.pieces")
+local quota = require("holt.cluster.quota")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local PAUSE = 0.2 -- seconds after a failure
+local CANCEL_AGAIN = 1 -- seconds until a function that goes on after its time-out is canceled again
+local FULL_DELAY = 1 -- seconds until a job comes again that found the state full
+local LEAVING = 1 -- the most seconds for giving a job back
+local LONG = 0.1 -- seconds; after a job that took longer, other queues of this process may ask first
+
+local is_news = failures.is_news
+
+---@class holt.Workers
+---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
+local Workers = {}
+Workers.__index = Workers
+
+---@param err any
+---@return boolean
+local function is_cancellation(err)
+  return errors.is(err) and err.code == "canceled"
+end
+
+--- Leases -------------------------------------------------------------------------------------------------------------
+
+-- Cancel the function, if it runs.
+local function interrupt(worker)
+  if worker.is_inside then
+    worker.is_canceled = true
+    worker.cancel()
+  end
+end
+
+-- Another worker may have this job: cancel the function.
+local function lose(worker, job)
+  worker.lost_fence = job.fence
+  job.is_over = worker.renewal:stop()
+  core.log("warn", ("%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it%s"):format(
+    job.queue.node.name, job.queue.name, job.id, job.is_over and ", or the job was canceled" or ""))
+  interrupt(worker)
+end
+
+-- A renewal opens `lost` when its lease has ended.
+local function watch_leases(self)
+  while self.running > 0 do
+    self.lost:wait()
+    self.lost:shut()
+    for _, worker in ipairs(self.list) do
+      local job = worker.job
+      if job and not job.is_over and job.ends <= core.now() and worker.lost_fence ~= job.fence then
+        lose(worker, job)
+      end
+    end
+  end
+end
+
+local function release(self, worker)
+  worker.job, self.queue.leases[worker] = nil, nil
+  worker.renewal:stop()
+end
+
+-- Cancel the functions that wait beyond the option `timeout`; core.limit_run does it for those that compute.
+local function limit_runs(self)
+  while self.running > 0 do
+    local now, next_due = core.now(), core.now() + (self.timeout or math.huge)
+    for _, worker in ipairs(self.list) do
+      if worker.is_inside and worker.due <= now then
+        worker.due, worker.is_overdue = now + CANCEL_AGAIN, true
+        interrupt(worker)
+      end
+      next_due = worker.is_inside and math.min(next_due, worker.due) or next_due
+    end
+    self.limit_changed:wait(next_due - now)
+    self.limit_changed:shut()
+  end
+end
+
+-- The stored options of the queue may have changed since the last job.
+local function follow_policy(self)
+  local timeout = self.own_timeout or self.queue.policy.timeout
+  if timeout ~= self.timeout then
+    self.timeout = timeout
+    self.limit_changed:open()
+  end
+end
+
+--- One job ------------------------------------------------------------------------------------------------------------
+
+-- Report the outcome, while the lease is valid. `why` is the error, or the result of a job that is done.
+local function settle(job, is_done, why)
+  repeat
+    local ok, err
+    if is_done then
+      ok, err = jobs.ack(job, job.is_kept and { result = why } or nil)
+    elseif quota.is_refusal(why) then
+      ok, err = jobs.give_back(job, nil, FULL_DELAY)
+    else
+      ok, err = job:nack({ error = errors.is(why) and why.message or why })
+    end
+    if not ok and err.outcome then
+      ok = err:outcome(math.max(0, job.ends - core.now()))
+    end
+    if not ok and job:is_held() then
+      core.sleep(PAUSE)
+    end
+  until ok or not job:is_held()
+end
+
+-- The function raised an error: each is an `error` event of the node; without listeners it is logged.
+local function tell_raised(queue, job, value)
+  local err = value
+  if not errors.is(value) then
+    local cause = type(value) ~= "string" and value or nil
+    err = errors.new("script_error", hints.add(core.error_text(value)), { cause = cause })
+  end
+  err.handler, err.traceback = ("job %s of queue '%s'"):format(job.id, queue.name), err.traceback or job.raised
+  if not queue.node.events:fire("error", err) and is_news(queue, job.raised or "raised") then
+    core.log("error", ("%s: %s raised an error: %s\n%s"):format(queue.node.name, err.handler, err.message, err.traceback))
+  end
+end
+
+-- The function returned `nil, err`, an expected failure.
+local function tell_failed(queue, job, why)
+  if is_news(queue, "returned") then
+    local text = "%s: job %s of queue '%s' failed: %s"
+    core.log("warn", text:format(queue.node.name, job.id, queue.name, core.error_text(why)))
+  end
+end
+
+-- The function failed after it had acknowledged its job: the rest of its work stays undone.
+local function tell_too_late(queue, job, why)
+  if is_news(queue, "acknowledged") then
+    local text = "%s: job %s of queue '%s' is finished and is not tried again, but its worker failed after the acknowledgement: %s"
+    core.log("warn", text:format(queue.node.name, job.id, queue.name, core.error_text(why)))
+  end
+end
+
+-- `return map:insert(…)` ends like this in programs that work, so the job is done.
+local function warn_of_false(self, why)
+  if not self.has_warned and (type(why) == "string" or errors.is(why)) then
+    self.has_warned = true
+    local info = debug.getinfo(self.f, "S")
+    local text = "%s:%d: a worker of queue '%s' returned false and a message (%s), and its job counts as done; to have a job tried again, "
+      .. "return nil and the message, or raise an error"
+    core.log("warn", text:format(info.short_src, info.linedefined, self.queue.name, core.error_text(why)))
+  end
+end
+
+-- Run the function: whether it returned, and its first two results or what it raised.
+local function call(self, worker, job)
+  worker.is_inside, worker.is_canceled, worker.is_overdue = true, false, false
+  follow_policy(self)
+  worker.timeout, worker.due = self.timeout, worker.began + (self.timeout or math.huge)
+  if worker.timeout then
+    core.limit_run(worker.due)
+  end
+  jobs.by_task[worker.current] = job
+  local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
+  worker.is_inside, jobs.by_task[worker.current] = false, nil
+  if worker.timeout and core.limit_run() then
+    worker.is_canceled, worker.is_overdue = true, true
+  end
+  pieces.finish()
+  if worker.is_canceled then
+    pcall(core.sleep, 0) -- takes a cancellation that came too late for the function
+  end
+  if has_returned and not result and is_cancellation(why) and (worker.is_canceled or core.was_interrupted()) then
+    return false, why -- as from `return pcall(…)`
+  end
+  return has_returned, result, why
+end
+
+-- Whether the function has computed until a stop ended it with this error.
+local function is_ended_by_signal(worker, err)
+  return core.was_interrupted() and not worker.is_canceled and is_cancellation(err)
+end
+
+-- The results of a lease, once it is known whether a job was leased.
+local function certain(self, job, err)
+  if not job and err and err.outcome then
+    return jobs.await_reserve(err, self.queue.policy.visibility)
+  end
+  return job, err
+end
+
+-- Returns the next job, if the acknowledgement has brought one.
+local function run(self, worker, job)
+  local has_returned, result, why = call(self, worker, job)
+  local txn_error = job.txn_error or job.barrier_error
+  if has_returned and txn_error and not job.is_over then -- its transaction did not commit, whatever the function says
+    result, why = nil, txn_error
+  end
+  local is_done = has_returned and not (result == nil and why ~= nil)
+  local is_cut = not is_done and (self.is_left or is_ended_by_signal(worker, has_returned and why or result))
+  if not is_done and worker.is_overdue then
+    has_returned, result = false, errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
+  end
+  if not has_returned and not self.is_left and not is_cancellation(result) then
+    tell_raised(self.queue, job, result)
+  end
+  if job.is_acknowledged and not is_done then
+    tell_too_late(self.queue, job, has_returned and why or result)
+    return
+  elseif job.is_over then -- the function has reported the result itself; or the lease is lost
+    return
+  elseif is_cut then
+    if not self.is_left then -- the drain has not named it
+      core.log("warn", ("%s: job %s of queue '%s' is given back: %s"):format(self.queue.node.name, job.id, self.queue.name,
+        core.error_text(has_returned and why or result)))
+    end
+    jobs.give_back(job, LEAVING)
+    return
+  elseif has_returned and not is_done then
+    tell_failed(self.queue, job, why)
+  elseif has_returned and result == false then
+    warn_of_false(self, why)
+  end
+  local following, err
+  if is_done and core.now() < worker.began + LONG and not self.is_idle() then
+    following, err = certain(self, self.lease_after(job, result))
+  end
+  if not job.is_over then
+    settle(job, is_done, not is_done and has_returned and why or result)
+    return
+  end
+  return following, err
+end
+
+-- Log an error that affects all jobs only once.
+local function complain(self, err)
+  if self.told ~= err.message then
+    self.told = err.message
+    core.log("warn", ("%s: queue '%s': no job is taken: %s"):format(self.queue.node.name, self.queue.name, tostring(err)))
+  end
+end
+
+local function take_some(self, worker)
+  if self.resumes > core.now() then
+    self.closing:wait(self.resumes - core.now())
+    return
+  end
+  local job, err = certain(self, self.lease(self.is_idle))
+  while job do
+    worker.began = core.now()
+    if worker.began >= job.ends or self.is_over() then
+      jobs.give_back(job, LEAVING)
+      return
+    end
+    self.told, worker.job = nil, job
+    self.queue.leases[worker] = true -- a new key for each job would rehash the table each time
+    worker.renewal:start(job, jobs.ms(job.visibility), job.number, job.fence)
+    job, err = run(self, worker, job)
+    release(self, worker)
+  end
+  if err and not self.is_over() then
+    complain(self, err)
+    core.sleep(PAUSE)
+  end
+end
+
+local function take_all(self, worker)
+  while not self.is_over() and not core.cluster_wait(self.queue.node, "ready", PAUSE) do
+    core.sleep(PAUSE)
+  end
+  while not self.is_over() do
+    take_some(self, worker)
+  end
+end
+
+local function leave(self)
+  self.running = self.running - 1
+  if self.running == 0 then
+    scope.remove(self)
+    self.lost:open()
+    self.limit_changed:open()
+  end
+end
+
+-- A worker outlives every error. Its task can be canceled at any moment, for example by a lock with `cancel` that a job has left behind.
+local function work(self, worker)
+  local _ <close> = quota.use_reserve()
+  worker.current, worker.cancel = core.current(), core.canceler()
+  repeat
+    local ok, err = pcall(scope.as_work, take_all, self, worker)
+    release(self, worker)
+    if not ok and not is_cancellation(err) then
+      complain(self, errors.is(err) and err or errors.new("internal", tostring(err)))
+      pcall(core.sleep, PAUSE)
+    end
+  until ok
+  leave(self)
+end
+
+local function hire(self)
+  local worker = { renewal = core.renewal(self.queue[1], self.lost) }
+  function worker.note_raised(value)
+    worker.job.raised = errors.is(value) and value.code == "script_error" and value.traceback or debug.traceback(nil, 2)
+    return value
+  end
+  self.list[#self.list + 1], self.running = worker, self.running + 1
+  worker.task = core.name_task(core.go(work, self, worker), "worker", self.f)
+end
+
+-- Start each worker once the jobs of former runs leave room for it.
+local function succeed(self, formers)
+  local _ <close> = defer(leave, self)
+  local at_work = 0 -- it only falls, because the former workers drain
+  for _, former in ipairs(formers) do
+    former.kind.work(former.resource, function()
+      at_work = at_work + 1
+    end)
+  end
+  for i = 1, self.count do
+    if at_work > self.count - i then
+      scope.await_formers(formers, self.count - i, self.is_over)
+    end
+    hire(self)
+  end
+end
+
+--- All of them --------------------------------------------------------------------------------------------------------
+
+-- Wait for all workers except `caller`, the task that called this.
+local function join(self, timeout, caller)
+  local deadline = timeout and core.now() + timeout
+  for _, worker in ipairs(self.list) do
+    if not caller or worker.current ~= caller then
+      worker.task:join(deadline and math.max(0, deadline - core.now()))
+    end
+  end
+end
+
+local function stop_taking(self)
+  self.is_stopped = true
+  self.closing:open()
+  self.queue.job_line:wake_all()
+  if self.running == 0 then
+    scope.remove(self)
+  end
+end
+
+---Take no further jobs, and wait until those under way are finished.
+---@return boolean
+function Workers:close()
+  if self.is_closed then
+    return false
+  end
+  self.is_closed = true
+  stop_taking(self)
+  join(self, nil, core.current())
+  return true
+end
+
+Workers.__close = Workers.close
+
+---Take no job for so many seconds. Jobs under way go on.
+---@param seconds number
+function Workers:pause(seconds)
+  if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
+    arguments.refuse("workers:pause", "expected a number of seconds, 0 or more, got %s", tostring(seconds))
+  end
+  self.resumes = math.max(self.resumes, core.now() + seconds)
+  self.queue.job_line:wake_all()
+end
+
+local WORKER = scope.kind({
+  name = "worker",
+  start = function(self)
+    local formers = scope.formers(self)
+    if formers[1] then
+      self.running = 1
+      core.go(succeed, self, formers)
+    end
+    for _ = 1, formers[1] and 0 or self.count do
+      hire(self)
+    end
+    core.go_quiet(watch_leases, self)
+    core.go_quiet(limit_runs, self)
+  end,
+  drain = stop_taking,
+  work = function(self, visit)
+    for _, worker in ipairs(self.list) do
+      if worker.job and visit(worker.current, "job %s of queue '%s'", worker.job.id, self.queue.name) then
+        return true
+      end
+    end
+  end,
+  cancel = function(self, spared, reason)
+    if reason == "stop" or reason == "close" then
+      self.is_left = true
+      for _, worker in ipairs(self.list) do
+        if worker.current and not spared[worker.current] then
+          interrupt(worker)
+        end
+      end
+    end
+  end,
+  close = function(self)
+    local deadline = core.now() + LEAVING
+    for _, worker in ipairs(self.list) do
+      if worker.job and not worker.job.is_over then -- its function goes on
+        jobs.give_back(worker.job, math.max(0, deadline - core.now()))
+      elseif not worker.job then -- a reserve may be under way
+        worker.task:join(math.max(0, deadline - core.now()))
+      end
+    end
+  end,
+})
+
+---@param queue holt.Queue
+---@param settings { count: integer, timeout?: number }
+---@param f fun(body: any, job: holt.Job): ...
+---@param lease fun(is_over: fun(): boolean): holt.Job|nil, holt.Error|nil Waits for a job, until is_over.
+---@param lease_after fun(finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
+---@return holt.Workers
+function M.new(queue, settings, f, lease, lease_after)
+  local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
+    lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
+    limit_changed = core.gate() }, Workers)
+  function self.is_over()
+    return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
+  end
+  function self.is_idle()
+    return self.resumes > core.now() or self.is_over()
+  end
+  scope.add(WORKER, self, queue.node, queue.name)
+  return self
+end
+
+object.finish(Workers, "workers", "list")
+
+return M

@@ -1,0 +1,81 @@
+--- Removes subscriptions of this member that have no listener: they are from its previous process, or from a closed handle.
+-- Every process of a member with a data folder has the same id, so the log alone cannot tell them apart.
+-- @module holt.objects.emitter.stale
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local object = require("holt.objects.object")
+local registry = require("holt.objects.registry")
+
+local M = {}
+
+local ASK_AGAIN = 0.5 -- seconds
+
+local function has_listener(node, name, event)
+  for _, handle in ipairs(registry.open_objects(node, "emitter", name)) do
+    if handle.listeners[event] then
+      return true
+    end
+  end
+  return false
+end
+
+-- The events that have a subscription of any node, as a set.
+local function events_of(box)
+  local next_entry, err, _, view = core.object_pairs(box)
+  if not next_entry then
+    return nil, err
+  end
+  local events, _ <close> = {}, view
+  for event in next_entry do
+    events[event] = true
+  end
+  return events
+end
+
+-- Each removal is conditional on the entry's revision, which a new subscription changes. A read may wait, so the listener is
+-- looked for after it.
+local function withdraw_from(node, emitter, events)
+  local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.options, codecs.raw.core, codecs.raw.core)
+  local _ <close> = defer(core.object_close, box)
+  local err
+  if not events then
+    events, err = events_of(box)
+  end
+  for event in pairs(events or {}) do
+    local key = core.subscription_key(core.cluster_self(node) or 0, event)
+    local revision, found = core.object_item(box, key)
+    if revision and not has_listener(node, emitter.name, event) then
+      local unchanged, remove = { 1, object.IF.revision, key, false, revision }, { 1, object.ops("emitter").remove, key, false, false }
+      revision, found = core.command(node, node.cluster_settings.request_timeout, false, { box }, unchanged, remove)
+    end
+    if revision == nil and found and found.code ~= "wrong_kind" and found.code ~= "option_conflict" then -- else the emitter is gone
+      return nil, found
+    end
+  end
+  return not err, err
+end
+
+local function try(node, closed)
+  local ok = core.cluster_wait(node, "ready", 60) and core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout)
+  if closed then
+    return ok and withdraw_from(node, { name = closed.name, options = closed.agreement }, closed.listeners)
+  end
+  for _, found in ipairs(ok and core.cluster_objects(node) or {}) do
+    ok = ok and (found.kind ~= "emitter" or withdraw_from(node, found))
+  end
+  return ok
+end
+
+---Remove them in a separate task, which tries until it is done or the node is closed.
+---@param node holt.Node
+---@param closed? holt.SharedEmitter Only those of this handle.
+function M.withdraw(node, closed)
+  core.go_quiet(function()
+    while node:is_open() and not try(node, closed) do
+      core.sleep(ASK_AGAIN)
+    end
+  end)
+end
+
+return M

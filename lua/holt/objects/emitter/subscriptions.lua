@@ -1,0 +1,207 @@
+--- Who listens to what at a shared emitter: `emitter.subscriptions`.
+-- @module holt.objects.emitter.subscriptions
+local core = require("holt.core")
+local emitter = require("holt.script.emitter")
+local lists = require("holt.util.lists")
+local loop = require("holt.util.loop")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+
+local M = {}
+
+M.SUBJECT = "_holt.emitter.%016x" -- a subscriber serves it, with its id
+
+local EVENTS = { "added", "updated", "removed", "resync" }
+
+---@alias holt.SubscriptionFilter { event?: string, node?: string, id?: integer, has_meta?: boolean }
+
+---@class holt.Subscriptions
+local Subscriptions = {}
+Subscriptions.__index = Subscriptions
+
+-- Name of a node; of a member that left, the name it had. Clients come and go, so their names are not kept.
+local function name_of(node, id)
+  local name = core.cluster_member(node, id)
+  if name and core.is_member_id(id) then
+    node.member_names[id] = name
+  end
+  return name or node.member_names[id] or ("%016x"):format(id)
+end
+
+-- A function that gives event, id, name and metadata of the next subscription, and what to close after the last; or nil, err.
+local function open_view(shared, only)
+  local next_entry, view = shared.node.backend.subscriptions(shared, only)
+  return next_entry and function()
+    local event, id, name, meta = next_entry()
+    return event, id, name or id and name_of(shared.node, id), meta
+  end, view
+end
+
+local function each(self, only)
+  return loop.over(must(open_view(self.emitter, only)))
+end
+
+---The ids of the nodes that listen to an event, and their names by id.
+---@param shared holt.SharedEmitter
+---@param event string
+---@return integer[]|nil ids
+---@return table<integer, string>|holt.Error names
+function M.listeners_of(shared, event)
+  local next_entry, view = open_view(shared, { event = event })
+  if not next_entry then
+    return nil, view
+  end
+  local _ <close> = view
+  local ids, names = {}, {}
+  for _, id, name in next_entry do
+    ids[#ids + 1], names[id] = id, name
+  end
+  return ids, names
+end
+
+--- Changes -------------------------------------------------------------------------------------------------------------
+
+-- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
+local function learn_names(self, only)
+  local next_entry, view = open_view(self.emitter, only)
+  local _ <close> = next_entry and view or nil
+  for event, id, name in next_entry or function() end do
+    self.names[event .. "\0" .. id] = name
+  end
+end
+
+local function tell(self, type, event, old, new, id, bytes)
+  local handlers, shared = self.handlers, self.emitter
+  if type ~= "insert" and type ~= "update" and type ~= "remove" then
+    self.names = {}
+    learn_names(self, {})
+    return type ~= "begin" and handlers:miss(type == "resync" and id or nil)
+  end
+  local key = event .. "\0" .. id
+  if type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
+    learn_names(self, { event = event, id = id })
+  end
+  local name = self.names[key] or name_of(shared.node, id)
+  self.names[key] = type ~= "remove" and name or nil
+  if type == "insert" then
+    handlers:fire_bounded(bytes, "added", event, name, new)
+  elseif type == "update" then
+    handlers:fire_bounded(bytes, "updated", event, name, new, old)
+  else
+    handlers:fire_bounded(bytes, "removed", event, name, old)
+  end
+end
+
+-- Asking for a name waits, so one task tells the changes, in their order.
+local function tell_later(self, ...)
+  local is_first = not self.untold
+  self.untold = self.untold or {}
+  if #self.untold >= self.emitter.events_max then
+    self.untold = { table.pack("replaced") }
+  end
+  table.insert(self.untold, table.pack(...))
+  if is_first then
+    core.go_quiet(function()
+      while self.untold[1] do
+        local changes = self.untold
+        self.untold = {}
+        for _, change in ipairs(changes) do
+          tell(self, table.unpack(change, 1, change.n))
+        end
+      end
+      self.untold = nil
+    end)
+  end
+end
+
+---Tell a change of the emitter to the listeners of its subscriptions, if there are or were any.
+---@param self holt.Subscriptions
+---@param type string
+function M.changed(self, type, ...)
+  if self.names and (self.untold or object.must_wait(self.emitter)) then
+    tell_later(self, type, ...)
+  elseif self.names then
+    tell(self, type, ...)
+  end
+end
+
+--- For scripts ---------------------------------------------------------------------------------------------------------
+
+---How many subscriptions there are: one for each event and node.
+function Subscriptions:size()
+  return object.count(self.emitter[1])
+end
+
+---The events that somebody listens to.
+function Subscriptions:events()
+  local list, last = {}, nil
+  for event in each(self, {}) do
+    if event ~= last then
+      list[#list + 1], last = event, event
+    end
+  end
+  return list
+end
+
+---For each event, node and metadata, as they were when the loop began.
+function Subscriptions:pairs()
+  local next_entry, view = must(open_view(self.emitter, { has_meta = true }))
+  return loop.over(function()
+    local event, _, name, meta = next_entry()
+    if event ~= nil then
+      return event, name, meta
+    end
+  end, view)
+end
+
+---Who listens to an event: metadata by node; holt.null where it has none.
+function Subscriptions:get(event)
+  local found = {}
+  for its_event, _, name, meta in each(self, { event = type(event) == "string" and event or "", has_meta = true }) do
+    if its_event == event then
+      if meta == nil then
+        meta = core.null
+      end
+      found[name] = meta
+    end
+  end
+  return found
+end
+
+---Whether anybody, or that node, listens to an event.
+function Subscriptions:has(event, node)
+  local found = self:get(event)
+  if node == nil then
+    return next(found) ~= nil
+  end
+  return found[node] ~= nil
+end
+
+---The nodes that listen to an event, or to anything at all.
+function Subscriptions:nodes(event)
+  local seen = {}
+  for name, node in self:pairs() do
+    seen[node] = seen[node] or event == nil or name == event or nil
+  end
+  return lists.keys(seen)
+end
+
+emitter.delegate(Subscriptions, "handlers")
+
+object.finish(Subscriptions, "subscriptions", "handlers")
+
+---@param shared holt.SharedEmitter
+---@return holt.Subscriptions
+function M.new(shared)
+  local self = setmetatable({ emitter = shared }, Subscriptions)
+  self.handlers = emitter.new(("subscriptions of emitter '%s'"):format(shared.name), EVENTS, function()
+    object.follow(shared)
+    if not self.names then
+      self.names = {}
+      M.changed(self, "begin")
+    end
+  end)
+  return self
+end
+
+return M

@@ -1,0 +1,243 @@
+--- The methods of a node that open shared objects, locks and schedules. Loading this registers them with the cluster.
+-- @module holt.objects
+local classes = require("holt.objects.classes")
+local cluster = require("holt.cluster")
+local core = require("holt.core")
+local options = require("holt.util.options")
+local registry = require("holt.objects.registry")
+local tables = require("holt.util.tables")
+
+local check_member = cluster.check_member
+
+local Node = {}
+
+-- A member that has just started waits for the state.
+local function await_state(self, method, opts)
+  check_member(self, method, 3)
+  local timeout = options.check("node:" .. method, opts, { timeout = { "seconds" } }).timeout or self.cluster_settings.request_timeout
+  if core.cluster_has_state(self) then
+    return true
+  end
+  return core.cluster_wait(self, "state", timeout)
+end
+
+---All shared objects there are: name, kind, size, bytes, state_bytes, revision.
+function Node:objects(opts)
+  local ok, problem = await_state(self, "objects", opts)
+  if not ok then
+    return nil, problem
+  end
+  local list, err = core.cluster_objects(self)
+  if not list then
+    return nil, err
+  end
+  for _, object in ipairs(list) do
+    object.options = nil
+  end
+  return list
+end
+
+---Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
+function Node:every(text, opts, f)
+  if type(self) ~= "table" or not self.cluster_settings then
+    error("every is a method: call it with a colon, node:every(…)", 2)
+  end
+  local schedule, err = require("holt.schedule").new(self, text, opts, f, 3)
+  return schedule, err
+end
+
+--- Shared objects ----------------------------------------------------------------------------------------------------
+
+local BACKOFF_RULES = { min = { "any" }, max = { "any" } }
+
+-- How deep the tables of an option are compared by their content. Others, such as a `store`, must be the same table.
+local DEPTHS = { backoff = 1, per_tenant = 1, codec = 1, key_codec = 1, value_codec = 1, codecs = 2 }
+
+-- Whether two values are equal, with plain tables compared down to `depth`.
+local function is_equal(a, b, depth)
+  if a == b or depth == 0 or type(a) ~= "table" or type(b) ~= "table" or getmetatable(a) or getmetatable(b) then
+    return a == b
+  end
+  return tables.equal(a, b, is_equal, depth - 1)
+end
+
+-- Whether two values of the option `key` ask for the same.
+local function is_same_option(a, b, _, key)
+  return key == "initial" and a ~= b and require("holt.objects.codecs").same(a, b) or is_equal(a, b, DEPTHS[key] or 0)
+end
+
+local function check_object(self, method, name, level)
+  check_member(self, method, level + 1)
+  if type(name) ~= "string" or name == "" or #name > 255 or name:find("\0", 1, true) then
+    error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(method, tostring(name)), level + 1)
+  end
+end
+
+---@param handle any
+---@return any handle
+local function hand_out(handle)
+  registry.note(handle)
+  if handle.internal.asked_for then
+    handle.internal.asked_for(handle)
+  end
+  return handle
+end
+
+local function open(self, kind, name, given)
+  check_object(self, kind, name, 3)
+  local id = kind .. "\0" .. name
+  local list, own = self.objects_open[id] or {}, given == nil and registry.of_script(self, kind, name)
+  if own and own[1] then
+    return own[#own]
+  end
+  for i = #list, 1, -1 do
+    if (own or type(given) == "table") and tables.equal(given or {}, list[i].given, is_same_option) then
+      if given and given.initial then
+        require("holt.objects.initial").again(list[i])
+      end
+      return hand_out(list[i])
+    end
+  end
+  local object = classes.of(kind).new(self, name, given, 4)
+  if given and given.codec and given.value_codec then
+    options.warn(("node:%s: option 'codec' is ignored beside 'value_codec'; give one of them"):format(kind))
+  elseif given and type(given.backoff) == "table" then
+    options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES)
+  end
+  object.given = {}
+  for key, value in pairs(given or {}) do -- a copy: the script may change its table
+    object.given[key] = (key == "backoff" or key == "per_tenant") and type(value) == "table" and tables.merged(value) or value
+  end
+  self.objects_open[id] = list
+  list[#list + 1] = object
+  return hand_out(object)
+end
+
+-- A shared object, got or created: the first write creates it for everyone.
+for _, kind in ipairs({ "map", "queue", "record", "emitter", "counter", "remote_map" }) do
+  Node[kind] = function(self, name, opts)
+    local handle = open(self, kind, name, opts) -- no tail call: misuse is told by counting levels
+    return handle
+  end
+end
+
+---The handle of an object of any kind, with its stored codecs; and whether the handle is new, so that the caller closes it.
+function Node:object(name, opts)
+  check_object(self, "object", name, 2)
+  return require("holt.objects.stored")(self, name, opts)
+end
+
+---Remove an object of any kind by its name.
+function Node:destroy(name, opts)
+  check_object(self, "destroy", name, 2)
+  opts = options.check("node:destroy", opts, { force = { "boolean" }, timeout = { "seconds" } })
+  return require("holt.objects.destroy")(self, { name = name, is_forced = opts.force, timeout = opts.timeout })
+end
+
+---The counts of all queues, in the order of their names.
+function Node:queues(opts)
+  local ok, err = await_state(self, "queues", opts)
+  if not ok then
+    return nil, err
+  end
+  return require("holt.jobs.admin").queues(self)
+end
+
+local function check_lock(self, method, name)
+  check_member(self, method, 3)
+  if type(name) ~= "string" or name == "" or #name > 250 or name:find("\0", 1, true) then
+    error(("node:%s: the name must be a string of 1 to 250 bytes without a zero byte"):format(method), 3)
+  end
+end
+
+---Take a lock that has one holder at a time in the whole cluster. Returns the lock, which the caller closes; or `nil, err`
+---(`locked`, `timeout`).
+function Node:lock(name, opts)
+  check_lock(self, "lock", name)
+  local lock, err = require("holt.objects.lock").acquire(self, "lock", name, 1, opts, 3)
+  return lock, err
+end
+
+---The same for one of `limit` places.
+function Node:semaphore(name, limit, opts)
+  check_lock(self, "semaphore", name)
+  if math.type(limit) ~= "integer" or limit < 1 then
+    error("node:semaphore: the limit must be a whole number above 0, got " .. tostring(limit), 2)
+  end
+  local lock, err = require("holt.objects.lock").acquire(self, "semaphore", name, limit, opts, 3)
+  return lock, err
+end
+
+---Set a new end for a lock that any node has detached. False: its lease has ended.
+function Node:extend_lock(name, lease, ttl)
+  check_lock(self, "extend_lock", name)
+  if type(ttl) ~= "number" or ttl ~= ttl or ttl <= 0 then
+    error("node:extend_lock: expected a number of seconds above 0, got " .. tostring(ttl), 2)
+  end
+  return require("holt.objects.lock").change_detached(self, name, lease, ttl)
+end
+
+---Release a lock that any node has detached. False: its lease has ended.
+function Node:release_lock(name, lease)
+  check_lock(self, "release_lock", name)
+  return require("holt.objects.lock").change_detached(self, name, lease)
+end
+
+---The names of the nodes that hold a lock or semaphore.
+function Node:holders(name)
+  check_lock(self, "holders", name)
+  return require("holt.objects.lock").holders(self, name)
+end
+
+---Run `body(t)` with reads and writes of several objects that happen at one moment, or not at all.
+function Node:txn(body, opts)
+  check_member(self, "txn", 2)
+  return require("holt.objects.txn").run(self, body, opts)
+end
+
+---A function that outlasts crashes, deploys and days of waiting.
+function Node:workflow(name, opts, f)
+  check_member(self, "workflow", 2)
+  return (require("holt.workflow").new(self, name, opts, f))
+end
+
+---The counts of all workflows, in the order of their names.
+function Node:workflows(opts)
+  check_member(self, "workflows", 2)
+  return require("holt.workflow").all(self, opts)
+end
+
+--- Registration ------------------------------------------------------------------------------------------------------
+
+options.count_arguments(Node, "node")
+
+local M = { methods = Node }
+
+---@param node holt.Node
+function M.closed(node)
+  if package.loaded["holt.backend.server"] then
+    require("holt.backend.server").closed(node)
+  end
+  registry.close_all(node)
+end
+
+---@param node holt.Node
+function M.attach(node)
+  node.objects_open = {}
+  node.backend = node.cluster_settings.is_client and require("holt.backend.client") or require("holt.backend.member")
+end
+
+---@param node holt.Node
+function M.joined(node)
+  if node.emitter_id then
+    require("holt.objects.emitter").serve(node)
+  end
+  if node.cluster_settings.is_durable and not node.is_tidy then
+    node.is_tidy = true
+    require("holt.objects.emitter.stale").withdraw(node)
+  end
+end
+
+cluster.register(M)
+
+return M

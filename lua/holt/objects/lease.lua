@@ -1,0 +1,38 @@
+--- The lease of a job or a lock as a text that any node accepts: its two numbers, and a checksum of its cluster and object.
+-- The checksum tells a mix-up from an expiry. It is no secret: rights come from a certificate or a token.
+-- @module holt.objects.lease
+local core = require("holt.core")
+local errors = require("holt.errors")
+
+local M = {}
+
+---@param node holt.Node
+---@param kind "queue"|"lock"
+---@param name string
+---@param number integer Of the job, or the ticket of the lock.
+---@param fence integer
+---@return string
+function M.write(node, kind, name, number, fence)
+  local seal = core.checksum(0, ("%s\0%s\0%s"):format(node.cluster_settings.name, kind, name))
+  return ("%x-%x-%x"):format(number, fence, core.checksum(seal, string.pack("<i8i8", number, fence)))
+end
+
+---@param node holt.Node
+---@param kind "queue"|"lock"
+---@param name string
+---@param text any
+---@return integer|nil number
+---@return integer|holt.Error fence `invalid` unless the text is a lease of this object.
+function M.read(node, kind, name, text)
+  local number_text, fence_text = tostring(text):match("^(%x+)%-(%x+)%-%x+$")
+  local number, fence = tonumber(number_text or "0", 16) --[[@as integer]], tonumber(fence_text or "0", 16) --[[@as integer]]
+  if not number_text then
+    return errors.fail("invalid", ("%q is not a lease; pass the lease unchanged"):format(tostring(text)))
+  elseif number < 0 or fence < 0 or M.write(node, kind, name, number, fence) ~= text then
+    local words = "the lease %q does not belong to %s '%s': it is from another object or cluster, or was changed"
+    return errors.fail("invalid", words:format(text, kind, name))
+  end
+  return number, fence
+end
+
+return M

@@ -1,0 +1,579 @@
+--- Locks and semaphores: `node:lock(name)`, `node:semaphore(name, limit)`. They are leases: renewed by the loop while
+-- the node lives, lost when it cannot reach its cluster in time.
+--
+-- A holder counts its lease from before it sent the request, so it stops before the cluster gives the place to another holder.
+--
+-- - A stop gives a place back only after the task that took it has ended or was canceled.
+-- - A reload: the new run shares a lease of the former top level if it asks for it. The lease is released with the last of its handles.
+-- @module holt.objects.lock
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local emitter = require("holt.script.emitter")
+local errors = require("holt.errors")
+local leases = require("holt.objects.lease")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+local shield = require("holt.objects.shield")
+
+local M = {}
+
+local OP = object.ops("semaphore")
+local TTL, CHECKS = 10, 3 -- seconds; how often within that time the handles of a lease are checked
+local LOOK = 1 -- seconds between two checks whether the lock was granted, in case the event was missed
+local LEAVING = 1 -- the most seconds for releasing a lock when its scope closes
+local REFUSAL_PAUSE = 0.05 -- seconds; a loop around a request that is refused must not spin while the node closes
+local FAR = 1e12 -- seconds
+local RULES = {
+  wait = { "seconds" },
+  ttl = { "seconds", min = 0.05 },
+  cancel = { "boolean" },
+  timeout = { "seconds" },
+}
+
+-- Locks have a separate namespace: a lock may have the same name as the map that it protects.
+local PREFIX = "lock:"
+
+local function ms(seconds)
+  return math.ceil(math.min(seconds, FAR) * 1000)
+end
+
+--- Doors: this node's handle of one lock name -------------------------------------------------------------------------
+
+---@class holt.Door: holt.Object
+local Door = object.class({ "close" })
+
+-- A waiting task got its place: wake it. If listeners were too slow and missed events, or the lock was destroyed, wake all tasks.
+function Door.internal.changed(self, type, key)
+  if type == "insert" and self.waiting[key] then
+    self.waiting[key]:open()
+  elseif type == "resync" or type == "replaced" or type == "clear" then
+    for _, gate in pairs(self.waiting) do
+      gate:open()
+    end
+  end
+end
+
+-- Each call of this needs a call of leave().
+local function enter(node, name)
+  node.doors = node.doors or {}
+  local door = node.doors[name]
+  if not door then
+    door = object.new(node, Door, PREFIX .. name, { kind = "semaphore", events = { "close" }, options = {} })
+    door.label, door.waiting, door.users = name, {}, 0
+    node.backend.follow(door)
+    node.doors[name] = door
+  end
+  door.users = door.users + 1
+  return door
+end
+
+local function leave(door)
+  door.users = door.users - 1
+  if door.users == 0 then
+    door.node.doors[door.label] = nil
+    door:close()
+  end
+end
+
+--- Held ---------------------------------------------------------------------------------------------------------------
+
+---@class holt.Lock
+---@field private hold holt.LockHold
+local Lock = {}
+Lock.__methods = Lock -- for completion at the prompt
+
+---@param lock holt.Lock
+---@param key any
+---@return any
+function Lock.__index(lock, key)
+  return key == "ends" and lock.hold.lease.ends or Lock[key]
+end
+
+---What stands for one handle of a lease. It refers to the handle weakly, and so notices when the script has dropped it.
+---@class holt.LockHold
+---@field lease table What the loop renews.
+---@field handle holt.Lock[]
+---@field events holt.Emitter
+---@field taker holt.LockTaker
+
+---The code that asked for a lock.
+---@class holt.LockTaker
+---@field scope holt.Scope
+---@field role? "top"|"task"|"work"
+---@field task? lightuserdata
+---@field is_live? fun(): boolean
+---@field cancel? fun(): boolean
+---@field wants_cancel? boolean The option `cancel`.
+---@field is_keeper boolean What it takes lasts as long as its scope, also without a handle.
+---@field is_canceled? boolean
+
+local function holds(lease)
+  return not lease.is_over and core.now() < lease.ends
+end
+
+---Whether the lock is still held.
+---@return boolean
+function Lock:is_held()
+  return self.hold.lease.holds[self.hold] ~= nil and holds(self.hold.lease)
+end
+
+---Run `f(err)` when the lock is `lost`: its lease expired before the cluster renewed it, or the node closes.
+---@param name "lost"
+---@param f function
+function Lock:on(name, f)
+  self.events:on(name, f)
+  return self
+end
+
+-- The lock is not held from here on; the task that watches it ends.
+local function finish(lease)
+  lease.is_over = true
+  lease.renewal:stop()
+  lease.node.locks[lease] = nil
+  lease.ending:open()
+  for hold in pairs(lease.holds) do
+    scope.remove(hold)
+  end
+end
+
+local function release(door, ticket, timeout)
+  return object.change(door, "close", OP.release, { timeout = timeout }, { numbers = { ticket } })
+end
+
+-- Release it without waiting for the answer; if that fails, the lease expires.
+local function release_later(door, ticket)
+  door.users = door.users + 1
+  core.go_quiet(function()
+    release(door, ticket)
+    leave(door)
+  end)
+end
+
+-- End one hold; the last one releases the lease.
+local function let_go(hold, timeout)
+  local lease = hold.lease
+  if lease.is_over or not lease.holds[hold] then
+    return false
+  end
+  lease.holds[hold] = nil
+  scope.remove(hold)
+  if next(lease.holds) then
+    return true
+  end
+  local left = math.max(0, lease.ends - core.now()) -- then the lease expires
+  finish(lease)
+  local _ <close> = defer(leave, lease.door)
+  return release(lease.door, lease.ticket, math.min(left, timeout or lease.door.timeout))
+end
+
+---Release the lock: the next waiting task gets it. False if it was already lost or released.
+---@return boolean|nil
+---@return holt.Error? err
+function Lock:close()
+  return let_go(self.hold)
+end
+
+Lock.__close = Lock.close
+
+---Stop renewing the lock without releasing it: another process holds it from now on.
+---@return string lease For `node:extend_lock` and `node:release_lock`.
+function Lock:detach()
+  local lease = self.hold.lease
+  if not lease.is_over then
+    finish(lease)
+    leave(lease.door)
+  end
+  return leases.write(lease.node, "lock", lease.name, lease.ticket, lease.fence)
+end
+
+function Lock:__tostring()
+  return ("holt.lock (%s, fence %d%s)"):format(self.name, self.fence, self:is_held() and "" or ", not held")
+end
+
+local function tell_lost(hold, code, why)
+  local lease, taker = hold.lease, hold.taker
+  local err = errors.new(code, ("lock '%s' is lost: %s"):format(lease.name, why))
+  if not hold.events:fire("lost", err) and not taker.wants_cancel and code ~= "closed" then
+    core.log("warn", lease.node.name .. ": " .. err.message)
+  end
+  if taker.wants_cancel then
+    taker.cancel()
+  end
+end
+
+local function is_running(taker)
+  return taker.is_live ~= nil and taker.is_live()
+end
+
+local HOLD
+HOLD = scope.kind({
+  name = "lock",
+  work = function(hold, visit)
+    local taker = hold.taker
+    return (taker.role == "work" or taker.is_canceled) and is_running(taker)
+      and visit(taker.task, "a task that holds lock '%s'", hold.lease.name)
+  end,
+  cancel = function(hold, spared, reason)
+    local taker = hold.taker
+    if (reason == "stop" or reason == "close" and taker.role == "work") and is_running(taker) and not spared[taker.task] then
+      taker.is_canceled = taker.cancel()
+    end
+  end,
+  close = function(hold, reason)
+    if reason == "reload" and hold.handle[1] and scope.is_stashed(hold.handle[1]) then
+      hold.taker.scope, hold.taker.is_keeper = scope.process, false
+      scope.add_to(scope.process, HOLD, hold, hold.lease.node)
+      return
+    elseif (reason == "stop" or reason == "close") and not hold.lease.is_over then
+      tell_lost(hold, "closed", "its node closes")
+    end
+    let_go(hold, LEAVING)
+  end,
+})
+
+local function new_handle(lease, taker)
+  local hold = { lease = lease, taker = taker, events = emitter.new("lock", { "lost" }) }
+  local lock = setmetatable({ hold = hold, name = lease.name, fence = lease.fence, events = hold.events }, Lock)
+  hold.handle, lease.holds[hold] = setmetatable({ lock }, { __mode = "v" }), true
+  scope.add_to(taker.scope, HOLD, hold, lease.node)
+  return lock
+end
+
+-- The lock was collected, so nothing can close it. A script may still count on it: while the task that took it runs, on one that its top
+-- level took, which is to last as long as the script, and on one that it follows by `cancel` or `lost`.
+local function is_dropped(hold)
+  local taker = hold.taker
+  return hold.handle[1] == nil and not taker.is_keeper and not taker.wants_cancel and not hold.events:has("lost") and not is_running(taker)
+end
+
+local function give_back_dropped(lease)
+  for hold in pairs(lease.holds) do
+    if is_dropped(hold) then
+      local text = "%s: lock '%s' is released, because its handle was dropped without being closed: keep it in a variable, "
+        .. "local lock <close> = node:lock(…), as long as it is needed"
+      core.log("warn", text:format(lease.node.name, lease.name))
+      return let_go(hold)
+    end
+  end
+end
+
+local function renew(lease, ttl)
+  lease.ttl = ttl
+  lease.renewal:start(lease, ms(ttl), lease.ticket)
+end
+
+-- The renewal opens `ending` when the lease is lost.
+local function watch(lease)
+  while not lease.ending:wait(lease.ttl / CHECKS) do
+    give_back_dropped(lease)
+  end
+  if not lease.is_over then
+    finish(lease)
+    leave(lease.door)
+    for hold in pairs(lease.holds) do
+      tell_lost(hold, "timeout", ("the cluster did not renew it within %g s"):format(lease.ttl))
+    end
+  end
+end
+
+local function fail_ending(name)
+  return errors.fail("closed", ("lock '%s': this script is ending"):format(name))
+end
+
+-- The lock for a request that was sent at `since`; nil, err if the lease expired before the answer came. On success the lock
+-- takes over the caller's use of the door.
+local function held(door, ticket, fence, since, opts)
+  if opts.is_over then
+    release(door, ticket, LEAVING)
+    return fail_ending(door.label)
+  elseif core.now() >= since + opts.ttl then
+    release_later(door, ticket)
+    return errors.fail("timeout", ("lock '%s': the answer came after its %g s were over"):format(door.label, opts.ttl))
+  end
+  local lease = {
+    door = door,
+    node = door.node,
+    name = door.label,
+    ticket = ticket,
+    fence = fence,
+    limit = opts.limit,
+    ends = since + opts.ttl,
+    ending = core.gate(),
+    holds = {},
+  }
+  door.users = door.users + 1
+  door.node.locks = door.node.locks or {}
+  door.node.locks[lease] = true
+  lease.renewal = core.renewal(door[1], lease.ending)
+  renew(lease, opts.ttl)
+  core.go_quiet(watch, lease)
+  return new_handle(lease, opts.taker)
+end
+
+--- Asking -------------------------------------------------------------------------------------------------------------
+
+local function turn_of(done, bytes)
+  return done, core.result_of(OP.acquire, bytes)
+end
+
+-- "n2, this node (n1)"
+local function words_of_holders(door, names)
+  names = names or door.node.backend.holders(door[1], LOOK) or {}
+  for i, name in ipairs(names) do
+    if name == door.node.name then
+      names[i] = ("this node (%s)"):format(name)
+    end
+  end
+  return #names > 0 and table.concat(names, ", ") or "another holder"
+end
+
+local function fail_late(door, holders, opts)
+  return errors.fail("timeout", ("'%s' is held by %s; waited %g s"):format(door.label, holders, opts.wait))
+end
+
+-- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
+-- renewed at once. nil without an error: the lease began and expired unnoticed, and `ticket` is not in the queue.
+local function claim(door, ticket, asked, deadline, opts, place)
+  local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
+  local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
+  door.waiting[key], opts.gate = gate, gate
+  if place then
+    place:follow(gate, ticket)
+  end
+  while not opts.is_over do
+    local pause = LOOK
+    gate:shut()
+    if may_have_come or (place and place.has_reply) or (not place and core.object_item(door[1], key)) then
+      local since = core.now()
+      local done, number, fence = object.change(door, "lock", OP.renew, nil, { numbers = { ticket, ms(opts.ttl) } }, turn_of)
+      if done and core.now() < since + opts.ttl then
+        lock = held(door, ticket, fence, since, opts)
+        is_gone = not lock -- it was released
+      else
+        is_gone = number == 0
+        pause = done and 0 or LOOK -- after a late answer ask again at once
+      end
+      may_have_come = done ~= false
+    end
+    if lock or is_gone or core.now() >= deadline then
+      break
+    end
+    may_have_come = gate:wait(math.max(0, math.min(pause, deadline - core.now()))) or may_have_come
+  end
+  door.waiting[key] = nil
+  if lock or (is_gone and core.now() < deadline and not opts.is_over) then
+    return lock
+  elseif opts.is_over then
+    release(door, ticket, LEAVING)
+    return fail_ending(door.label)
+  end
+  release_later(door, ticket)
+  return fail_late(door, words_of_holders(door), opts)
+end
+
+-- Handle the answer to a request for a place: held, waiting, or neither. nil without an error: send a new request.
+local function take(door, place, asked, deadline, opts, is_held, ticket, fence)
+  if is_held and core.now() < asked + opts.ttl then
+    return held(door, ticket, fence, asked, opts)
+  elseif ticket ~= 0 then
+    return claim(door, ticket, asked, deadline, opts, place)
+  elseif place and opts.wait > 0 then
+    return fail_late(door, words_of_holders(door), opts)
+  end
+  return errors.fail("locked", ("'%s' is held by %s"):format(door.label, words_of_holders(door)))
+end
+
+-- A client waits in the line of its member before it takes a ticket. If its time is over first, it tries only for a free place.
+local function await_turn(door, place, deadline, opts)
+  place:await_turn(opts, deadline)
+  if opts.is_over then
+    return fail_ending(door.label)
+  elseif place.has_reply then
+    return true
+  end
+  local holders, err = door.node.backend.holders(door[1], opts.timeout)
+  if not holders then
+    return nil, err
+  elseif #holders >= opts.limit then
+    return fail_late(door, words_of_holders(door, holders), opts)
+  end
+  return true
+end
+
+local wait_in_line
+
+local function ask(node, name, limit, opts, deadline)
+  local door = enter(node, name)
+  local _ <close> = defer(leave, door)
+  local place <close> = node.backend.place(door, limit)
+  if place and opts.wait > 0 then
+    local has_turn, err = await_turn(door, place, deadline, opts)
+    if not has_turn then
+      return nil, err
+    end
+  end
+  local asked = core.now()
+  local is_held, ticket, fence = object.change(door, "lock", OP.acquire, opts.timeout and { timeout = opts.timeout }, {
+    numbers = { ms(opts.ttl), ms(math.max(0, deadline - asked)), limit, core.cluster_self(node) or 0 },
+    texts = { node.name },
+  }, turn_of)
+  if is_held ~= nil then
+    return take(door, place, asked, deadline, opts, is_held, ticket, fence)
+  end
+  local err = ticket
+  local outcome = err.outcome
+  if outcome then
+    err.outcome = function(of, seconds)
+      local later = enter(node, name)
+      local _ <close> = defer(leave, later)
+      local done, number, its_fence = outcome(of, seconds)
+      if done == nil then
+        return nil, number
+      end
+      local its_place <close> = node.backend.place(later, limit)
+      local lock, problem = take(later, its_place, asked, deadline, opts, done, number, its_fence)
+      if lock or problem then
+        return lock, problem
+      end
+      return wait_in_line(node, name, limit, opts, deadline)
+    end
+  end
+  return nil, err
+end
+
+-- If a lease began and expired while this node was disconnected, it sends a new request, for the rest of the time.
+function wait_in_line(node, name, limit, opts, deadline)
+  local lock, err
+  repeat
+    lock, err = ask(node, name, limit, opts, deadline)
+  until lock or err
+  return lock, err
+end
+
+-- A request that is under way, or waits in line: its place is given up when its scope closes.
+local REQUEST = scope.kind({
+  name = "lock",
+  close = function(request)
+    request.is_over = true
+    if request.gate then
+      request.gate:open()
+    end
+    request.done:wait(LEAVING)
+  end,
+})
+
+-- A lease of this name that a former run has and this one has not, and whether that run's top level took it.
+local function find_former(node, name, limit, run)
+  local found
+  for lease in pairs(#scope.runs() > 1 and node.locks or {}) do
+    local is_former, is_top, is_own = false, false, false
+    for hold in pairs(lease.name == name and holds(lease) and lease.holds or {}) do
+      local taker = hold.taker
+      is_own = is_own or taker.scope == run
+      is_former = is_former or taker.scope ~= scope.process and taker.scope.number < run.number
+      is_top = is_top or taker.role == "top"
+    end
+    if is_former and not is_own and is_top and lease.limit == limit then
+      return lease, true
+    end
+    found = is_former and not is_own and lease or found
+  end
+  return found, false
+end
+
+-- During a reload: share the lease of the former top level. A background task also waits for the former task that it replaces.
+local function inherit(node, name, request)
+  local taker = request.taker
+  while taker.role == "top" or taker.role == "task" do
+    local lease, is_top = find_former(node, name, request.limit, taker.scope)
+    if is_top then
+      renew(lease, request.ttl)
+      return new_handle(lease, taker)
+    elseif not lease or taker.role == "top" then
+      return nil
+    end
+    lease.ending:wait()
+  end
+end
+
+---@return holt.LockTaker
+local function new_taker(wants_cancel)
+  local context, task = scope.context() or {}, core.current()
+  return { scope = context.scope or scope.process, role = context.role, task = task, is_live = core.lifetime(), cancel = core.canceler(),
+    wants_cancel = wants_cancel, is_keeper = not task or context.role == "top" or context.role == "task" }
+end
+
+---Take one of `limit` places: returns a lock, which `close` or `<close>` releases.
+---@param node holt.Node
+---@param name string
+---@param limit integer
+---@param opts? { wait?: number, ttl?: number, cancel?: boolean, timeout?: number }
+---@return holt.Lock|nil
+---@return holt.Error? err locked: others hold it, and `wait` was 0; timeout; and the errors of every write
+function M.acquire(node, what, name, limit, opts, level)
+  opts = options.check("node:" .. what, opts, RULES)
+  if opts.cancel and not core.current() then
+    error(("node:%s: option 'cancel' needs a task to cancel; this is the main thread"):format(what), level)
+  end
+  local given = {
+    limit = limit,
+    ttl = math.min(opts.ttl or TTL, FAR),
+    wait = math.min(opts.wait or 0, FAR),
+    timeout = opts.timeout or core.patience(node.cluster_settings.request_timeout),
+    taker = new_taker(opts.cancel),
+    done = core.gate(),
+  }
+  local inherited = inherit(node, name, given)
+  if inherited then
+    return inherited
+  elseif scope.state(given.taker.scope, node) == "closed" then
+    core.sleep(REFUSAL_PAUSE)
+    return fail_ending(name)
+  end
+  scope.add_to(given.taker.scope, REQUEST, given, node)
+  return shield(function()
+    local _ <close> = defer(function()
+      scope.remove(given)
+      given.done:open()
+    end)
+    return wait_in_line(node, name, limit, given, core.now() + given.wait)
+  end, function(lock, err)
+    lock = lock or (err and err.outcome and err:outcome(given.ttl))
+    if lock then
+      lock:close()
+    end
+  end)
+end
+
+---Renew a detached lock, or without `ttl` release it. False: its lease has ended.
+---@param node holt.Node
+---@param name string
+---@param lease string
+---@param ttl? number
+---@return boolean|nil
+---@return holt.Error? err
+function M.change_detached(node, name, lease, ttl)
+  local ticket, err = leases.read(node, "lock", name, lease)
+  if not ticket then
+    return nil, err
+  end
+  local door = enter(node, name)
+  local _ <close> = defer(leave, door)
+  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } })
+end
+
+---The names of the nodes that hold it, as this member, or the member of this client, knows them.
+---@param node holt.Node
+---@param name string
+---@return string[]|nil
+---@return holt.Error? err
+function M.holders(node, name)
+  local door = enter(node, name)
+  local _ <close> = defer(leave, door)
+  return node.backend.holders(door[1])
+end
+
+object.finish(Lock, "lock", "fence")
+
+return M

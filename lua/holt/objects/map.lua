@@ -1,0 +1,399 @@
+--- Shared maps: `node:map(name)`. Writes are linearizable and go through the log from any member; reads are local,
+-- or linearizable where asked.
+-- @module holt.objects.map
+local codecs = require("holt.objects.codecs")
+local contents = require("holt.objects.contents")
+local core = require("holt.core")
+local lists = require("holt.util.lists")
+local loop = require("holt.util.loop")
+local initial = require("holt.objects.initial")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local ranges = require("holt.objects.range")
+local tables = require("holt.util.tables")
+local watch = require("holt.objects.watch")
+
+local M = {}
+
+local OP = object.ops("map")
+local SET = OP.set
+local WRITTEN = core.constants.touch.written
+local get, write, patience = core.object_get, core.object_write, core.patience
+local check_key, check_value = object.check_key, object.check_value
+
+---The options of a handle that maps share with records and remote maps.
+---@type table<string, holt.OptionRule>
+M.RULES = {
+  codec = { "string|table" },
+  equal = { "function" },
+  request_timeout = { "seconds" },
+  max_batch_bytes = { "integer", min = 1 },
+  events_max = { "integer", min = 1 },
+}
+local RULES = tables.merged(M.RULES, {
+  key_codec = { "string|table" },
+  value_codec = { "string|table" },
+  initial = { "table" },
+  ttl = { "seconds", min = 0.001 },
+})
+local WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, ttl = { "seconds" } }
+local SET_RULES = tables.merged(WRITE_RULES, { with_revision = { "boolean" } })
+local REMOVE_RULES = tables.merged(object.WRITE_RULES, { with_revision = { "boolean" } })
+local LOOP_RULES = {
+  linearizable = { "boolean" },
+  timeout = { "seconds" },
+  prefix = ranges.RULES.prefix,
+  after = ranges.RULES.after,
+  limit = ranges.RULES.limit,
+}
+local PAGE_RULES = tables.merged(LOOP_RULES, { max_bytes = { "integer", min = 0 } })
+local WHOLE = {} ---@type holt.KeyRange
+local EVENTS = { "insert", "update", "remove", "expire", "clear", "resync", "close" }
+
+---@class holt.Map: holt.Object
+local Map = object.class()
+
+-- The touch operation that goes with a write, for an entry that expires.
+local function touch_of(self, opts)
+  local ttl = opts.ttl or self.ttl
+  return ttl and ttl > 0 and { OP.touch, { math.ceil(ttl * 1000), WRITTEN } } or nil
+end
+
+-- Whether there are options besides the time-out, which the plain write supports.
+local function is_plain(self, opts)
+  return not self.ttl and (type(opts) ~= "table" or not (opts.ttl or opts.fence or opts.with_revision ~= nil))
+end
+
+-- A write that is not plain: true and the previous value, or false and the present value.
+local function write_more(self, method, opts, key, value)
+  opts = options.check("map:" .. method, opts, value == nil and REMOVE_RULES or SET_RULES)
+  local args = { key = key, value = value, also = value ~= nil and touch_of(self, opts) or nil }
+  return object.write_more(self, method, OP[method], opts, args)
+end
+
+-- Whether conditions are decided by the entry itself; else `equal` runs here.
+local function condition(self, name, plain, key, value, expected, opts)
+  if self.is_canonical and is_plain(self, opts) then
+    return write(self[1], OP[name], opts and opts.timeout or patience(self.timeout), key, value, expected)
+  end
+  local more = { fence = opts and opts.fence, also = value ~= nil and touch_of(self, opts or {}) or nil }
+  local timeout = opts and opts.timeout or patience(self.timeout)
+  return object.compare_and(self, self[1], plain, key, value, expected, timeout, more)
+end
+
+---The value under a key, or nil.
+function Map:get(key, opts, extra)
+  if key == nil or key ~= key then
+    check_key(self, "get", key)
+  end
+  local box = self and self[1]
+  if not box then
+    check_key(self, "get", key)
+  end
+  if opts ~= nil or extra ~= nil then
+    options.surplus("map:get", extra)
+    local ok, err = object.prepare(self, "get", opts)
+    if not ok then
+      return nil, err
+    end
+  end
+  return get(box, key)
+end
+
+---The entry under a key, or nil.
+---@return holt.MapEntry|nil
+---@return holt.Error? err
+function Map:entry(key, opts)
+  check_key(self, "entry", key)
+  local revision, value = object.read(self, "entry", opts, core.object_item, self[1], key)
+  if not revision then
+    return nil, value
+  end
+  return { key = math.type(key) == "float" and math.tointeger(key) or key, value = value, revision = revision }
+end
+
+local function get_each(self, keys)
+  local found = {}
+  for _, key in ipairs(keys) do
+    local value, problem = get(self[1], key)
+    if problem then
+      return nil, problem
+    end
+    found[key] = value
+  end
+  return found
+end
+
+---The values of those keys that are there, by key.
+function Map:get_all(keys, opts)
+  object.check_keys(self, "get_all", keys)
+  return object.read(self, "get_all", opts, self.node.backend.with_keys, self, keys, get_each)
+end
+
+---Put a value under a key: true and what was there.
+function Map:set(key, value, opts, extra)
+  if self and opts == nil and extra == nil and value ~= nil and key ~= nil and key == key then -- the plain write, which is called most
+    local box = self[1]
+    if box and not self.ttl then
+      return write(box, SET, patience(self.timeout), key, value)
+    end
+  end
+  check_key(self, "set", key)
+  check_value(self, "set", value)
+  options.surplus("map:set", extra)
+  if not is_plain(self, opts) then
+    return write_more(self, "set", opts, key, value)
+  end
+  return write(self[1], OP.set, object.timeout(self, "set", opts), key, value)
+end
+
+---Put it there if nothing is: true, or false and what is there.
+function Map:insert(key, value, opts)
+  check_key(self, "insert", key)
+  check_value(self, "insert", value)
+  if not is_plain(self, opts) then
+    return write_more(self, "insert", opts, key, value)
+  end
+  return write(self[1], OP.insert, object.timeout(self, "insert", opts), key, value)
+end
+
+---Put it there if `expected` is there: true, or false and what is there.
+function Map:update_if(key, value, expected, opts)
+  check_key(self, "update_if", key)
+  check_value(self, "update_if", value)
+  check_value(self, "update_if", expected, "expected value")
+  options.check("map:update_if", opts, WRITE_RULES)
+  return condition(self, "update_if", "set", key, value, expected, opts)
+end
+
+---Take a key out: true and what was there, or false.
+function Map:remove(key, opts)
+  check_key(self, "remove", key)
+  if opts ~= nil then
+    return write_more(self, "remove", opts, key)
+  end
+  return write(self[1], OP.remove, patience(self.timeout), key)
+end
+
+---Take it out if `expected` is there: true, or false and what is there.
+function Map:remove_if(key, expected, opts)
+  check_key(self, "remove_if", key)
+  check_value(self, "remove_if", expected, "expected value")
+  options.check("map:remove_if", opts, object.WRITE_RULES)
+  return condition(self, "remove_if", "remove", key, nil, expected, opts)
+end
+
+---Let an entry expire `ttl` seconds from the present; 0: never. The default is the map's own `ttl`. False if there is no entry.
+function Map:touch(key, ttl, opts)
+  check_key(self, "touch", key)
+  ttl = ttl or self.ttl or 0
+  if type(ttl) ~= "number" or ttl ~= ttl or ttl < 0 then
+    error(("map:touch: expected a number of seconds, got %s"):format(tostring(ttl)), 2)
+  end
+  return object.change(self, "touch", OP.touch, opts, { key = key, numbers = { math.ceil(ttl * 1000), 0 } })
+end
+
+---In how many seconds an entry expires; nil: never, or there is no entry.
+function Map:ttl_of(key)
+  check_key(self, "ttl_of", key)
+  local left, err = core.object_ttl(self[1], key)
+  return left or nil, err
+end
+
+-- Entries of a table as operations, in an order that is the same each time.
+local function entries(self, op, given)
+  local list, touch = {}, touch_of(self, {})
+  for i, key in ipairs(tables.keys(given)) do
+    list[i] = { op = op, key = key, value = given[key], also = touch }
+  end
+  return list
+end
+
+---Run the operations of a method on several keys of a map or record: true and, by key, what was there.
+---`insert_all` gives true, or false and what is there.
+---@param self holt.Object
+---@param method "set_all"|"insert_all"|"remove_all"
+---@param list table[]
+---@param opts? table
+---@param is_whole boolean In one step, however many they are.
+---@return any ...
+function M.write_all(self, method, list, opts, is_whole)
+  return object.run(self, list, object.timeout(self, method, opts), function(done, bytes)
+    if method == "insert_all" and not lists.find(done, false) then
+      return true
+    end
+    return method ~= "insert_all", object.by_key(list, bytes, self[1])
+  end, false, is_whole, object.fence(opts))
+end
+
+---Put all entries of a table in: true and, by key, what was there.
+function Map:set_all(given, opts)
+  object.check_table(self, "set_all", given)
+  return M.write_all(self, "set_all", entries(self, OP.set, given), opts, false)
+end
+
+---Put those in whose key is not there: true, or false and, by key, what is there.
+function Map:insert_all(given, opts)
+  object.check_table(self, "insert_all", given)
+  return M.write_all(self, "insert_all", entries(self, OP.insert, given), opts, false)
+end
+
+---Take several keys out: true and, by key, what was there.
+function Map:remove_all(keys, opts)
+  object.check_keys(self, "remove_all", keys)
+  local list = {}
+  for i, key in ipairs(keys) do
+    list[i] = { op = OP.remove, key = key }
+  end
+  return M.write_all(self, "remove_all", list, opts, false)
+end
+
+local function open_view(self, method, opts)
+  local range = WHOLE
+  if opts ~= nil then
+    range = ranges.new(self, "map:" .. method, options.check("map:" .. method, opts, LOOP_RULES))
+    object.must_prepare(self, method, { linearizable = opts.linearizable, timeout = opts.timeout }, 1)
+  end
+  local next_entry, _, _, view = must(core.object_pairs(self[1], false, range.prefix, range.after, range.limit))
+  return next_entry, view
+end
+
+---For each key and value, as they were when the loop began.
+function Map:pairs(opts)
+  local next_entry, view = open_view(self, "pairs", opts)
+  return loop.over(next_entry, view)
+end
+
+---For each key.
+function Map:keys(opts)
+  local next_entry, view = open_view(self, "keys", opts)
+  return loop.over(next_entry, view)
+end
+
+---For each value.
+function Map:values(opts)
+  local next_entry, view = open_view(self, "values", opts)
+  return loop.over(function()
+    return (select(2, next_entry()))
+  end, view)
+end
+
+local function read_page(self, range, room)
+  local limit = math.min(range.limit or math.maxinteger, math.maxinteger - 1)
+  local next_entry, err, _, view, revision = core.object_pairs(self[1], false, range.prefix, range.after, limit + 1)
+  if not next_entry then
+    return nil, err
+  end
+  local _ <close> = view
+  local page = { entries = {}, has_more = false, revision = revision }
+  for key, value, changed in next_entry, true do
+    if #page.entries == limit or room and room < 0 then
+      page.has_more = true
+      break
+    end
+    page.entries[#page.entries + 1] = { key = key, value = value, revision = changed }
+    room = room and room - #(core.object_encode(self[1], key, true) or "") - #(core.object_encode(self[1], value) or "")
+  end
+  return page
+end
+
+---The entries of a range in the order of their keys, as they were at one revision.
+---@return holt.Page|nil
+---@return holt.Error? err
+function Map:page(opts)
+  opts = options.check("map:page", opts, PAGE_RULES)
+  local range = ranges.new(self, "map:page", opts)
+  local ok, err = object.prepare(self, "page", { linearizable = opts.linearizable, timeout = opts.timeout })
+  if not ok then
+    return nil, err
+  end
+  return object.caught(pcall(read_page, self, range, opts.max_bytes))
+end
+
+Map.internal.export_into = contents.export_entries
+Map.internal.check_import = contents.check
+
+function Map.internal.import_list(self, given, version)
+  local list = {}
+  for i, entry in ipairs(given.entries) do
+    list[i] = { op = OP.set, key = entry[1], value = entry[2], also = touch_of(self, {}) }
+  end
+  return contents.import_marks(self, given, list, version)
+end
+
+local close = Map.close
+
+---Release this handle; its watches end.
+function Map:close()
+  local is_closed = close(self)
+  if self.watches then
+    self.watches:wake_all()
+  end
+  return is_closed
+end
+
+Map.__close = Map.close
+
+---Iterate over every change from the present on, or after a revision: `for change in map:watch { since = 42 } do`.
+function Map:watch(opts)
+  return watch.new(self, opts)
+end
+
+function Map.internal.changed(self, type, key, old, new, count, bytes)
+  local events, watches = self.events, self.watches
+  if watches and type == "replaced" then
+    watches:wake_all()
+  elseif watches then
+    watches:dispatch()
+  end
+  if type == "insert" then
+    events:fire_bounded(bytes, "insert", key, new)
+  elseif type == "update" then
+    events:fire_bounded(bytes, "update", key, old, new)
+  elseif type == "remove" or type == "expire" then
+    events:fire_bounded(bytes, type, key, old)
+  elseif type == "clear" then
+    events:fire_bounded(bytes, "clear")
+  else
+    events:miss(type == "resync" and count or nil)
+  end
+end
+
+M.changed = Map.internal.changed
+
+object.finish(Map, "map", "kind", { get = true, set = true })
+
+---The codecs that the options of a map or remote map name.
+---@param what string The function, for messages: "node:map"
+---@param node holt.Node
+---@param given table
+---@param level integer
+---@return holt.ObjectCodec key
+---@return holt.ObjectCodec value
+function M.codecs_of(what, node, given, level)
+  local known = node.cluster_settings.codecs
+  local key = codecs.resolve(what, "key_codec", given.key_codec, known, level + 1)
+  local value_name = given.value_codec ~= nil and "value_codec" or "codec"
+  local value = codecs.resolve(what, value_name, given[value_name], known, level + 1)
+  if not key.canonical then
+    error(what .. ": a key codec must be canonical (equal keys, equal bytes): msgpack, raw, or a table with canonical = true", level + 1)
+  end
+  return key, value
+end
+
+---Get or create; returns at once.
+---@param node holt.Node
+---@param name string
+---@param given? table
+---@param level integer
+function M.new(node, name, given, level)
+  given = options.check("node:map", given, RULES)
+  local key, value = M.codecs_of("node:map", node, given, level)
+  local self = object.new(node, Map, name, { kind = "map", key = key, value = value, events = EVENTS, options = given })
+  self.ttl = given.ttl or false -- an existing field is found without the metatable
+  initial.entries(self, entries(self, OP.initial, given.initial or {}), level)
+  return self
+end
+
+return M

@@ -1,0 +1,140 @@
+--- Checks the arguments and options of the methods of shared objects.
+-- @module holt.objects.object.arguments
+local core = require("holt.core")
+local kinds = require("holt.objects.object.kinds")
+local must = require("holt.util.must")
+local options = require("holt.util.options")
+
+local M = {}
+
+local KINDS = kinds.KINDS
+
+M.READ_RULES = { linearizable = { "boolean" }, timeout = { "seconds" } }
+M.WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local UNFENCED_RULES = { timeout = { "seconds" } } -- of kinds without fences
+
+---Misuse is told at the line of the script that called the method.
+function M.check_key(self, method, key)
+  if type(self) ~= "table" or not self.kind then
+    error(("%s is a method: call it with a colon, object:%s(…)"):format(method, method), 3) -- see also class.finish
+  elseif key == nil or key ~= key then
+    error(("%s:%s: the key is %s"):format(self.kind, method, key == nil and "nil" or "not a number (NaN)"), 3)
+  end
+end
+
+function M.check_value(self, method, value, what)
+  if value == nil then
+    error(("%s:%s: the %s is nil; to store an empty value, pass holt.null"):format(self.kind, method, what or "value"), 3)
+  end
+end
+
+function M.check_table(self, method, given, level)
+  if type(given) ~= "table" then
+    error(("%s:%s: expected a table, got %s"):format(self.kind, method, type(given)), level or 3)
+  end
+end
+
+---A list of keys is a list, none of them nil or NaN.
+function M.check_keys(self, method, keys)
+  if type(keys) ~= "table" then
+    error(("%s:%s: expected a list of keys, got %s"):format(self.kind, method, type(keys)), 3)
+  end
+  local count, most = 0, 0
+  for place in pairs(keys) do
+    if math.type(place) == "integer" and place > 0 then
+      count, most = count + 1, math.max(most, place)
+    elseif place ~= "n" then -- of table.pack
+      local text = "%s:%s: expected a list of keys, { 'a', 'b' }, but it has the key %s"
+      error(text:format(self.kind, method, tostring(place)), 3)
+    end
+  end
+  if count ~= most then
+    error(("%s:%s: a key in the list is nil"):format(self.kind, method), 3)
+  end
+  for place, key in ipairs(keys) do
+    if key ~= key then
+      error(("%s:%s: key %d is not a number (NaN)"):format(self.kind, method, place), 3)
+    end
+  end
+end
+
+---What `export` gave is a table of this kind with a list of `field`; `problem(item)` says what is wrong with one of it.
+---@param problem fun(item: any): string|nil
+---@param level? integer 3 when called by a method that the user called.
+function M.check_export(self, given, field, problem, level)
+  level = level or 3
+  local function refuse(format, ...)
+    error(("%s:import: %s"):format(self.kind, format:format(...)), level + 1)
+  end
+  if type(given) ~= "table" then
+    refuse("expected a table, got %s", type(given))
+  elseif given.kind == nil then
+    refuse("the table has no kind; it takes what %s:export() gave: { kind = '%s', %s = … }", self.kind, self.kind, field)
+  elseif given.kind ~= self.kind then
+    refuse("this is what %s exported", kinds.a(tostring(given.kind)))
+  elseif type(given[field]) ~= "table" then
+    refuse("'%s' must be a list, got %s", field, type(given[field]))
+  end
+  local count = 0
+  for key in pairs(given[field]) do
+    if math.type(key) ~= "integer" then
+      refuse("'%s' must be a list, it has the key %s", field, tostring(key))
+    end
+    count = math.max(count, key)
+  end
+  for i = 1, count do
+    local item = given[field][i]
+    local wrong = item == nil and "is missing" or problem(item)
+    if wrong then
+      refuse("%s[%d] %s", field, i, wrong)
+    end
+  end
+end
+
+---The timeout of one call.
+function M.timeout(self, method, opts)
+  if opts == nil then
+    return core.patience(self.timeout)
+  end
+  local rules = KINDS[self.kind].ops.fence and M.WRITE_RULES or UNFENCED_RULES
+  return options.check(self.kind .. ":" .. method, opts, rules).timeout or core.patience(self.timeout)
+end
+
+---The fencing token of one write; nil: none.
+function M.fence(opts)
+  return type(opts) == "table" and opts.fence or nil
+end
+
+---Do what the options of a read ask for: true, or nil and why not.
+---@param level? integer How many functions are between this one and the method that the user called.
+function M.prepare(self, method, opts, level)
+  opts = options.check(self.kind .. ":" .. method, opts, M.READ_RULES)
+  local began, ok, err = core.now(), true, nil
+  if opts.linearizable and not self.closed then
+    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.patience(self.timeout))
+  end
+  if not ok then
+    return nil, err
+  elseif opts.timeout then
+    self.node.backend.limit_read(self.name, math.max(0, began + opts.timeout - core.now()))
+  end
+  return true
+end
+
+---`read(...)` after `prepare`; or nil and why not.
+function M.read(self, method, opts, read, ...)
+  if opts ~= nil then
+    local ok, err = M.prepare(self, method, opts)
+    if not ok then
+      return nil, err
+    end
+  end
+  return read(...)
+end
+
+---The same for an iterator, which raises.
+function M.must_prepare(self, method, opts, level)
+  must(M.prepare(self, method, opts, 1 + (level or 0)))
+end
+
+return M

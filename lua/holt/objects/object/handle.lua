@@ -1,0 +1,117 @@
+--- Makes the handle of a shared object, and tells its listeners the changes.
+-- A handle is a table; at [1] it holds the box of the C side, which knows name, kind and codecs.
+-- @module holt.objects.object.handle
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local emitter = require("holt.script.emitter")
+local kinds = require("holt.objects.object.kinds")
+
+local M = {}
+
+local KINDS = kinds.KINDS
+
+local BATCH_BYTES = 256 * 1024
+local EVENTS_MAX, EVENTS_BYTES, LISTENERS_MAX = 100000, 64 * 1024 * 1024, 1000
+
+-- Listeners of an open handle are subscriptions of its node. `event` has `count` of them now.
+function M.count_listeners(self, event, count)
+  if self.listening then
+    core.subscriptions_add(self.node, count - (self.listening[event] or 0))
+    self.listening[event] = count
+  end
+end
+
+---Make a handle. Keys and values without a codec are raw.
+---@param node holt.Node
+---@param class table
+---@param name string
+---@param spec { kind: string, key?: holt.ObjectCodec, value?: holt.ObjectCodec, fields?: table, events: string[], options: table }
+---@return table
+function M.new(node, class, name, spec)
+  spec.key, spec.value = spec.key or codecs.raw, spec.value or codecs.raw
+  local self = {
+    node = node,
+    name = name,
+    kind = spec.kind,
+    closed = false,
+    timeout = spec.options.request_timeout or node.cluster_settings.request_timeout,
+    batch_bytes = spec.options.max_batch_bytes or BATCH_BYTES,
+    equal = spec.options.equal,
+    is_canonical = spec.value.canonical and not spec.options.equal,
+    agreement = codecs.agreement(spec.key, spec.value, spec.fields),
+    spec = spec,
+  }
+  local box = core.object_new(node, KINDS[spec.kind].number, name, self.agreement, spec.key.core, spec.value.core, self.timeout)
+  self[1] = box
+  local size, revision = core.object_size(box, true)
+  self.existed = size ~= nil and revision > 0
+  self.watched = box
+  self.events_max = spec.options.events_max or EVENTS_MAX
+  self.listening = {}
+  local events = table.move(spec.events, 1, #spec.events, 1, { [#spec.events + 1] = "destroy" })
+  self.events = emitter.new(("%s '%s'"):format(spec.kind, name), events, function(event, count)
+    M.count_listeners(self, event, count)
+    M.follow(self)
+  end)
+  M.bound(self, self.events)
+  return setmetatable(self, class)
+end
+
+-- Single changes were not told: so many, because listeners were slow; nil: a snapshot took the place of the state.
+local function resync(self, events, missed)
+  local is_heard = events:fire("resync", missed)
+  if not missed then
+    return
+  end
+  local node = self.node
+  node.missed_changes = (node.missed_changes or 0) + missed
+  is_heard = node.events:fire("changes_missed", self, missed) or is_heard
+  if not is_heard then
+    local text = "%s: %s '%s': its listeners are too slow, and missed %d changes"
+    core.log("warn", text:format(node.name, self.kind, self.name, missed))
+  end
+end
+
+---Listeners that are slow hold back so many events at most.
+---@param events holt.Emitter
+function M.bound(self, events)
+  events.node = self.node
+  events:bound({
+    tasks = math.min(self.events_max, LISTENERS_MAX),
+    count = self.events_max,
+    bytes = EVENTS_BYTES,
+    on_missed = function(missed)
+      resync(self, events, missed)
+    end,
+  })
+end
+
+---A second box of the same object, with another codec for its values.
+function M.view(self, key, value)
+  return core.object_new(self.node, KINDS[self.kind].number, self.name, self.agreement, key.core, value.core, self.timeout)
+end
+
+-- An object that is destroyed has a "clear" first.
+local function changed(self, type, ...)
+  if type ~= "destroy" then
+    return self.internal.changed(self, type, ...)
+  elseif self.internal.destroyed then
+    self.internal.destroyed(self)
+  end
+  self.events:fire_bounded(0, "destroy")
+end
+
+---Have changes told from now on: internal.changed(self, type, key, old, new, count, bytes, is_last), internal.destroyed(self).
+function M.follow(self)
+  core.object_watch(self.watched, self, changed, self.events_max)
+end
+
+---Whether a read would wait: at a member for the state, at a client for its member.
+---@param self holt.Object
+---@return boolean
+function M.must_wait(self)
+  local size, err = core.object_size(self[1], true)
+  return not size and err.code == "again"
+end
+
+return M

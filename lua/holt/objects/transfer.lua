@@ -1,0 +1,345 @@
+--- The node's part of `holt export`, `import` and `backup`: it returns objects and its whole state in pieces, and writes
+-- entries in steps. Keys and values are bytes here, as in the log: the node runs no codec, and objects keep theirs.
+-- @module holt.objects.transfer
+local claims = require("holt.schedule.claims")
+local clock = require("holt.cluster.clock")
+local contents = require("holt.objects.contents")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local maps = require("holt.objects.map")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local schedule = require("holt.schedule")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local OPEN_MAX, IDLE, LOOK = 8, 60, 1 -- views at a time; seconds without a request until a view is closed; seconds between two checks
+local PIECE = 192 * 1024
+local WRITTEN = core.constants.touch.written
+local NEVER = { 1, object.IF.unchanged, false, false, math.maxinteger } -- a condition that no object meets
+
+local open, last_id = {}, 0
+
+local function fail(code, format, ...)
+  error(errors.new(code, format:format(...)), 0)
+end
+
+--- Out ---------------------------------------------------------------------------------------------------------------
+
+local function close(id)
+  open[id].source:close()
+  open[id] = nil
+end
+
+-- The client may have died: its view is closed after a while, which frees its memory.
+local function watch(node)
+  while next(open) do
+    core.sleep(LOOK)
+    for id, view in pairs(open) do
+      if core.now() > view.used + IDLE or not node:is_open() then
+        close(id)
+      end
+    end
+  end
+end
+
+local function keep(node, source)
+  local count = tables.count(open)
+  if count >= OPEN_MAX then
+    source:close()
+    fail("busy", "%d exports and backups are under way at this node; try again when one has ended", count)
+  end
+  last_id = last_id + 1
+  open[last_id] = { source = source, used = core.now() }
+  if count == 0 then
+    core.go_quiet(watch, node)
+  end
+  return last_id
+end
+
+local actions = {}
+
+---The list of objects, confirmed by the other members unless `is_local`. It fails at a client that may not read the object `name`.
+function actions.list(node, request)
+  if not request.is_local then
+    must(node:barrier(request.timeout))
+  end
+  if request.name then
+    must(core.cluster_objects(node, request.name, true))
+  end
+  local list = must(node:objects())
+  for _, found in ipairs(list) do
+    found.name64 = not utf8.len(found.name) and core.to_base64(found.name) or nil
+  end
+  return list
+end
+
+-- A view of a queue as a source of pieces: lists of paused tenants, of jobs, of ids, then of results, in MessagePack.
+local function in_pieces(node, view, about)
+  local has_jobs, pauses = true, contents.paused_tenants(about)
+  about.paused_tenants = nil
+  return {
+    read = function()
+      if pauses then
+        local piece = must(core.msgpack_encode({ paused_tenants = pauses }))
+        pauses = nil
+        return piece, false
+      end
+      local jobs = has_jobs and contents.next_jobs(view, clock.now(node)) or nil
+      has_jobs = jobs ~= nil
+      local ids = not jobs and contents.next_ids(view) or nil
+      local results = not (jobs or ids) and about.has_results and contents.next_results(view) or nil
+      return (jobs or ids or results) and must(core.msgpack_encode({ jobs = jobs, ids = ids, results = results })) or "", false
+    end,
+    close = function()
+      view:close()
+    end,
+  }
+end
+
+---Open a snapshot of one object: { id, kind, options, size }, with `number` and `now`, or with `next` and `is_paused` for a queue.
+---The shell of an older holt does not ask for the `whole`.
+function actions.view(node, request)
+  local source, about = core.object_view(node, request.name, request.whole)
+  if source and about.kind == "queue" then
+    source:close()
+    if not request.whole then
+      fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; use the newer holt")
+    end
+    source, about = core.queue_view(node, request.name)
+    source = source and in_pieces(node, source, about)
+  end
+  if not source then
+    fail(about and about.code or "not_found", "%s", about and about.message or ("there is no object '%s'"):format(request.name))
+  end
+  if about.settings then
+    about.settings = core.to_base64(must(core.msgpack_encode(about.settings))) -- `dead` may have any bytes
+  end
+  about.id, about.options = keep(node, source), core.to_base64(about.options)
+  return about
+end
+
+---Open a snapshot of the whole state: { id, size }.
+function actions.copy(node, request)
+  if not request.is_local then
+    must(node:barrier(request.timeout))
+  end
+  local source = must(core.cluster_copy(node))
+  return { id = keep(node, source), size = source:size() }
+end
+
+---The next piece of either snapshot, { bytes, beside }; at the end bytes is "", and the snapshot is closed.
+function actions.read(_, request)
+  local view = open[request.view]
+  if not view then
+    fail("not_found", "this export is over: nothing was asked for %d s, or the node has restarted", IDLE)
+  end
+  view.used = core.now()
+  local bytes, is_beside = view.source:read(PIECE)
+  if bytes == "" then
+    close(request.view)
+  end
+  return { bytes = type(is_beside) == "boolean" and core.to_base64(bytes) or bytes, beside = is_beside }
+end
+
+--- In ----------------------------------------------------------------------------------------------------------------
+
+-- The operations for each kind of line of an import, five values each: see core.command.
+local builders = {}
+
+function builders.set(op, list, key, value, ttl)
+  table.move({ 1, op.set, key, value, false }, 1, 5, #list + 1, list)
+  if ttl > 0 then
+    table.move({ 1, op.touch, key, false, { ttl, WRITTEN } }, 1, 5, #list + 1, list)
+  end
+end
+
+function builders.push(op, list, _, value)
+  table.move({ 1, op.push, false, value, false }, 1, 5, #list + 1, list)
+end
+
+function builders.put(op, list, _, value, delay, priority, key, id)
+  table.move({ 1, op.put, false, value, { delay, priority, contents.ms(contents.REMEMBER), key, id } }, 1, 5, #list + 1, list)
+end
+
+function builders.count(op, list, _, _, number)
+  table.move({ 1, op.set, false, false, { number } }, 1, 5, #list + 1, list)
+end
+
+function builders.clear(op, list)
+  table.move({ 1, op.clear, false, false, false }, 1, 5, #list + 1, list)
+end
+
+function builders.pause(op, list, _, _, is_paused)
+  table.move({ 1, op.pause, false, false, { is_paused } }, 1, 5, #list + 1, list)
+end
+
+function builders.settings(_, list, fields)
+  for _, step in ipairs(list.version >= 4 and contents.settings_back((select(2, core.msgpack_decode(fields)))) or {}) do
+    table.move({ 1, step.op, false, false, step.args }, 1, 5, #list + 1, list)
+  end
+end
+
+function builders.pause_tenant(op, list, _, _, left_ms, _, tenant)
+  table.move({ 1, op.pause_tenant, false, false, { 1, left_ms, tenant } }, 1, 5, #list + 1, list)
+end
+
+function builders.create() end -- a command creates the objects that it names
+
+-- An operation that came with this version, and that an import into an older cluster does without.
+local function since(version, list, ...)
+  if list.version >= version then
+    table.move({ 1, ... }, 1, 5, #list + 1, list)
+  end
+end
+
+function builders.job(op, list, fields, body)
+  local _, job = core.msgpack_decode(fields)
+  local code, args = contents.put_back(job, list.version, list.now)
+  table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
+  local reply = contents.reply_back(job)
+  if reply then
+    table.move({ 1, reply[1], false, false, reply[2] }, 1, 5, #list + 1, list)
+  end
+  for _, attempt in ipairs(job.history or {}) do
+    since(4, list, op.recall, false, false, contents.recall(attempt, list.now))
+  end
+end
+
+function builders.result(op, list, fields, value)
+  since(4, list, op.keep, false, value, contents.keep((select(2, core.msgpack_decode(fields)))))
+end
+
+function builders.remember(op, list, _, _, number, remember, _, id)
+  since(3, list, op.remember, false, false, { number, remember, id })
+end
+
+function builders.skip(op, list, _, _, number)
+  since(3, list, op.skip_to, false, false, { number })
+end
+
+function builders.initial(op, list, key)
+  since(3, list, op.mark_initial, key, false, false)
+end
+
+local function unpack_items(bytes)
+  local items, at = {}, 1
+  while at <= #bytes do
+    local item = {}
+    item[1], item[2], item[3], item[4], item[5], item[6], item[7], at = string.unpack("<s1s4s4i8i8s2s2", bytes, at)
+    items[#items + 1] = item
+  end
+  return items
+end
+
+-- One command with the items from `first` to `last`.
+local function command(step, first, last)
+  local list, ops = { version = step.version, now = clock.now(step.node) }, object.ops(step.kind)
+  for i = first, last do
+    builders[step.items[i][1]](ops, list, table.unpack(step.items[i], 2))
+  end
+  return object.submit(step.node, core.now() + step.timeout, false, { step.box }, step.conditions, list)
+end
+
+-- Write all in one step; if that is too large for one entry of the log, split it in halves.
+local function write(step, first, last)
+  local ok, err = command(step, first, last)
+  if ok ~= nil then
+    return last
+  elseif err.code == "too_large" and last > first then
+    local middle = (first + last) // 2
+    local done, problem = write(step, first, middle)
+    if problem then
+      return done, problem
+    end
+    return write(step, middle + 1, last)
+  end
+  return first - 1, err
+end
+
+-- The due time of an entry of the schedules' map; for any other value, a time before all others.
+local function due_of(claim)
+  return type(claim) == "table" and type(claim.due) == "number" and claim.due or -math.huge
+end
+
+-- Write a claim unless the cluster has one that is as late. A member can claim between the read and the write.
+local function advance(map, id, claim, timeout)
+  local deadline = core.now() + timeout
+  repeat
+    local found = must(map:get(id, { linearizable = true, timeout = timeout }))
+    local done
+    if found == nil then
+      done = must(map:insert(id, claim, { timeout = timeout }))
+    elseif due_of(found) >= due_of(claim) then
+      done = true
+    else
+      local both = due_of(found) > -math.huge and claims.union(claim, found) or claim
+      done = must(map:update_if(id, both, found, { timeout = timeout }))
+    end
+    if not done and core.now() >= deadline then
+      fail("contended", "the claim of schedule '%s' changes all the time", tostring(id))
+    end
+  until done
+end
+
+-- The claims of schedules only move forward, or a due time would run twice. They are written here, and leave the step.
+local function write_claims(step)
+  local map <close> = maps.new(step.node, schedule.MAP, nil, 1)
+  for i, item in ipairs(step.items) do
+    if item[1] == "set" then
+      advance(map, object.decoded(map[1], item[2], true), object.decoded(map[1], item[3]), step.timeout)
+      step.items[i] = { "create" }
+    end
+  end
+end
+
+local function write_all(node, request, conditions)
+  local options = must(core.from_base64(request.options), errors.new("invalid", "the options of the object are not base64"))
+  local bytes = must(core.from_base64(request.items), errors.new("invalid", "the entries are not base64"))
+  local step = {
+    node = node,
+    kind = request.kind,
+    items = unpack_items(bytes),
+    conditions = conditions,
+    version = request.has_old_members and 2 or request.version or 4,
+    timeout = request.timeout or node.cluster_settings.request_timeout,
+  }
+  if request.name == schedule.MAP and request.kind == "map" and conditions ~= NEVER then
+    write_claims(step)
+  end
+  step.box = core.object_new(node, object.number(request.kind), request.name, options, 0, 0, step.timeout)
+  local done, err = write(step, 1, #step.items)
+  core.object_close(step.box)
+  return { done = done, code = err and err.code, message = err and err.message }
+end
+
+---Write entries in as few steps as possible: { done, code, message }, where `done` counts the entries that are certainly written.
+function actions.write(node, request)
+  return write_all(node, request, {})
+end
+
+---The same without effect: the command passes every check on its way, and then fails by its condition.
+---For a queue that has ever had a job, `replaces` is the number of jobs that it has now. `version`: the newest that this node writes.
+function actions.try(node, request)
+  local answer = write_all(node, request, NEVER)
+  answer.version = 4
+  if request.kind == "queue" and not answer.code then
+    local view <close>, about = core.queue_view(node, request.name)
+    answer.replaces = view and about.next > 0 and about.size or nil
+  end
+  return answer
+end
+
+---Answer one request of the shell.
+---@param node holt.Node
+---@param request table
+function M.answer(node, request)
+  local action = actions[request.action]
+  if not action then
+    fail("unsupported", "this node knows no action '%s'; it runs an older holt than yours", tostring(request.action))
+  end
+  return action(node, request)
+end
+
+return M

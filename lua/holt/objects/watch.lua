@@ -1,0 +1,246 @@
+--- Watching a map: `for change in map:watch { … } do`, every change in order, from a revision on.
+-- @module holt.objects.watch
+local core = require("holt.core")
+local errors = require("holt.errors")
+local loop = require("holt.util.loop")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local CATCH_UP = 1 -- seconds
+local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
+
+---@class holt.Watch
+---@field waiter? table While a task waits for a change.
+local Watch = {}
+Watch.__index = Watch
+
+local function value_of(self, bytes, is_key)
+  if not bytes then
+    return nil
+  end
+  return object.decoded(self.map[1], bytes, is_key)
+end
+
+local function is_wanted(self, key)
+  return not self.prefix or (type(key) == "string" and key:sub(1, #self.prefix) == self.prefix)
+end
+
+local function add(self, type, key_bytes, old, new, revision)
+  local key = value_of(self, key_bytes, true)
+  if type ~= "clear" and not is_wanted(self, key) then
+    return
+  end
+  if self.known and type == "clear" then
+    self.known = {}
+  elseif self.known then
+    self.known[key_bytes] = new and revision or nil
+  end
+  self.waiting[#self.waiting + 1] = {
+    type = type,
+    key = key,
+    old = value_of(self, old),
+    value = value_of(self, new),
+    revision = revision,
+  }
+end
+
+-- Key, value and revision of each entry with the prefix, and the revision of that state.
+local function read_entries(self)
+  local next_entry, _, _, view, upto = must(core.object_pairs(self.map[1], true, self.prefix))
+  local entries, _ <close> = {}, view
+  for key_bytes, value, revision in next_entry do
+    entries[#entries + 1], entries[#entries + 2], entries[#entries + 3] = key_bytes, value, revision
+  end
+  return entries, upto
+end
+
+-- A client that moves in the middle of the list may have to begin again.
+local function list_entries(self)
+  while true do
+    local ok, entries, upto = pcall(read_entries, self)
+    if ok then
+      return entries, upto
+    elseif not errors.is(entries) or entries.code ~= "compacted" then
+      error(entries, 0)
+    end
+  end
+end
+
+-- The requested changes are not retained: list the present entries, and report how they differ from the changes already returned.
+local function list_again(self)
+  local present, entries, upto = {}, list_entries(self)
+  if not self.known then
+    self.waiting[#self.waiting + 1] = { type = "reset", revision = upto }
+  end
+  self.known = self.known or {}
+  for i = 1, #entries, 3 do
+    local key_bytes, value, revision = entries[i], entries[i + 1], entries[i + 2]
+    local key = value_of(self, key_bytes, true)
+    if is_wanted(self, key) then
+      present[key_bytes] = true
+      if self.known[key_bytes] ~= revision then
+        local type = self.known[key_bytes] and "update" or "insert"
+        self.waiting[#self.waiting + 1] = { type = type, key = key, value = value, revision = revision }
+        self.known[key_bytes] = revision
+      end
+    end
+  end
+  for key_bytes in pairs(self.known) do
+    if not present[key_bytes] then
+      add(self, "remove", key_bytes, nil, nil, upto)
+    end
+  end
+  return upto
+end
+
+-- `since` lies ahead of this member. Once the member has caught up with the others, such a revision is from another cluster.
+local function is_foreign(self)
+  if not self.is_ahead or not self.map.node:barrier(CATCH_UP) then
+    return false
+  end
+  local _, present = core.object_past(self.map[1])
+  self.is_since_checked = type(present) == "number"
+  if type(present) ~= "number" or present >= self.next then
+    return false
+  elseif not self.is_resyncing then
+    local text = "map '%s': a watch waits for revision %d, and the cluster is at %d; if that revision is another cluster's, "
+      .. "watch with resync = true"
+    core.log("warn", text:format(self.map.name, self.next, present))
+  end
+  return self.is_resyncing
+end
+
+-- Take what core.object_past gives for `self.next`; false if there are no changes.
+local function take(self, list, upto)
+  self.is_ahead = list and upto < self.next and not self.is_since_checked
+  if list == nil then
+    error(upto, 0)
+  elseif list and upto < self.next then
+    if not is_foreign(self) then
+      return false -- this member has not applied that revision yet
+    end
+    self.next, self.is_listing = list_again(self), true
+  elseif not list and not self.is_resyncing then
+    local text = "map '%s': the changes after revision %d are not kept any more; the oldest to begin from is %d"
+    local err = errors.new("compacted", text:format(self.map.name, self.next, upto))
+    err.revision = upto
+    error(err, 0)
+  elseif not list then
+    self.next, self.is_listing = list_again(self), true
+  else
+    for i = 1, #list, 5 do
+      add(self, list[i], list[i + 1], list[i + 2], list[i + 3], list[i + 4])
+    end
+    self.is_whole = upto == self.next -- one call returns a limited number of changes
+    self.next = upto
+  end
+  return #self.waiting > 0
+end
+
+---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
+---@return holt.Change|nil
+function Watch:__call(_, control)
+  if control == loop.FIRST then
+    loop.enter(self, self)
+  end
+  scope.await_active()
+  local deadline = self.timeout and core.now() + self.timeout or math.huge
+  while self.at > #self.waiting do
+    self.waiting, self.at, self.revision, self.is_listing = {}, 1, self.next, false
+    if self.is_over or self.map.closed then
+      return nil
+    end
+    self.map.watches:advance(self, math.max(0, deadline - core.now()))
+    if core.now() >= deadline and self.at > #self.waiting then
+      self.revision = self.next
+      return nil
+    end
+  end
+  local change = self.waiting[self.at]
+  self.at = self.at + 1
+  local following = self.waiting[self.at]
+  if not following then
+    self.revision = self.next
+  elseif not self.is_listing and following.revision > change.revision then
+    self.revision = change.revision
+  end
+  return change
+end
+
+-- A watch is a subscription of the node until it is closed or collected.
+local function let_go(self)
+  if self.is_counted then
+    self.is_counted = false
+    core.subscriptions_add(self.map.node, -1)
+  end
+end
+
+Watch.__gc = let_go
+
+---End the watch; a task that waits in it gets nil.
+function Watch:close()
+  if self.is_over then
+    return false
+  end
+  self.is_over = true
+  let_go(self)
+  scope.remove(self)
+  self.gate:open()
+  return true
+end
+
+Watch.__close = Watch.close
+
+local WATCH = scope.kind({
+  name = "watch",
+  close = function(self, reason)
+    if reason == "refused" or (reason == "reload" and not scope.is_stashed(self)) then -- else it ends with its map
+      self:close()
+    end
+  end,
+})
+
+---Watch a map. `since`: changes after that revision, by default from the present on; `prefix`: only keys with that prefix; `resync`: if
+---the requested changes are not retained, list the present entries instead of raising an error.
+---@param map holt.Map
+---@param opts? { prefix?: string, since?: integer, resync?: boolean, timeout?: number }
+---@return holt.Watch
+function M.new(map, opts)
+  opts = options.check("map:watch", opts, RULES)
+  must(core.subscription_room(map.node))
+  map.watches = map.watches or map.node.backend.watches(map)
+  local self = setmetatable({
+    map = map,
+    prefix = opts.prefix,
+    has_looked = not opts.since,
+    timeout = opts.timeout,
+    is_resyncing = opts.resync,
+    known = opts.resync and not opts.since and {} or nil,
+    waiting = {},
+    at = 1,
+    gate = core.gate(),
+  }, Watch)
+  core.subscriptions_add(map.node, 1)
+  self.is_counted = true
+  scope.add(WATCH, self, map.node)
+  map.node.backend.follow(map)
+  if opts.since then
+    self.next = opts.since
+  elseif opts.resync then
+    self.next, self.is_listing = list_again(self), true
+  else
+    self.next = select(2, must(core.object_past(map[1])))
+  end
+  self.revision = opts.since or (opts.resync and 0) or self.next
+  return self, nil, loop.FIRST -- leaving the loop closes the watch
+end
+
+object.finish(Watch, "watch", "gate")
+
+M.Watch, M.CATCH_UP, M.add, M.take = Watch, CATCH_UP, add, take -- for `advance` of what the watches wait in
+
+return M

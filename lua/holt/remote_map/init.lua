@@ -1,0 +1,264 @@
+--- Maps whose entries live in a store outside of the cluster: `node:remote_map(name, { store = holt.redis { … } })`.
+--
+-- Every operation, including a read, is written into the log. The leader runs it on the store (remote/serve.lua) and commits
+-- the answer, which reaches every member: the one that asked returns it to the caller, and all raise the events.
+--
+-- - No answer until the deadline: `unknown` for a write, which is still carried out once the store answers; `timeout` for a read.
+-- - Too many operations wait: `busy`. The store has lost completed writes: `store_lost`, until `resume` or `clear`.
+-- @module holt.remote_map
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local functions = require("holt.remote_map.functions")
+local maps = require("holt.objects.map")
+local messages = require("holt.remote_map.messages")
+local object = require("holt.objects.object")
+local offices = require("holt.cluster.office")
+local options = require("holt.util.options")
+local redis = require("holt.redis")
+local registry = require("holt.objects.registry")
+local scope = require("holt.script.scope")
+local serve = require("holt.remote_map.serve")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local decode = require("holt.remote_map.ask").decode
+local RULES = tables.merged(maps.RULES, {
+  store = { "table" },
+  key_codec = { "string|table" },
+  value_codec = { "string|table" },
+  no_events = { "boolean" },
+})
+local BATCH_MAX = 1 -- seconds that a handle which stops leading waits for the operations that its store is running
+local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
+
+---@class holt.RemoteMap: holt.Object
+---@field coded userdata The box with the codecs of keys and values; [1] is the box of the log, whose values are bytes.
+---@field asked table<integer, table> Operations whose answer this handle waits for, by their number.
+---@field store? table Runs the operations when this node leads.
+local RemoteMap = object.class({ "ready", "on", "once", "off", "destroy", "close" })
+
+tables.assign(RemoteMap, tables.merged(require("holt.remote_map.read"), (require("holt.remote_map.write"))))
+
+--- Changes from the cluster --------------------------------------------------------------------------------------------
+
+-- Raise the events of one operation, from its request and the store's answer.
+local function tell(self, asked, answer)
+  local done, found = messages.answer(answer)
+  local events, verb, width = self.events, asked.verb, messages.WRITES[asked.verb]
+  if asked.begins and verb ~= "clear" then -- `resume`: the entries may differ from what the events have said
+    events:miss(nil)
+    return
+  elseif not done or answer == "" then
+    return
+  elseif verb == "clear" then
+    events:fire_bounded(0, "clear")
+    return
+  end
+  for i, is_done in ipairs(done) do
+    local at = (i - 1) * width + 1
+    local key, value, old = asked.texts[at], asked.texts[at + 1], found[i]
+    if is_done and verb == "remove_if" then
+      old = value
+    elseif is_done and verb == "update_if" then
+      old = asked.texts[at + 2]
+    end
+    local bytes = #key + #(value or "") + #(old or "")
+    if not is_done then -- luacheck: ignore 542
+    elseif verb == "remove" or verb == "remove_if" then
+      events:fire_bounded(bytes, "remove", decode(self, key, true), (decode(self, old)))
+    elseif old then
+      events:fire_bounded(bytes, "update", decode(self, key, true), decode(self, old), (decode(self, value)))
+    else
+      events:fire_bounded(bytes, "insert", decode(self, key, true), (decode(self, value)))
+    end
+  end
+end
+
+local function is_heard(events)
+  return events:has("insert") or events:has("update") or events:has("remove") or events:has("clear") or events:has("resync")
+end
+
+-- Changes of the box of bytes: an "insert" is a request that waits for the store, an "update" has the request and its answer.
+function RemoteMap.internal.changed(self, type, key, old, new, count)
+  if type == "insert" then
+    if self.desk then
+      serve.arrived(self.desk, core.number_of_key(key), new)
+    end
+  elseif type == "update" then
+    local has_listeners = is_heard(self.events)
+    if not has_listeners and next(self.asked) == nil then
+      return
+    end
+    local asked = messages.asked(old)
+    local question = self.asked[asked.nonce]
+    if question then
+      question.answer = new
+      question.gate:open()
+    end
+    if has_listeners and asked.is_write and (asked.flags & messages.SILENT == 0 or asked.begins and asked.verb ~= "clear") then
+      tell(self, asked, new)
+    end
+  else
+    local is_destroyed = type == "clear" -- and the operations that waited with it
+    for _, question in pairs(self.asked) do
+      question.is_missed, question.was_destroyed = true, question.was_destroyed or is_destroyed
+      question.gate:open()
+    end
+    if self.desk then
+      serve.missed(self.desk, is_destroyed)
+    end
+    if not is_destroyed then
+      self.events:miss(type == "resync" and count or nil)
+    end
+  end
+end
+
+--- Leading -------------------------------------------------------------------------------------------------------------
+
+-- Stop running operations, behind those that the store is running. Those have so many seconds.
+local function leave_office(self, timeout)
+  local office, deadline = self.office, core.now() + timeout
+  self.office = nil
+  if self.desk then
+    serve.finish(self.desk)
+  end
+  while self.desk and self.desk.is_finishing and core.now() < deadline do
+    core.sleep(0.002)
+  end
+  office:close()
+  if self.leaving then -- its own predecessor may still be at work
+    self.leaving:join(math.max(0, deadline - core.now()))
+  end
+end
+
+-- While this node leads, one handle of each name runs the operations: one that has a store if there is any, of the newest run.
+local function take_office(self, is_successor)
+  local node = self.node
+  node.remote_maps = node.remote_maps or {}
+  local before = node.remote_maps[self.name]
+  if not node:is_open() or self.closed or before == self or (before and (not self.store or before.store and not is_successor)) then
+    return
+  end
+  self.leaving = before and before.office and core.go(leave_office, before, math.huge)
+  node.remote_maps[self.name] = self
+  self.office = offices.new(node, function()
+    if self.leaving then
+      self.leaving:join()
+    end
+    serve.run(self)
+  end)
+  offices.open(self.office)
+end
+
+-- It serves the whole cluster, and work under way may need it: so it goes on while its scope drains, and until a successor takes over.
+local REMOTE_MAP = scope.kind({
+  name = "remote map",
+  start = function(self)
+    local before = (self.node.remote_maps or {})[self.name]
+    take_office(self, before and self.owner and before.owner ~= self.owner)
+  end,
+  drain = function(self)
+    self.last_batch = self.desk and self.desk.batch -- a drain does not wait for later ones, which may never end
+  end,
+  work = function(self, visit)
+    return self.last_batch and self.desk and self.desk.batch == self.last_batch and visit(nil, "the store of remote_map '%s'", self.name)
+  end,
+  close = function(self, reason)
+    if reason == "refused" then
+      self:close()
+    elseif reason ~= "reload" and self.office then
+      leave_office(self, BATCH_MAX)
+    end
+  end,
+})
+
+local destroy = RemoteMap.destroy
+
+---Clear the store, then remove the map from the cluster.
+---@param opts? { timeout?: number, fence?: integer }
+---@return boolean|nil
+---@return holt.Error? err
+function RemoteMap:destroy(opts)
+  local ok, err = object.may_exist(self, core.now() + object.timeout(self, "destroy", opts))
+  if ok then
+    ok, err = self:clear(opts)
+  end
+  if err then
+    err.outcome = nil -- it would be that of the first step alone
+    return nil, err
+  elseif not ok then
+    return false
+  end
+  return destroy(self, opts)
+end
+
+local close = RemoteMap.close
+
+---Release this handle: its calls under way and later ones return `closed`; the entries stay.
+function RemoteMap:close()
+  if not close(self) then
+    return false
+  end
+  for _, question in pairs(self.asked) do
+    question.gate:open()
+  end
+  scope.remove(self)
+  if self.office then
+    self.office:close()
+    self.node.remote_maps[self.name] = nil
+    for _, other in ipairs(registry.open_objects(self.node, "remote_map", self.name)) do
+      take_office(other)
+    end
+  end
+  return true
+end
+
+RemoteMap.__close = RemoteMap.close
+
+object.finish(RemoteMap, "remote_map", "kind")
+
+-- The object that runs operations: an adapter for a client of Redis or PostgreSQL, or for the user's functions.
+local function store_of(self, given, level)
+  if redis.is_client(given) then
+    return require("holt.remote_map.redis").new(given)
+  elseif package.loaded["holt.postgres"] and require("holt.postgres").is_client(given) then
+    return require("holt.remote_map.postgres").new(given)
+  elseif given == nil or getmetatable(given) ~= nil and type(given.run) == "function" then
+    return given
+  end
+  local problem = functions.problem(given)
+  if problem then
+    self:close()
+    error("node:remote_map: option 'store' " .. problem, level + 1)
+  end
+  if not given.atomic then
+    local text = "%s: the store of remote_map '%s' has no function atomic: when the leader changes, an operation may happen twice"
+    core.log("info", text:format(self.node.name, self.name))
+  end
+  return functions.new(self, given)
+end
+
+---Get or create; returns at once.
+---@param node holt.Node
+---@param name string
+---@param given? table
+---@param level integer
+---@return holt.RemoteMap
+function M.new(node, name, given, level)
+  given = options.check("node:remote_map", given, RULES)
+  local key, value = maps.codecs_of("node:remote_map", node, given, level)
+  local self = object.new(node, RemoteMap, name, { kind = "remote_map", key = key, value = value, events = EVENTS, options = given })
+  self.coded, self.asked, self.is_silent = self[1], {}, given.no_events
+  self.views = { self.coded }
+  self[1] = object.view(self, codecs.raw, codecs.raw)
+  self.watched = self[1]
+  self.store = store_of(self, given.store, level)
+  object.follow(self)
+  self.owner, self.leaving, self.last_batch = scope.current(), false, false
+  take_office(self)
+  scope.add(REMOTE_MAP, self, node)
+  return self
+end
+
+return M

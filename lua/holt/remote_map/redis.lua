@@ -1,0 +1,160 @@
+--- A remote map in Redis: the entries are the fields of one hash, PREFIX{NAME}. PREFIX{NAME}:steps has the number of the
+-- last step, and the answers that the cluster may request again.
+-- @module holt.remote_map.redis
+local database_of = require("holt.redis").database_of
+
+local M = {}
+
+---@class holt.RedisStore
+---@field redis holt.RedisClient
+---@field database integer A later SELECT does not move the map.
+local Store = {}
+Store.__index = Store
+
+-- Runs one operation atomically. The script writes the entry first, because a full server refuses only the first write. Then it
+-- stores the step with its answer, which may be a refusal, and whether the map has entries: that detects a server that evicts
+-- one of the two keys. Redis takes nothing back when a script fails, and the operation would then run again: so behind the entry only
+-- the last HSET may raise, and the script asks beforehand whether the user may run it.
+local SCRIPT = [[
+local entries, steps = KEYS[1], KEYS[2]
+local id, sure, step, begins, verb = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4] == '1', ARGV[5]
+local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full')
+local is_ours = kept[1] == id
+local at = is_ours and tonumber(kept[2]) or 0
+local is_gone = redis.call('EXISTS', entries) == 0 and is_ours and kept[5] == '1'
+if (at < sure or is_gone) and not begins then return {'lost'} end
+
+local problem
+local function call(...)
+  local reply = redis.pcall(...)
+  if type(reply) == 'table' and reply.err then problem = reply.err end
+  return reply
+end
+local out = {}
+local function add(done, text)
+  out[#out + 1] = (done and '\1' or '\0') .. (text and '\1' .. struct.pack('<I4', #text) .. text or '\0')
+end
+local function answer()
+  return problem and '\2' .. problem or table.concat(out)
+end
+
+local read = {}
+function read.sync() add(true) end
+function read.get()
+  for i = 6, #ARGV do
+    local value = call('HGET', entries, ARGV[i])
+    if problem then return end
+    add(value and true, value)
+  end
+end
+function read.size()
+  local size = call('HLEN', entries)
+  if not problem then add(true, tostring(size)) end
+end
+function read.page()
+  local page = call('HSCAN', entries, ARGV[6], 'COUNT', ARGV[7])
+  if problem then return end
+  add(true, page[1])
+  for i = 1, #page[2], 2 do
+    add(true, page[2][i])
+    add(true, ARGV[8] == '1' and page[2][i + 1])
+  end
+end
+if read[verb] then
+  if at < step then return {'gap'} end
+  read[verb]()
+  return {'done', answer()}
+end
+
+if is_ours and at >= step then return kept[4] and {'done', kept[4]} or {'past'} end
+if at < step - 1 and not begins then return {'gap'} end
+if redis.acl_check_cmd and not (redis.acl_check_cmd('HSET', steps, '', '') and redis.acl_check_cmd('HDEL', steps, '')) then
+  return redis.error_reply('NOPERM a remote map needs HSET and HDEL on ' .. steps)
+end
+local width = {set = 2, insert = 2, update_if = 3, remove = 1, remove_if = 2}
+if verb == 'clear' then
+  call('UNLINK', entries)
+  add(true)
+else
+  for i = 6, #ARGV, width[verb] do
+    local key, value, old = ARGV[i], ARGV[i + 1], call('HGET', entries, ARGV[i])
+    if problem then break end
+    local does = verb == 'set' or verb == 'insert' and not old or verb == 'remove' and old
+      or verb == 'update_if' and old == ARGV[i + 2] or verb == 'remove_if' and old == value
+    if does and (verb == 'remove' or verb == 'remove_if') then
+      call('HDEL', entries, key)
+    elseif does then
+      call('HSET', entries, key, value)
+    end
+    if problem then break end
+    add(does, not (does and (verb == 'update_if' or verb == 'remove_if')) and old)
+  end
+end
+local low = is_ours and not begins and tonumber(kept[3]) or step
+if low == step then redis.pcall('DEL', steps) end
+for i = low, math.min(sure, step - 1) do redis.pcall('HDEL', steps, string.format('%.0f', i)) end
+redis.pcall('HDEL', steps, '')
+low = string.format('%.0f', math.max(low, math.min(sure + 1, step)))
+redis.call('HSET', steps, 'id', id, 'at', ARGV[3], 'low', low, ARGV[3], answer(), 'full', redis.call('EXISTS', entries))
+return {'done', answer()}
+]]
+
+local function attempt(self, map, list)
+  local redis = self.redis
+  local key = ("%s{%s}"):format(redis.prefix, map.name)
+  if not redis.script then
+    local sha, err = redis:call("SCRIPT", "LOAD", SCRIPT)
+    if not sha then
+      return {}, err
+    end
+    redis.script = sha
+  end
+  local commands = {}
+  for i, asked in ipairs(list) do
+    local words = { redis.is_forgetful and i == 1 and "EVAL" or "EVALSHA", redis.is_forgetful and i == 1 and SCRIPT or redis.script }
+    table.move({ "2", key, key .. ":steps", ("%x"):format(map.id), ("%d"):format(map.sure), ("%d"):format(asked.step) }, 1, 6, 3, words)
+    words[9], words[10] = asked.begins and "1" or "0", asked.verb
+    commands[i] = table.move(asked.texts, 1, #asked.texts, 11, words)
+  end
+  redis.is_forgetful = false
+  local requests, err = redis:send(commands, self.database)
+  if not requests then
+    return {}, err
+  end
+  local answers = {}
+  for i, request in ipairs(requests) do
+    request.gate:wait()
+    local reply = request.value
+    if request.err then
+      redis.is_forgetful = tostring(request.err.cause):find("^NOSCRIPT") ~= nil -- after a restart: the next attempt sends the script
+      return answers, request.err
+    elseif reply[1] ~= "done" then
+      return answers, reply[1] == "gap" and "past" or reply[1]
+    end
+    answers[i] = reply[2]
+  end
+  return answers
+end
+
+---Run operations in order. Each completed one has an answer; `stop` is the reason why the others have none: "lost", "past"
+---(another leader is ahead), or an error after which they can be tried again.
+---@param map { name: string, id: integer, sure: integer }
+---@param list holt.RemoteAsked[]
+---@return string[] answers
+---@return "lost"|"past"|holt.Error|nil stop
+function Store:run(map, list)
+  local answers, stop = attempt(self, map, list)
+  if self.redis.is_forgetful and #answers == 0 then
+    return attempt(self, map, list)
+  end
+  return answers, stop
+end
+
+---The store of a remote map on a client.
+---@param redis holt.RedisClient
+---@return holt.RedisStore
+function M.new(redis)
+  return setmetatable({ redis = redis, database = database_of(redis) }, Store)
+end
+
+return M

@@ -1,0 +1,197 @@
+--- The leader's part of a remote map: it runs the waiting operations of the log on the store, in order, and commits the answers.
+--
+-- - The store cannot be reached: operations wait, and the leader retries with growing pauses.
+-- - Another member becomes leader: the store gives it the answers of completed operations, and runs nothing twice.
+-- - The store has lost completed operations: all waiting ones end with `store_lost`.
+-- @module holt.remote_map.serve
+local backoff = require("holt.util.backoff")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local messages = require("holt.remote_map.messages")
+local object = require("holt.objects.object")
+
+local M = {}
+
+local OP = object.ops("remote_map")
+local AT_ONCE, AT_ONCE_BYTES = 64, 1024 * 1024 -- operations that are sent to the store together
+local PAUSE_MIN, PAUSE_MAX = 0.02, 1 -- seconds
+local REPORT_TIMEOUT = 5
+
+---The state of the operations at the leader.
+---@class holt.RemoteDesk
+---@field inbox table<integer, string> The waiting operations, by index.
+---@field next integer|nil The next index to run; nil: ask the cluster.
+---@field gate holt.Gate
+---@field is_stale? boolean The event of a waiting operation was missed.
+---@field is_destroyed? boolean The map does not exist: wait for its first operation.
+---@field batch? table[] The operations that the store is running, until their answers are committed.
+---@field is_finishing? boolean No further operations are run.
+---@field problem? string Why the store did not answer last, if that was logged.
+
+-- Ask the cluster for the waiting operations again. Its answer has the expected state of the store at the same moment.
+local function look(self, desk, map)
+  desk.inbox = {}
+  local args = { numbers = { core.random() } }
+  local ok, bytes = object.change(self, "serve", OP.tell, { timeout = REPORT_TIMEOUT }, args, function(done, bytes)
+    return done, bytes
+  end)
+  if ok == nil then
+    return false
+  elseif not ok then -- there is no such map, unless an operation has come meanwhile
+    desk.is_destroyed = next(desk.inbox) == nil and not desk.is_stale
+    return true
+  end
+  map.id, map.sure, desk.next = core.result_of(OP.tell, bytes)
+  for index in pairs(desk.inbox) do
+    if index < desk.next then
+      desk.inbox[index] = nil
+    end
+  end
+  return true
+end
+
+local function take(desk)
+  local list, bytes = {}, 0
+  while #list < AT_ONCE and bytes < AT_ONCE_BYTES do
+    local asked = desk.inbox[desk.next + #list]
+    if not asked then
+      break
+    end
+    bytes = bytes + #asked
+    list[#list + 1] = messages.asked(asked)
+  end
+  return list
+end
+
+-- Commit answers, in as many steps as their size requires. False: another leader was or may have been faster.
+local function report(self, desk, map, list, answers)
+  local from, most = 1, self.batch_bytes
+  while from <= #answers do
+    local ops, bytes, last = {}, 0, from - 1
+    while last < #answers and (last < from or bytes + #answers[last + 1] < most) do
+      last = last + 1
+      bytes = bytes + #answers[last]
+      table.move({ 1, OP.done, false, answers[last], { desk.next + last - from } }, 1, 5, #ops + 1, ops)
+    end
+    local ok, done = core.command(self.node, REPORT_TIMEOUT, false, { self[1] }, {}, ops)
+    if not ok and done.code == "too_large" and last > from then
+      most = bytes // 2
+    elseif not ok and done.code == "too_large" then
+      local is_write = list[from].is_write -- the write is done, even if its answer is too large
+      answers[from] = is_write and messages.shortened(answers[from]) or messages.refusal("TOOLARGE its answer is too large for the log")
+    elseif not ok or not done[#done] then
+      return false
+    else
+      for i = from, last do
+        desk.inbox[desk.next] = nil
+        desk.next = desk.next + 1
+        map.sure = list[i].is_write and list[i].step or map.sure
+      end
+      from = last + 1
+    end
+  end
+  return true
+end
+
+-- Log that the store does not answer, once for each reason.
+local function complain(self, desk, err)
+  if desk.problem ~= err.code then
+    desk.problem = err.code
+    local text = "%s: the store of remote_map '%s' does not answer, so operations on the map wait: %s"
+    core.log("warn", text:format(self.node.name, self.name, err.message))
+  end
+end
+
+local function lost(self, desk)
+  local text = "%s: remote_map '%s' is stopped: its store has lost writes (wiped, an old copy, or another database); "
+    .. "resume continues with what the store has, clear empties it"
+  core.log("error", text:format(self.node.name, self.name))
+  object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { desk.next } }, function() end)
+  desk.next = nil
+end
+
+---Run while this node leads.
+---@param self holt.RemoteMap
+function M.run(self)
+  if not self.store then
+    local text = "%s leads, and was given no store for remote_map '%s', so operations on the map wait"
+    core.log("warn", text:format(self.node.name, self.name))
+    return
+  end
+  local desk = { inbox = {}, gate = core.gate() }
+  local _ <close> = defer(function()
+    if self.desk == desk then
+      self.desk = nil
+    end
+  end)
+  self.desk = desk
+  local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
+  while not desk.is_finishing do
+    if desk.is_stale then
+      desk.is_stale, desk.next = false, nil
+    end
+    local list = desk.next and take(desk)
+    if not list and not desk.is_destroyed then
+      if not look(self, desk, map) then
+        core.sleep(PAUSE_MIN)
+      end
+    elseif not list or #list == 0 then
+      desk.gate:wait()
+      desk.gate:shut()
+    else
+      desk.batch = list
+      local answers, stop = self.store:run(map, list)
+      local is_reported = report(self, desk, map, list, answers)
+      desk.batch = nil
+      if not is_reported then
+        desk.next = nil
+      elseif stop == "lost" then
+        lost(self, desk)
+      elseif stop == "past" then
+        desk.next = nil
+      end
+      if #answers > 0 and desk.problem then
+        core.log("info", ("%s: the store of remote_map '%s' answers again"):format(self.node.name, self.name))
+        desk.problem = nil
+      end
+      if type(stop) == "table" then
+        complain(self, desk, stop)
+      end
+      if not stop or #answers > 0 then
+        pauses:reset()
+      end
+      if stop and stop ~= "lost" then
+        pauses:sleep()
+      end
+    end
+  end
+end
+
+---End behind the operations that the store is running.
+---@param desk holt.RemoteDesk
+function M.finish(desk)
+  desk.is_finishing = true
+  desk.gate:open()
+end
+
+---A new operation waits.
+---@param desk holt.RemoteDesk
+---@param index integer
+---@param bytes string
+function M.arrived(desk, index, bytes)
+  desk.is_destroyed = false
+  if not desk.next or index >= desk.next then
+    desk.inbox[index] = bytes
+    desk.gate:open()
+  end
+end
+
+---Some events were missed: ask the cluster.
+---@param desk holt.RemoteDesk
+---@param is_destroyed boolean The map was destroyed: wait for the first operation of its next life before that.
+function M.missed(desk, is_destroyed)
+  desk.is_stale, desk.is_destroyed = true, is_destroyed
+  desk.gate:open()
+end
+
+return M

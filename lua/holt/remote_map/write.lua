@@ -1,0 +1,194 @@
+--- The write methods of a remote map.
+-- @module holt.remote_map.write
+local asking = require("holt.remote_map.ask")
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local lists = require("holt.util.lists")
+local messages = require("holt.remote_map.messages")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local tables = require("holt.util.tables")
+
+local ask, fetch, encode, decode = asking.ask, asking.fetch, asking.encode, asking.decode
+
+---@class holt.RemoteMap
+local RemoteMap = {}
+
+-- An operation on one key: true and the previous value, or false and the present value.
+local function write(self, method, list, opts)
+  opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
+  local texts, err = encode(self, list, #list)
+  if not texts then
+    return nil, err
+  end
+  return ask(self, method, method, texts, opts, function(done, found)
+    if found[1] then
+      return done[1], (decode(self, found[1]))
+    end
+    return done[1]
+  end)
+end
+
+---Set the value of a key: true and the previous value.
+function RemoteMap:set(key, value, opts)
+  object.check_key(self, "set", key)
+  object.check_value(self, "set", value)
+  return write(self, "set", { key, value }, opts)
+end
+
+---Set the value if the key does not exist: true, or false and the present value.
+function RemoteMap:insert(key, value, opts)
+  object.check_key(self, "insert", key)
+  object.check_value(self, "insert", value)
+  return write(self, "insert", { key, value }, opts)
+end
+
+---Remove a key: true and the previous value, or false.
+function RemoteMap:remove(key, opts)
+  object.check_key(self, "remove", key)
+  return write(self, "remove", { key }, opts)
+end
+
+-- A write under a condition. For codecs that may encode equal values differently, and for `equal`: read the value, compare it here,
+-- and use the bytes that were found as the condition.
+local function write_if(self, method, entry, expected, opts)
+  if self.is_canonical then
+    return write(self, method, lists.joined(entry, { expected }), opts)
+  end
+  local texts, problem = encode(self, entry, #entry)
+  if not texts then
+    return nil, problem
+  end
+  opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
+  local deadline = core.now() + (opts.timeout or core.patience(self.timeout))
+  repeat
+    local left = { timeout = math.max(0, deadline - core.now()), fence = opts.fence }
+    local found, err = fetch(self, method, { texts[1] }, left)
+    if not found then
+      return nil, err
+    elseif not found[1] then
+      return false
+    end
+    local value
+    value, err = decode(self, found[1])
+    if err then
+      return nil, err
+    elseif not (self.equal or codecs.same)(value, expected) then
+      return false, value
+    end
+    texts[#entry + 1] = found[1]
+    left.timeout = math.max(0, deadline - core.now())
+    local ok
+    ok, err = ask(self, method, method, texts, left, function(done)
+      return done[1]
+    end)
+    if ok ~= false then
+      return ok, err
+    end
+  until core.now() >= deadline
+  return object.fail(self, "contended", "others changed it each time before the deadline")
+end
+
+---Set the value if the present one equals `expected`: true, or false and the present value.
+function RemoteMap:update_if(key, value, expected, opts)
+  object.check_key(self, "update_if", key)
+  object.check_value(self, "update_if", value)
+  object.check_value(self, "update_if", expected, "expected value")
+  return write_if(self, "update_if", { key, value }, expected, opts)
+end
+
+---Remove the key if its value equals `expected`: true, or false and the present value.
+function RemoteMap:remove_if(key, expected, opts)
+  object.check_key(self, "remove_if", key)
+  object.check_value(self, "remove_if", expected, "expected value")
+  return write_if(self, "remove_if", { key }, expected, opts)
+end
+
+---Remove all entries. This also resets a map whose store has lost data.
+function RemoteMap:clear(opts)
+  return ask(self, "clear", "clear", {}, options.check("remote_map:clear", opts, object.WRITE_RULES))
+end
+
+---After `store_lost`: go on with the entries that the store has.
+function RemoteMap:resume(opts)
+  opts = options.check("remote_map:resume", opts, object.WRITE_RULES)
+  local ok, err
+  for _ = 1, 2 do -- the first round may be the operation that discovers the loss
+    ok, err = ask(self, "resume", "set", {}, opts, function() -- a write of no entries, which members of every release can run
+      return ask(self, "resume", "sync", {}, { timeout = opts.timeout })
+    end)
+    if ok then
+      return true
+    elseif err.code ~= "store_lost" then
+      break
+    end
+  end
+  return nil, err
+end
+
+-- Write many keys, in as many steps as their size requires: true and the previous values by key. An insert gives true, or false and the
+-- present values. `list` has the entries of `keys`, in their order.
+local function write_all(self, verb, keys, list, opts)
+  local method, width = verb .. "_all", messages.WRITES[verb]
+  opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
+  local texts, problem = encode(self, list, width)
+  if not texts then
+    return nil, problem
+  end
+  local all_done, all_found = {}, {}
+  local function go_on()
+    local from, bytes, step = #all_done * width + 1, 0, {}
+    while from + #step <= #texts and (#step == 0 or bytes < self.batch_bytes) do
+      for i = from + #step, from + #step + width - 1 do
+        bytes = bytes + #texts[i]
+        step[#step + 1] = texts[i]
+      end
+    end
+    if #step == 0 and verb == "insert" and not lists.find(all_done, false) then
+      return true
+    elseif #step == 0 then
+      return verb ~= "insert", (asking.by_key(self, keys, all_found))
+    end
+    local results = table.pack(ask(self, method, verb, step, opts, function(done, found)
+      table.move(done, 1, #done, #all_done + 1, all_done)
+      table.move(found, 1, #found, #all_found + 1, all_found)
+      return go_on()
+    end))
+    local err = results[1] == nil and results[2]
+    if err and #all_done > 0 and not err.done then
+      err.done = #all_done
+      err.message = ("%s (%d of %d were done before, and stay)"):format(err.message, #all_done, #keys)
+    end
+    return table.unpack(results, 1, results.n)
+  end
+  return go_on()
+end
+
+-- Write the entries of a table, in an order that is the same each time.
+local function write_entries(self, verb, given, opts)
+  local keys, list = tables.keys(given), {}
+  for i, key in ipairs(keys) do
+    list[2 * i - 1], list[2 * i] = key, given[key]
+  end
+  return write_all(self, verb, keys, list, opts)
+end
+
+---Set all entries of a table: true and the previous values by key.
+function RemoteMap:set_all(given, opts)
+  object.check_table(self, "set_all", given)
+  return write_entries(self, "set", given, opts)
+end
+
+---Add the entries whose keys do not exist: true, or false and the present values by key.
+function RemoteMap:insert_all(given, opts)
+  object.check_table(self, "insert_all", given)
+  return write_entries(self, "insert", given, opts)
+end
+
+---Remove several keys: true and the previous values by key.
+function RemoteMap:remove_all(keys, opts)
+  object.check_keys(self, "remove_all", keys)
+  return write_all(self, "remove", keys, keys, opts)
+end
+
+return RemoteMap

@@ -1,0 +1,610 @@
+--- Schedules: `node:every("0 3 * * *", { id = "nightly" }, f)` runs f once for each due time in the whole cluster.
+--
+-- - Due times depend only on the schedule, and come by the cluster's time of day.
+-- - A node claims a due time before it runs it: the shared map `holt.schedules` has the claims under the schedule's id (claims.lua),
+--   and an entry is replaced only if it is as the node has read it.
+-- - The node dies during a run: the due time is not run again. With `retry` the due time is a job of the queue
+--   `holt.schedule.ID`, which is tried again. The job is put before the claim, with the due time as its id, so it is neither lost
+--   between the two steps nor queued twice.
+-- - Missed due times (no member was running, or none claimed it within LATE seconds): skipped, run once, or all run, by `missed`.
+-- - The map also has the plan (text and zone, or interval) and when it last changed: a plan misses nothing from before that.
+--   `is_new` marks an entry whose `due` is the first start, and no claim.
+-- @module holt.schedule
+local arguments = require("holt.util.arguments")
+local claims = require("holt.schedule.claims")
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local cron = require("holt.schedule.cron")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local health = require("holt.cluster.health")
+local lists = require("holt.util.lists")
+local offices = require("holt.cluster.office")
+local options = require("holt.util.options")
+local quota = require("holt.cluster.quota")
+local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
+local zone = require("holt.time.zone")
+
+local M = {}
+
+local MAP, QUEUE = "holt.schedules", "holt.schedule."
+M.MAP = MAP
+local LATE = 60 -- seconds after which an unclaimed due time counts as missed
+local LOOK = 30 -- seconds between two checks of the clock, which may have been set
+local AGAIN = 0.5 -- seconds after a failure
+local SAME = 0.05 -- seconds within which two clocks count as equal
+local LIMIT = 100
+local ATTEMPTS = 10
+
+local RULES = {
+  id = { "string" },
+  interval = { "integer", min = 1 },
+  leader = { "boolean" },
+  zone = { "string" },
+  missed = { "string" },
+  limit = { "integer", min = 1, max = 10000 },
+  retry = { "boolean|seconds" },
+}
+local MISSED = { skip = true, once = true, all = true }
+
+-- The open schedules of each node, by id.
+---@type table<holt.Node, table<string, holt.Schedule[]>>
+local opened = setmetatable({}, { __mode = "k" })
+
+---@class holt.Schedule
+---@field id string
+---@field private node holt.Node
+---@field private due holt.Due
+---@field private plan string What decides the due times, as a text.
+---@field private rival? string The other plan of its id that the log has named.
+---@field private began number When the script made it, by `core.now`.
+---@field private warned? integer The claim in the future that the log has named.
+---@field private quiet_until? number No warning of skipped due times is logged before then.
+---@field private runs table<table, true> The claim and the run under way.
+---@field private owner any The run of the script that made it.
+---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
+---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
+local Schedule = {}
+Schedule.__index = Schedule
+
+--- Claimed due times -------------------------------------------------------------------------------------------------
+
+-- The time of day. os.time reads a coarser clock, which begins each second a few milliseconds later: no second begins before that.
+local function time_of_day(self)
+  local now = clock.now(self.node)
+  local second = math.floor(now)
+  local is_own_clock = math.abs(core.wall() - now) < SAME
+  if is_own_clock and os.time() == second - 1 then
+    return second - 0.001
+  end
+  return now
+end
+
+local function began_at(self)
+  return math.floor(clock.now(self.node) - (core.now() - self.began))
+end
+
+-- See claims.position. Claims in the future are passed over only by a time that all members agree on.
+local function position_of(node, entry, now)
+  if clock.state(node) ~= "agreed" then
+    return entry.due
+  end
+  return claims.position(entry, now)
+end
+
+-- The time after which due times count. A change of the plan in the future was dated by a wrong clock.
+local function counts_from(position, since, now)
+  if math.type(since) == "integer" and since <= now + claims.NEAR then
+    return math.max(position, since)
+  end
+  return position
+end
+
+-- Write `entry` in place of `found`, and return it; nil if that has failed.
+local function replace(self, found, entry)
+  if not self.map then
+    self.claimed.entry = entry
+    return entry
+  elseif self.node.backend.await_schedule(self.map, self.id, found) and self.map:update_if(self.id, entry, found) then
+    return entry
+  end
+end
+
+-- Write this plan into the map, once: members with different plans, as during a deploy, do not overwrite each other for ever.
+-- Members that run an older holt write no plan.
+local function announce(self, found)
+  if self.is_announced or found.plan == self.plan then
+    return found
+  end
+  return replace(self, found, tables.merged(found, { plan = self.plan, since = found.plan and began_at(self) }))
+end
+
+-- Another plan was written after this one, so both are in use. Warn once for each.
+---@param self holt.Schedule
+---@param found { plan?: string }
+local function warn_of_rival(self, found)
+  if self.is_announced and not self.is_closed and found.plan and found.plan ~= self.plan and found.plan ~= self.rival then
+    self.rival = found.plan
+    core.log("warn", ("%s: schedule '%s' is '%s' here, but '%s' at another node, and only one of them runs at a due time; unless a "
+      .. "deploy is changing it, give each its own id"):format(self.node.name, self.id, self.plan, found.plan))
+  end
+end
+
+-- Say once that the schedule has a claim in the future, and whether it waits for that time.
+local function warn_of_future(self, found, position, now)
+  local is_waiting = position > now + LATE
+  local ahead = is_waiting and position or claims.last(found)
+  if ahead <= now + LATE or ahead == self.warned then
+    return
+  end
+  self.warned = ahead
+  core.log("warn", ("%s: schedule '%s' has reached a time %.0f s in the future, so a clock is or was wrong; it %s (docs/run/clocks.md)")
+    :format(self.node.name, self.id, ahead - now, is_waiting and "waits, to repeat no run" or "continues in the present"))
+end
+
+-- The entry of the schedule. At the first start it has the present, so that no earlier due time counts as missed.
+local function read_entry(self)
+  if not self.map then
+    return self.claimed.entry
+  end
+  local found, err = self.map:get(self.id, { linearizable = true })
+  if err or clock.state(self.node) == "unknown" then
+    return nil
+  elseif not found and not self.node.backend.await_schedule(self.map, self.id, {}) then
+    return nil
+  elseif not found then
+    local first = { due = math.floor(clock.now(self.node)), node = self.node.name, plan = self.plan, is_new = true }
+    local done, there = self.map:insert(self.id, first)
+    if done == nil then
+      return nil
+    end
+    found = done and first or there
+  end
+  warn_of_rival(self, found)
+  found = announce(self, found)
+  self.is_announced = self.is_announced or found ~= nil
+  return found
+end
+
+-- Read the entry into `found`. Returns the time after which due times count, and the present; nothing after a failure.
+local function last_of(self)
+  local found = read_entry(self)
+  if not found then
+    return nil
+  end
+  local now = time_of_day(self)
+  local position = position_of(self.node, found, now)
+  warn_of_future(self, found, position or now, now)
+  if not position then
+    found, position = replace(self, found, claims.restart(found, now)), math.floor(now)
+  end
+  if not found then
+    return nil
+  end
+  self.found = found
+  local is_other = found.plan and found.plan ~= self.plan
+  local was_clock_unset = position < clock.EARLIEST and now >= clock.EARLIEST
+  local since = found.since
+  if is_other or was_clock_unset then
+    since = began_at(self)
+  end
+  return counts_from(position, since, now), now
+end
+
+-- Claim the due time that runs next after `last`. True: only this node has claimed it. False: another node was faster.
+local function claim(self, last, due)
+  local leaves_gap = due - last > claims.NEAR and cron.next(self.due, last, self.offset_of) ~= due
+  local claimed = claims.add(self.found, leaves_gap and due or last + 1, due)
+  claimed.node, claimed.plan = self.node.name, self.plan
+  if not self.map then
+    local is_first = self.claimed.entry == self.found
+    if is_first then
+      self.claimed.entry, self.found = claimed, claimed
+    end
+    return is_first
+  end
+  local done, err = self.map:update_if(self.id, claimed, self.found)
+  if done == nil and err.outcome then
+    done, err = err:outcome(LATE)
+  end
+  if done then
+    self.found = claimed
+  elseif done == nil then
+    core.log("warn", ("%s: schedule '%s': whether this node may run what was due at %s is unclear, so it does not: %s"):format(
+      self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due), tostring(err)))
+  end
+  return done
+end
+
+--- Running -----------------------------------------------------------------------------------------------------------
+
+-- Run in a separate task: its errors are reported, and it continues if this node loses leadership.
+local function run(self, due)
+  local gate = core.gate()
+  core.name_task(core.go(function()
+    local own = { current = core.current(), cancel = core.canceler() }
+    local _ <close> = defer(function()
+      self.runs[own] = nil
+      gate:open()
+    end)
+    self.runs[own] = true
+    scope.as_work(self.f, due)
+  end), "schedule", self.f)
+  gate:wait()
+end
+
+-- The due time is the job's id, so the job is accepted once, even if the claim after it fails and is repeated.
+local function hand_over(self, due)
+  local done, err = self.queue:put(due, { id = tostring(due), key = "run" })
+  return done ~= nil, err
+end
+
+-- The due times after `last` that must run.
+local function pending(self, last, now)
+  local list, has_more = cron.past(self.due, last, now, self.missed == "all" and self.limit or 1, self.offset_of)
+  local newest = list[#list]
+  if not newest then
+    return list
+  end
+  local ran = self.ran -- a due time that came during a run of this node is late only from the end of that run
+  local waiting_since = ran and newest > ran.from and math.max(newest, ran.to) or newest
+  if self.missed == "skip" and now - waiting_since > LATE then
+    return {}
+  elseif has_more and self.missed == "all" then
+    core.log("warn", ("%s: schedule '%s' missed more than %d runs; the oldest are left out (option 'limit')"):format(
+      self.node.name, self.id, self.limit))
+  end
+  return list
+end
+
+-- A claim is a write, so a slow cluster cannot keep up with a short interval.
+local function warn_of_slow_claims(self, last, due)
+  if not self.map or self.missed == "all" then
+    return
+  elseif cron.next(self.due, last, self.offset_of) == due or core.now() < (self.quiet_until or 0) then
+    return
+  end
+  local sickness = health.describe(core.cluster_status(self.node) or {})
+  if sickness then
+    self.quiet_until = core.now() + LATE
+    local text = "%s: schedule '%s' skips due times, and %s; missed = 'all' would run each"
+    core.log("warn", text:format(self.node.name, self.id, sickness))
+  end
+end
+
+-- Run the due times after `last` and up to `now`; false: some of them could not run, try again soon.
+local function catch_up(self, last, now)
+  for _, due in ipairs(pending(self, last, now)) do
+    if due > clock.now(self.node) + claims.NEAR then -- the clocks were set back during a run
+      return false
+    end
+    if not self.node.backend.await_schedule(self.map, self.id, self.found) then
+      return (last_of(self) or last) >= due
+    elseif self.is_closed or (self.queue and not hand_over(self, due)) then
+      return false
+    end
+    local own = { current = core.current() } -- a due time that is claimed must run
+    local _ <close> = defer(function() self.runs[own] = nil end)
+    self.runs[own] = true
+    warn_of_slow_claims(self, last, due)
+    local is_ours = claim(self, last, due)
+    if not is_ours then
+      return is_ours == false and (last_of(self) or last) >= due -- the entry also changes when a member announces a plan
+    elseif not self.queue then
+      run(self, due)
+      self.ran = { from = due, to = clock.now(self.node) }
+    end
+    last = due
+  end
+  return true
+end
+
+local function serve(self)
+  local _ <close> = quota.use_reserve()
+  scope.await_formers(self.formers or {}, 0)
+  self.formers = nil
+  while next(self.runs) do -- of this node's last term as leader
+    core.sleep(AGAIN / 10)
+  end
+  local context = { role = "work", scope = self.owner }
+  local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
+  local _ <close> = defer(function()
+    if workers then
+      core.go_quiet(workers.close, workers) -- close waits for a run under way
+    end
+  end)
+  while not self.is_closed and self.node:is_open() do
+    local pause, last, now = AGAIN, last_of(self)
+    if last and catch_up(self, last, now) then -- the due time after `now` may have passed meanwhile
+      pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - clock.now(self.node))
+    end
+    core.doze(LOOK, pause, self.gate)
+  end
+end
+
+--- Schedules with one id ---------------------------------------------------------------------------------------------
+
+-- Outside a cluster a reloaded schedule shares the claimed due time of the one that it replaces, so that none runs in both.
+local function inherit(self, namesakes)
+  local taken = {}
+  for _, other in ipairs(namesakes) do
+    taken[other.claimed] = taken[other.claimed] or other.owner == self.owner or not other.owner
+  end
+  for _, other in ipairs(namesakes) do
+    if self.owner and other.plan == self.plan and not taken[other.claimed] then
+      return other.claimed
+    end
+  end
+  return { entry = { due = began_at(self), plan = self.plan, is_new = true } }
+end
+
+-- True if the same run of the script has an open schedule with this id, which competes for the same due times.
+local function register(self)
+  local by_id = opened[self.node] or {}
+  local namesakes, is_twice = by_id[self.id] or {}, false
+  opened[self.node], by_id[self.id] = by_id, namesakes
+  if self.map then
+    for _, other in ipairs(namesakes) do
+      is_twice = is_twice or other.owner == self.owner or not (other.owner and self.owner)
+    end
+  else
+    self.claimed = inherit(self, namesakes)
+  end
+  namesakes[#namesakes + 1] = self
+  return is_twice
+end
+
+local function unregister(self)
+  local namesakes = opened[self.node][self.id]
+  lists.remove(namesakes, self)
+  opened[self.node][self.id] = namesakes[1] and namesakes
+end
+
+--- The handle --------------------------------------------------------------------------------------------------------
+
+---The next due time, in seconds since 1970.
+---@return integer
+function Schedule:next()
+  return cron.next(self.due, clock.now(self.node), self.offset_of)
+end
+
+local function stop_claiming(self)
+  if not self.is_closed then
+    self.is_closed = true
+    self.gate:open()
+    unregister(self)
+  end
+end
+
+---Stop claiming due times at this node; a run under way continues to its end. False if it was already closed.
+---@return boolean
+function Schedule:close()
+  local was_open = not self.is_closed
+  stop_claiming(self)
+  if self.office then
+    self.office:close()
+  end
+  if not next(self.runs) then
+    scope.remove(self)
+  end
+  return was_open
+end
+
+Schedule.__close = Schedule.close
+
+local SCHEDULE = scope.kind({
+  name = "schedule",
+  start = function(self)
+    self.formers = scope.formers(self)
+    if self.office then
+      offices.open(self.office)
+    else
+      core.name_task(core.go(serve, self), "schedule", self.f)
+    end
+  end,
+  drain = stop_claiming,
+  work = function(self, visit)
+    local found
+    for own in pairs(self.runs) do
+      found = found and found.cancel and found or own -- the run, rather than the task that waits for it
+    end
+    return found and visit(found.current, "a run of schedule '%s'", self.id)
+  end,
+  cancel = function(self, spared, reason)
+    for own in pairs(reason ~= "reload" and self.runs or {}) do
+      if own.cancel and not spared[own.current] then
+        own.cancel()
+      end
+    end
+  end,
+  close = Schedule.close,
+})
+
+function Schedule:__tostring()
+  return ("holt.schedule (%s)"):format(self.id)
+end
+
+-- Parse the text and the options; an error points at the line of the script.
+local function due_of(text, given, level)
+  local function refuse(format, ...)
+    error("node:every: " .. format:format(...), level + 2)
+  end
+  if (text == nil) == (given.interval == nil) then
+    refuse('give a text such as "0 3 * * *", or the option interval, a number of seconds')
+  elseif given.missed and not MISSED[given.missed] then
+    refuse("option 'missed' is \"skip\", \"once\" or \"all\", not '%s'", given.missed)
+  elseif type(given.retry) == "number" and given.retry < 1 then
+    refuse("option 'retry' is true, or at least 1 second, not %s", given.retry)
+  elseif given.interval then
+    return { interval = given.interval }
+  elseif type(text) ~= "string" then
+    refuse('expected a text such as "0 3 * * *", got %s; for a period in seconds: { interval = 60 }', type(text))
+  end
+  local due, problem = cron.parse(text)
+  if not due then
+    refuse("%s", problem)
+  elseif not cron.next(due, os.time()) then
+    refuse("'%s' never comes", text)
+  end
+  return due
+end
+
+-- The function that gives the offset of the zone; nil for UTC.
+local function zone_of(name, level)
+  if name == nil or name == "utc" or name == "UTC" then
+    return nil
+  elseif name == "local" then
+    return cron.local_offset
+  end
+  local offset_of, problem = zone.load(name)
+  return offset_of or error("node:every: option 'zone': " .. problem, level + 1)
+end
+
+-- Warn about what is valid but probably not meant.
+local function warn_of_slips(self, given, is_twice, level)
+  local function warn(text)
+    local place = debug.getinfo(level + 2, "Sl") or { short_src = "?", currentline = 0 }
+    core.log("warn", ("%s:%d: schedule '%s': %s"):format(place.short_src, place.currentline, self.id, text))
+  end
+  for _, text in ipairs(self.due.warnings or {}) do
+    warn(text)
+  end
+  if given.leader and not self.node.backend.may_lead then
+    warn("a client never leads, so with option 'leader' it runs no due time; leave the option out, or run the schedule at the members")
+  end
+  if is_twice then
+    warn("another schedule of this node has the same id, and only one of them runs at a due time; give each its own id")
+  end
+  if self.missed ~= "skip" and not self.map then
+    warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; use a cluster of 1 with a data folder")
+  end
+  if given.interval and self.offset_of then
+    warn("option 'zone' has no effect on an interval, which counts from 1970 in UTC; give a text such as \"0 0 * * *\"")
+  end
+end
+
+--- Listing -----------------------------------------------------------------------------------------------------------
+
+---@class holt.ScheduleInfo Times are in seconds since 1970.
+---@field id string
+---@field plan? string
+---@field last? integer The due time that was claimed last.
+---@field node? string The node that claimed it.
+---@field next? integer
+---@field missed? integer The first due time since then, if no node has claimed it in time.
+
+-- The reverse of the field `plan`. Gives nothing for a plan or a zone that this node cannot read.
+---@param plan string
+---@return holt.Due|nil
+---@return function? offset_of
+local function read_plan(plan)
+  local interval = math.tointeger(tonumber(plan:match("^every ([1-9]%d*) s$")) or 0.5)
+  if interval then
+    return { interval = interval }
+  end
+  local text, name = plan:match("^(.*) (%S+)$")
+  local is_known, offset_of = pcall(zone_of, name, 0)
+  return text and is_known and cron.parse(text) or nil, offset_of
+end
+
+---What an entry of the map says about its schedule.
+---@param node holt.Node
+---@param id string
+---@param entry holt.Claims
+---@return holt.ScheduleInfo
+function M.describe(node, id, entry)
+  local plan = type(entry.plan) == "string" and entry.plan or nil
+  local info, now, due, offset_of = { id = id, plan = plan }, clock.now(node), read_plan(plan or "")
+  local last = claims.last(entry)
+  local is_off_plan = due and not entry.since and cron.next(due, last - 1, offset_of) ~= last -- an older holt sets no `is_new`
+  if not (entry.is_new or is_off_plan) then
+    info.last, info.node = last, entry.node
+  end
+  if due then
+    local position = position_of(node, entry, now) or now
+    local first = cron.next(due, counts_from(position, entry.since, now), offset_of)
+    info.next = cron.next(due, math.max(now, position), offset_of)
+    info.missed = first and now - first > LATE and first or nil
+  end
+  return info
+end
+
+---The open schedules of a node that is in no cluster.
+---@param node holt.Node
+---@return holt.ScheduleInfo[]
+function M.of_node(node)
+  local list = {}
+  for id, namesakes in pairs(opened[node] or {}) do
+    for _, one in ipairs(namesakes --[[@as table[] ]]) do
+      list[#list + 1] = M.describe(node, id, one.claimed.entry)
+    end
+  end
+  return list
+end
+
+---See node:every.
+---@param node holt.Node
+---@param text string|table|nil
+---@param given table|function
+---@param f function
+---@param level integer
+---@return holt.Schedule|nil
+---@return holt.Error? err
+function M.new(node, text, given, f, level)
+  if type(text) == "table" then -- node:every({ interval = 60 }, f)
+    options.surplus("node:every", f)
+    text, given, f = nil, text, given
+  elseif type(given) == "function" then
+    options.surplus("node:every", f)
+    given, f = nil, given
+  end
+  given = options.check("node:every", given, RULES)
+  arguments.expect("node:every", f, "function", "a function to run")
+  local due = due_of(text, given, level)
+  local offset_of = zone_of(given.zone, level)
+  local has_cluster = node.cluster_settings.has_cluster
+  local id = given.id
+  if has_cluster and not id then
+    error("node:every: in a cluster a schedule needs an id, the same on every member: { id = 'nightly' }", level)
+  elseif id and (id == "" or #id > 200 or id:find("\0", 1, true)) then
+    error("node:every: option 'id' has 1 to 200 bytes and no zero byte", level)
+  elseif not has_cluster and (given.leader or given.retry) then
+    error("node:every: the options leader and retry need a cluster: holt.node { cluster = { … } }", level)
+  end
+  if not node:is_open() then
+    return errors.fail("closed", "node:every: the node is closed")
+  end
+  local self = setmetatable({
+    node = node,
+    id = id or text or ("every %d s"):format(given.interval),
+    due = due,
+    f = f,
+    missed = given.missed or "skip",
+    limit = given.limit or LIMIT,
+    offset_of = offset_of,
+    plan = due.text and due.text .. " " .. (offset_of and given.zone or "utc") or ("every %d s"):format(due.interval),
+    owner = scope.current(),
+    runs = {},
+    gate = core.gate(),
+    began = core.now(),
+  }, Schedule)
+  if has_cluster then
+    self.map = node:map(MAP)
+    self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
+  end
+  if self.queue then
+    self.queue.job_line.is_rarely_used = true
+  end
+  warn_of_slips(self, given, register(self), level)
+  self.office = given.leader and offices.new(node, function()
+    serve(self)
+  end) or nil
+  scope.add(SCHEDULE, self, node, self.id)
+  return self
+end
+
+options.count_arguments(Schedule, "schedule")
+options.check_self(Schedule, "schedule", "next close")
+
+return M
