@@ -10,10 +10,10 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "history/history.h"
 #include "raft/bug.h"
 #include "raft/driver.h"
 #include "raft/sessions.h"
-#include "sim/history.h"
 #include "sim/raft_sim.h"
 
 enum {

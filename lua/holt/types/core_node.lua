@@ -198,7 +198,7 @@ function core.node_flush(node, timeout) end
 ---@return userdata
 function core.sim_room(seed, network_us, disk_us, trace) end
 
----@param history string As in runtime/sim/history_file.h.
+---@param history string As in runtime/history/history_file.h.
 ---@return string|nil verdict
 ---@return string|holt.Error why
 function core.sim_judge(history) end

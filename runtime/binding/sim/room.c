@@ -7,7 +7,7 @@
 #include "binding/binding.h"
 #include "binding/sim/guest.h"
 #include "binding/sources.h"
-#include "sim/history_file.h"
+#include "history/history_file.h"
 
 #define ROOM   "holt.room"
 #define CHUNKS "holt.chunks"

@@ -7,7 +7,7 @@
  * HOLT_SEED: the first seed; HOLT_SEEDS: how many; more in sim/throttle.h. */
 #include "base/rand.h"
 #include "clusters.h"
-#include "sim/history.h"
+#include "history/history.h"
 
 enum { MONEY = 1000, RECORD_KEYS = 100 /* its fields follow the map's keys in one history */ };
 enum {

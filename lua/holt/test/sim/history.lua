@@ -1,4 +1,4 @@
---- The calls of all nodes on one shared object, and the verdict on them: of the checkers in runtime/sim on plain keys and queues, of
+--- The calls of all nodes on one shared object, and the verdict on them: of the checkers in runtime/history on plain keys and queues, of
 -- holt.test.sim.ledger on the keys of transactions, and of holt.test.sim.jobs on a queue with jobs.
 -- @module holt.test.sim.history
 local core = require("holt.core")
@@ -49,7 +49,7 @@ local function cell_of(self, key)
   return self.cells[text]
 end
 
--- Write a call down for the checkers in runtime/sim. Returns the function that writes its end.
+-- Write a call down for the checkers in runtime/history. Returns the function that writes its end.
 local function add_lines(self, cell, node, time, method, key, ...)
   if not self.clients[node] then
     table.insert(self.clients, node)

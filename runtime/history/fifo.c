@@ -30,7 +30,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "sim/history_impl.h"
+#include "history/history_impl.h"
 
 enum { TOLD_VALUES = 8 }; /* in a report */
 

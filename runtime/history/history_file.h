@@ -9,15 +9,15 @@
  * care. ID, CLIENT, KEY and TIME are numbers; an ID is used once in a text. VALUE, EXPECTED and RESULT are
  * numbers, or: nil (nothing there), any (not known), other (see holt_history_op.result). KIND is a word of
  * enum holt_history_kind in small letters. Words are parted by single blanks; an empty line means nothing. */
-#ifndef HOLT_SIM_HISTORY_FILE_H
-#define HOLT_SIM_HISTORY_FILE_H
+#ifndef HOLT_HISTORY_HISTORY_FILE_H
+#define HOLT_HISTORY_HISTORY_FILE_H
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "sim/history.h"
+#include "history/history.h"
 
 /* Add the operations of `text` (borrowed) to `history`. HOLT_EINVAL: the message names the first wrong line;
  * the history then holds what came before it. */
 int holt_history_read(struct holt_history *history, struct holt_buf text, struct holt_err *err);
 
-#endif /* HOLT_SIM_HISTORY_FILE_H */
+#endif /* HOLT_HISTORY_HISTORY_FILE_H */

@@ -12,8 +12,8 @@
  * event.
  *
  * Keys and values are numbers that the recorder chooses. Pure: no clock, no chance. */
-#ifndef HOLT_SIM_HISTORY_H
-#define HOLT_SIM_HISTORY_H
+#ifndef HOLT_HISTORY_HISTORY_H
+#define HOLT_HISTORY_HISTORY_H
 
 #include <stddef.h>
 #include <stdint.h>
@@ -120,4 +120,4 @@ void holt_history_check_fifo(const struct holt_history *history, struct holt_ver
 /* The word of a verdict, as in "order_inverted". */
 const char *holt_verdict_word(enum holt_verdict_kind kind);
 
-#endif /* HOLT_SIM_HISTORY_H */
+#endif /* HOLT_HISTORY_HISTORY_H */

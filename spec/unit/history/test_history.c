@@ -3,7 +3,7 @@
 #include <stdbool.h>
 
 #include "base/rand.h"
-#include "sim/history.h"
+#include "history/history.h"
 #include "unit.h"
 
 /* --- Histories written as text

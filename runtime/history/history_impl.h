@@ -1,11 +1,11 @@
 /* history_impl.h - shared by the recorder and the two checks. */
-#ifndef HOLT_SIM_HISTORY_IMPL_H
-#define HOLT_SIM_HISTORY_IMPL_H
+#ifndef HOLT_HISTORY_HISTORY_IMPL_H
+#define HOLT_HISTORY_HISTORY_IMPL_H
 
 #include <stdbool.h>
 
 #include "base/map.h"
-#include "sim/history.h"
+#include "history/history.h"
 
 /* The operations of one key in the order of their calls; borrowed. */
 struct holt__group {
@@ -81,4 +81,4 @@ bool holt__seen_add(struct holt__seen *seen, uint64_t hash, const uint64_t *word
 void holt__seen_clear(struct holt__seen *seen);
 void holt__seen_free(struct holt__seen *seen);
 
-#endif /* HOLT_SIM_HISTORY_IMPL_H */
+#endif /* HOLT_HISTORY_HISTORY_IMPL_H */

@@ -1,4 +1,4 @@
-#include "sim/history.h"
+#include "history/history.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "sim/history_impl.h"
+#include "history/history_impl.h"
 
 void holt_history_free(struct holt_history *history) {
   free(history->ops);

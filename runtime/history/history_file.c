@@ -1,4 +1,4 @@
-#include "sim/history_file.h"
+#include "history/history_file.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -32,7 +32,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "sim/history_impl.h"
+#include "history/history_impl.h"
 
 enum outcome { FOUND, EXHAUSTED, GIVEN_UP };
 enum { TOLD_COUNT = 8 }; /* operations in each part of a report */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "sim/history_impl.h"
+#include "history/history_impl.h"
 
 struct holt__seen_slot {
   uint64_t hash;

@@ -1,5 +1,5 @@
 /* One key of a map as a sequential object: what an operation needs, writes and may answer. */
-#include "sim/history_impl.h"
+#include "history/history_impl.h"
 
 static bool compares(const struct holt_history_op *op) {
   return op->kind == HOLT_HISTORY_UPDATE_IF || op->kind == HOLT_HISTORY_REMOVE_IF;
