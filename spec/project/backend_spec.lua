@@ -16,8 +16,8 @@ describe("the backend", function()
   it("leaves three Lua files that ask whether their node is a client", function()
     assert.same({
       "lua/holt/cluster/settings.lua",
-      "lua/holt/objects/init.lua",
       "lua/holt/link/peers.lua",
+      "lua/holt/objects/init.lua",
     }, files_with([[cluster_settings\.is_client|settings\.cluster\.client\b|at_client|role\(\) [=~]= "client"]], "lua"))
   end)
 

@@ -44,7 +44,7 @@ local DEFAULTS = {
   { "MqttPublishOptions", ["mqtt/init"] = { "qos" } },
   { "MqttSubscribeOptions", ["mqtt/init"] = { "qos" } },
   { "NatsOptions", ["nats/config"] = { "timeout", "keepalive", "buffer_bytes" } },
-  { "TimeFormatOptions", time = { "digits", "offset" } },
+  { "TimeFormatOptions", ["time/init"] = { "digits", "offset" } },
   { "CustomCodec", codec = { id = "first_custom_id = (%d+)" } },
   { "JournalOptions", ["runtime/dag/entry.c"] = { max_entry_bytes = "%.entry_bytes = (%d.-)," } },
   { "NodeOptions", ["node/watchdog"] = { handler_warning = "HANDLER_WARNING" },
