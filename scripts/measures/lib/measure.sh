@@ -65,7 +65,7 @@ start() { # PORT COMMAND...: a server in an empty folder, until it listens
   mkdir "$folder"
   (cd "$folder" && exec "${@:2}") >"$folder.log" 2>&1 &
   servers+=($!)
-  for _ in {1..200}; do
+  for _ in {1..1200}; do
     is_open "$1" && return
     sleep 0.05
   done

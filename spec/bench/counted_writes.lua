@@ -1,0 +1,63 @@
+-- A cluster of one member that does COUNT writes or jobs of WORKLOAD, for scripts/measures/instructions.
+local holt = require("holt")
+
+local AT_ONCE = 64
+local BODY = ("x"):rep(64)
+
+local node = holt.node { cluster = { members = 1 } }
+assert(node:ready(60))
+local map, queue = node:map("m"), node:queue("jobs")
+local left = tonumber(os.getenv("COUNT"))
+local steps = {}
+
+function steps.set()
+  left = left - 1
+  assert(map:set(left % 1000, BODY))
+end
+
+function steps.txn()
+  left = left - 1
+  local key = left % 1000
+  assert(node:txn(function(t)
+    t:set(map, key, BODY)
+  end))
+end
+
+function steps.job()
+  left = left - 1
+  assert(queue:put(BODY))
+  assert(assert(queue:reserve()):ack())
+end
+
+function steps.batch()
+  left = left - AT_ONCE
+  assert(node:txn(function(t)
+    for _ = 1, AT_ONCE do
+      t:put(queue, BODY)
+    end
+  end))
+  local jobs = assert(queue:reserve_many(AT_ONCE))
+  assert(#jobs == AT_ONCE)
+  assert(node:txn(function(t)
+    for _, job in ipairs(jobs) do
+      t:ack(job)
+    end
+  end))
+end
+
+local step = steps[os.getenv("WORKLOAD")]
+if not step then -- counted_requests.js drives this workload
+  node:http { listen = "127.0.0.1:17013", api = true }
+  return
+end
+
+local tasks = {}
+for i = 1, step == steps.batch and 1 or AT_ONCE do
+  tasks[i] = function()
+    while left > 0 do
+      step()
+    end
+  end
+end
+assert(holt.all(tasks))
+holt.exit(0)
