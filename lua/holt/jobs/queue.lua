@@ -1,18 +1,20 @@
 --- Shared queues: `node:queue(name)`. What one member pops is gone for all.
 -- @module holt.jobs.queue
-local backlog = require("holt.jobs.admin")
+local admin = require("holt.jobs.admin")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local initial = require("holt.objects.initial")
-local jobs = require("holt.jobs.methods")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local put = require("holt.jobs.put")
 local queue_options = require("holt.jobs.options")
+local reserve = require("holt.jobs.reserve")
 local results = require("holt.jobs.results")
 local scope = require("holt.script.scope")
+local steering = require("holt.jobs.steering")
 local values = require("holt.jobs.option_values")
 local tables = require("holt.util.tables")
 
@@ -222,10 +224,19 @@ function Queue.internal.by_stored_options(self)
   return self.twin or self
 end
 
-queue_options.extend(Queue)
-jobs.extend(Queue)
-backlog.extend(Queue)
-results.extend(Queue)
+-- The methods for jobs.
+Queue.put = put.put
+Queue.reserve = reserve.reserve
+Queue.reserve_many = reserve.reserve_many
+Queue.attach = reserve.attach
+Queue.work = reserve.work
+Queue.pause = steering.pause
+Queue.resume = steering.resume
+Queue.retry = steering.retry
+Queue.dead_letter_queue = steering.dead_letter_queue
+queue_options.extend(Queue) -- options, configure
+admin.extend(Queue) -- cancel, promote, get, jobs, counts, first_of, remembers
+results.extend(Queue) -- result, results
 object.finish(Queue, "queue", "kind")
 
 ---Get or create; returns at once.
@@ -245,7 +256,8 @@ function M.new(node, name, given, level, fallback)
     options = given,
   })
   queue_options.begin(self, given, fallback)
-  jobs.begin(self)
+  reserve.begin(self)
+  self.has_put, self.doubts = false, {}
   self.twin = false
   self.pop_line = node.backend.line(self, -1) -- a pause holds back only jobs
   self.job_line = node.backend.line(self, (fallback or self.settings.own).rate or 0)

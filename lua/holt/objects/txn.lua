@@ -370,7 +370,7 @@ end
 function Txn:put(handle, item, opts)
   local draft = draft_of(self, handle, "put", QUEUE)
   check_value("put", item)
-  local args = require("holt.jobs.methods").put_args(handle, "t:put", item, opts, 1, self.version < 3)
+  local args = require("holt.jobs.put").put_args(handle, "t:put", item, opts, 1, self.version < 3)
   if opts and object.write_options(opts) then
     options.warn("t:put: the options 'timeout' and 'fence' are ignored here; give them to node:txn")
   end

@@ -175,7 +175,7 @@ local function watch_renewals()
 end
 
 local function watch_replies()
-  local jobs = require("holt.jobs.methods")
+  local jobs = require("holt.jobs.put")
   local put_args = jobs.put_args
   function jobs.put_args(queue, method, item, options, level, ...)
     local args = put_args(queue, method, item, options, level + 1, ...)

@@ -1,11 +1,6 @@
---- Jobs: items of a shared queue that are leased to a worker, and delivered again if it fails or dies.
--- The methods `put`, `reserve`, `work`, `pause`, `resume` and `retry` of `node:queue(name)`.
--- @module holt.jobs.methods
+--- Leasing jobs: `queue:reserve`, `queue:reserve_many`, `queue:attach` and `queue:work`.
+-- @module holt.jobs.reserve
 local arguments = require("holt.util.arguments")
-local backlog = require("holt.jobs.admin")
-local clock = require("holt.cluster.clock")
-local codecs = require("holt.objects.codecs")
-local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local health = require("holt.cluster.health")
 local jobs = require("holt.jobs.job")
@@ -14,43 +9,20 @@ local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local scope = require("holt.script.scope")
 local shield = require("holt.objects.shield")
-local tables = require("holt.util.tables")
-local tenants = require("holt.jobs.tenants")
 local workers = require("holt.jobs.worker")
 
 local M = {}
 
 local OP = object.ops("queue")
-local TEXT_MAX = core.constants.limit.job_text -- bytes of a key or an id
-local NAME_MAX = 255 -- bytes of the name of a queue
-local REPLY_CODECS = codecs.agreement(codecs.raw, codecs.msgpack)
 local WORKER_MAX = 64 -- bytes of a worker's name
-local RETRIES_MAX = core.constants.limit.retries -- of one operation
 local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 local PATIENCE = 0.2 -- seconds for which a job may wait behind Lua that computes
 local UNUSUAL = { again = true, wrong_version = true, wrong_kind = true, option_conflict = true } -- `ask_first` deals with these
 local ms, is_unfit = jobs.ms, health.is_unfit
 
-local PUT_RULES = {
-  delay = { "seconds" },
-  at = { "seconds" },
-  priority = { "integer", min = -100, max = 100 },
-  key = { "string" },
-  id = { "string" },
-  tenant = { "string" },
-  reply = { "string|table" },
-  remember = { "seconds" },
-  timeout = { "seconds" },
-  fence = { "integer" },
-}
 local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, worker = { "string" }, timeout = { "seconds" } }
-local RESUME_RULES = { tenant = { "string" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
-local PAUSE_RULES = tables.merged(RESUME_RULES, { seconds = { "seconds" } })
-local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
-
---- The queue ----------------------------------------------------------------------------------------------------------
 
 -- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait; below 0 for an outdated policy.
 local function leased(self, done, bytes, asked, visibility)
@@ -249,11 +221,6 @@ local function hold(job, err)
   return job, err
 end
 
-local function numbered(self, done, bytes)
-  self.has_put = true -- so all members support it
-  return done, (core.result_of(OP.put, bytes))
-end
-
 -- Whether a sick member has ended the reserve, and given its job back (runtime/cluster/requests/recall.c).
 local function is_recalled(self, found)
   if type(found) ~= "table" or found.code ~= "busy" then
@@ -345,264 +312,78 @@ local function take_more(self, list, most, timeout, worker)
   end
 end
 
--- Put back at most `most` dead letters of the queue `from`, or with "" of any queue.
-local function send_back(self, from, most, opts)
-  local args = { numbers = { most }, texts = { from } }
-  return object.change(self, "retry", OP.retry, opts.timeout and { timeout = opts.timeout }, args, function(_, bytes)
-    return core.result_of(OP.retry, bytes)
-  end)
+---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
+function M.reserve(self, opts)
+  opts = options.check("queue:reserve", opts, RESERVE_RULES)
+  if opts.worker and (opts.worker == "" or #opts.worker > WORKER_MAX) then
+    error(("queue:reserve: option 'worker' has 1 to %d bytes"):format(WORKER_MAX), options.script_level())
+  end
+  local wait = opts.wait or 0
+  if wait > 0 then
+    self.node.backend.follow(self)
+  end
+  return hold(lease(self, opts.visibility, opts.timeout, core.now() + wait, function()
+    return self.closed
+  end, opts.worker))
 end
 
--- The option `from` of a retry, a name or a list of names, as a set. Nil: any queue.
-local function wanted_origins(from)
-  local wanted = {}
-  for _, name in pairs(type(from) == "table" and from or { from }) do
-    if type(name) ~= "string" or name == "" and name ~= from then
-      error("queue:retry: option 'from' must be the name of a queue, or a list of names", options.script_level())
-    end
-    wanted[name] = true
+---Lease up to `count` jobs: the first as `reserve` does, and with it those that are ready. Returns a list, which may be empty.
+function M.reserve_many(self, count, opts)
+  if math.type(count) ~= "integer" or count < 1 then
+    error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
   end
-  return from and from ~= "" and wanted or nil
-end
-
--- The queues whose letters a retry moves. Each move names its queue, so that the right to it is checked whatever letters arrive
--- meanwhile. The retry of no letter checks all rights before the first move, and brings the member up to date.
-local function origins_of(self, wanted, opts)
-  for name in pairs(wanted or { [""] = true }) do
-    local ok, err = send_back(self, name, 0, opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local figures, err = core.object_jobs(self[1])
-  if not figures then
+  local first, err = self:reserve(options.check("queue:reserve_many", opts, RESERVE_RULES))
+  if err then
+    err.outcome = nil -- it would give a job, not a list
     return nil, err
   end
-  local origins = {}
-  for name, count in pairs(figures.letters) do
-    origins[#origins + 1] = (not wanted or wanted[name]) and { name = name, left = count } or nil
-  end
-  return tables.sort_by(origins, "name")
-end
-
----Add these methods to a class of queues.
----@param Queue table
-function M.extend(Queue)
-  ---Put a job into the queue: true and its number; or false and the number of the earlier job with the same `id`.
-  function Queue:put(item, opts)
-    object.check_value(self, "put", item, "item")
-    if self.has_put and opts == nil and not self.closed then
-      return object.applied(numbered, self, core.object_apply(self[1], OP.put, core.patience(self.timeout), item, 0, 0, 0, "", ""))
-    end
-    local function shape(done, bytes)
-      return numbered(self, done, bytes)
-    end
-    local args, write_options = M.put_args(self, "queue:put", item, opts, 1), opts and object.write_options(opts)
-    if opts and opts.at and clock.state(self.node) == "unknown" then
-      write_options = { timeout = clock.await(self.node, opts.timeout or core.patience(self.timeout)), fence = opts.fence }
-      args = M.put_args(self, "queue:put", item, opts, 1)
-    end
-    if self.is_beginning then
-      write_options = { timeout = queue_options.await(self, write_options and write_options.timeout), fence = opts and opts.fence }
-    end
-    local done, found = object.change(self, "put", OP[args.op], write_options, args, shape)
-    if done == nil and found.code == "wrong_version" and args.op == "put_at" then
-      return object.change(self, "put", OP.put, write_options, M.put_args(self, "queue:put", item, opts, 1, true), shape)
-    end
-    return done, found
-  end
-
-  ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
-  function Queue:reserve(opts)
-    opts = options.check("queue:reserve", opts, RESERVE_RULES)
-    if opts.worker and (opts.worker == "" or #opts.worker > WORKER_MAX) then
-      error(("queue:reserve: option 'worker' has 1 to %d bytes"):format(WORKER_MAX), options.script_level())
-    end
-    local wait = opts.wait or 0
-    if wait > 0 then
-      self.node.backend.follow(self)
-    end
-    return hold(lease(self, opts.visibility, opts.timeout, core.now() + wait, function()
-      return self.closed
-    end, opts.worker))
-  end
-
-  ---Lease up to `count` jobs: the first as `reserve` does, and with it those that are ready. Returns a list, which may be empty.
-  function Queue:reserve_many(count, opts)
-    if math.type(count) ~= "integer" or count < 1 then
-      error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
-    end
-    local first, err = self:reserve(options.check("queue:reserve_many", opts, RESERVE_RULES))
-    if err then
-      err.outcome = nil -- it would give a job, not a list
-      return nil, err
-    end
-    local list, timeout = { first }, opts and opts.timeout or core.patience(self.timeout)
-    if first and count > 1 then
-      shield(function()
-        take_more(self, list, count - 1, timeout, opts and opts.worker)
-      end, function()
-        for _, job in ipairs(list) do
-          core.go_quiet(jobs.give_back, job)
-        end
-      end)
-    end
-    for i = 2, #list do
-      hold(list[i])
-    end
-    return list
-  end
-
-  function Queue:attach(lease_text)
-    if not self.settings.stamp then
-      queue_options.learn(self)
-    end
-    return jobs.attach(self, lease_text)
-  end
-
-  ---The name of the queue that takes the dead letters of this handle's jobs; nil: there is none.
-  function Queue:dead_letter_queue()
-    if not (self.settings.stamp and object.must_wait(self)) then -- a client asks once, and its reserves keep it up to date
-      queue_options.learn(self)
-    end
-    return self.policy.dead ~= "" and self.policy.dead or nil
-  end
-
-  -- Stop all members from reserving jobs, and let them go on.
-  for method, is_paused in pairs({ pause = 1, resume = 0 }) do
-    Queue[method] = function(self, opts)
-      local op, number = OP.pause, is_paused
-      local given = options.check("queue:" .. method, opts or nil, method == "pause" and PAUSE_RULES or RESUME_RULES)
-      if given.tenant then
-        return tenants.pause(self, method, given)
-      elseif given.seconds then
-        op, number, opts = OP.pause_for, ms(opts.seconds), object.write_options(opts)
+  local list, timeout = { first }, opts and opts.timeout or core.patience(self.timeout)
+  if first and count > 1 then
+    shield(function()
+      take_more(self, list, count - 1, timeout, opts and opts.worker)
+    end, function()
+      for _, job in ipairs(list) do
+        core.go_quiet(jobs.give_back, job)
       end
-      return object.change(self, method, op, opts, { numbers = { number } }, function()
-        return true
-      end)
-    end
-  end
-
-  ---Put the dead letters in this queue back into their original queues, or only those of some queues, or the one with an `id`.
-  ---Returns how many. Each is moved atomically.
-  function Queue:retry(opts)
-    opts = options.check("queue:retry", opts, RETRY_RULES)
-    local wanted = wanted_origins(opts.from)
-    if opts.id and self.closed then
-      return object.fail(self, "closed", "this handle is closed")
-    elseif opts.id then
-      local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
-      return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.patience(self.timeout)))
-    end
-    local all, origins, err = 0, origins_of(self, wanted, opts)
-    if not origins then
-      return nil, err
-    end
-    for _, origin in ipairs(origins) do
-      repeat
-        local count, problem = send_back(self, origin.name, origin.left, opts)
-        if not count then
-          return nil, problem
-        end
-        all, origin.left = all + count, origin.left - count -- letters that fail again meanwhile are queued behind, and stay
-      until count < RETRIES_MAX or origin.left <= 0
-    end
-    return all
-  end
-
-  ---Run `f(body, job)` for each job, several at a time: a return acknowledges it; after `nil, err` or an error it is tried again.
-  ---The options may also follow the function, as those of `node:on` do.
-  function Queue:work(opts, f)
-    if type(opts) == "function" then
-      opts, f = f, opts
-    end
-    opts = options.check("queue:work", opts, WORK_RULES)
-    arguments.expect("queue:work", f, "function", "a function that does a job")
-    self.node.backend.follow(self)
-    local settings = { count = opts.workers or 1, timeout = opts.timeout }
-    return workers.new(self, settings, f, function(is_over)
-      if self.job_line:wait(math.huge, is_over) and is_over() then
-        return nil
-      end
-      return lease(self, opts.visibility, nil, math.huge, is_over)
-    end, function(finished, result)
-      return lease_after(self, opts.visibility, finished, result)
     end)
   end
-end
-
--- Warn of a time that is probably not what the script means, once for a handle.
-local function doubt_time(queue, method, opts)
-  local doubt = opts.delay and "option 'at' is ignored beside 'delay'; give one of them"
-    or opts.at >= contents.AT_DOUBTFUL and "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds"
-  if doubt and not queue.doubts[doubt] then
-    queue.doubts[doubt] = true
-    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, method, doubt))
+  for i = 2, #list do
+    hold(list[i])
   end
+  return list
 end
 
--- The option `reply` as a handle; for a name, as much of a handle as a command needs.
----@param queue holt.Queue
----@param method string For messages.
----@param given string|table
----@return table
-local function replies_of(queue, method, given)
-  local node, name = queue.node, type(given) == "table" and given.kind == "queue" and given.name or given
-  local problem = (type(name) ~= "string" or name == "" or #name > NAME_MAX or name:find("\0", 1, true))
-      and ("is a queue, or a name of 1 to %d bytes without a zero byte"):format(NAME_MAX)
-    or name == queue.name and "names the queue itself; replies need another queue"
-    or name ~= given and given.node ~= node and "is a handle of another node; give the name of the queue"
-    or name ~= given and given.agreement ~= REPLY_CODECS and "needs a queue with the codec 'msgpack', which is the default"
-  if problem then
-    error(("%s: option 'reply' %s"):format(method, problem), options.script_level())
-  elseif type(given) == "table" then
-    return given
+function M.attach(self, lease_text)
+  if not self.settings.stamp then
+    queue_options.learn(self)
   end
-  local box = core.object_new(node, object.number("queue"), given, REPLY_CODECS, codecs.raw.core, codecs.msgpack.core, queue.timeout)
-  return { box, kind = "queue", name = name, node = node }
+  return jobs.attach(self, lease_text)
 end
 
----The operation `put`, `put_at` or `put_for`, with its arguments. With `reply` the command names that queue, and `also` follows the put.
----@param queue holt.Queue
----@param method string For messages.
----@param level integer How many functions lie between this one and the script.
----@param has_old_members? boolean They know no times of day: `at` becomes a delay.
----@return table
-function M.put_args(queue, method, item, opts, level, has_old_members)
-  opts = options.check(method, opts, PUT_RULES)
-  for _, name in ipairs({ "key", "id" }) do
-    local text = opts[name]
-    if text and (#text > TEXT_MAX or text == "" or text:find("\0", 1, true)) then
-      error(("%s: option '%s' has 1 to %d bytes and no zero byte"):format(method, name, TEXT_MAX), level + 2)
+---Run `f(body, job)` for each job, several at a time: a return acknowledges it; after `nil, err` or an error it is tried again.
+---The options may also follow the function, as those of `node:on` do.
+function M.work(self, opts, f)
+  if type(opts) == "function" then
+    opts, f = f, opts
+  end
+  opts = options.check("queue:work", opts, WORK_RULES)
+  arguments.expect("queue:work", f, "function", "a function that does a job")
+  self.node.backend.follow(self)
+  local settings = { count = opts.workers or 1, timeout = opts.timeout }
+  return workers.new(self, settings, f, function(is_over)
+    if self.job_line:wait(math.huge, is_over) and is_over() then
+      return nil
     end
-  end
-  if opts.at then
-    doubt_time(queue, method, opts)
-  end
-  local delay, is_timed = opts.delay or 0, false
-  if opts.at and not opts.delay then
-    delay = math.max(0, opts.at - clock.now(queue.node))
-    local may_be_ahead = delay > 0 or clock.state(queue.node) == "unknown"
-    is_timed = may_be_ahead and not has_old_members
-  end
-  local args = {
-    op = is_timed and "put_at" or "put",
-    value = item,
-    numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, queue_options.remember_ms(queue, opts.remember) },
-    texts = { opts.key or "", opts.id or "" },
-  }
-  if opts.reply then
-    args.reply = replies_of(queue, method, opts.reply)
-    args.also = { OP.reply_to, { args.reply.name } }
-  end
-  return opts.tenant and tenants.put_args(method, args, opts.tenant) or args
+    return lease(self, opts.visibility, nil, math.huge, is_over)
+  end, function(finished, result)
+    return lease_after(self, opts.visibility, finished, result)
+  end)
 end
 
 ---Initialise the fields of a new handle that concern jobs.
 function M.begin(queue)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
-  queue.has_put, queue.doubts, queue.patience, queue.taken = false, {}, PATIENCE, 0
+  queue.patience, queue.taken = PATIENCE, 0
   queue.has_dead = queue.node.backend.least_version >= 2 and queue.policy.dead == "" or nil -- all members support jobs
 end
 
