@@ -17,6 +17,7 @@
 #include "cluster/time/day_clock.h"
 #include "collections/collections.h"
 #include "env/env.h"
+#include "jobs/jobs.h"
 #include "link/link.h"
 #include "raft/raft.h"
 

@@ -13,10 +13,10 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "collections/jobs.h"
 #include "collections/tree.h"
 
 struct holt_collections;
+struct holt_job_info; /* jobs/jobs.h */
 
 enum holt_kind {
   HOLT_KIND_MAP = 1,
@@ -44,7 +44,7 @@ struct holt_object {
   uint64_t number;         /* in order of creation, from 0; never given twice */
   uint64_t revision;       /* of the last change */
   struct holt_buf options; /* what all members must agree on: codecs and the like; opaque */
-  /* Map, record: key to value. Queue: its ready jobs, see job_record.c. Emitter: the event's name,
+  /* Map, record: key to value. Queue: its ready jobs, see jobs/record.c. Emitter: the event's name,
    * a zero byte, the member's id (eight bytes, big-endian) to its metadata. */
   struct holt_tree tree;
   uint64_t head, tail; /* queue: the next position to pop and to push */
@@ -55,7 +55,7 @@ struct holt_object {
   uint64_t due_ms;                /* the first of them; 0: none */
   struct holt_tree index;         /* what a kind derives from the above; in no snapshot and no hash */
   uint64_t tallies[HOLT_TALLIES]; /* the same */
-  struct holt_queue_flow *flow;   /* owned; NULL: nothing has passed through it. See job_flow.c */
+  struct holt_queue_flow *flow;   /* owned; NULL: nothing has passed through it. See jobs/flow.c */
   uint64_t identity, items_hash;  /* the machine's own: parts of the state's hash */
   uint32_t watchers;              /* how many want its changes told: see holt_collections_on_change */
   uint64_t lineage;               /* see holt_object_lineage */
@@ -87,7 +87,7 @@ enum holt_op {
   HOLT_OP_POP,       /*                   -> DONE and the item, or REFUSED when empty */
   HOLT_OP_WITHDRAW,  /* key: a member's id, eight bytes big-endian -> DONE; all its subscriptions go */
   HOLT_OP_TOUCH,     /* key, ttl, flags  -> DONE, or REFUSED when there is no entry: see enum holt_touch */
-  /* Items that are leased, see jobs.c. A `job` is the job number that a put or a reserve returned, a `fence`
+  /* Items that are leased, see jobs/. A `job` is the job number that a put or a reserve returned, a `fence`
    * the fencing token of the reserve; times are milliseconds. */
   HOLT_OP_PUT, /* value, delay, priority, remember; key, id -> DONE, or REFUSED: the id is known; the job */
   HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, pace (see jobs.h), holder; dead -> DONE

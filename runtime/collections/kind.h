@@ -104,7 +104,7 @@ void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf
 
 bool holt__item_is(const struct holt_item *item, struct holt_buf value);
 
-/* The condition HOLT_IF_LEASED (job_work.c); `queue` may be NULL, or of another kind. */
+/* The condition HOLT_IF_LEASED (jobs/work.c); `queue` may be NULL, or of another kind. */
 bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence);
 
 /* --- Retained changes (past.c) ------------------------------------------------------------------------- */

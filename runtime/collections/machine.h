@@ -60,7 +60,7 @@ struct holt_collections {
   size_t watch_count;
   holt_change_cb on_change;
   void *arg;
-  holt_name_cb name_of;
+  const char *(*name_of)(void *arg, uint64_t id); /* see holt_collections_name_by */
   void *name_arg;
   holt_dead_cb on_dead;
   void *dead_arg;
@@ -74,7 +74,7 @@ struct holt_collections {
   uint64_t revision;       /* of the entry applied last */
   uint64_t now_ms;         /* by the time stamps of the log */
   struct holt_tree due;    /* objects by their first deadline: due.c */
-  struct holt_tree alarms; /* queues by their first time of day: job_alarm.c */
+  struct holt_tree alarms; /* queues by their first time of day: jobs/alarm.c */
   struct holt_tree limits; /* queues by the first limit of such a wait */
   uint64_t loaded_ms;      /* the time of the snapshot that it began with */
   bool is_replaying;       /* see holt_collections_set_replaying */

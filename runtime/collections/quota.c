@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "collections/job_tenant.h"
+#include "jobs/tenant.h"
 
 enum {
   OBJECT_BYTES = 1280, /* its struct, its place in the lists, and its head in the frozen snapshot */

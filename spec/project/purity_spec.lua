@@ -56,7 +56,9 @@ describe("purity", function()
 
   it("of graph/: nothing but base/, wire/ and memory", function() assert.same({}, strangers("graph", { "base", "wire" })) end)
 
-  it("of collections/: nothing but base/ and memory", function() assert.same({}, strangers("collections", { "base" })) end)
+  it("of collections/: nothing but base/ and memory", function() assert.same({}, strangers("collections", { "base", "jobs" })) end)
+
+  it("of jobs/: nothing but base/, collections/ and memory", function() assert.same({}, strangers("jobs", { "base", "collections" })) end)
 
   it("would be noticed missing: env/ calls names that are not allowed", function()
     local found = table.concat(strangers("env", { "base" }), " ")

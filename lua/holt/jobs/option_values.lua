@@ -147,7 +147,7 @@ function M.operations(values, is_whole)
   return list
 end
 
----The seconds between two jobs that the cluster sustains at a rate (job_rate.c); 0 for no rate.
+---The seconds between two jobs that the cluster sustains at a rate (jobs/rate.c); 0 for no rate.
 ---@param rate integer
 ---@return number
 function M.interval(rate)

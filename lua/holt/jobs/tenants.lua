@@ -1,4 +1,4 @@
---- The tenants of a queue: their names, their puts, and their pauses. runtime/collections/job_tenant.c has the limits.
+--- The tenants of a queue: their names, their puts, and their pauses. runtime/jobs/tenant.c has the limits.
 -- @module holt.jobs.tenants
 local core = require("holt.core")
 local job = require("holt.jobs.job")

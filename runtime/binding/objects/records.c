@@ -84,7 +84,7 @@ static int l_result_of(lua_State *L) {
 }
 
 /* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body, is_kept,
- * tenant: the result of a reserve (job_work.c). An empty text is nil. */
+ * tenant: the result of a reserve (jobs/work.c). An empty text is nil. */
 static int l_job_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   push_u64(L, &in);

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "cluster/peers/peers.h"
-#include "collections/reach.h"
+#include "jobs/reach.h"
 #include "link/rights.h"
 #include "link/role.h"
 

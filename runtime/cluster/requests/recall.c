@@ -5,13 +5,13 @@
  *
  * - The member asks the others for the answer that its session keeps: RECALL with ASK u8, session u64, and
  *   the number of the operation u64.
- * - A member that has applied the reserve sends the same with ANSWER, and a digest (collections/give_back.h).
+ * - A member that has applied the reserve sends the same with ANSWER, and a digest (jobs/give_back.h).
  * - The member proposes to give the jobs back, and ends the reserve without them.
  * - No answer comes: it asks again, until the reserve has ended in one way or the other.
  * - A client's reserve is left alone: the client moves, and gets its job from the next member. */
 #include "cluster/checkup.h"
 #include "cluster/requests/requests_impl.h"
-#include "collections/give_back.h"
+#include "jobs/give_back.h"
 
 enum { ASK, ANSWER };
 enum { ASK_EVERY_MS = 100, ASKS_MAX = 1024 };

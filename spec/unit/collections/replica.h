@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "collections/collections.h"
+#include "jobs/jobs.h"
 #include "unit.h"
 
 struct replica {

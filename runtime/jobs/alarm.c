@@ -1,0 +1,95 @@
+/* alarm.c - jobs that wait for a time of day.
+ *
+ * The machine reads no wall clock: the leader compares the cluster's time of day with
+ * holt_collections_alarm_ms, and says by an entry of the log that a time has come. A queue's index has such
+ * jobs under BY_TIME, time, number (u64, big-endian). `alarms` of the machine orders the queues by their
+ * first time: time, name.
+ *
+ * From version 5 on such a wait can have a limit in the time stamps of the log. BY_LIMIT and `limits` order
+ * those in the same way. Unlike a deadline of due.c, a limit causes no entry before it is reached. */
+#include <string.h>
+
+#include "jobs/jobs_impl.h"
+
+enum { PIECE = 1024 }; /* jobs that one entry makes ready. All members must use the same number */
+
+static struct holt_tree *tree_of(struct holt_collections *c, uint8_t order) {
+  return order == HOLT__BY_TIME ? &c->alarms : &c->limits;
+}
+
+static const struct holt_item *first_job(const struct holt_object *queue, uint8_t order) {
+  return holt__index_seek(queue, holt_buf(&order, 1), 1);
+}
+
+/* Add the alarm for the queue's first time to the machine, or remove it. */
+static void set_alarm(struct holt_collections *c, const struct holt_object *queue, uint8_t order,
+                      bool is_set) {
+  const struct holt_item *first = first_job(queue, order);
+  if (!first) return;
+  uint8_t room[8 + sizeof queue->name];
+  struct holt_buf key = holt_buf(room, 8 + strlen(queue->name) + 1);
+  memcpy(room, first->bytes + 1, 8);
+  memcpy(room + 8, queue->name, key.len - 8);
+  holt_item_drop(is_set ? holt_tree_put(tree_of(c, order), holt_item_new(key, holt_buf(NULL, 0), 0))
+                        : holt_tree_remove(tree_of(c, order), key));
+}
+
+static void count_job(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
+                      uint8_t order, int step) {
+  uint8_t room[17] = {order};
+  struct holt_buf key = holt_buf(room, sizeof room);
+  holt__position_key(room + 1, order == HOLT__BY_TIME ? job->at_ms : job->due_ms);
+  holt__position_key(room + 9, job->number);
+  set_alarm(c, queue, order, false);
+  holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))
+                          : holt_tree_remove(&queue->index, key));
+  set_alarm(c, queue, order, true);
+}
+
+void holt__alarm_count(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
+                       int step) {
+  count_job(c, queue, job, HOLT__BY_TIME, step);
+  if (job->has_limit) count_job(c, queue, job, HOLT__BY_LIMIT, step);
+}
+
+void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue) {
+  set_alarm(c, queue, HOLT__BY_TIME, false);
+  set_alarm(c, queue, HOLT__BY_LIMIT, false);
+}
+
+static uint64_t first_ms(const struct holt_tree *alarms) {
+  const struct holt_item *alarm = holt_tree_first(alarms);
+  return alarm ? holt__position_of(alarm->bytes) : UINT64_MAX;
+}
+
+uint64_t holt_collections_alarm_ms(const struct holt_collections *c) {
+  return first_ms(&c->alarms);
+}
+
+uint64_t holt_collections_limit_ms(const struct holt_collections *c) {
+  return first_ms(&c->limits);
+}
+
+static uint32_t ring(struct holt__run *run, uint8_t order, uint64_t now_ms, uint32_t count_max) {
+  const struct holt_tree *alarms = tree_of(run->c, order);
+  uint32_t count = 0;
+  while (count < count_max && alarms->count > 0 && first_ms(alarms) <= now_ms) {
+    struct holt_object *queue =
+        holt_collections_find(run->c, (const char *)holt_tree_first(alarms)->bytes + 8);
+    const struct holt_item *first = queue ? first_job(queue, order) : NULL;
+    HOLT_ASSERT(first);
+    struct holt__job job;
+    bool is_there = holt__job_load(queue, holt__position_of(first->bytes + 9), &job);
+    HOLT_ASSERT(is_there);
+    holt__job_ring(run, queue, &job);
+    holt__job_close(&job);
+    count++;
+  }
+  return count;
+}
+
+uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms) {
+  struct holt__run run = {.c = c, .revision = revision};
+  uint32_t count = ring(&run, HOLT__BY_TIME, wall_ms, PIECE);
+  return count + ring(&run, HOLT__BY_LIMIT, c->now_ms, PIECE - count);
+}

@@ -1,0 +1,185 @@
+/* index.c - what is derived from the jobs of a queue, so that no figure needs a pass over them.
+ *
+ * It is in the queue's `tallies` and `index`, which are in no snapshot and no hash. The index is never
+ * shared, so its counts change in place. Its items, by the first byte of their key:
+ *
+ *   BY_AGE      a second, big-endian    -> how many jobs were first ready in it u64, the first such time u64
+ *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
+ *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
+ *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
+ *   LAST_ERROR                          -> number u64, u16 + id, the error
+ *   BY_TIME, BY_LIMIT: see alarm.c */
+#include <string.h>
+
+#include "jobs/tenant.h"
+
+enum { FAILING = HOLT_JOB_STATES, FAILURES }; /* places in tallies, after those of the states */
+_Static_assert((int)FAILURES < (int)HOLT__HELD_BACK, "every tally has a place");
+
+enum { NAME_BYTES_MAX = 255 };
+
+static const uint8_t ERROR_KEY[] = {HOLT__LAST_ERROR};
+
+struct holt_item *holt__index_seek(const struct holt_object *queue, struct holt_buf key, size_t shared) {
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &queue->index, key);
+  struct holt_item *item = holt_cursor_next(&cursor);
+  return item && item->key_len >= shared && memcmp(item->bytes, key.data, shared) == 0 ? item : NULL;
+}
+
+/* Change the count under `key`, and note the least `mark`. A count of 0 has no item. */
+static void count(struct holt_object *queue, struct holt_buf key, int step, uint64_t mark) {
+  struct holt_item *item = holt_tree_get(&queue->index, key);
+  if (!item) {
+    HOLT_ASSERT(step > 0);
+    uint8_t first[16] = {0};
+    holt_put_u64(first + 8, mark);
+    item = holt_item_new(key, holt_buf(first, sizeof first), 0);
+    holt_tree_put(&queue->index, item);
+  }
+  uint8_t *value = item->bytes + item->key_len;
+  holt_put_u64(value, holt_get_u64(value) + (uint64_t)step);
+  if (mark < holt_get_u64(value + 8)) holt_put_u64(value + 8, mark);
+  if (holt_get_u64(value) == 0) holt_item_drop(holt_tree_remove(&queue->index, key));
+}
+
+void holt__index_age(struct holt_object *queue, uint64_t since_ms, int step) {
+  if (since_ms == 0) return;
+  uint8_t key[9] = {HOLT__BY_AGE};
+  holt__position_key(key + 1, since_ms / 1000);
+  count(queue, holt_buf(key, sizeof key), step, since_ms);
+}
+
+/* --- Dead letters -------------------------------------------------------------------------------------- */
+
+static struct holt_buf origin_key(uint8_t out[NAME_BYTES_MAX + 1], struct holt_buf from) {
+  size_t len = from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX;
+  out[0] = HOLT__BY_ORIGIN;
+  if (len > 0) memcpy(out + 1, from.data, len);
+  return holt_buf(out, len + 1);
+}
+
+static struct holt_buf letter_key(struct holt_writer *out, struct holt_buf id, uint64_t number) {
+  holt_write_u8(out, HOLT__BY_ID);
+  holt_write_u16(out, (uint16_t)id.len);
+  holt_write_bytes(out, id.data, id.len);
+  holt__position_key(holt_writer_grow(out, 8), number);
+  return holt_buf(out->data, out->len);
+}
+
+static struct holt_buf tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], struct holt_buf tenant,
+                                  struct holt_buf from) {
+  return holt__tenant_key(out, HOLT__BY_TENANT, tenant,
+                          holt_buf(from.data, from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX));
+}
+
+static void count_letter(struct holt_object *queue, const struct holt__job *letter, int step) {
+  uint8_t origin[HOLT__TENANT_KEY_MAX];
+  count(queue, origin_key(origin, letter->from), step, 0);
+  if (letter->tenant.len > 0) count(queue, tenant_key(origin, letter->tenant, letter->from), step, 0);
+  if (letter->id.len == 0) return;
+  struct holt_writer room = {0};
+  struct holt_buf key = letter_key(&room, letter->id, letter->number);
+  holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))
+                          : holt_tree_remove(&queue->index, key));
+  holt_writer_free(&room);
+}
+
+uint64_t holt__index_letter(const struct holt_object *queue, struct holt_buf id) {
+  if (id.len == 0 || id.len > HOLT_JOB_TEXT_MAX) return HOLT_JOB_NONE;
+  struct holt_writer room = {0};
+  struct holt_buf key = letter_key(&room, id, 0);
+  const struct holt_item *item = holt__index_seek(queue, key, key.len - 8);
+  holt_writer_free(&room);
+  return item ? holt__position_of(item->bytes + item->key_len - 8) : HOLT_JOB_NONE;
+}
+
+uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from) {
+  uint8_t room[NAME_BYTES_MAX + 1];
+  const struct holt_item *item = holt_tree_get(&queue->index, origin_key(room, from));
+  return item ? holt_get_u64(holt_item_value(item).data) : 0;
+}
+
+uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from,
+                                   struct holt_buf tenant) {
+  uint8_t room[HOLT__TENANT_KEY_MAX];
+  const struct holt_item *item = holt_tree_get(&queue->index, tenant_key(room, tenant, from));
+  return item ? holt_get_u64(holt_item_value(item).data) : 0;
+}
+
+void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_STATES],
+                      void (*origin)(void *arg, struct holt_buf from), void *arg) {
+  memcpy(counts, queue->tallies, HOLT_JOB_STATES * sizeof counts[0]);
+  counts[HOLT_JOB_READY] = queue->tree.count; /* plain jobs have no record */
+  struct holt_cursor cursor;
+  const struct holt_item *item;
+  holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BY_ORIGIN}, 1));
+  while (origin && (item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN)
+    origin(arg, holt_buf(item->bytes + 1, item->key_len - 1));
+}
+
+/* --- Records ------------------------------------------------------------------------------------------- */
+
+bool holt__job_is_failing(const struct holt__job *job) {
+  return job->from.len == 0 &&
+         (job->error.len > 0 || job->attempts > (job->state == HOLT_JOB_LEASED ? 1U : 0U));
+}
+
+void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
+                        int step) {
+  queue->tallies[job->state] += (uint64_t)step;
+  if (job->from.len > 0)
+    count_letter(queue, job, step);
+  else if (holt__job_is_failing(job))
+    queue->tallies[FAILING] += (uint64_t)step;
+  if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
+}
+
+void holt__index_error(struct holt_object *queue, const struct holt__job *job, uint64_t revision) {
+  struct holt_buf key = holt_buf(ERROR_KEY, sizeof ERROR_KEY);
+  const struct holt_item *last = holt_tree_get(&queue->index, key);
+  if (last && last->revision > revision) return;
+  struct holt_writer out = {0};
+  holt_write_u64(&out, job->number);
+  holt_write_u16(&out, (uint16_t)job->id.len);
+  if (job->id.len > 0) holt_write_bytes(&out, job->id.data, job->id.len);
+  if (job->error.len > 0) holt_write_bytes(&out, job->error.data, job->error.len);
+  holt_item_drop(holt_tree_put(&queue->index, holt_item_new(key, holt_buf(out.data, out.len), revision)));
+  holt_writer_free(&out);
+}
+
+void holt__index_failure(const struct holt_collections *c, struct holt_object *queue,
+                         const struct holt__job *job, uint64_t revision) {
+  queue->tallies[FAILURES] += !c->is_replaying;
+  holt__index_error(queue, job, revision);
+}
+
+void holt__index_restored(struct holt_collections *c, struct holt_object *queue, int side,
+                          const struct holt_item *item) {
+  struct holt__job job;
+  if (side < 0 && holt__job_read_ready(&queue->sides[HOLT__JOBS], item, &job))
+    holt__index_age(queue, job.since_ms, 1);
+  if (side != HOLT__JOBS || !holt__job_read(item, &job)) return;
+  holt__index_record(c, queue, &job, 1);
+  if (job.state != HOLT_JOB_READY) holt__index_age(queue, job.since_ms, 1);
+  if (job.error.len > 0) holt__index_error(queue, &job, item->revision);
+}
+
+void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, struct holt_queue_summary *out) {
+  *out = (struct holt_queue_summary){.failing = queue->tallies[FAILING],
+                                     .failures = queue->tallies[FAILURES],
+                                     .paused_tenants = queue->tallies[HOLT__PAUSED_TENANTS],
+                                     .is_paused = queue->numbers[HOLT__PAUSED] != 0};
+  uint64_t resumes_ms = holt__queue_resumes_ms(queue);
+  out->pause_ms = resumes_ms > now_ms ? resumes_ms - now_ms : resumes_ms != 0;
+  out->lasting = holt__queue_lasting(queue);
+  const struct holt_item *oldest = holt__index_seek(queue, holt_buf((uint8_t[]){HOLT__BY_AGE}, 1), 1);
+  if (oldest) out->age_ms = holt__job_age_ms(holt_get_u64(holt_item_value(oldest).data + 8), now_ms);
+  const struct holt_item *last = holt_tree_get(&queue->index, holt_buf(ERROR_KEY, sizeof ERROR_KEY));
+  if (!last) return;
+  struct holt_reader in = holt_reader(holt_item_value(last));
+  out->has_failed = true;
+  out->failed_number = holt_read_u64(&in);
+  out->failed_id = holt_read_bytes(&in, holt_read_u16(&in));
+  out->error = holt_buf(in.at, holt_reader_left(&in));
+}

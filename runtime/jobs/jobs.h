@@ -1,0 +1,225 @@
+/* jobs.h - reading the jobs of a queue, and the times of day that they wait for.
+ *
+ * `now_ms` is the present by the cluster's clock. Texts and bodies are borrowed until the next command, those
+ * of a view until it is freed. */
+#ifndef HOLT_JOBS_JOBS_H
+#define HOLT_JOBS_JOBS_H
+
+#include "collections/collections.h"
+
+enum holt_job_state {
+  HOLT_JOB_READY = 1,
+  HOLT_JOB_WAITING, /* for an earlier job of its key */
+  HOLT_JOB_DELAYED,
+  HOLT_JOB_LEASED,
+  HOLT_JOB_STATES
+};
+enum { HOLT_JOB_TEXT_MAX = 1024 };    /* bytes of a key or an id */
+enum { HOLT_JOB_TENANT_MAX = 255 };   /* bytes of the name of a tenant */
+enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY moves */
+enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
+enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
+/* No rank has these bits: see the answer to a reserve, work.c. IS_KEPT: the job's result is wanted. */
+enum { HOLT_JOB_FLAGS = 0xf0, HOLT_JOB_HAS_TENANT = 1, HOLT_JOB_IS_KEPT = 2 };
+#define HOLT_JOB_NONE UINT64_MAX /* as the number of a job, or as an age */
+
+struct holt_job_info {
+  uint64_t number;
+  enum holt_job_state state;
+  int priority;
+  uint32_t attempts;
+  uint64_t left_ms; /* of its lease, or of its delay */
+  uint64_t at_ms;   /* the time of day that it waits for, since 1970; 0: none */
+  uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
+  uint64_t holder;  /* the member that has its lease */
+  struct holt_buf key, id, tenant, error, traceback, body;
+  struct holt_buf from;    /* of a dead letter: the queue it was in */
+  struct holt_buf reply;   /* the queue that its end is reported to */
+  struct holt_buf history; /* see holt_job_attempts, which also needs: */
+  uint64_t now_ms;
+};
+
+/* The job with this id. If the queue does not know the id, the job with this number, unless it has another
+ * id. `id` may be empty, `number` HOLT_JOB_NONE. False: there is no such job. */
+bool holt_queue_find(const struct holt_object *queue, struct holt_buf id, uint64_t number, uint64_t now_ms,
+                     struct holt_job_info *out);
+/* The job of a ready item of the queue's tree, without its age. False: the item is no job. */
+bool holt_queue_job(const struct holt_object *queue, const struct holt_item *item, struct holt_job_info *out);
+/* The number of the first job of a key, which blocks the others; HOLT_JOB_NONE: the key has no job. */
+uint64_t holt_queue_first_of_key(const struct holt_object *queue, struct holt_buf key);
+/* For how long the queue still remembers an id; 0: it does not, or only as long as the job exists. */
+uint64_t holt_queue_remembers_ms(const struct holt_object *queue, struct holt_buf id, uint64_t now_ms);
+
+/* --- Stored options ------------------------------------------------------------------------------------ */
+
+/* Times are milliseconds, and rates are jobs in a thousand seconds. Logs contain these numbers. */
+enum holt_queue_option {
+  HOLT_OPTION_VISIBILITY,
+  HOLT_OPTION_TIMEOUT,
+  HOLT_OPTION_ATTEMPTS,
+  HOLT_OPTION_BACKOFF_MIN,
+  HOLT_OPTION_BACKOFF_MAX,
+  HOLT_OPTION_REMEMBER,
+  HOLT_OPTION_KEEP,
+  HOLT_OPTION_RATE,
+  HOLT_OPTION_TENANT_WORKERS,
+  HOLT_OPTION_TENANT_RATE,
+  HOLT_OPTION_DEAD /* the only text */
+};
+enum { HOLT_REMEMBER_USUAL_MS = 86400000 }; /* in a put it stands for the stored option, if there is one */
+enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each second: rate.c */
+
+/* The `pace` of a reserve is a rate, which holds unless one is stored. With this bit, from version 4 on, bits
+ * 32 to 62 are the stamp of the options that the worker knows, and the rate below them holds only for a queue
+ * without a stamp. */
+#define HOLT_PACE_HAS_STAMP (UINT64_C(1) << 63)
+
+struct holt_queue_settings {
+  uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */
+  struct holt_buf dead;
+  uint32_t stamp; /* changes with the options; 0: the queue has never had any */
+};
+
+void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out);
+
+/* --- Attempts and results ------------------------------------------------------------------------------ */
+
+enum { HOLT_JOB_HISTORY_MAX = 5 };         /* attempts that a job remembers */
+enum { HOLT_JOB_RESULT_MAX = 256 * 1024 }; /* bytes of a result's value */
+
+struct holt_job_attempt {
+  uint64_t ago_ms, duration_ms; /* since its start; so far */
+  bool is_running;
+  struct holt_buf node, worker, error;
+};
+
+/* The last attempts of a job, the oldest first. Returns how many. */
+int holt_job_attempts(const struct holt_job_info *job, struct holt_job_attempt out[HOLT_JOB_HISTORY_MAX]);
+/* The name of the member or client with this id, "" if it has none; borrowed during one command. All members
+ * must give the same name at the same entry. */
+typedef const char *(*holt_name_cb)(void *arg, uint64_t id);
+void holt_collections_name_by(struct holt_collections *c, holt_name_cb cb, void *arg);
+
+/* The options of a queue of replies: the ids of the codecs for raw keys and for values in MessagePack. */
+enum { HOLT_REPLY_KEY_CODEC = 0, HOLT_REPLY_VALUE_CODEC = 1 };
+
+enum holt_job_outcome { HOLT_JOB_PENDING, HOLT_JOB_DONE, HOLT_JOB_FAILED };
+
+struct holt_job_result {
+  enum holt_job_outcome state;
+  uint64_t number, left_ms;
+  struct holt_buf id, value; /* value: empty if there is none */
+  struct holt_buf error;     /* why it has failed; or why a job that is done has lost its value */
+};
+
+/* The outcome of a job, which is named as for holt_queue_find. False: neither job nor result is there. */
+bool holt_queue_result(const struct holt_object *queue, struct holt_buf id, uint64_t number, uint64_t now_ms,
+                       struct holt_job_result *out);
+bool holt_queue_has_results(const struct holt_object *queue);
+
+/* --- Figures: their cost does not depend on the number of jobs ----------------------------------------- */
+
+struct holt_queue_summary {
+  uint64_t failing;  /* jobs whose last attempt failed, and that get another attempt */
+  uint64_t failures; /* failed attempts that this member has applied since it loaded or cleared the queue */
+  uint64_t age_ms;   /* of the oldest job, at most a second too high; 0: no job has an age */
+  uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */
+  uint64_t lasting;  /* items of its sides that outlast a clear */
+  uint64_t paused_tenants;
+  bool is_paused;
+  bool has_failed; /* and these describe the last failed attempt: */
+  uint64_t failed_number;
+  struct holt_buf failed_id, error;
+};
+
+void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, struct holt_queue_summary *out);
+/* How many jobs are in each state. `origin`, unless NULL, is called once for each queue that has dead letters
+ * in this one; nothing is held meanwhile. */
+void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_STATES],
+                      void (*origin)(void *arg, struct holt_buf from), void *arg);
+/* How many dead letters of the queue `from` are in `queue`. */
+uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from);
+
+/* How many ready jobs workers may take now as far as their tenants go; a pause or rate of the queue aside. */
+uint64_t holt_queue_available(const struct holt_object *queue);
+/* How many items there are for a command that takes one: those, or for a pop all that are ready. */
+uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf command);
+
+struct holt_tenant_summary {
+  uint64_t counts[HOLT_JOB_STATES], failing;
+  uint64_t pause_ms; /* as that of a queue */
+  bool is_paused;
+};
+
+void holt_queue_tenant(const struct holt_object *queue, struct holt_buf tenant, uint64_t now_ms,
+                       struct holt_tenant_summary *out);
+/* As holt_queue_letters, of one tenant. */
+uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from,
+                                   struct holt_buf tenant);
+/* Call `each` for the first `most` paused tenants; `left_ms` 0: the pause has no end. Nothing is held
+ * meanwhile. */
+void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms, size_t most,
+                               void (*each)(void *arg, struct holt_buf tenant, uint64_t left_ms), void *arg);
+
+/* --- Flow: what has passed through a queue at this member (flow.c) --------------------------------- */
+
+enum { HOLT_JOB_TIME_BOUNDS = 12 };
+/* The longest time of each bucket; one more bucket has no bound. */
+extern const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS];
+
+struct holt_job_times {
+  uint64_t count, sum_ms, buckets[HOLT_JOB_TIME_BOUNDS + 1];
+};
+
+/* By the last pop or reserve; before the first, by a put. */
+enum holt_queue_use { HOLT_USE_UNKNOWN, HOLT_USE_ITEMS, HOLT_USE_JOBS };
+
+struct holt_queue_flow {
+  uint64_t finished;           /* jobs that were acknowledged or popped */
+  struct holt_job_times waits; /* from ready until taken, for each attempt */
+  struct holt_job_times runs;  /* from the reserve until the lease ended, in any way but a cancel */
+  uint64_t stirred_ms;         /* the last time that workers acted, or that jobs became free for them */
+  enum holt_queue_use use;
+};
+
+/* Returned: never NULL; borrowed until the next command. */
+const struct holt_queue_flow *holt_queue_flow(const struct holt_object *queue);
+/* For how long a worker could have taken a job of the queue, while none did and none had a lease. 0 for a
+ * queue that holds dead letters, or whose items are popped. */
+uint64_t holt_queue_unattended_ms(const struct holt_collections *c, const struct holt_object *queue,
+                                  uint64_t now_ms);
+/* Whether the next entries are from before this member started: no figure counts them. */
+void holt_collections_set_replaying(struct holt_collections *c, bool is_replaying);
+
+/* --- Views: all jobs as they were at one moment -------------------------------------------------------- */
+
+struct holt_queue_view;
+
+struct holt_job_id {
+  struct holt_buf id;
+  uint64_t number, left_ms;
+};
+
+enum holt_view_step { HOLT_VIEW_END, HOLT_VIEW_FOUND, HOLT_VIEW_SKIPPED };
+
+/* A view of the jobs in `state`, or with 0 in all states. Jobs come in the order of their numbers; for
+ * HOLT_JOB_READY in the order in which `pop` takes them. It shares the queue's trees. Returned: the caller's.
+ */
+struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int state, uint64_t now_ms);
+void holt_queue_view_free(struct holt_queue_view *view); /* NULL is nothing */
+/* Each step looks at one job, or at one id; it finds the ids that are remembered for a time. */
+enum holt_view_step holt_queue_view_job(struct holt_queue_view *view, struct holt_job_info *out);
+enum holt_view_step holt_queue_view_id(struct holt_queue_view *view, struct holt_job_id *out);
+enum holt_view_step holt_queue_view_result(struct holt_queue_view *view, struct holt_job_result *out);
+
+/* --- Times of day -------------------------------------------------------------------------------------- */
+
+/* The first time of day that a job may wait for, in milliseconds since 1970; UINT64_MAX: none. */
+uint64_t holt_collections_alarm_ms(const struct holt_collections *c);
+/* The first time stamp of the log at which such a wait reaches its limit; UINT64_MAX: none. */
+uint64_t holt_collections_limit_ms(const struct holt_collections *c);
+/* The entry at log index `revision` says that the time of day `wall_ms` has come: a batch of the jobs that
+ * wait for it, or have reached their limit, becomes ready. Returns how many. */
+uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms);
+
+#endif /* HOLT_JOBS_JOBS_H */

@@ -1,0 +1,223 @@
+/* options.c - the stored options of a queue, and what holds all its jobs back: a pause, and the rate.
+ *
+ * sides[HOLT__MORE] has two items, which outlast a clear:
+ *
+ *   "o"   a number u64 for each enum holt_queue_option, HOLT_JOB_NONE if it is not stored; then `dead`
+ *   "op"  when the pause ends u64
+ *
+ * A reserve names the policy of its lease, so that the right to its dead letter queue can be checked. It also
+ * names the stamp of the stored options from which its handle has made that policy. With another stamp it is
+ * refused, and the handle reads the options again.
+ *
+ * Options are no content: storing them leaves the queue's revision, on which transactions depend. */
+#include <string.h>
+
+#include "jobs/tenant.h"
+
+enum { NUMBERS_BYTES = 8 * HOLT_OPTION_DEAD, PAUSED_MS = 1000, BURST_US = 100000, STAMP_MAX = INT32_MAX };
+
+#define OPTIONS_KEY holt_buf_text("o")
+#define PAUSE_KEY   holt_buf_text("op")
+#define PAUSE_REF   holt_buf((const uint8_t[]){HOLT__REF_PAUSE}, 1)
+
+static struct holt_item *item_of(const struct holt_object *queue, struct holt_buf key) {
+  return holt_tree_get(&queue->sides[HOLT__MORE], key);
+}
+
+/* --- Options ------------------------------------------------------------------------------------------- */
+
+void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out) {
+  const struct holt_item *item = item_of(queue, OPTIONS_KEY);
+  bool is_stored = item && item->value_len >= NUMBERS_BYTES;
+  const uint8_t *bytes = is_stored ? holt_item_value(item).data : NULL;
+  for (size_t i = 0; i < HOLT_OPTION_DEAD; i++)
+    out->numbers[i] = is_stored ? holt_get_u64(bytes + 8 * i) : HOLT_JOB_NONE;
+  out->dead =
+      is_stored ? holt_buf(bytes + NUMBERS_BYTES, item->value_len - NUMBERS_BYTES) : holt_buf(NULL, 0);
+  out->stamp = is_stored ? (uint32_t)(item->revision % STAMP_MAX) + 1 : 0;
+}
+
+static uint64_t number_or(const struct holt_queue_settings *stored, enum holt_queue_option option,
+                          uint64_t otherwise) {
+  return stored->numbers[option] != HOLT_JOB_NONE ? stored->numbers[option] : otherwise;
+}
+
+void holt__queue_options(const struct holt_object *queue, struct holt__queue_options *out) {
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  *out = (struct holt__queue_options){.visibility_ms = number_or(&stored, HOLT_OPTION_VISIBILITY, 0),
+                                      .timeout_ms = number_or(&stored, HOLT_OPTION_TIMEOUT, 0),
+                                      .attempts = number_or(&stored, HOLT_OPTION_ATTEMPTS, 0),
+                                      .backoff_min_ms = number_or(&stored, HOLT_OPTION_BACKOFF_MIN, 0),
+                                      .backoff_max_ms = number_or(&stored, HOLT_OPTION_BACKOFF_MAX, 0),
+                                      .remember_ms = number_or(&stored, HOLT_OPTION_REMEMBER, 0),
+                                      .keep_ms = number_or(&stored, HOLT_OPTION_KEEP, 0),
+                                      .rate = number_or(&stored, HOLT_OPTION_RATE, 0),
+                                      .tenant_workers = number_or(&stored, HOLT_OPTION_TENANT_WORKERS, 0),
+                                      .tenant_rate = number_or(&stored, HOLT_OPTION_TENANT_RATE, 0),
+                                      .dead = stored.dead};
+}
+
+uint64_t holt__queue_remember_ms(const struct holt_object *queue, uint64_t asked_ms) {
+  if (asked_ms != HOLT_REMEMBER_USUAL_MS) return asked_ms;
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  return number_or(&stored, HOLT_OPTION_REMEMBER, asked_ms);
+}
+
+uint64_t holt__options_added_bytes(const struct holt_object *queue, const struct holt__op *op) {
+  return op->texts[0].len + (queue && item_of(queue, OPTIONS_KEY) ? 0 : NUMBERS_BYTES);
+}
+
+/* Waiting workers ask again. Listeners hear nothing. */
+static void wake(struct holt__run *run, struct holt_object *queue) {
+  if (run->c->on_change && queue->watchers > 0)
+    run->c->on_change(run->c->arg, queue, HOLT_CHANGE_INSERT, NULL, NULL, run->revision);
+}
+
+static void store(struct holt__run *run, struct holt_object *queue,
+                  const struct holt_queue_settings *settings, uint64_t revision) {
+  struct holt_writer out = {0};
+  for (int i = 0; i < HOLT_OPTION_DEAD; i++) holt_write_u64(&out, settings->numbers[i]);
+  if (settings->dead.len > 0) holt_write_bytes(&out, settings->dead.data, settings->dead.len);
+  holt__run_side_put(run, queue, HOLT__MORE, OPTIONS_KEY, holt_buf(out.data, out.len));
+  holt_writer_free(&out);
+  holt__run_open(run, queue);
+  queue->revision = revision;
+  run->c->hash += holt__object_hash(queue);
+}
+
+static void configure(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_queue_settings settings;
+  struct holt_buf dead = op->texts[0];
+  holt_queue_settings(queue, &settings);
+  bool is_same;
+  if (op->numbers[0] == HOLT_OPTION_DEAD) {
+    is_same = dead.len == settings.dead.len &&
+              (dead.len == 0 || memcmp(dead.data, settings.dead.data, dead.len) == 0);
+    settings.dead = dead;
+  } else {
+    is_same = settings.numbers[op->numbers[0]] == op->numbers[1];
+    settings.numbers[op->numbers[0]] = op->numbers[1];
+  }
+  if (!is_same) {
+    bool is_new = run->uses[op->object] == 0; /* the command has created it for this operation */
+    store(run, queue, &settings, is_new ? 0 : queue->revision);
+    if (op->numbers[0] == HOLT_OPTION_TENANT_WORKERS || op->numbers[0] == HOLT_OPTION_TENANT_RATE)
+      holt__tenants_review(run, queue);
+    holt__flow_stir(run->c, queue);
+    wake(run, queue);
+  }
+  holt__run_answer(run, !is_same, NULL);
+}
+
+/* --- Pauses -------------------------------------------------------------------------------------------- */
+
+static uint64_t time_of(const struct holt_item *pause) {
+  return pause && pause->value_len == 8 ? holt_get_u64(holt_item_value(pause).data) : 0;
+}
+
+uint64_t holt__queue_resumes_ms(const struct holt_object *queue) {
+  return time_of(item_of(queue, PAUSE_KEY));
+}
+
+void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is_paused, uint64_t until_ms) {
+  uint64_t before_ms = holt__queue_resumes_ms(queue);
+  if (before_ms != 0) {
+    holt__due_remove(run->c, queue, before_ms, PAUSE_REF);
+    holt__run_side_take(run, queue, HOLT__MORE, PAUSE_KEY);
+  }
+  if (until_ms != 0) {
+    uint8_t bytes[8];
+    holt_put_u64(bytes, until_ms);
+    holt__run_side_put(run, queue, HOLT__MORE, PAUSE_KEY, holt_buf(bytes, sizeof bytes));
+    holt__due_add(run->c, queue, until_ms, PAUSE_REF);
+  }
+  holt__run_open(run, queue);
+  queue->numbers[HOLT__PAUSED] = is_paused;
+  holt__run_shut(run, queue);
+  holt__flow_stir(run->c, queue);
+  if (!is_paused && run->c->version >= 4) wake(run, queue);
+}
+
+static void pause_for(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  uint64_t until_ms = holt__job_after(run, op->numbers[0]), before_ms = holt__queue_resumes_ms(queue);
+  bool is_longer = queue->numbers[HOLT__PAUSED] == 0 || (before_ms != 0 && until_ms > before_ms);
+  if (is_longer) holt__queue_pause(run, queue, true, until_ms);
+  holt__run_answer(run, is_longer, NULL);
+}
+
+void holt__options_restored(struct holt_collections *c, struct holt_object *queue,
+                            const struct holt_item *item) {
+  if (item == item_of(queue, PAUSE_KEY)) holt__due_add(c, queue, time_of(item), PAUSE_REF);
+}
+
+/* --- Reserving ----------------------------------------------------------------------------------------- */
+
+/* Before version 4: numbers[HOLT__SLOT_US] is the next slot, and a second can have a tenth too many. */
+static uint64_t hold_back_loosely_ms(struct holt__run *run, struct holt_object *queue, uint64_t rate) {
+  if (rate == 0) return 0;
+  uint64_t now_us = run->c->now_ms * 1000, next_us = queue->numbers[HOLT__SLOT_US];
+  if (next_us > now_us + BURST_US) return (next_us - now_us - BURST_US) / 1000 + 1;
+  holt__run_open(run, queue);
+  queue->numbers[HOLT__SLOT_US] = (next_us > now_us ? next_us : now_us) + 1000000000 / rate;
+  holt__run_shut(run, queue);
+  return 0;
+}
+
+static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, uint64_t rate) {
+  uint64_t last_us = queue->numbers[HOLT__SLOT_US],
+           wait_ms = holt__rate_wait_ms(last_us, rate, run->c->now_ms);
+  if (rate == 0 || wait_ms > 0) return wait_ms;
+  holt__run_open(run, queue);
+  queue->numbers[HOLT__SLOT_US] = holt__rate_count(last_us, rate, run->c->now_ms);
+  holt__run_shut(run, queue);
+  return 0;
+}
+
+bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64_t pace, bool has_job) {
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  bool has_stamp = pace & HOLT_PACE_HAS_STAMP;
+  uint64_t wait_ms = 0, own_rate = !has_stamp ? pace : stored.stamp == 0 ? pace & UINT32_MAX : 0;
+  if (queue->numbers[HOLT__PAUSED] != 0) {
+    uint64_t until_ms = holt__queue_resumes_ms(queue), now_ms = run->c->now_ms;
+    wait_ms = until_ms > now_ms && until_ms - now_ms < PAUSED_MS ? until_ms - now_ms : PAUSED_MS;
+  } else if (has_job && run->c->version < 4) {
+    wait_ms = hold_back_loosely_ms(run, queue, pace);
+  } else if (has_job && has_stamp && (pace >> 32 & STAMP_MAX) != stored.stamp) {
+    wait_ms = HOLT_JOB_NONE;
+  } else if (has_job) {
+    wait_ms = hold_back_ms(run, queue, number_or(&stored, HOLT_OPTION_RATE, own_rate));
+  }
+  if (has_job && wait_ms == 0) return true;
+  holt__job_answer(run, false, wait_ms);
+  return false;
+}
+
+/* --- Clearing ------------------------------------------------------------------------------------------ */
+
+uint64_t holt__queue_lasting(const struct holt_object *queue) {
+  return (uint64_t)(item_of(queue, OPTIONS_KEY) != NULL) + (item_of(queue, PAUSE_KEY) != NULL) +
+         queue->tallies[HOLT__PAUSED_TENANTS];
+}
+
+static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_item *options = item_of(queue, OPTIONS_KEY);
+  uint64_t until_ms = holt__queue_resumes_ms(queue);
+  if (options) holt_item_hold(options);
+  struct holt_tree before = holt_tree_share(&queue->sides[HOLT__MORE]);
+  holt__op_clear.run(run, queue, op);
+  holt__tenants_keep_pauses(run, queue, &before);
+  holt_tree_bury(&before, &run->c->grave);
+  if (options) holt__run_side_put(run, queue, HOLT__MORE, OPTIONS_KEY, holt_item_value(options));
+  if (until_ms != 0) holt__queue_pause(run, queue, true, until_ms);
+  holt_item_drop(options);
+}
+
+const struct holt__op_type holt__op_clear_queue = {{.name = "clear", .op = HOLT_OP_CLEAR, .version = 1},
+                                                   clear};
+const struct holt__op_type holt__op_configure = {
+    {.name = "configure", .op = HOLT_OP_CONFIGURE, .numbers = 2, .texts = 1, .version = 4}, configure};
+const struct holt__op_type holt__op_pause_for = {
+    {.name = "pause_for", .op = HOLT_OP_PAUSE_FOR, .numbers = 1, .version = 4}, pause_for};

@@ -1,0 +1,110 @@
+/* queue.c - the kind queue: push, pop and clear. Each item is a job; jobs_impl.h lists the files of jobs. */
+#include <string.h>
+
+#include "jobs/tenant.h"
+
+#define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
+
+static void push(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job = {.number = holt__job_number(run, queue), .rank = HOLT__RANK, .body = op->value};
+  holt__job_admit(run, queue, &job);
+  holt__run_answer(run, true, NULL);
+}
+
+static void pop(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  (void)op;
+  struct holt_item *first = holt_tree_first(&queue->tree);
+  holt__run_answer(run, first, first);
+  if (!first) return;
+  struct holt__job job;
+  holt__job_load_ready(queue, first, &job);
+  holt__flow_taken(run->c, queue, &job, HOLT_USE_ITEMS);
+  holt__flow_finished(run->c, queue);
+  holt__reply_send(run, queue, &job, (struct holt_job_result){.state = HOLT_JOB_DONE});
+  holt__job_consume(run, queue, &job);
+  holt__job_close(&job);
+}
+
+static bool has_fitting_names(const struct holt__op *op) {
+  struct holt_buf key = op->texts[0], id = op->texts[1];
+  return key.len <= HOLT_JOB_TEXT_MAX && id.len <= HOLT_JOB_TEXT_MAX &&
+         (key.len == 0 || !memchr(key.data, 0, key.len));
+}
+
+static bool is_fitting(const struct holt__op *op) {
+  switch (op->op) {
+  case HOLT_OP_CONFIGURE:
+    return op->numbers[0] <= HOLT_OPTION_DEAD && op->texts[0].len <= UINT8_MAX &&
+           (op->numbers[1] <= HOLT__FAR_MS || op->numbers[1] == HOLT_JOB_NONE);
+  case HOLT_OP_PUT:
+  case HOLT_OP_PUT_AT:
+    return has_fitting_names(op);
+  case HOLT_OP_PUT_FOR:
+    return has_fitting_names(op) && op->texts[2].len <= HOLT_JOB_TENANT_MAX &&
+           (op->numbers[0] == 0 || op->numbers[3] == 0);
+  case HOLT_OP_PAUSE_TENANT:
+    return op->texts[0].len > 0 && op->texts[0].len <= HOLT_JOB_TENANT_MAX;
+  case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_BACK_FOR:
+    return has_fitting_names(op) && op->numbers[0] < NUMBER_END && op->numbers[2] <= UINT32_MAX &&
+           op->texts[4].len <= UINT8_MAX && op->texts[5].len <= HOLT_JOB_TENANT_MAX;
+  case HOLT_OP_FINISH:
+    return op->value.len <= HOLT_JOB_RESULT_MAX;
+  case HOLT_OP_FAIL:
+    return op->texts[2].len <= UINT8_MAX;
+  case HOLT_OP_REPLY_TO:
+    return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
+  case HOLT_OP_KEEP:
+  case HOLT_OP_REMEMBER:
+  case HOLT_OP_SKIP_TO:
+    return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
+  default:
+    return true;
+  }
+}
+
+static const struct holt__op_type PUSH = {
+    {.name = "push", .op = HOLT_OP_PUSH, .fields = HOLT_HAS_VALUE, .version = 1}, push};
+static const struct holt__op_type POP = {{.name = "pop", .op = HOLT_OP_POP, .version = 1}, pop};
+
+const struct holt__kind holt__queue = {
+    .name = "queue",
+    .form = HOLT_FORM_ITEMS,
+    .version = 1,
+    .ops = {[HOLT_OP_PUSH] = &PUSH,
+            [HOLT_OP_POP] = &POP,
+            [HOLT_OP_CLEAR] = &holt__op_clear_queue,
+            [HOLT_OP_CONFIGURE] = &holt__op_configure,
+            [HOLT_OP_PAUSE_FOR] = &holt__op_pause_for,
+            [HOLT_OP_FENCE] = &holt__op_fence,
+            [HOLT_OP_PUT] = &holt__op_put,
+            [HOLT_OP_PUT_AT] = &holt__op_put_at,
+            [HOLT_OP_PUT_FOR] = &holt__op_put_for,
+            [HOLT_OP_PUT_BACK_FOR] = &holt__op_put_back_for,
+            [HOLT_OP_PAUSE_TENANT] = &holt__op_pause_tenant,
+            [HOLT_OP_RESERVE] = &holt__op_reserve,
+            [HOLT_OP_ACK] = &holt__op_ack,
+            [HOLT_OP_NACK] = &holt__op_nack,
+            [HOLT_OP_FINISH] = &holt__op_finish,
+            [HOLT_OP_FAIL] = &holt__op_fail,
+            [HOLT_OP_KEEP] = &holt__op_keep,
+            [HOLT_OP_RECALL] = &holt__op_recall,
+            [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
+            [HOLT_OP_REPLY_TO] = &holt__op_reply_to,
+            [HOLT_OP_PROGRESS] = &holt__op_progress,
+            [HOLT_OP_SNOOZE_AT] = &holt__op_snooze_at,
+            [HOLT_OP_SNOOZE_WITHIN] = &holt__op_snooze_within,
+            [HOLT_OP_EXTEND] = &holt__op_extend,
+            [HOLT_OP_PAUSE] = &holt__op_pause,
+            [HOLT_OP_RETRY] = &holt__op_retry,
+            [HOLT_OP_CANCEL] = &holt__op_cancel,
+            [HOLT_OP_PROMOTE] = &holt__op_promote,
+            [HOLT_OP_PUT_BACK] = &holt__op_put_back,
+            [HOLT_OP_REMEMBER] = &holt__op_remember,
+            [HOLT_OP_SKIP_TO] = &holt__op_skip_to},
+    .is_fitting = is_fitting,
+    .due = holt__job_due,
+    .restored = holt__job_restored,
+    .emptying = holt__alarm_clear,
+    .weigh = holt__job_weigh,
+};

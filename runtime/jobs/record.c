@@ -1,0 +1,363 @@
+/* record.c - the bytes of jobs and of ids. No other file knows them.
+ *
+ * A ready job is an item of the queue's tree, so that pop, peek and pairs see it. Its value is the body. Its
+ * key is the rank u8 and the number (seven bytes, big-endian); from version 3 on since_ms u64 follows. Items
+ * written by clusters of version 1 have rank 0, and are taken first. A requeued job (version 4) has `behind`
+ * in place of its number, then eight bytes 0xff, which sort after every since_ms, then requeued_at and its
+ * number (big-endian), and since_ms.
+ *
+ * sides[HOLT__JOBS] maps a job's number (big-endian) to its record; a plain ready job has none. A record:
+ * state u8, rank u8, attempts, attempts_max u32; due_ms, fence, holder, backoff_min_ms, backoff_max_ms u64;
+ * with the flag HAS_TIMES in the state (version 3) since_ms, at_ms u64; with IS_REQUEUED (version 4) behind,
+ * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; with HAS_TENANT (version 4) the
+ * tenant, u8 + bytes; with HAS_HISTORY (version 4) the history, u16 + bytes; with HAS_REPLY (version 4) the
+ * queue for its reply, u16 + bytes; then the body, unless the job is ready.
+ *
+ * sides[HOLT__IDS] maps an id to number, until_ms u64. */
+#include <string.h>
+
+#include "jobs/tenant.h"
+
+enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
+enum { STATE_BITS = 0x07 };
+enum { DELAYED_WITH_LIMIT = 7 }; /* stands in place of the state, from version 5 on */
+enum { TEXTS = 6, ID_BYTES = 16 };
+enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
+
+/* The offsets of a record's fields. Its texts begin at AT_SINCE, AT_BEHIND or AT_END, by its flags. */
+enum {
+  AT_STATE = 0,
+  AT_RANK = 1,
+  AT_ATTEMPTS = 2,
+  AT_ATTEMPTS_MAX = 6,
+  AT_DUE = 10,
+  AT_FENCE = 18,
+  AT_HOLDER = 26,
+  AT_BACKOFF_MIN = 34,
+  AT_BACKOFF_MAX = 42,
+  AT_SINCE = 50,
+  AT_TIME_OF_DAY = 58,
+  AT_BEHIND = 66,
+  AT_REQUEUED_AT = 74,
+  AT_END = 82
+};
+_Static_assert(REQUEUED_PLACE_BYTES - TIMED_PLACE_BYTES + AT_END - AT_BEHIND == HOLT__REQUEUED_BYTES,
+               "the quota knows what a requeued job adds");
+
+static size_t head_bytes_of(uint8_t flags) {
+  return flags & IS_REQUEUED ? AT_END : flags & HAS_TIMES ? AT_BEHIND : AT_SINCE;
+}
+
+uint64_t holt__position_of(const uint8_t bytes[8]) {
+  uint64_t value = 0;
+  for (int i = 0; i < 8; i++) value = value << 8 | bytes[i];
+  return value;
+}
+
+uint8_t holt__rank_of(int64_t priority) {
+  if (priority > HOLT__PRIORITY_MAX) priority = HOLT__PRIORITY_MAX;
+  if (priority < -HOLT__PRIORITY_MAX) priority = -HOLT__PRIORITY_MAX;
+  return (uint8_t)(HOLT__RANK - priority);
+}
+
+/* --- Reading ------------------------------------------------------------------------------------------- */
+
+/* Read a text with its length u16 in front, and move `*at` behind it. False: it does not end before `end`. */
+static inline bool read_text(const uint8_t **at, const uint8_t *end, struct holt_buf *text) {
+  if (end - *at < 2 || end - *at - 2 < holt_get_u16(*at)) return false;
+  *text = holt_buf(*at + 2, holt_get_u16(*at));
+  *at += 2 + text->len;
+  return true;
+}
+
+bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
+  const uint8_t *at = holt_item_value(record).data, *end = at + record->value_len;
+  if (record->key_len != PLACE_BYTES || record->value_len < AT_SINCE) return false;
+  bool has_times = at[AT_STATE] & HAS_TIMES, is_requeued = at[AT_STATE] & IS_REQUEUED;
+  bool has_tenant = at[AT_STATE] & HAS_TENANT, has_history = at[AT_STATE] & HAS_HISTORY;
+  bool has_reply = at[AT_STATE] & HAS_REPLY;
+  if (record->value_len < head_bytes_of(at[AT_STATE])) return false;
+  job->record = job->ready = NULL;
+  job->number = holt__position_of(record->bytes);
+  job->state = at[AT_STATE] & STATE_BITS;
+  job->has_limit = job->state == DELAYED_WITH_LIMIT;
+  if (job->has_limit) job->state = HOLT_JOB_DELAYED;
+  job->rank = at[AT_RANK];
+  job->attempts = holt_get_u32(at + AT_ATTEMPTS);
+  job->attempts_max = holt_get_u32(at + AT_ATTEMPTS_MAX);
+  job->due_ms = holt_get_u64(at + AT_DUE);
+  job->fence = holt_get_u64(at + AT_FENCE);
+  job->holder = holt_get_u64(at + AT_HOLDER);
+  job->backoff_min_ms = holt_get_u64(at + AT_BACKOFF_MIN);
+  job->backoff_max_ms = holt_get_u64(at + AT_BACKOFF_MAX);
+  job->since_ms = has_times ? holt_get_u64(at + AT_SINCE) : 0;
+  job->at_ms = has_times ? holt_get_u64(at + AT_TIME_OF_DAY) : 0;
+  job->behind = is_requeued ? holt_get_u64(at + AT_BEHIND) : 0;
+  job->requeued_at = is_requeued ? holt_get_u64(at + AT_REQUEUED_AT) : 0;
+  at += head_bytes_of(at[AT_STATE]);
+  struct holt_buf *texts[TEXTS] = {&job->key, &job->id, &job->dead, &job->error, &job->traceback, &job->from};
+  for (int i = 0; i < TEXTS; i++)
+    if (!read_text(&at, end, texts[i])) return false;
+  job->tenant = holt_buf(NULL, 0);
+  if (has_tenant) {
+    if (end - at < 1 || end - at - 1 < *at) return false;
+    job->tenant = holt_buf(at + 1, *at);
+    at += 1 + job->tenant.len;
+  }
+  job->written = NULL;
+  job->history = job->reply = holt_buf(NULL, 0);
+  if (has_history && !read_text(&at, end, &job->history)) return false;
+  if (has_reply && !read_text(&at, end, &job->reply)) return false;
+  job->body = holt_buf(at, (size_t)(end - at));
+  return job->state >= HOLT_JOB_READY && job->state < HOLT_JOB_STATES;
+}
+
+static struct holt_item *record_of(const struct holt_tree *records, uint64_t number) {
+  uint8_t place[PLACE_BYTES];
+  holt__position_key(place, number);
+  return holt_tree_get(records, holt_buf(place, sizeof place));
+}
+
+uint64_t holt__job_item_place(const struct holt_item *item) {
+  return holt__position_of(item->bytes) << 8 >> 8;
+}
+
+static uint64_t number_of(const struct holt_item *ready) {
+  return ready->key_len == REQUEUED_PLACE_BYTES ? holt__position_of(ready->bytes + REQUEUED_NUMBER_AT)
+                                                : holt__job_item_place(ready);
+}
+
+struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const struct holt__job *job) {
+  bool is_requeued = job->requeued_at != 0;
+  size_t len = is_requeued ? REQUEUED_PLACE_BYTES : job->since_ms != 0 ? TIMED_PLACE_BYTES : PLACE_BYTES;
+  holt__position_key(out, is_requeued ? job->behind : job->number);
+  out[0] = job->rank;
+  if (is_requeued) {
+    memset(out + PLACE_BYTES, 0xff, 8);
+    holt__position_key(out + TIMED_PLACE_BYTES, job->requeued_at);
+    holt__position_key(out + REQUEUED_NUMBER_AT, job->number);
+  }
+  if (len > PLACE_BYTES) holt_put_u64(out + len - 8, job->since_ms);
+  return holt_buf(out, len);
+}
+
+/* Complete a job by what its ready item has. */
+static void add_ready(const struct holt_item *ready, struct holt__job *job) {
+  job->state = HOLT_JOB_READY;
+  job->rank = ready->bytes[0];
+  job->body = holt_item_value(ready);
+  if (ready->key_len >= TIMED_PLACE_BYTES) job->since_ms = holt_get_u64(ready->bytes + ready->key_len - 8);
+}
+
+bool holt__job_read_ready(const struct holt_tree *records, const struct holt_item *ready,
+                          struct holt__job *job) {
+  if (ready->key_len < PLACE_BYTES) return false;
+  *job = (struct holt__job){.number = number_of(ready)};
+  const struct holt_item *record = record_of(records, job->number);
+  if (record && !holt__job_read(record, job)) return false;
+  add_ready(ready, job);
+  return true;
+}
+
+bool holt__job_load(const struct holt_object *queue, uint64_t number, struct holt__job *job) {
+  struct holt_item *record = record_of(&queue->sides[HOLT__JOBS], number);
+  if (!record || !holt__job_read(record, job)) {
+    *job = (struct holt__job){.number = number};
+    return false;
+  }
+  job->record = holt_item_hold(record);
+  return true;
+}
+
+void holt__job_load_ready(const struct holt_object *queue, struct holt_item *ready, struct holt__job *job) {
+  holt__job_load(queue, number_of(ready), job);
+  add_ready(ready, job);
+  job->ready = holt_item_hold(ready);
+}
+
+void holt__job_close(struct holt__job *job) {
+  holt_item_drop(job->record);
+  holt_item_drop(job->ready);
+  holt_item_drop(job->written);
+  job->record = job->ready = job->written = NULL;
+}
+
+/* --- Finding ------------------------------------------------------------------------------------------- */
+
+static void seek(struct holt_cursor *cursor, const struct holt_tree *tree, int rank, uint64_t number) {
+  uint8_t place[PLACE_BYTES];
+  holt__position_key(place, number);
+  place[0] = (uint8_t)rank;
+  holt_cursor_seek(cursor, tree, holt_buf(place, sizeof place));
+}
+
+void holt__job_seek_after(struct holt_cursor *cursor, const struct holt_tree *tree,
+                          const struct holt_item *ready) {
+  uint8_t next[REQUEUED_PLACE_BYTES + 1] = {0};
+  size_t len = ready->key_len < REQUEUED_PLACE_BYTES ? ready->key_len : REQUEUED_PLACE_BYTES;
+  memcpy(next, ready->bytes, len);
+  holt_cursor_seek(cursor, tree, holt_buf(next, len + 1));
+}
+
+struct holt_item *holt__job_requeued_item(const struct holt_tree *tree, const struct holt__job *job) {
+  uint8_t key[REQUEUED_PLACE_BYTES];
+  return job->requeued_at != 0 ? holt_tree_get(tree, holt__job_ready_key(key, job)) : NULL;
+}
+
+bool holt__job_seek_rank(struct holt_cursor *cursor, const struct holt_tree *tree, int *rank) {
+  if (*rank > UINT8_MAX) return false;
+  seek(cursor, tree, *rank, 0);
+  struct holt_cursor ahead = *cursor;
+  const struct holt_item *first = holt_cursor_next(&ahead);
+  if (first) *rank = first->bytes[0];
+  return first != NULL;
+}
+
+/* A plain job has no record that names its rank: look in each rank that has jobs. */
+static struct holt_item *find_ready(const struct holt_object *queue, uint64_t number) {
+  struct holt__job job;
+  const struct holt_item *record = record_of(&queue->sides[HOLT__JOBS], number);
+  if (record && holt__job_read(record, &job) && job.requeued_at != 0)
+    return holt__job_requeued_item(&queue->tree, &job);
+  struct holt_cursor cursor;
+  for (int rank = 0; holt__job_seek_rank(&cursor, &queue->tree, &rank); rank++) {
+    seek(&cursor, &queue->tree, rank, number);
+    struct holt_item *ready = holt_cursor_next(&cursor);
+    if (ready && number_of(ready) == number) return ready;
+  }
+  return NULL;
+}
+
+bool holt__job_find(const struct holt_object *queue, struct holt_buf id, uint64_t number,
+                    struct holt__job *job) {
+  struct holt__id known;
+  bool is_known = holt__id_load(queue, id, &known);
+  if (!is_known || !holt__id_has_job(queue, id, known)) known.number = holt__index_letter(queue, id);
+  bool is_by_id = is_known || known.number != HOLT_JOB_NONE;
+  if (is_by_id) number = known.number;
+  struct holt_item *ready = find_ready(queue, number);
+  if (ready)
+    holt__job_load_ready(queue, ready, job);
+  else if (!holt__job_load(queue, number, job))
+    return false;
+  return is_by_id || id.len == 0 || job->id.len == 0;
+}
+
+/* --- Writing ------------------------------------------------------------------------------------------- */
+
+static void count_out(struct holt__run *run, struct holt_object *queue, const struct holt_item *record) {
+  struct holt__job stored;
+  if (record && holt__job_read(record, &stored)) holt__index_record(run->c, queue, &stored, -1);
+}
+
+uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text) {
+  holt_put_u16(at, (uint16_t)text.len);
+  if (text.len > 0) memcpy(at + 2, text.data, text.len);
+  return at + 2 + text.len;
+}
+
+static void write_record(struct holt_writer *out, const struct holt__job *job) {
+  bool is_requeued = job->requeued_at != 0, has_times = is_requeued || job->since_ms != 0 || job->at_ms != 0;
+  uint8_t flags = (has_times ? HAS_TIMES : 0) | (is_requeued ? IS_REQUEUED : 0);
+  struct holt_buf texts[TEXTS] = {job->key, job->id, job->dead, job->error, job->traceback, job->from};
+  size_t head_bytes = head_bytes_of(flags), text_bytes = 0;
+  size_t body_bytes = job->state != HOLT_JOB_READY ? job->body.len : 0;
+  for (int i = 0; i < TEXTS; i++) text_bytes += 2 + texts[i].len;
+  if (job->tenant.len > 0) {
+    flags |= HAS_TENANT;
+    text_bytes += 1 + job->tenant.len;
+  }
+  if (job->history.len > 0) {
+    flags |= HAS_HISTORY;
+    text_bytes += 2 + job->history.len;
+  }
+  if (job->reply.len > 0) {
+    flags |= HAS_REPLY;
+    text_bytes += 2 + job->reply.len;
+  }
+  uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
+  bool is_timed = job->state == HOLT_JOB_DELAYED && job->at_ms != 0;
+  at[AT_STATE] = (job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state) | flags;
+  at[AT_RANK] = job->rank;
+  holt_put_u32(at + AT_ATTEMPTS, job->attempts);
+  holt_put_u32(at + AT_ATTEMPTS_MAX, job->attempts_max);
+  holt_put_u64(at + AT_DUE, job->due_ms);
+  holt_put_u64(at + AT_FENCE, job->fence);
+  holt_put_u64(at + AT_HOLDER, job->holder);
+  holt_put_u64(at + AT_BACKOFF_MIN, job->backoff_min_ms);
+  holt_put_u64(at + AT_BACKOFF_MAX, job->backoff_max_ms);
+  if (has_times) {
+    holt_put_u64(at + AT_SINCE, job->since_ms);
+    holt_put_u64(at + AT_TIME_OF_DAY, job->at_ms);
+  }
+  if (is_requeued) {
+    holt_put_u64(at + AT_BEHIND, job->behind);
+    holt_put_u64(at + AT_REQUEUED_AT, job->requeued_at);
+  }
+  at += head_bytes;
+  for (int i = 0; i < TEXTS; i++) at = holt__job_put_text(at, texts[i]);
+  if (job->tenant.len > 0) {
+    *at++ = (uint8_t)job->tenant.len;
+    at = (uint8_t *)memcpy(at, job->tenant.data, job->tenant.len) + job->tenant.len;
+  }
+  if (job->history.len > 0) at = holt__job_put_text(at, job->history);
+  if (job->reply.len > 0) at = holt__job_put_text(at, job->reply);
+  if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
+}
+
+void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  HOLT_ASSERT(run->c->version >= 3 || (job->since_ms == 0 && job->at_ms == 0));
+  HOLT_ASSERT(job->requeued_at == 0 || job->state == HOLT_JOB_READY);
+  struct holt_writer out = {0};
+  uint8_t place[PLACE_BYTES];
+  holt__position_key(place, job->number);
+  write_record(&out, job);
+  count_out(run, queue, job->record);
+  holt__index_record(run->c, queue, job, 1);
+  holt__run_side_put(run, queue, HOLT__JOBS, holt_buf(place, sizeof place), holt_buf(out.data, out.len));
+  holt_writer_free(&out);
+  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, job);
+}
+
+void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  if (!job->record) return;
+  count_out(run, queue, job->record);
+  holt__run_side_take(run, queue, HOLT__JOBS, holt_item_key(job->record));
+  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, NULL);
+}
+
+void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  uint8_t room[REQUEUED_PLACE_BYTES];
+  struct holt_buf key = holt__job_ready_key(room, job);
+  if (run->c->version == 1) room[0] = 0;
+  if (job->tenant.len == 0) holt__turn_join(run, queue, job->tenant, key);
+  holt__run_put(run, queue, key, job->body);
+}
+
+void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  struct holt_buf key = holt_item_key(job->ready);
+  holt__run_take(run, queue, key, HOLT_CHANGE_REMOVE);
+  if (job->tenant.len == 0) holt__turn_leave(run, queue, job->tenant, key, job->state == HOLT_JOB_LEASED);
+}
+
+/* --- Ids ----------------------------------------------------------------------------------------------- */
+
+bool holt__id_read(const struct holt_item *item, struct holt__id *out) {
+  *out = (struct holt__id){.number = HOLT_JOB_NONE};
+  if (!item || item->value_len != ID_BYTES) return false;
+  out->number = holt_get_u64(holt_item_value(item).data);
+  out->until_ms = holt_get_u64(holt_item_value(item).data + 8);
+  return true;
+}
+
+bool holt__id_load(const struct holt_object *queue, struct holt_buf id, struct holt__id *out) {
+  return holt__id_read(id.len > 0 ? holt_tree_get(&queue->sides[HOLT__IDS], id) : NULL, out);
+}
+
+void holt__id_store(struct holt__run *run, struct holt_object *queue, struct holt_buf id,
+                    struct holt__id known) {
+  uint8_t value[ID_BYTES];
+  holt_put_u64(value, known.number);
+  holt_put_u64(value + 8, known.until_ms);
+  holt__run_side_put(run, queue, HOLT__IDS, id, holt_buf(value, sizeof value));
+}

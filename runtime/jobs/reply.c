@@ -1,0 +1,71 @@
+/* reply.c - a job reports its end to another queue. From version 4 on.
+ *
+ * The entry of the log that ends the job pushes the reply: a map in canonical MessagePack with `id`, `queue`
+ * and `state`, and with `error` and `result` if there are any.
+ *
+ * - The state is full: the reply loses its result, and is pushed all the same.
+ * - The queue was destroyed, or an import has not brought it: it begins anew.
+ * - An object of another kind has taken its name: there is no reply. */
+#include "base/utf8.h"
+#include "jobs/jobs_impl.h"
+
+enum { FIXMAP = 0x80, FIXSTR = 0xa0, FIXSTR_MAX = 31, BIN8 = 0xc4, STR8 = 0xd9 }; /* BIN16, STR16 follow */
+
+/* `text` has at most 65,535 bytes. */
+static void pack_text(struct holt_writer *out, struct holt_buf text) {
+  bool is_utf8 = holt_utf8_is_valid(text.data, text.len), is_long = text.len > UINT8_MAX;
+  if (is_utf8 && text.len <= FIXSTR_MAX) {
+    holt_write_u8(out, (uint8_t)(FIXSTR | text.len));
+  } else {
+    holt_write_u8(out, (uint8_t)((is_utf8 ? STR8 : BIN8) + is_long));
+    if (is_long) holt_write_u8(out, (uint8_t)(text.len >> 8));
+    holt_write_u8(out, (uint8_t)text.len);
+  }
+  holt_write_bytes(out, text.data, text.len);
+}
+
+static void pack_field(struct holt_writer *out, const char *name, struct holt_buf text) {
+  pack_text(out, holt_buf_text(name));
+  pack_text(out, text);
+}
+
+static void pack_reply(struct holt_writer *out, const char *queue, const struct holt_job_result *result) {
+  holt_write_u8(out, (uint8_t)(FIXMAP | (3 + (result->error.len > 0) + (result->value.len > 0))));
+  pack_field(out, "id", result->id);
+  if (result->error.len > 0) pack_field(out, "error", result->error);
+  pack_field(out, "queue", holt_buf_text(queue));
+  pack_field(out, "state", holt_buf_text(result->state == HOLT_JOB_DONE ? "done" : "failed"));
+  if (result->value.len == 0) return;
+  pack_text(out, holt_buf_text("result"));
+  holt_write_bytes(out, result->value.data, result->value.len);
+}
+
+void holt__reply_send(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job,
+                      struct holt_job_result result) {
+  static const uint8_t CODECS[] = {HOLT_REPLY_KEY_CODEC, HOLT_REPLY_VALUE_CODEC};
+  if (job->reply.len == 0) return;
+  struct holt_buf options = holt_buf(CODECS, sizeof CODECS);
+  struct holt_object *replies = holt__other_queue(run, queue, job->reply, &options);
+  if (!replies) return;
+  uint8_t digits[20];
+  result.id = job->id.len > 0 ? job->id : holt_buf(digits, holt__write_digits(digits, job->number));
+  result = holt__result_trim(run->c, result);
+  struct holt_writer body = {0};
+  pack_reply(&body, queue->name, &result);
+  struct holt__job reply = {
+      .number = holt__job_number(run, replies), .rank = HOLT__RANK, .body = holt_buf(body.data, body.len)};
+  holt__job_admit(run, replies, &reply);
+  holt_writer_free(&body);
+}
+
+static void reply_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  bool is_done = holt__job_find(queue, holt_buf(NULL, 0), queue->tail - 1, &job) && run->was_done;
+  job.reply = op->texts[0];
+  if (is_done) holt__job_store(run, queue, &job);
+  holt__job_close(&job);
+  holt__run_answer(run, is_done, NULL);
+}
+
+const struct holt__op_type holt__op_reply_to = {
+    {.name = "reply_to", .op = HOLT_OP_REPLY_TO, .texts = 1, .version = 4}, reply_to};

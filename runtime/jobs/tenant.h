@@ -1,0 +1,72 @@
+/* tenant.h - tenants (tenant.c) and their lines (turn.c), for the other files of a queue. */
+#ifndef HOLT_JOBS_TENANT_H
+#define HOLT_JOBS_TENANT_H
+
+#include <string.h>
+
+#include "jobs/jobs_impl.h"
+
+/* The first byte of a key in sides[HOLT__MORE], and of the deadline of that item. */
+enum { HOLT__TENANT_PAUSE = 'p', HOLT__TENANT = 't', HOLT__ROTATION = 'u' };
+/* Places in tallies: the ready jobs that the limits of their tenants hold back; the paused tenants. */
+enum { HOLT__HELD_BACK = HOLT_TALLIES - 2, HOLT__PAUSED_TENANTS };
+enum { HOLT__TENANT_KEY_HEAD = 2, HOLT__TENANT_KEY_MAX = HOLT__TENANT_KEY_HEAD + HOLT_JOB_TENANT_MAX + 255 };
+
+/* `first`, the tenant with its length u8 in front, and `rest`. */
+static inline struct holt_buf holt__tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], uint8_t first,
+                                               struct holt_buf tenant, struct holt_buf rest) {
+  size_t len = HOLT__TENANT_KEY_HEAD + tenant.len;
+  HOLT_ASSERT(tenant.len <= HOLT_JOB_TENANT_MAX && len + rest.len <= HOLT__TENANT_KEY_MAX);
+  out[0] = first;
+  out[1] = (uint8_t)tenant.len;
+  if (tenant.len > 0) memcpy(out + HOLT__TENANT_KEY_HEAD, tenant.data, tenant.len);
+  if (rest.len > 0) memcpy(out + len, rest.data, rest.len);
+  return holt_buf(out, len + rest.len);
+}
+
+/* --- turn.c ---------------------------------------------------------------------------------------- */
+
+/* The place of a line in the rotation. */
+struct holt__turn {
+  uint64_t number; /* 0: none */
+  uint8_t rank;
+};
+
+/* A job is about to enter the queue's tree, or has left it. `tenant` is empty for a plain job. */
+void holt__turn_join(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
+                     struct holt_buf ready_key);
+void holt__turn_leave(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
+                      struct holt_buf ready_key, bool is_served);
+/* That of the tenant's line with the highest priority. */
+struct holt__turn holt__turn_of(const struct holt_object *queue, struct holt_buf tenant);
+/* Put a tenant into the rotation at that place, or take it out. */
+void holt__turn_rotate(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
+                       struct holt__turn turn, bool is_in);
+/* Whether any tenant has a ready job. */
+bool holt__turn_has_rounds(const struct holt_object *queue);
+/* The ready item that a reserve gets, borrowed; NULL: none. */
+struct holt_item *holt__turn_next(const struct holt_object *queue);
+
+/* --- tenant.c -------------------------------------------------------------------------------------- */
+
+/* The record of a tenant's job changes from `before`, which is NULL for a new job, to `after`, which is NULL
+ * for a job that leaves. The job is not in the queue's tree, unless it is ready in both. */
+void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const struct holt_item *before,
+                       const struct holt__job *after);
+/* The stored limits of tenants have changed. */
+void holt__tenants_review(struct holt__run *run, struct holt_object *queue);
+/* The queue was cleared: put back the pauses of `side`, which is what sides[HOLT__MORE] was before. */
+void holt__tenants_keep_pauses(struct holt__run *run, struct holt_object *queue,
+                               const struct holt_tree *side);
+/* What a new job adds for its tenant at most, if an item costs so much beside its bytes. `queue` may be NULL.
+ */
+uint64_t holt__tenant_growth(const struct holt_object *queue, struct holt_buf tenant, uint64_t item_bytes);
+/* The handlers of the kind. False: the deadline is not of this file. */
+bool holt__tenant_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
+void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue,
+                           const struct holt_item *item);
+
+extern const struct holt__op_type holt__op_pause_tenant;
+extern const struct holt__op_type holt__op_put_for, holt__op_put_back_for; /* work.c, steer.c */
+
+#endif /* HOLT_JOBS_TENANT_H */

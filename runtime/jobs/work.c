@@ -1,0 +1,252 @@
+/* work.c - the operations of producers and workers: put, reserve, ack, nack, extend, progress. */
+#include <string.h>
+
+#include "jobs/tenant.h"
+
+enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
+
+/* The number u64; then the id, if the queue has given one. */
+static void answer_put(struct holt__run *run, const struct holt__job *job) {
+  uint8_t bytes[8 + HOLT__ALIAS_BYTES];
+  size_t alias_bytes = job->id.data == job->alias ? job->id.len : 0;
+  holt_put_u64(bytes, job->number);
+  memcpy(bytes + 8, job->alias, alias_bytes);
+  holt__run_answer_bytes(run, true, holt_buf(bytes, 8 + alias_bytes));
+}
+
+/* The first number of the operation is a delay, or for HOLT_OP_PUT_AT a time of day. */
+static void put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
+                          .key = op->texts[0],
+                          .id = op->texts[1],
+                          .tenant = op->texts[2],
+                          .at_ms = op->numbers[3],
+                          .body = op->value};
+  if (holt__id_is_duplicate(queue, run->c->version, job.id, &job.number)) {
+    holt__job_answer(run, false, job.number);
+    return;
+  }
+  holt__id_claim(run, queue, job.id);
+  job.number = holt__job_number(run, queue);
+  if (op->op == HOLT_OP_PUT_AT)
+    job.at_ms = op->numbers[0];
+  else if (op->numbers[0] > 0)
+    job.due_ms = holt__job_after(run, op->numbers[0]);
+  if (job.id.len > 0)
+    holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
+  holt__flow_put(queue);
+  holt__job_admit(run, queue, &job);
+  answer_put(run, &job);
+}
+
+/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
+ * from, error, traceback; then the body. From version 4 on, HOLT_JOB_FLAGS may stand in place of the rank. A
+ * worker of that version gets the tenant as a further text. */
+static void answer_job(struct holt__run *run, const struct holt__job *job, bool knows_tenants, bool is_kept) {
+  bool has_tenant = knows_tenants && job->tenant.len > 0;
+  uint8_t flags = (has_tenant ? HOLT_JOB_HAS_TENANT : 0) | (is_kept ? HOLT_JOB_IS_KEPT : 0);
+  struct holt_writer out = {0};
+  struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
+  size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
+  for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) len += 2 + texts[i].len;
+  uint8_t *at = holt_writer_grow(&out, len);
+  holt_put_u64(at, job->number);
+  holt_put_u64(at + 8, job->fence);
+  holt_put_u32(at + 16, job->attempts);
+  at[20] = flags ? HOLT_JOB_FLAGS | flags : job->rank;
+  at += ANSWER_HEAD_BYTES;
+  for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) at = holt__job_put_text(at, texts[i]);
+  if (has_tenant) at = holt__job_put_text(at, job->tenant);
+  run->leased_bytes += len;
+  if (job->body.len > 0) memcpy(at, job->body.data, job->body.len);
+  holt__run_answer_bytes(run, true, holt_buf(out.data, out.len));
+  holt_writer_free(&out);
+}
+
+/* A worker that reserves several jobs in one command cannot know whose turn it is, and so their size. */
+static bool fits_answer(const struct holt__run *run, const struct holt_item *ready) {
+  return run->leased_bytes == 0 || run->leased_bytes + ready->value_len <= LEASED_BYTES_MAX ||
+         run->c->version < 4;
+}
+
+static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_item *first = holt__turn_next(queue);
+  if (first && !fits_answer(run, first)) first = NULL;
+  if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
+  struct holt__job job;
+  holt__job_load_ready(queue, first, &job);
+  holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
+  job.state = HOLT_JOB_LEASED;
+  job.requeued_at = 0;
+  job.attempts++;
+  job.fence = holt__fence_next(run);
+  job.due_ms = holt__job_after(run, op->numbers[0]);
+  job.attempts_max = (uint32_t)op->numbers[1];
+  job.backoff_min_ms = op->numbers[2];
+  job.backoff_max_ms = op->numbers[3];
+  job.holder = op->numbers[5];
+  job.dead = op->texts[0];
+  holt__history_begin(run, &job);
+  bool is_kept = job.reply.len > 0 || holt__result_is_kept(queue);
+  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, is_kept);
+  holt__job_withdraw(run, queue, &job);
+  holt__job_store(run, queue, &job);
+  holt__job_arm(run->c, queue, &job);
+  holt__job_close(&job);
+}
+
+/* Load a job, and return whether it has the lease with this fence. Close it either way. */
+static bool load_leased(const struct holt_object *queue, uint64_t number, uint64_t fence,
+                        struct holt__job *job) {
+  return holt__job_load(queue, number, job) && job->state == HOLT_JOB_LEASED && job->fence == fence;
+}
+
+bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence) {
+  if (!queue || queue->kind != HOLT_KIND_QUEUE || number.len != 8) return false;
+  struct holt__job job;
+  bool is_leased = load_leased(queue, holt_get_u64(number.data), fence, &job);
+  holt__job_close(&job);
+  return is_leased;
+}
+
+/* The job that the operation names, if its lease is still valid; its deadline is removed. Otherwise answers
+ * REFUSED. */
+static bool take_lease(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
+                       struct holt__job *job) {
+  bool is_held = load_leased(queue, op->numbers[0], op->numbers[1], job);
+  if (is_held)
+    holt__job_disarm(run->c, queue, job);
+  else
+    holt__job_close(job);
+  holt__run_answer(run, is_held, NULL);
+  return is_held;
+}
+
+static void ack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  if (job.fence > run->c->version_3_at) /* no lease follows this one, so the fence names the job */
+    holt__grants_add(&run->c->fences.jobs, (struct holt__grant){job.fence, job.fence});
+  struct holt_job_result result = {.state = HOLT_JOB_DONE, .value = op->value, .error = op->texts[0]};
+  holt__flow_ran(run->c, queue, &job);
+  holt__flow_finished(run->c, queue);
+  holt__result_report(run, queue, &job, result);
+  holt__job_consume(run, queue, &job);
+  holt__job_close(&job);
+}
+
+static uint64_t backoff_ms(const struct holt__job *job) {
+  uint64_t max_ms = job->backoff_max_ms < HOLT__FAR_MS ? job->backoff_max_ms : HOLT__FAR_MS;
+  uint64_t delay_ms = job->backoff_min_ms;
+  for (uint32_t i = 1; i < job->attempts && delay_ms > 0 && delay_ms < max_ms; i++) delay_ms *= 2;
+  return delay_ms < max_ms ? delay_ms : max_ms;
+}
+
+static void nack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  uint64_t delay_ms = op->numbers[3] & HOLT_NACK_BACKOFF ? backoff_ms(&job) : op->numbers[2];
+  bool was_tried = !(op->numbers[3] & HOLT_NACK_UNTRIED);
+  if (!was_tried) {
+    job.attempts--;
+  } else {
+    job.error = op->texts[0];
+    job.traceback = op->texts[1];
+  }
+  holt__job_come_again(run, queue, &job, was_tried, delay_ms);
+  holt__job_close(&job);
+}
+
+static void snooze_at(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  job.attempts--;
+  job.at_ms = op->numbers[2];
+  job.has_limit = op->op == HOLT_OP_SNOOZE_WITHIN && job.at_ms != 0;
+  holt__job_come_again(run, queue, &job, false, job.has_limit ? op->numbers[3] : 0);
+  holt__job_close(&job);
+}
+
+/* If an object of another kind has the name of the dead letter queue, the job is tried again. */
+static void fail(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  job.error = op->texts[0];
+  job.traceback = op->texts[1];
+  job.attempts_max = job.attempts;
+  if (job.dead.len == 0) job.dead = op->texts[2];
+  holt__job_come_again(run, queue, &job, true, backoff_ms(&job));
+  holt__job_close(&job);
+}
+
+static void extend(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  job.due_ms = holt__job_after(run, op->numbers[2]);
+  holt__job_store(run, queue, &job);
+  holt__job_arm(run->c, queue, &job);
+  holt__job_close(&job);
+}
+
+static void progress(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  bool is_held = load_leased(queue, op->numbers[0], op->numbers[1], &job);
+  job.attempts = 1;
+  job.error.len = job.traceback.len = 0;
+  if (is_held) holt__job_store(run, queue, &job);
+  holt__job_close(&job);
+  holt__run_answer(run, is_held, NULL);
+}
+
+const struct holt__op_type holt__op_put = {{.name = "put",
+                                            .op = HOLT_OP_PUT,
+                                            .fields = HOLT_HAS_VALUE,
+                                            .numbers = 3,
+                                            .texts = 2,
+                                            .version = 2,
+                                            .result = HOLT_RESULT_BYTES},
+                                           put};
+const struct holt__op_type holt__op_put_at = {{.name = "put_at",
+                                               .op = HOLT_OP_PUT_AT,
+                                               .fields = HOLT_HAS_VALUE,
+                                               .numbers = 3,
+                                               .texts = 2,
+                                               .version = 3,
+                                               .result = HOLT_RESULT_BYTES},
+                                              put};
+const struct holt__op_type holt__op_put_for = {{.name = "put_for",
+                                                .op = HOLT_OP_PUT_FOR,
+                                                .fields = HOLT_HAS_VALUE,
+                                                .numbers = 4,
+                                                .texts = 3,
+                                                .version = 4,
+                                                .result = HOLT_RESULT_BYTES},
+                                               put};
+const struct holt__op_type holt__op_reserve = {{.name = "reserve",
+                                                .op = HOLT_OP_RESERVE,
+                                                .numbers = 6,
+                                                .texts = 1,
+                                                .version = 2,
+                                                .result = HOLT_RESULT_BYTES},
+                                               reserve};
+const struct holt__op_type holt__op_ack = {{.name = "ack", .op = HOLT_OP_ACK, .numbers = 2, .version = 2},
+                                           ack};
+const struct holt__op_type holt__op_finish = {{.name = "finish",
+                                               .op = HOLT_OP_FINISH,
+                                               .fields = HOLT_HAS_VALUE,
+                                               .numbers = 2,
+                                               .texts = 1,
+                                               .version = 4},
+                                              ack};
+const struct holt__op_type holt__op_fail = {
+    {.name = "fail", .op = HOLT_OP_FAIL, .numbers = 2, .texts = 3, .version = 4}, fail};
+const struct holt__op_type holt__op_nack = {
+    {.name = "nack", .op = HOLT_OP_NACK, .numbers = 4, .texts = 2, .version = 2}, nack};
+const struct holt__op_type holt__op_extend = {
+    {.name = "extend", .op = HOLT_OP_EXTEND, .numbers = 3, .version = 2}, extend};
+const struct holt__op_type holt__op_progress = {
+    {.name = "progress", .op = HOLT_OP_PROGRESS, .numbers = 2, .version = 4}, progress};
+const struct holt__op_type holt__op_snooze_at = {
+    {.name = "snooze_at", .op = HOLT_OP_SNOOZE_AT, .numbers = 3, .version = 4}, snooze_at};
+const struct holt__op_type holt__op_snooze_within = {
+    {.name = "snooze_within", .op = HOLT_OP_SNOOZE_WITHIN, .numbers = 4, .version = 5}, snooze_at};

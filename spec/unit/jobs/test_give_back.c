@@ -1,0 +1,77 @@
+/* Giving back the jobs of a reserve from a digest. spec/cluster/health_spec.lua shows it in a cluster. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/err.h"
+#include "base/rand.h"
+#include "collections/collections.h"
+#include "jobs/give_back.h"
+
+static struct holt_buf bytes_of(const struct holt_writer *writer) {
+  return holt_buf(writer->data, writer->len);
+}
+
+/* The operation `first`, and then two reserves of 700 ms. */
+static struct holt_writer command_with(uint8_t first) {
+  struct holt_writer out = {0};
+  struct holt_command command;
+  struct holt_op_args args = {.numbers = {700}};
+  holt_command_begin(&command, &out, false);
+  holt_command_object(&command, HOLT_KIND_QUEUE, "mail", holt_buf(NULL, 0));
+  holt_command_op_args(&command, 0, first, &args);
+  for (int i = 0; i < 2; i++) holt_command_op_args(&command, 0, HOLT_OP_RESERVE, &args);
+  holt_command_end(&command);
+  return out;
+}
+
+static void only_a_reserve_with_at_most_an_ack_is_given_back(void **state) {
+  (void)state;
+  struct holt_writer with_ack = command_with(HOLT_OP_ACK), with_put = command_with(HOLT_OP_PUT);
+  assert_int_equal(holt_reserve_lease_ms(bytes_of(&with_ack)), 700);
+  assert_int_equal(holt_reserve_lease_ms(bytes_of(&with_put)), 0);
+  holt_writer_free(&with_ack);
+  holt_writer_free(&with_put);
+}
+
+static void check_answer(const struct holt_give_back *back, bool is_acknowledged) {
+  struct holt_answer answer;
+  struct holt_result result;
+  assert_int_equal(holt_answer_read(&answer, bytes_of(&back->answer)), 0);
+  for (int i = 0; i < 3; i++) {
+    assert_int_equal(holt_answer_next(&answer, &result), 0);
+    assert_int_equal(result.is_done, i == 0 && is_acknowledged);
+  }
+}
+
+static void a_random_digest_is_refused_or_leaves_the_caller_no_job(void **state) {
+  (void)state;
+  struct holt_writer reserve = command_with(HOLT_OP_ACK);
+  struct holt_rand rand;
+  holt_rand_seed(&rand, 1);
+  for (int round = 0; round < 20000; round++) {
+    uint8_t digest[70];
+    struct holt_give_back back;
+    for (size_t i = 0; i < sizeof digest; i++) digest[i] = (uint8_t)(holt_rand_below(&rand, 3) * 127);
+    size_t len = 1 + holt_rand_below(&rand, sizeof digest);
+    int rc = holt_reserve_give_back(bytes_of(&reserve), holt_buf(digest, len), &back);
+    assert_int_equal(rc, len == 51 ? 0 : HOLT_EPROTOCOL);
+    if (rc != 0) continue;
+    assert_int_equal(back.command.len > 0, digest[17] != 0 || digest[34] != 0);
+    check_answer(&back, digest[0] != 0);
+    holt_writer_free(&back.command);
+    holt_writer_free(&back.answer);
+  }
+  holt_writer_free(&reserve);
+}
+
+int main(void) {
+  const struct CMUnitTest tests[] = {
+      cmocka_unit_test(only_a_reserve_with_at_most_an_ack_is_given_back),
+      cmocka_unit_test(a_random_digest_is_refused_or_leaves_the_caller_no_job),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,164 @@
+/* Random operations of every feature of jobs: a member that loads a snapshot goes on like one that replays
+ * the log, no job is stuck, and a queue that is worked off leaves nothing behind. */
+#include "base/rand.h"
+#include "collections/quota.h"
+#include "collections/replica.h"
+
+enum { SEEDS = 10, STEPS = 1500, LEASES = 4, FAR_MS = 100000 };
+
+struct mix {
+  struct holt_rand rand;
+  struct replica replayed, loaded;
+  struct lease {
+    const char *queue;
+    uint64_t number, fence, revision, due_ms;
+  } leases[LEASES];
+};
+
+static const char *const QUEUES[] = {"q", "q", "q", "dead"};
+static const char *const TENANTS[] = {"", "", "a", "b", "ab"};
+static const char *const KEYS[] = {"", "", "", "k", "l"};
+static const char *const IDS[] = {"", "", "", "", "", "x", "2", "5", "9", "20", "holt.job.5", "holt.job.9"};
+
+#define BELOW(n)    holt_rand_below(&m->rand, n)
+#define ONE_OF(all) holt_buf_text((all)[BELOW(sizeof(all) / sizeof(all)[0])])
+
+static void assert_same(const struct mix *m) {
+  assert_int_equal(holt_collections_hash(m->loaded.c), holt_collections_hash(m->replayed.c));
+  assert_int_equal(holt_collections_bytes(m->loaded.c), holt_collections_bytes(m->replayed.c));
+  assert_int_equal(holt_collections_due_ms(m->loaded.c), holt_collections_due_ms(m->replayed.c));
+  assert_int_equal(holt_collections_limit_ms(m->loaded.c), holt_collections_limit_ms(m->replayed.c));
+  const struct holt_object *loaded = holt_collections_find(m->loaded.c, "q");
+  const struct holt_object *replayed = holt_collections_find(m->replayed.c, "q");
+  if (loaded) assert_int_equal(holt_queue_available(loaded), holt_queue_available(replayed));
+}
+
+static struct holt_result run(struct mix *m, const char *queue, uint8_t op, struct holt_op_args args,
+                              uint8_t more) {
+  replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, op, &args, more, &args);
+  struct holt_result result = replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, op, &args, more, &args);
+  assert_same(m);
+  return result;
+}
+
+static void pass(struct mix *m, uint64_t ms) {
+  replica_pass(&m->loaded, ms);
+  replica_pass(&m->replayed, ms);
+  holt_collections_ring(m->loaded.c, m->loaded.revision, ms * 3);
+  holt_collections_ring(m->replayed.c, m->replayed.revision, ms * 3);
+  assert_same(m);
+}
+
+static void load(struct mix *m) {
+  holt_collections_free(m->loaded.c);
+  m->loaded.c = replica_copy(m->replayed.c);
+  holt_collections_stand(m->loaded.c, m->replayed.revision, m->replayed.now_ms);
+  holt_collections_set_quota(m->loaded.c, holt_collections_quota(m->replayed.c));
+  assert_same(m);
+}
+
+static void put_with_reply(struct mix *m, const char *queue, struct holt_op_args args) {
+  struct holt_op_args reply = {.texts = {ONE_OF(QUEUES)}};
+  replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
+  replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
+  assert_same(m);
+}
+
+static void produce(struct mix *m, const char *queue) {
+  uint64_t priority = BELOW(4) == 0, delay_ms = BELOW(5) == 0 ? BELOW(300) : 0;
+  struct holt_op_args args = {.value = holt_buf_text("body"), .texts = {ONE_OF(KEYS), ONE_OF(IDS)}};
+  bool is_back = BELOW(8) == 0;
+  args.numbers[1] = priority;
+  args.numbers[2] = is_back ? BELOW(2) : BELOW(2) * 400;
+  args.numbers[is_back ? 3 : 0] = delay_ms;
+  args.texts[is_back ? 5 : 2] = ONE_OF(TENANTS);
+  if (is_back)
+    run(m, queue, HOLT_OP_PUT_BACK_FOR, args, HOLT_OP_RECALL);
+  else if (BELOW(4) == 0)
+    run(m, queue, HOLT_OP_PUSH, args, 0);
+  else if (BELOW(3) == 0)
+    put_with_reply(m, queue, args);
+  else
+    run(m, queue, HOLT_OP_PUT_FOR, args, 0);
+}
+
+static void work(struct mix *m, const char *queue) {
+  static const uint8_t ENDINGS[] = {HOLT_OP_ACK,       HOLT_OP_FINISH,       HOLT_OP_NACK,
+                                    HOLT_OP_FAIL,      HOLT_OP_EXTEND,       HOLT_OP_PROGRESS,
+                                    HOLT_OP_SNOOZE_AT, HOLT_OP_SNOOZE_WITHIN};
+  struct lease *lease = &m->leases[BELOW(LEASES)];
+  struct holt_op_args args = {.value = holt_buf_text("sum"),
+                              .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(4)},
+                              .texts = {holt_buf_text("why")}};
+  if (lease->queue && BELOW(6) == 0)
+    run(m, lease->queue, HOLT_OP_UNRESERVE,
+        (struct holt_op_args){.numbers = {lease->revision, lease->due_ms}}, 0);
+  else if (lease->queue)
+    run(m, lease->queue, ENDINGS[BELOW(sizeof ENDINGS)], args, 0);
+  args = (struct holt_op_args){.numbers = {500, 2, 10, 50}, .texts = {holt_buf_text("dead")}};
+  struct holt_result job = run(m, queue, HOLT_OP_RESERVE, args, 0);
+  if (job.is_done)
+    *lease = (struct lease){queue, result_number(job, 0), result_number(job, 1), m->replayed.revision,
+                            m->replayed.now_ms + 500};
+}
+
+static void steer(struct mix *m, const char *queue) {
+  static const uint8_t OPS[] = {HOLT_OP_CANCEL,    HOLT_OP_CANCEL,   HOLT_OP_PROMOTE, HOLT_OP_POP,
+                                HOLT_OP_PAUSE_FOR, HOLT_OP_REMEMBER, HOLT_OP_KEEP};
+  uint64_t choice = BELOW(100), option = HOLT_OPTION_KEEP + BELOW(4);
+  uint64_t value = option == HOLT_OPTION_TENANT_WORKERS ? 1 : option == HOLT_OPTION_KEEP ? 700 : 20000;
+  struct holt_op_args args = {.numbers = {BELOW(40), BELOW(300), BELOW(300)}, .texts = {ONE_OF(IDS)}};
+  if (choice < 3)
+    run(m, queue, choice == 0 ? HOLT_OP_CLEAR : HOLT_OP_DESTROY, args, 0);
+  else if (choice < 25)
+    run(m, queue, HOLT_OP_CONFIGURE, (struct holt_op_args){.numbers = {option, BELOW(3) * value}}, 0);
+  else if (choice < 35)
+    run(m, "dead", HOLT_OP_RETRY, (struct holt_op_args){.numbers = {2}}, 0);
+  else if (choice < 45)
+    run(m, queue, HOLT_OP_PAUSE_TENANT,
+        (struct holt_op_args){.numbers = {BELOW(2), 1 + BELOW(500)}, .texts = {ONE_OF(TENANTS)}}, 0);
+  else
+    run(m, queue, OPS[BELOW(sizeof OPS)], args, 0);
+}
+
+static void work_off(struct mix *m) {
+  for (int refused = 0; refused < 5;) {
+    struct holt_result job = run(m, "q", HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {500}}, 0);
+    refused = job.is_done ? 0 : refused + 1;
+    if (job.is_done)
+      run(m, "q", HOLT_OP_ACK,
+          (struct holt_op_args){.numbers = {result_number(job, 0), result_number(job, 1)}}, 0);
+    else
+      pass(m, FAR_MS);
+  }
+  const struct holt_object *queue = holt_collections_find(m->replayed.c, "q");
+  if (!queue) return;
+  struct holt_queue_summary summary;
+  holt_queue_summarize(queue, m->replayed.now_ms, &summary);
+  uint64_t items = queue->tree.count + queue->due.count + holt_queue_available(queue);
+  for (int side = 0; side < HOLT_SIDES; side++) items += queue->sides[side].count;
+  assert_int_equal(items, summary.lasting);
+}
+
+static void members_agree_and_nothing_stays_behind(void **state) {
+  (void)state;
+  for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+    struct mix *m = &(struct mix){.replayed = replica_new(5), .loaded = replica_new(5)};
+    holt_rand_seed(&m->rand, seed);
+    holt_collections_set_quota(m->replayed.c, (struct holt_quota){.max_bytes = seed % 2 * 20000});
+    for (int step = 0; step < STEPS; step++) {
+      static void (*const ACTS[])(struct mix *, const char *) = {produce, produce, work, work, steer};
+      if (step % 20 == 0) load(m);
+      ACTS[BELOW(5)](m, QUEUES[BELOW(4)]);
+      pass(m, BELOW(20));
+    }
+    work_off(m);
+    replica_free(&m->loaded);
+    replica_free(&m->replayed);
+  }
+}
+
+int main(void) {
+  const struct CMUnitTest tests[] = {cmocka_unit_test(members_agree_and_nothing_stays_behind)};
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}
