@@ -355,6 +355,13 @@ static int l_object_decode(lua_State *L) {
   return rc == 0 ? 2 : holt_lua_fail(L, &err);
 }
 
+void holt__object_functions(lua_State *L, const luaL_Reg *functions) {
+  lua_pushvalue(L, -2);
+  lua_pushvalue(L, -2);
+  luaL_setfuncs(L, functions, 1);
+  lua_pop(L, 1);
+}
+
 void holt_binding_objects(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_new", l_object_new},       {"object_close", l_object_close},
                                        {"object_watch", l_object_watch},   {"object_encode", l_object_encode},
@@ -362,7 +369,10 @@ void holt_binding_objects(lua_State *L) {
   lua_createtable(L, 0, 1);
   holt_lua_set_finalizer(L, l_box_gc);
   holt__binding_look(L); /* with the same metatable as upvalue */
+  holt__binding_writes(L);
+  holt__binding_reserves(L);
   holt__binding_commands(L);
+  holt__binding_cluster_waits(L);
   holt__binding_jobs(L);
   holt__binding_renewals(L);
   holt__binding_hand_over(L);

@@ -70,11 +70,14 @@ void holt__changes_unfollow(struct lua_object *object);
 /* look.c. The parts of an emitter's key: pushes the event's name, then the member's id. */
 void holt__subscription_push(lua_State *L, struct holt_buf key);
 
-/* look.c, command.c, jobs.c: add their functions to the table below the metatable of boxes, which is on top
- * and stays.
- */
+/* Add functions to the table below the metatable of boxes, which is on top and stays. */
+void holt__object_functions(lua_State *L, const luaL_Reg *functions);
+/* Each does that for the functions of its file. */
 void holt__binding_look(lua_State *L);
+void holt__binding_writes(lua_State *L);
+void holt__binding_reserves(lua_State *L);
 void holt__binding_commands(lua_State *L);
+void holt__binding_cluster_waits(lua_State *L);
 void holt__binding_jobs(lua_State *L);
 void holt__binding_renewals(lua_State *L);
 void holt__binding_hand_over(lua_State *L);

@@ -1,0 +1,108 @@
+/* write.c - commands of one operation on one object. */
+#include "binding/binding.h"
+#include "binding/objects/call.h"
+#include "clients/clients.h"
+
+/* object_write(box, op, timeout, key, value, expected) -> true, old | false, found | nil, err */
+static int l_object_write(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  lua_Integer op = luaL_checkinteger(L, 2);
+  const struct holt_op_shape *shape =
+      op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
+  if (shape == NULL || shape->numbers + shape->texts != 0)
+    return luaL_argerror(L, 2, "not an operation of this kind");
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  lua_settop(L, 6);
+  holt_wait_check(L);
+  struct lua_node *node = object->node;
+  struct holt_buf key = {0}, value = {0}, expected = {0};
+  struct holt_err err;
+  int rc = 0;
+  if (shape->fields & HOLT_HAS_KEY) rc = holt__key_bytes(L, object, 4, &node->parts[0], &key, &err);
+  if (rc == 0 && shape->fields & HOLT_HAS_VALUE)
+    rc = holt__value_bytes(L, object, 5, &node->parts[1], &value, &err);
+  if (rc == 0 && shape->fields & HOLT_HAS_EXPECTED)
+    rc = holt__value_bytes(L, object, 6, &node->parts[2], &expected, &err);
+  if (rc != 0) return holt_lua_fail(L, &err);
+  if (object->is_closed && holt__object_find(object, &(struct holt_object *){NULL}, &err) != 0)
+    return holt__call_refuse(L, node, &err);
+  if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
+  struct holt_command command;
+  node->command.len = 0;
+  holt_command_begin(&command, &node->command, false);
+  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
+  holt_command_op(&command, number, (uint8_t)op, key, value, expected);
+  holt_command_end(&command);
+  return holt__call_submit(L, node, object, timeout_ms,
+                           shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE, false);
+}
+
+const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object *object, int at) {
+  lua_Integer op = luaL_checkinteger(L, at);
+  const struct holt_op_shape *shape =
+      op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
+  if (shape == NULL || (shape->fields & ~HOLT_HAS_VALUE) != 0)
+    luaL_argerror(L, at, "not an operation of this kind without a key");
+  return shape;
+}
+
+int holt__check_op_args(lua_State *L, const struct holt_op_shape *shape, int at, struct holt_op_args *args) {
+  for (int i = 0; i < shape->numbers; i++) args->numbers[i] = (uint64_t)luaL_checkinteger(L, at++);
+  for (int i = 0; i < shape->texts; i++, at++) {
+    args->texts[i].data = (const uint8_t *)luaL_checklstring(L, at, &args->texts[i].len);
+    luaL_argcheck(L, args->texts[i].len <= HOLT_KEY_MAX, at, "too long");
+  }
+  return at;
+}
+
+static int apply(lua_State *L, enum shape result, bool is_claim) {
+  struct lua_object *object = holt__check_object(L, 1);
+  const struct holt_op_shape *shape = holt__check_op(L, object, 2);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  struct holt_op_args args = {0};
+  holt__check_op_args(L, shape, 5, &args);
+  holt_wait_check(L);
+  struct lua_node *node = object->node;
+  struct holt_err err;
+  if (shape->fields & HOLT_HAS_VALUE &&
+      holt__value_bytes(L, object, 4, &node->parts[1], &args.value, &err) != 0)
+    return holt_lua_fail(L, &err);
+  if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
+  struct holt_command command;
+  node->command.len = 0;
+  holt_command_begin(&command, &node->command, false);
+  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
+  holt_command_op_args(&command, number, shape->op, &args);
+  holt_command_end(&command);
+  return holt__call_submit(L, node, object, timeout_ms, result, is_claim);
+}
+
+/* object_apply(box, op, timeout, value, number, …, text, …) -> done, bytes or false | nil, err: one operation
+ * without key and conditions, for which Lua makes no table. The caller knows that all members support it. */
+static int l_object_apply(lua_State *L) {
+  return apply(L, SHAPE_BYTES, false);
+}
+
+int holt__may_claim(struct lua_object *object, bool *out, struct holt_err *err) {
+  int rc = holt__object_find(object, &(struct holt_object *){NULL}, err);
+  *out = rc == 0 || (rc == HOLT_EAGAIN && holt_node_client(object->node->node) != NULL);
+  return rc == HOLT_ECLOSED ? rc : 0;
+}
+
+/* object_claim(box, op, timeout): a pop as by object_write, which the leader may decline */
+static int l_object_claim(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  luaL_argcheck(L, luaL_checkinteger(L, 2) == HOLT_OP_POP, 2, "not a pop");
+  struct holt_err err;
+  bool is_claim;
+  if (holt__may_claim(object, &is_claim, &err) != 0) return holt__call_refuse(L, object->node, &err);
+  return apply(L, SHAPE_WRITE, is_claim);
+}
+
+void holt__binding_writes(lua_State *L) {
+  static const luaL_Reg functions[] = {{"object_write", l_object_write},
+                                       {"object_apply", l_object_apply},
+                                       {"object_claim", l_object_claim},
+                                       {NULL, NULL}};
+  holt__object_functions(L, functions);
+}
