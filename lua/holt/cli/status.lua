@@ -145,7 +145,7 @@ local function print_queues(queues)
   local count = 0
   for _, queue in ipairs(queues) do
     local words = {}
-    for _, state in ipairs(require("holt.jobs.admin").STATES) do
+    for _, state in ipairs(require("holt.jobs.counts").STATES) do
       words[#words + 1] = queue[state] > 0 and ("%d %s"):format(queue[state], state) or nil
     end
     words[#words + 1] = queue.oldest >= 1 and "oldest " .. jobs.span(queue.oldest) or nil

@@ -1,7 +1,7 @@
 --- What needs a person's attention at a node, each with the advice of `holt explain`.
 -- @module holt.monitor.alerts
 local WAY_OUT = require("holt.util.advice")
-local backlog = require("holt.jobs.admin")
+local backlog = require("holt.jobs.counts")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local health = require("holt.cluster.health")

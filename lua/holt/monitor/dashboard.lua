@@ -2,7 +2,7 @@
 -- @module holt.monitor.dashboard
 local alerts = require("holt.monitor.alerts")
 local api = require("holt.api")
-local backlog = require("holt.jobs.admin")
+local backlog = require("holt.jobs.counts")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")

@@ -1,6 +1,6 @@
 --- The text of /metrics: the node's figures, then the script's.
 -- @module holt.monitor.prometheus
-local backlog = require("holt.jobs.admin")
+local backlog = require("holt.jobs.counts")
 local connectors = require("holt.connector.stats")
 local core = require("holt.core")
 local health = require("holt.cluster.health")

@@ -52,7 +52,7 @@ local function add_cluster(node, status)
   status.cluster = found
   if node.backend.holds_state(node) then
     found.objects = select(2, core.probe_objects(node, 0))
-    status.queues = codec.array(require("holt.jobs.admin").brief(node))
+    status.queues = codec.array(require("holt.jobs.counts").brief(node))
   end
   return status
 end

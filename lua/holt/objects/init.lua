@@ -140,7 +140,7 @@ function Node:queues(opts)
   if not ok then
     return nil, err
   end
-  return require("holt.jobs.admin").queues(self)
+  return require("holt.jobs.counts").queues(self)
 end
 
 local function check_lock(self, method, name)

@@ -1,9 +1,10 @@
 --- The operations of operators on queues: looking at jobs, and steering them. They work whatever the queue's codec.
 -- A search among a queue's dead letters needs the right to read each queue that holds some, with a token as with a certificate.
 -- @module holt.api.operations.backlog
-local backlog = require("holt.jobs.admin")
+local backlog = require("holt.jobs.counts")
 local calls = require("holt.api.call")
 local json = require("holt.json")
+local listing = require("holt.jobs.listing")
 local jsonable = require("holt.util.jsonable")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
@@ -177,7 +178,7 @@ return {
     route = "GET /v1/queues/{name}/jobs", method = "queue_jobs", verb = "queue jobs QUEUE", rights = READS, errors = { "not_found" },
     summary = "List the first 100 or `count` jobs of a queue, or of its jobs in one state. Gives `jobs` and `has_more`.",
     request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE,
-      state = { type = "string", enum = backlog.FILTERS, description = "Only jobs in this state." } }, "name"),
+      state = { type = "string", enum = listing.FILTERS, description = "Only jobs in this state." } }, "name"),
     answer = schema.object({ jobs = schema.list("", JOB), has_more = schema.boolean("") }, "jobs", "has_more"),
     run = function(call, request)
       return list_jobs(call, tables.merged({ count = 100 }, request), ANSWER_BYTES)

@@ -1,7 +1,7 @@
 --- Jobs and the counts of queues, in words for a terminal.
 -- @module holt.cli.lib.jobs
 local contents = require("holt.objects.contents")
-local backlog = require("holt.jobs.admin")
+local backlog = require("holt.jobs.counts")
 local json = require("holt.json")
 local show = require("holt.util.show")
 

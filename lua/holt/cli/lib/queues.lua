@@ -1,9 +1,10 @@
 --- The verbs of holt queue: their help and their output. The rest comes from the table of operations.
 -- @module holt.cli.lib.queues
-local backlog = require("holt.jobs.admin")
+local backlog = require("holt.jobs.counts")
 local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
+local listing = require("holt.jobs.listing")
 local results = require("holt.jobs.results")
 local tenants = require("holt.jobs.tenants")
 local term = require("holt.cli.lib.term")
@@ -125,7 +126,7 @@ M.jobs = {
     { "holt queue jobs mail --state dead --json --node n1 | jq -r .error", "for programs: one object a job" },
   },
   flags = {
-    { "state", value = "STATE", values = backlog.FILTERS, help = "only jobs in this state" },
+    { "state", value = "STATE", values = listing.FILTERS, help = "only jobs in this state" },
     { "count", value = "N", help = "the most jobs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job" },
   },

@@ -1,0 +1,204 @@
+--- Finding one job by its id, its number or its key, and what users see of it: `get`, `first_of` and `remembers` of a queue.
+-- @module holt.jobs.lookup
+local arguments = require("holt.util.arguments")
+local clock = require("holt.cluster.clock")
+local contents = require("holt.objects.contents")
+local core = require("holt.core")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+
+local M = {}
+
+local NO_NUMBER = core.constants.job.none
+local ID_MAX = core.constants.limit.job_text -- bytes; a longer text names no job
+local PAGE_BYTES = 16 * 1024
+local ALL = math.maxinteger
+
+M.GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
+
+-- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
+-- Call `f`, and return the error of a reader that it raises.
+---@param f function
+---@return any ...
+function M.try(f, ...)
+  return object.caught(pcall(f, ...))
+end
+
+-- A job is named by its number, or by a text: its id, which for a job without one is its number in digits.
+---@param id string|integer
+---@return integer number
+---@return string id
+function M.address(id)
+  if type(id) ~= "string" then
+    return id, ""
+  end
+  local number = id:find("^%d+$") and math.tointeger(tonumber(id))
+  return tostring(number) == id and number or NO_NUMBER, id:sub(1, ID_MAX + 1)
+end
+
+-- The oldest dead letter of the queue `name` with this id in `holder`, whose index leads to another job with the same id.
+---@param node holt.Node
+---@param holder string
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+local function scan_letters(node, holder, name, id)
+  local view <close> = must(core.queue_view(node, holder))
+  repeat
+    local page = view and view:jobs(PAGE_BYTES)
+    for _, job in ipairs(page or {}) do
+      if job.id == id and job.from == name then
+        return job
+      end
+    end
+  until not page
+end
+
+-- The dead letter of the queue `name` that has this id, and the queue that holds it. Letters have numbers of that queue.
+---@param node holt.Node
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+---@return string? holder
+function M.find_letter(node, name, id)
+  for _, holder in ipairs(type(id) == "string" and core.queue_figures(node, ALL, name) or {}) do
+    local letter = must(core.queue_job(node, holder.name, NO_NUMBER, id --[[@as string]]))
+    if letter and letter.from ~= name then
+      letter = scan_letters(node, holder.name, name, id)
+    end
+    if letter then
+      return letter, holder.name
+    end
+  end
+  return nil
+end
+
+---The job of the queue `name`; or else its dead letter, and the queue that holds it. Raises the error of a reader.
+---@param node holt.Node
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+---@return string? holder
+function M.locate(node, name, id)
+  local job = must(core.queue_job(node, name, M.address(id)))
+  if job then
+    return job
+  end
+  return M.find_letter(node, name, id)
+end
+
+---@param ms? integer
+---@return number? seconds
+function M.seconds(ms)
+  return ms and ms / 1000
+end
+
+-- What users see of a job, but for its body. `holder`: it is a dead letter in that queue.
+---@param job holt.StoredJob
+---@param name string
+---@param holder? string
+---@param now number The cluster's time of day.
+---@return holt.JobInfo
+function M.info_of(job, name, holder, now)
+  local last = job.history and job.history[#job.history]
+  return {
+    id = job.id or tostring(job.number),
+    number = job.number,
+    queue = holder or name,
+    state = holder and "dead" or job.state,
+    priority = job.priority,
+    attempts = job.attempts,
+    key = job.key,
+    tenant = job.tenant,
+    reply = job.reply,
+    error = job.error,
+    traceback = job.traceback,
+    from = job.from,
+    age = M.seconds(job.age_ms),
+    delay = M.seconds(job.delay_ms),
+    at = M.seconds(job.at_ms),
+    lease = M.seconds(job.lease_ms),
+    holder = last and last.is_running and (last.worker and ("%s/%s"):format(last.node or "", last.worker) or last.node) or nil,
+    history = contents.history_of(job, now, true),
+  }
+end
+
+--- Methods ------------------------------------------------------------------------------------------------------------
+
+---@param call string For the message.
+---@param id any
+function M.check_id(call, id)
+  if type(id) ~= "string" and math.type(id) ~= "integer" then
+    local hint = type(id) == "table" and id.id and "; give its id, job.id" or ""
+    error(("%s: expected the id or the number of a job, got %s%s"):format(call, math.type(id) or type(id), hint), 3)
+  end
+end
+
+-- Do what the options of a read ask for. Gives the queue's figures once this member has the state, or nil and the error.
+---@param queue holt.Queue
+---@param method string
+---@param opts { linearizable?: boolean, timeout?: number }
+---@return holt.QueueFigures|nil
+---@return any err
+function M.prepare(queue, method, opts)
+  local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
+  return object.read(queue, method, reading, core.object_jobs, queue[1])
+end
+
+-- Give a job its body. Raises the error of the codec, unless the caller takes the bytes instead.
+---@param queue holt.Queue
+---@param opts { or_bytes?: boolean }
+---@param job holt.JobInfo|nil
+---@param bytes? string
+---@return holt.JobInfo|nil
+function M.with_body(queue, opts, job, bytes)
+  if job then
+    local ok, body = core.object_decode(queue[1], bytes --[[@as string]])
+    if not ok then
+      body = opts.or_bytes and bytes or error(body, 0)
+    end
+    job.body = body
+  end
+  return job
+end
+
+---@param self holt.Queue
+---@param id string|integer
+---@param opts? holt.JobReadOptions
+---@return holt.JobInfo|nil
+---@return holt.Error? err
+function M.get(self, id, opts)
+  M.check_id("queue:get", id)
+  opts = options.check("queue:get", opts, M.GET_RULES)
+  local figures, err = M.prepare(self, "get", opts)
+  if not figures then
+    return nil, err
+  end
+  return M.try(function()
+    local job, holder = M.locate(self.node, self.name, id)
+    return job and M.with_body(self, opts, M.info_of(job, self.name, holder, clock.now(self.node)), job.bytes)
+  end)
+end
+
+---@param self holt.Queue
+---@param key string
+---@return integer|nil number
+---@return holt.Error? err
+function M.first_of(self, key)
+  arguments.expect("queue:first_of", key, "string")
+  local number, err = core.queue_first_of_key(self.node, self.name, key)
+  return number or nil, err
+end
+
+---@param self holt.Queue
+---@param id string
+---@return number|nil seconds
+---@return holt.Error? err
+function M.remembers(self, id)
+  arguments.expect("queue:remembers", id, "string")
+  local left_ms, err = core.queue_remembers(self.node, self.name, id)
+  return M.seconds(left_ms), err
+end
+
+return M
