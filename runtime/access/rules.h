@@ -2,10 +2,11 @@
  *
  * A text of rules is a list of lines, or of parts between ';': "allow VERB PATTERN" or "deny VERB PATTERN",
  * with patterns as for events. As soon as there is one "allow", of whichever verb, all that no "allow" covers
- * is denied; a "deny" wins over every "allow". Some rights include others: write includes read, and join
- * includes use. An "allow" grants what its right includes, and a "deny" denies the rights that include its
- * own. A member holds all objects, so every "deny read" denies join as well. A rule for the queue of a
- * schedule, holt.schedule.ID, also covers the queue of its dead letters. Pure: no I/O, no clock. */
+ * is denied; a "deny" wins over every "allow". Some rights include others: write includes read and produce,
+ * and join includes use. An "allow" grants what its right includes, and a "deny" denies the rights that
+ * include its own. A producer both writes and reads, so denying either denies produce. A member holds all
+ * objects, so every "deny read" denies join as well. A rule for the queue of a schedule, holt.schedule.ID,
+ * also covers the queue of its dead letters. Pure: no I/O, no clock. */
 #ifndef HOLT_ACCESS_RULES_H
 #define HOLT_ACCESS_RULES_H
 
@@ -15,15 +16,16 @@
 #define HOLT_RULES_BYTES_MAX 16384 /* of a certificate */
 
 enum holt_right {
-  HOLT_MAY_EMIT,  /* events that come in over its link, its own and those it passes on */
-  HOLT_MAY_HEAR,  /* events that are sent to it */
-  HOLT_MAY_CALL,  /* requests that come in over its link */
-  HOLT_MAY_SERVE, /* subjects that it offers to answer */
-  HOLT_MAY_WRITE, /* objects of the cluster, by name */
-  HOLT_MAY_JOIN,  /* clusters, by name */
-  HOLT_MAY_SHARE, /* journals, by name */
-  HOLT_MAY_USE,   /* clusters, by name, as a client */
-  HOLT_MAY_READ,  /* objects of the cluster, by name, as a client */
+  HOLT_MAY_EMIT,    /* events that come in over its link, its own and those it passes on */
+  HOLT_MAY_HEAR,    /* events that are sent to it */
+  HOLT_MAY_CALL,    /* requests that come in over its link */
+  HOLT_MAY_SERVE,   /* subjects that it offers to answer */
+  HOLT_MAY_WRITE,   /* objects of the cluster, by name */
+  HOLT_MAY_JOIN,    /* clusters, by name */
+  HOLT_MAY_SHARE,   /* journals, by name */
+  HOLT_MAY_USE,     /* clusters, by name, as a client */
+  HOLT_MAY_READ,    /* objects of the cluster, by name, as a client */
+  HOLT_MAY_PRODUCE, /* queues and workflows, by name: add work, and read how it has ended */
   HOLT_RIGHT_COUNT
 };
 

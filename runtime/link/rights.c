@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "link/link_impl.h"
+#include "wire/subject.h"
 
 #define TOLD_MAX 16
 #define TOLD_MS  60000
@@ -58,6 +59,15 @@ static bool ask(struct holt_link *link, enum holt_right right, const char *name,
 
 bool holt_link_may(struct holt_link *link, enum holt_right right, const char *name, size_t len) {
   return link->identity == NULL || link->identity->rules == NULL || ask(link, right, name, len);
+}
+
+bool holt_link_may_put(struct holt_link *link, const char *name, size_t len) {
+  static const char *const INNER[] = {"holt.>", "workflow.*.jobs", "workflow.*.jobs.dead",
+                                      "workflow.*.replies", "workflow.*.runs"};
+  if (!holt_link_may(link, HOLT_MAY_PRODUCE, name, len)) return false;
+  for (size_t i = 0; i < sizeof INNER / sizeof *INNER; i++)
+    if (holt_subject_match(INNER[i], strlen(INNER[i]), name, len)) return false;
+  return true;
 }
 
 bool holt_link_may_all(const struct holt_link *link, enum holt_right right) {

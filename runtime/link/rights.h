@@ -7,6 +7,9 @@
 
 /* Always true without rules. */
 bool holt_link_may(struct holt_link *link, enum holt_right right, const char *name, size_t len);
+/* Whether the right to produce lets it put jobs into this queue. The queues inside workflows and schedules
+ * are excepted: a job there could stand for the result of a step. */
+bool holt_link_may_put(struct holt_link *link, const char *name, size_t len);
 /* Whether it may do that with every name. */
 bool holt_link_may_all(const struct holt_link *link, enum holt_right right);
 /* Whether there may be a name with which it may. */

@@ -61,12 +61,28 @@ function M.name_of(request)
   return request.name
 end
 
+---A producer reaches the objects of a workflow only by the operations of workflows: a job put into them could stand for a step's result.
+---@param operation holt.api.Operation
+---@param role string
+---@param name string
+---@return boolean
+local function is_open_to_producers(operation, role, name)
+  if not operation.is_for_producers then
+    return false
+  end
+  return role == "workflow" or not require("holt.workflow.store").workflow_of(name)
+end
+
 ---Whether the caller has the right that the operation declares for a role.
 ---@param role string
 ---@param name string
 ---@return boolean
 function Call:may(role, name)
-  return not self.caller.may or self.caller.may(assert(self.operation.rights[role], role), name)
+  local may = self.caller.may
+  if not may or may(assert(self.operation.rights[role], role), name) then
+    return true
+  end
+  return is_open_to_producers(self.operation, role, name) and may("produce", name)
 end
 
 ---The operation is about to use an object or a subject in a role: raises `denied` unless the caller has the right.
@@ -78,7 +94,8 @@ function Call:reach(role, name)
   elseif role == "subject" and name:find("^_holt%.") or role ~= "subject" and (name:find("^holt%.") or name:find("^lock:")) then
     fail("denied", "'%s' is one of holt's own names", name)
   elseif not self:may(role, name) then
-    fail("denied", "this token lacks the right '%s %s'", self.operation.rights[role], name)
+    local other = is_open_to_producers(self.operation, role, name) and (", or 'produce %s'"):format(name) or ""
+    fail("denied", "this token lacks the right '%s %s'%s", self.operation.rights[role], name, other)
   end
 end
 
@@ -102,7 +119,8 @@ function Call:reach_workflow(name)
   end
   local object, right = self:lacks_of_workflow(name), self.operation.rights.workflow
   if object then
-    fail("denied", "this token lacks the right '%s %s'; it needs the rule: allow %s workflow.%s.>", right, object, right, name)
+    local other = self.operation.is_for_producers and (", or allow produce workflow.%s.>"):format(name) or ""
+    fail("denied", "this token lacks the right '%s %s'; it needs the rule: allow %s workflow.%s.>%s", right, object, right, name, other)
   end
 end
 

@@ -72,6 +72,7 @@ local function describe(operation, method, fields)
     parameters = parameters,
     requestBody = next(properties) and { required = required[1] ~= nil, content = { ["application/json"] = { schema = body } } },
     ["x-rights"] = operation.rights,
+    ["x-for-producers"] = operation.is_for_producers,
     responses = tables.merged(failures(operation, method), {
       ["200"] = {
         description = operation.feed and "A stream. Its first event is named `ready`; events without a name have this JSON." or "Done.",

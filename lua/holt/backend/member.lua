@@ -94,6 +94,12 @@ function M.holds_state()
   return true
 end
 
+---Whether the node has the right `produce` to an object in place of `right`, so that its member acts for it.
+---@type fun(node: holt.Node, name: string, right: "read"|"write"): boolean
+function M.only_produces()
+  return false
+end
+
 --- Wait and follow ----------------------------------------------------------------------------------------------------
 
 ---The line of the tasks that wait for items of a queue.

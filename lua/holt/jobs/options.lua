@@ -71,12 +71,24 @@ function M.remember_ms(queue, seconds)
   return asked == REMEMBER_MS and asked + 1 or asked or REMEMBER_MS
 end
 
+---The figures of the queue, of which a producer gets only `stamp` and `settings`.
+---@param queue holt.Queue
+---@return table|nil figures
+---@return any err
+function M.read(queue)
+  local node = queue.node
+  if not queue.closed and node.backend.only_produces(node, queue.name, "read") then
+    return require("holt.backend.client.producer").describe(node, queue.name)
+  end
+  return core.object_jobs(queue[1])
+end
+
 ---Read the stored options, and bring the handle's policy up to date. At a client that asks the member.
 ---@param queue holt.Queue
 ---@return holt.QueueFigures|nil
 ---@return any err
 function M.learn(queue)
-  local figures, err = core.object_jobs(queue[1])
+  local figures, err = M.read(queue)
   if not figures then
     return nil, err
   elseif figures.stamp ~= queue.settings.stamp then

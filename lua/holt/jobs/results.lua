@@ -10,6 +10,7 @@ local defer = require("holt.util.defer")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local queue_options = require("holt.jobs.options")
 
 local M = {}
 
@@ -155,7 +156,7 @@ end
 local function read(queue, method, ids, opts)
   if opts.linearizable or not queue.has_read_results or queue.closed then -- a client saves this question from then on
     local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
-    local figures, err = object.read(queue, method, reading, core.object_jobs, queue[1])
+    local figures, err = object.read(queue, method, reading, queue_options.read, queue)
     if not figures then
       return nil, err
     elseif not figures.stamp then

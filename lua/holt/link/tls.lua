@@ -68,9 +68,24 @@ local function warn_of_end(node, told_at)
   return now
 end
 
+---The rules of the node's own certificate, if it has any.
+---@param node holt.Node
+---@param text string Its keys.
+---@return holt.Rules|nil
+local function rules_of(node, text)
+  local keys = core.keys_read(text)
+  for _, certificate in ipairs(keys and keys.certificates or {}) do
+    local is_own = certificate.name == node.name or certificate.name == node.name:match("^(.*)#")
+    if is_own and certificate.rules then
+      return (core.rules_read(certificate.rules))
+    end
+  end
+end
+
 local function take(node, path, text)
   local ok, err = core.node_renew_keys(node, text)
   if ok then
+    node.own_rules = rules_of(node, text)
     core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
   else
     core.log("warn", ("%s: the keys in %s have changed and cannot be used, the former ones stay in use: %s"):format(node.name, path,
@@ -84,6 +99,7 @@ end
 ---@param text string What the node began with.
 ---@return holt.Task
 function M.watch(node, path, text)
+  node.own_rules = rules_of(node, text)
   local exposed = tls_secret.exposed_key(path)
   if exposed then
     core.log("warn", ("other users of this machine can read %s, which holds a private key; chmod 600 %s"):format(exposed, exposed))

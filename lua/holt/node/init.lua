@@ -43,6 +43,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field backend holt.Backend
 ---@field objects_open table<string, table[]> The handles of shared objects, by kind and name.
 ---@field emitter_id? integer
+---@field own_rules? holt.Rules Those of its certificate.
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
 local Node = {}
 Node.__index = Node

@@ -110,6 +110,15 @@ function core.client_is_choked(node, connection) end
 ---@return holt.Error? err
 function core.client_may_read(node, connection, name, is_quiet) end
 
+---The same for the right `produce`.
+---@param node holt.Node
+---@param connection integer
+---@param name string
+---@param is_quiet? boolean
+---@return true|nil ok
+---@return holt.Error? err
+function core.client_may_produce(node, connection, name, is_quiet) end
+
 ---What `unblockable` does before and after its function. Calls come in pairs.
 ---@param is_forbidden boolean
 function core.forbid_waits(is_forbidden) end

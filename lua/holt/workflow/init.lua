@@ -9,6 +9,7 @@ local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local producer = require("holt.workflow.producer")
 local queue_values = require("holt.jobs.option_values")
 local quota = require("holt.cluster.quota")
 local rehearsal = require("holt.workflow.rehearsal")
@@ -96,6 +97,10 @@ function Workflow:start(id, input, opts)
   opts = checks.start_options("workflow:start", opts, true)
   if not head then
     return nil, err
+  elseif producer.needs_member(self, "write") then
+    local of_run = tables.merged(opts)
+    of_run.timeout = nil
+    return producer.write(self, "start", { run = id, value = head.input, version = self.version, options = of_run, timeout = opts.timeout })
   end
   local timeout = clock.await(self.node, opts.timeout)
   head.started = clock.now(self.node)
@@ -160,6 +165,14 @@ end
 ---@return holt.Error? err
 function Workflow:signal(id, name, value, opts)
   local body = signalling(self, "workflow:signal", id, name, value, opts)
+  if producer.needs_member(self, "write") then
+    local bytes, err = store.pack(value)
+    if not bytes then
+      return nil, err
+    end
+    opts = opts or {}
+    return producer.write(self, "signal", { run = id, signal = name, value = bytes, options = { id = opts.id }, timeout = opts.timeout })
+  end
   local _ <close> = quota.use_reserve()
   return returned(self.node:txn(body, { optimistic = true, timeout = opts and opts.timeout }))
 end

@@ -5,6 +5,8 @@
 --   "open:" ID "\0"        its head
 --   "open:" ID "\0" NAME   the record of each step
 --
+-- "receipt:" ID says for a while that the request of a producer's client with this id is done.
+--
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
 -- kept as MessagePack, so each replay gets copies of its own.
 -- @module holt.workflow.store
@@ -18,6 +20,7 @@ local tables = require("holt.util.tables")
 local M = {}
 
 M.RECORDS_MAX, M.VALUE_MAX, M.RUN_MAX = 1000, 64 << 10, 1 << 20
+M.RECEIPT_TTL = 300 -- seconds
 
 local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = 1000, 256 << 10, 100
 local ERROR_MAX, STEP_ERROR_MAX = 4000, 200 -- bytes; in the steps of a run that has ended
@@ -120,6 +123,12 @@ end
 ---@return string[] keys All that a head can have.
 local function keys_of(id)
   return { head_key(id), "done:" .. id, "failed:" .. id }
+end
+
+---@param request_id string
+---@return string
+function M.receipt_key(request_id)
+  return "receipt:" .. request_id
 end
 
 ---The prefix of the keys of runs that have ended in a state.
@@ -241,7 +250,7 @@ end
 
 --- Changes, each a part of a transaction ------------------------------------------------------------------------------
 
----@param store holt.workflow.Store
+---@param store { name: string }
 ---@param id string
 ---@return holt.Error
 function M.not_found(store, id)

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local producer = require("holt.workflow.producer")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -143,6 +144,27 @@ local function has_left(self, id, opts)
   return list and list[1].state ~= "pending", err
 end
 
+---The state of a run, with its result or error: all that a producer may read of it.
+---@param workflow holt.workflow.Handle
+---@param id string
+---@param timeout? number
+---@return holt.workflow.ProducerOutcome|nil
+---@return holt.Error? err
+function M.outcome(workflow, id, timeout)
+  if producer.needs_member(workflow, "read") then
+    return producer.outcome(workflow, id, timeout)
+  end
+  local head = workflow.store.runs:get(store.prefix_of("done") .. id) -- Most runs end well, and this costs a client one read.
+  if head then
+    return { id = id, state = "done", result = store.unpack(head.value) }
+  end
+  local info, err = get(workflow.store, id)
+  if not info then
+    return nil, err or store.not_found(workflow, id)
+  end
+  return { id = id, state = info.state, result = info.result, error = info.error }
+end
+
 ---Add these methods to the class of workflows.
 ---@param Workflow table
 function M.extend(Workflow)
@@ -163,29 +185,23 @@ function M.extend(Workflow)
     checks.name("workflow:result", "an id", id, ID_MAX)
     opts = options.check("workflow:result", opts, RESULT_RULES)
     local is_over, err = has_left(self.store, id, opts)
-    local head, info
-    if is_over then
-      head = self.store.runs:get(store.prefix_of("done") .. id) -- most runs end well, and one key costs a client less than three
+    if err then
+      return nil, err
+    elseif not is_over then
+      return errors.fail("timeout", ("run '%s' of workflow '%s' has not ended %s"):format(id, self.name,
+        (opts.wait or 0) > 0 and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"))
     end
-    if is_over and not head then
-      head, err = store.find(self.store, id)
+    local outcome, problem = M.outcome(self, id, opts.timeout)
+    if not outcome then
+      return nil, problem
+    elseif outcome.state == "done" then
+      return true, outcome.result
+    elseif outcome.state == "failed" or outcome.state == "canceled" then
+      return false, outcome.error
+    elseif outcome.state == "stuck" then
+      return errors.fail("stuck", ("run '%s' of workflow '%s' is stuck: %s"):format(id, self.name, outcome.error))
     end
-    if head and not head.state then
-      info, err = get(self.store, id)
-    end
-    if err or is_over and not head then
-      return nil, err or store.not_found(self.store, id)
-    elseif head and head.state == "done" then
-      return true, (store.unpack(head.value))
-    elseif head and head.state then
-      return false, head.error
-    elseif info and info.state == "stuck" then
-      return errors.fail("stuck", ("run '%s' of workflow '%s' is stuck: %s"):format(id, self.name, info.error))
-    elseif info then -- it was retried or started a moment ago
-      return self:result(id, opts)
-    end
-    return errors.fail("timeout", ("run '%s' of workflow '%s' has not ended %s"):format(id, self.name,
-      (opts.wait or 0) > 0 and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"))
+    return self:result(id, opts) -- It was retried or started a moment ago.
   end
 
   ---@param opts? { state?: string, linearizable?: boolean, timeout?: number }

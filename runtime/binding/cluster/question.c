@@ -114,9 +114,7 @@ static int l_is_choked(lua_State *L) {
   return 1;
 }
 
-/* client_may_read(node, connection, name, is_quiet) -> true | nil, err; unless quiet, both sides log a
- * refusal */
-static int l_may_read(lua_State *L) {
+static int answer_may(lua_State *L, enum holt_right right) {
   struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
   size_t len;
@@ -124,13 +122,24 @@ static int l_may_read(lua_State *L) {
   struct holt_link *link = server != NULL ? holt_server_link(server, connection) : NULL;
   struct holt_err err;
   if (link == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
-  if (holt_link_may(link, HOLT_MAY_READ, name, len)) {
+  if (holt_link_may(link, right, name, len)) {
     lua_pushboolean(L, 1);
     return 1;
   }
-  if (!lua_toboolean(L, 4)) holt_link_deny(link, HOLT_MAY_READ, name, len);
-  holt_link_denied_err(link, HOLT_MAY_READ, name, len, &err);
+  if (!lua_toboolean(L, 4)) holt_link_deny(link, right, name, len);
+  holt_link_denied_err(link, right, name, len, &err);
   return holt_lua_fail(L, &err);
+}
+
+/* client_may_read(node, connection, name, is_quiet) -> true | nil, err; unless quiet, both sides log a
+ * refusal */
+static int l_may_read(lua_State *L) {
+  return answer_may(L, HOLT_MAY_READ);
+}
+
+/* client_may_produce(node, connection, name, is_quiet) -> the same */
+static int l_may_produce(lua_State *L) {
+  return answer_may(L, HOLT_MAY_PRODUCE);
 }
 
 /* client_notify(node, bytes), at a client */
@@ -151,9 +160,13 @@ static int l_pin(lua_State *L) {
 }
 
 void holt__binding_questions(lua_State *L) {
-  static const luaL_Reg functions[] = {{"client_reply", l_reply},       {"client_is_choked", l_is_choked},
-                                       {"client_may_read", l_may_read}, {"client_notify", l_notify},
-                                       {"client_pin", l_pin},           {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"client_reply", l_reply},
+                                       {"client_is_choked", l_is_choked},
+                                       {"client_may_read", l_may_read},
+                                       {"client_may_produce", l_may_produce},
+                                       {"client_notify", l_notify},
+                                       {"client_pin", l_pin},
+                                       {NULL, NULL}};
   lua_pushvalue(L, -2);
   lua_pushvalue(L, -2);
   luaL_setfuncs(L, functions, 1);

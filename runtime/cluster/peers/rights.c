@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "cluster/peers/peers.h"
+#include "jobs/produce.h"
 #include "jobs/reach.h"
 #include "link/rights.h"
 #include "link/role.h"
@@ -81,6 +82,8 @@ struct look {
   struct holt_link *link;
   struct holt_err *err;
   int code;
+  bool is_produced[HOLT_COMMAND_OBJECTS_MAX];
+  size_t listed; /* How many objects of the command were checked. */
 };
 
 static bool look_at_name(void *arg, struct holt_buf name) {
@@ -92,11 +95,19 @@ static bool look_at_name(void *arg, struct holt_buf name) {
   return false;
 }
 
+static bool look_at_listed(void *arg, struct holt_buf name) {
+  struct look *look = arg;
+  bool is_produced = look->is_produced[look->listed++];
+  if (is_produced && holt_link_may_put(look->link, (const char *)name.data, name.len)) return true;
+  return look_at_name(look, name);
+}
+
 int holt__rights_check_command(const struct holt_cluster *c, struct holt_link *link, struct holt_buf command,
                                struct holt_err *err) {
   if (holt_link_may_all(link, HOLT_MAY_WRITE)) return 0;
   struct look look = {.link = link, .err = err};
-  if (holt_command_names(command, look_at_name, &look) != 0) return HOLT_EINVAL;
+  holt_command_produces(command, look.is_produced);
+  if (holt_command_names(command, look_at_listed, &look) != 0) return HOLT_EINVAL;
   if (look.code == 0) holt_command_reach(c->machine.collections, command, look_at_name, &look);
   return look.code;
 }

@@ -124,6 +124,7 @@ end
 return {
   job_put = {
     route = "POST /v1/queues/{name}/jobs", rights = { name = "write" }, is_atomic = true,
+    is_for_producers = true,
     summary = "Put jobs into a queue, all in one step.",
     request = schema.object({ name = NAME, jobs = schema.list("", schema.object({
       body = BODY,

@@ -131,6 +131,7 @@ return {
   },
   object_push = {
     method = "push", verb = "push QUEUE ITEM...", rights = { name = "write" },
+    is_for_producers = true,
     summary = "Append items to a queue.",
     request = schema.object({ name = NAME, values = schema.list("", ANY) }, "name"), answer = ANY,
     run = function(call, request)

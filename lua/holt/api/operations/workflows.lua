@@ -6,10 +6,12 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local options = require("holt.util.options")
+local producer = require("holt.workflow.producer")
 local quota = require("holt.cluster.quota")
 local schema = require("holt.api.schema")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local view = require("holt.workflow.view")
 
 local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the ids and errors in one list; the run that passes it is the last
@@ -127,9 +129,13 @@ local function start(call, request)
   end
   local is_known = pcall(call.find, call, { name = store.names(request.name).jobs, stale = true }, QUEUE)
   local workflow, answer = open(call, request, true), { is_first = not is_known or nil }
+  local how = { delay = request.delay, at = request.at, priority = request.priority, key = request.key, tenant = request.tenant }
+  if producer.needs_member(workflow --[[@as any]], "write") then
+    answer.is_new = must(workflow:start(request.run, request.input, tables.merged(how, { timeout = call.timeout })))
+    return answer
+  end
   must(once.commit(call, workflow, answer, function(t)
-    answer.is_new = t:start(workflow, request.run, request.input, { delay = request.delay, at = request.at, priority = request.priority,
-      key = request.key, tenant = request.tenant })
+    answer.is_new = t:start(workflow, request.run, request.input, how)
   end))
   return answer
 end
@@ -139,6 +145,10 @@ end
 ---@return table answer
 local function signal(call, request)
   local workflow, answer = open(call, request), {}
+  if producer.needs_member(workflow --[[@as any]], "write") then
+    local how = { id = request.signal_id, timeout = call.timeout }
+    return { is_open = must(workflow:signal(request.run, request.signal, request.value, how)) }
+  end
   local _ <close> = quota.use_reserve() -- as in `workflow:signal`: a signal lets a run end
   must(once.commit(call, workflow, answer, function(t)
     answer.is_open = t:signal(workflow, request.run, request.signal, request.value, { id = request.signal_id })
@@ -180,7 +190,7 @@ local function result(call, request)
       error(value, 0)
     end
     return is_done and { id = request.run, state = "done", result = value } or nil
-  end) or find_run(call, request)
+  end) or must(view.outcome(open(call, request) --[[@as any]], request.run, call.timeout))
 end
 
 ---@type table<string, table>
@@ -213,6 +223,7 @@ return {
   workflow_result = {
     route = "GET /v1/workflows/{name}/result", method = "workflow_result", verb = "workflow result WORKFLOW RUN", rights = READS,
     errors = { "not_found" },
+    is_for_producers = true,
     summary = "Tell the `state`, `result` and `error` of a run. With `wait` it is a long poll, until the run has ended or is stuck.",
     request = schema.object({ name = NAME, run = RUN, wait = schema.seconds("Seconds to wait. Default 0.", 0, 20), stale = schema.STALE },
       "name", "run"),
@@ -222,6 +233,7 @@ return {
   workflow_start = {
     route = "POST /v1/workflows/{name}/runs", method = "workflow_start", verb = "workflow start WORKFLOW RUN [INPUT]", rights = WRITES,
     errors = { "contended" }, is_atomic = true,
+    is_for_producers = true,
     summary = "Start a run, also before any node works on the workflow. Gives `is_new`.",
     request = schema.object({ name = NAME, run = tables.merged(RUN, { maxLength = 255 }), input = { description = "Any JSON value." },
       key = schema.text("Runs of one key run one after the other, each to its end.", 1024),
@@ -237,6 +249,7 @@ return {
   workflow_signal = {
     route = "POST /v1/workflows/{name}/signal", method = "workflow_signal", verb = "workflow signal WORKFLOW RUN SIGNAL [VALUE]",
     rights = WRITES, errors = { "not_found", "contended" }, is_atomic = true,
+    is_for_producers = true,
     summary = "Put a signal into the inbox of a run. Gives `is_open`.",
     request = schema.object({ name = NAME, run = RUN, signal = schema.text("Its name.", 200), value = { description = "Any JSON value." },
       signal_id = schema.text("The signal is dropped if one of the run's last 100 signals had this id.", 200),

@@ -4,6 +4,7 @@ local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local emitters = require("holt.backend.client.emitter")
 local errors = require("holt.errors")
+local producer = require("holt.backend.client.producer")
 local reads = require("holt.backend.client.reads")
 local targets = require("holt.backend.client.target")
 
@@ -25,6 +26,7 @@ return {
   with_keys = reads.with_keys,
   with_contents = reads.with_contents,
   check = reads.check,
+  only_produces = producer.only_produces,
   holders = function(box, timeout)
     local target = targets.of(box)
     return ask.call(target.node, timeout or core.patience(target.timeout), "locks.holders", target.name)

@@ -245,7 +245,7 @@ function M.check(box)
     error(err, 0)
   end
   local target = targets.of(box)
-  if not target.is_checked then
+  if not target.is_checked and not target.node.backend.only_produces(target.node, target.name, "read") then
     local _, refusal = moment.ask(target, "reads.one", 0, read_of(target, "object_size"))
     target.is_checked = not refusal or refusal.code == "denied" or error(refusal, 0)
   end

@@ -17,6 +17,7 @@ local PARTS = {
   watches = true,
   emitters = true,
   locks = true,
+  producers = true,
   queues = true,
   results = true,
   schedules = true,
@@ -43,6 +44,15 @@ Asker.__index = Asker
 ---@return holt.Error? err
 function Asker:may_read(name, is_quiet)
   return core.client_may_read(self.node, self.connection, name, is_quiet)
+end
+
+---The same for the right `produce`.
+---@param name string
+---@param is_quiet? boolean
+---@return true|nil ok
+---@return holt.Error? err
+function Asker:may_produce(name, is_quiet)
+  return core.client_may_produce(self.node, self.connection, name, is_quiet)
 end
 
 ---@param asker holt.Asker

@@ -12,7 +12,9 @@ local M = { later = {} }
 ---@param timeout number
 ---@return holt.StoredResult[]
 function M.later.wait(asker, name, ids, wait, timeout)
-  must(asker:may_read(name))
+  if not asker:may_produce(name, true) then
+    must(asker:may_read(name))
+  end
   return results.await(asker.node, name, ids, wait, timeout)
 end
 

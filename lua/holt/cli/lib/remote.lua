@@ -15,7 +15,6 @@ local term = require("holt.cli.lib.term")
 
 local M = {}
 
-local KEYS = require("holt.node.fields").KEYS
 local TIMEOUT = 5 -- seconds, where the user gave none
 local GOODBYE = 1 -- seconds that a verb which is done waits for its member
 local LOOK = 0.001
@@ -207,18 +206,7 @@ function Loopback:close(seconds)
   return core.node_close(self.node, true, seconds or is_linked(self.node) and GOODBYE or 0)
 end
 
----The rules of the node's certificate, if it has any. The other end drops what they deny without a word, so the verb checks them itself.
----@param node holt.Node
----@return holt.Rules|nil
-local function rules_of(node)
-  local keys = node[KEYS] and core.keys_read(node[KEYS])
-  for _, certificate in ipairs(keys and keys.certificates or {}) do
-    if certificate.rules and (certificate.name == node.name or certificate.name == node.name:match("^(.*)#")) then
-      return (core.rules_read(certificate.rules))
-    end
-  end
-end
-
+---The other end drops without a word what the node's rules deny, so a verb checks them itself.
 ---@param right string
 ---@param subject string
 ---@return holt.Error
@@ -237,7 +225,7 @@ end
 ---@return boolean? has_answered
 local function emit(client, stream, request, timeout)
   local node, seconds = stream.node, request.timeout or TIMEOUT
-  local deadline, rules = core.now() + seconds, rules_of(node)
+  local deadline, rules = core.now() + seconds, node.own_rules
   if rules and not rules:allow("emit", request.subject) then
     return nil, denied("emit", request.subject), true
   end
@@ -264,7 +252,7 @@ local function client_of(node)
     return getmetatable(client).request(client, request, timeout)
   end
   function client.deafness(pattern)
-    local rules = rules_of(node)
+    local rules = node.own_rules
     return rules and not rules:allow_some("hear", pattern) and denied("hear", pattern) or nil
   end
   node.events:on("gap", function(origin, count)

@@ -1,0 +1,120 @@
+--- What a member does for a client that has the right `produce` to an object, and may not read or write it.
+--
+-- - It tells the codec and the options of a queue, and nothing about its jobs.
+-- - It starts and signals runs in place of the client, and reads how they have ended. The other side is holt.workflow.producer.
+-- @module holt.backend.server.producers
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local kinds = require("holt.objects.object.kinds")
+local must = require("holt.util.must")
+local quota = require("holt.cluster.quota")
+local store = require("holt.workflow.store")
+
+local M = { now = {}, later = {} }
+
+local RAW = core.constants.codec.raw
+local REQUEST_ID_MAX = 64 -- bytes
+
+--- Queues -------------------------------------------------------------------------------------------------------------
+
+---@class holt.ProducerView
+---@field about? { kind: string, options: string } Absent if there is no such object.
+---@field stamp? integer This field and the next are as `core.object_jobs` gives them.
+---@field settings? table
+
+---@param asker holt.Asker
+---@param name string
+---@return holt.ProducerView
+function M.now.describe(asker, name)
+  must(asker:may_produce(name))
+  local _ <close>, about = core.object_view(asker.node, name)
+  local box = core.object_new(asker.node, kinds.KINDS.queue.number, name, about and about.options or "", RAW, RAW)
+  local figures = core.object_jobs(box) or {}
+  core.object_close(box)
+  return { about = about and { kind = about.kind, options = about.options }, stamp = figures.stamp, settings = figures.settings }
+end
+
+--- Workflows ----------------------------------------------------------------------------------------------------------
+
+---@param asker holt.Asker
+---@param request holt.workflow.ProducerRequest
+local function check_right(asker, request)
+  local names = store.names(request.workflow)
+  for _, name in ipairs({ names.runs, names.jobs, names.dead, names.replies }) do
+    must(asker:may_produce(name))
+  end
+end
+
+---The node keeps the objects of a handle open, so a name that no workflow has gets no handle.
+---@param asker holt.Asker
+---@param request holt.workflow.ProducerRequest
+---@return holt.Workflow
+local function open_existing(asker, request)
+  check_right(asker, request)
+  local runs = store.names(request.workflow).runs
+  local handle, is_new = asker.node:object(runs, { timeout = request.timeout })
+  if not handle then
+    local err = is_new --[[@as holt.Error]]
+    error(err.code == "not_found" and store.not_found({ name = request.workflow }, request.run) or err, 0)
+  elseif is_new then
+    handle:close()
+  end
+  return asker.node:workflow(request.workflow)
+end
+
+---Commit `write` once, also if the client repeats its request at another member.
+---@param workflow any
+---@param request holt.workflow.ProducerRequest
+---@param write fun(t: holt.Txn): boolean Returns whether it has written anything.
+---@return boolean has_written
+local function write_once(workflow, request, write)
+  assert(#request.id <= REQUEST_ID_MAX, "not the id of a request")
+  local runs, receipt = workflow.store.runs, store.receipt_key(request.id)
+  local _, has_written = must(workflow.node:txn(function(t)
+    if t:get(runs, receipt) then
+      return true
+    elseif not write(t) then
+      return false
+    end
+    t:set(runs, receipt, true, { ttl = store.RECEIPT_TTL })
+    return true
+  end, { optimistic = true, timeout = request.timeout }))
+  return has_written
+end
+
+---@param asker holt.Asker
+---@param request holt.workflow.ProducerRequest
+---@return boolean is_new
+function M.later.start(asker, request)
+  check_right(asker, request)
+  local workflow = asker.node:workflow(request.workflow, { version = request.version })
+  request.timeout = clock.await(asker.node, request.timeout)
+  return write_once(workflow, request, function(t)
+    return t:start(workflow, request.run, (store.unpack(request.value)), request.options)
+  end)
+end
+
+---@param asker holt.Asker
+---@param request holt.workflow.ProducerRequest
+---@return boolean is_open
+function M.later.signal(asker, request)
+  local workflow = open_existing(asker, request)
+  local _ <close> = quota.use_reserve() -- A signal lets a run end.
+  return write_once(workflow, request, function(t)
+    return t:signal(workflow, request.run, request.signal, (store.unpack(request.value)), request.options)
+  end)
+end
+
+---@param asker holt.Asker
+---@param request holt.workflow.ProducerRequest
+---@return holt.workflow.ProducerOutcome
+function M.later.outcome(asker, request)
+  local workflow = open_existing(asker, request)
+  local info = must(workflow:get(request.run, { timeout = request.timeout }))
+  if not info then
+    error(store.not_found(workflow, request.run), 0)
+  end
+  return { id = info.id, state = info.state, result = info.result, error = info.error }
+end
+
+return M

@@ -1,0 +1,44 @@
+/* produce.c - see produce.h. */
+#include "jobs/produce.h"
+
+#include <string.h>
+
+#include "collections/kind.h"
+
+static bool adds_job(uint8_t op) {
+  switch (op) {
+  case HOLT_OP_PUSH:
+  case HOLT_OP_PUT:
+  case HOLT_OP_PUT_AT:
+  case HOLT_OP_PUT_FOR:
+    return true;
+  default:
+    return false;
+  }
+}
+
+/* HOLT_OP_REPLY_TO completes the put before it. */
+static bool completes(const struct holt__op *op, const struct holt__op *previous) {
+  return op->op == HOLT_OP_REPLY_TO && adds_job(previous->op) && op->object == previous->object;
+}
+
+void holt_command_produces(struct holt_buf command, bool is_produced[HOLT_COMMAND_OBJECTS_MAX]) {
+  struct holt__command_view view;
+  bool has_other_use[HOLT_COMMAND_OBJECTS_MAX] = {false};
+  memset(is_produced, 0, HOLT_COMMAND_OBJECTS_MAX * sizeof *is_produced);
+  if (holt__command_view(&view, command) != 0) return;
+  for (uint32_t i = 0; i < view.condition_count; i++) {
+    struct holt__condition condition;
+    holt__condition_next(&view, &condition);
+    has_other_use[condition.object] = true;
+  }
+  holt__ops_begin(&view);
+  struct holt__op previous = {0};
+  for (uint32_t i = 0; i < view.op_count; i++) {
+    struct holt__op op;
+    holt__op_next(&view, &op);
+    if (!adds_job(op.op) && !completes(&op, &previous)) has_other_use[op.object] = true;
+    is_produced[op.object] = !has_other_use[op.object];
+    previous = op;
+  }
+}

@@ -1,0 +1,11 @@
+/* produce.h - which objects of a command it uses as a producer does. */
+#ifndef HOLT_JOBS_PRODUCE_H
+#define HOLT_JOBS_PRODUCE_H
+
+#include "collections/collections.h"
+
+/* For each object, in the order of the command: whether it is a queue that the command only adds jobs to.
+ * All are false for bytes that are no command. */
+void holt_command_produces(struct holt_buf command, bool is_produced[HOLT_COMMAND_OBJECTS_MAX]);
+
+#endif /* HOLT_JOBS_PRODUCE_H */
