@@ -5,9 +5,10 @@ local report = require("holt.cli.bench.report")
 
 local M = {}
 
-M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64" }
+M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64", "queue_batch_64" }
 
 local CALLERS = 64
+local BATCH = 64
 local BODY = ("x"):rep(64)
 
 -- One job from its put to its acknowledgement.
@@ -51,13 +52,34 @@ local function with_workers(queue, name, seconds)
   workers:close()
 end
 
+-- One caller puts a batch, leases it and acknowledges it.
+local function in_batches(queue, name, seconds)
+  local jobs = report.concurrent(1, seconds, function(caller)
+    while not caller.is_over do
+      assert(queue.node:txn(function(t)
+        for _ = 1, BATCH do
+          t:put(queue, BODY)
+        end
+      end))
+      local batch = assert(queue:reserve_many(BATCH))
+      assert(queue.node:txn(function(t)
+        for _, job in ipairs(batch) do
+          t:ack(job)
+        end
+      end))
+      caller.done = caller.done + #batch
+    end
+  end)
+  report.result(name, "jobs", jobs, "jobs/s")
+end
+
+local DRIVERS = { queue_mem_seq = sequential, queue_mem_c64 = concurrent, queue_work_c64 = with_workers, queue_batch_64 = in_batches }
+
 ---@param node holt.Node The leader, or a client.
 ---@param name string One of M.WORKLOADS.
 ---@param seconds number
 function M.drive(node, name, seconds)
-  local queue = node:queue(name)
-  local drive = name == "queue_mem_seq" and sequential or name == "queue_mem_c64" and concurrent or with_workers
-  drive(queue, name, seconds)
+  DRIVERS[name](node:queue(name), name, seconds)
 end
 
 return M
