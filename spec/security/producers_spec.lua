@@ -95,7 +95,7 @@ describe("the right produce", function()
     local function send(method, path, body)
       local headers = { Authorization = "Bearer " .. SECRET, ["Idempotency-Key"] = holt.uuid.v4() }
       local url = ("http://%s/v1/%s"):format(address, path)
-      local answer = assert(holt.http.request { url = url, method = method, body = body, headers = headers })
+      local answer = assert(holt.http.request(url, { method = method, body = body, headers = headers }))
       return holt.json.decode(answer.body), answer.status
     end
     assert.same({ "a" }, send("POST", "queues/mail/jobs", '{"jobs":[{"body":"hello","id":"a"}]}').ids)
@@ -144,7 +144,7 @@ describe("the right produce", function()
       "mail:put('x', { reply = 'other' })", "node:txn(function(t) t:put(mail, 'x') t:promote(mail, 'later') end)",
       "node:map('stock'):get('apple')", "node:map('stock'):set('apple', 2)",
       "order:get('open')", "order:cancel('open')", "order:cancel('open', { force = true })", "order:retry()",
-      "node:queue('workflow.order.replies'):put(1)", "node:workflow('other'):start('o')",
+      "node:queue('workflow.order.replies'):put(1)", "node:workflow('other'):start('o')", "node:workflow('other'):signal('o', 'paid')",
     }) do
       assert.equal("denied", client:eval(("local _, err = %s return err and err.code"):format(call)), call)
     end

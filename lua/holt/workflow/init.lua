@@ -64,6 +64,16 @@ local function returned(ok, value)
   return object.later(value, returned)
 end
 
+-- Commit a change of a run, and give what its body returns. A read that fails inside the body gives `nil, err` too.
+---@param self holt.workflow.Handle
+---@param timeout? number
+---@param body fun(t: holt.Txn): boolean
+---@return any value
+---@return holt.Error? err
+local function change(self, timeout, body)
+  return returned(object.caught(pcall(self.node.txn, self.node, body, { optimistic = true, timeout = timeout })))
+end
+
 ---@param self holt.workflow.Handle
 ---@param what string
 ---@param id any
@@ -174,7 +184,7 @@ function Workflow:signal(id, name, value, opts)
     return producer.write(self, "signal", { run = id, signal = name, value = bytes, options = { id = opts.id }, timeout = opts.timeout })
   end
   local _ <close> = quota.use_reserve()
-  return returned(self.node:txn(body, { optimistic = true, timeout = opts and opts.timeout }))
+  return change(self, opts and opts.timeout, body)
 end
 
 ---@param self holt.workflow.Handle
@@ -230,9 +240,9 @@ function Workflow:cancel(id, opts)
   if opts.force then
     return terminate(self, id, reason, opts.timeout)
   end
-  local is_open, err = returned(self.node:txn(function(t)
+  local is_open, err = change(self, opts.timeout, function(t)
     return store.cancel(t, self.store, id, reason)
-  end, { optimistic = true, timeout = opts.timeout }))
+  end)
   if is_open then
     err = select(2, store.revive(self.store, id, opts.timeout))
   end
