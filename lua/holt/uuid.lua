@@ -14,8 +14,7 @@ local last_ms, counter = 0, 0
 ---@param tail integer Its low 62 bits count.
 ---@return string
 local function text_of(version, head, middle, tail)
-  return ("%08x-%04x-%x%03x-%04x-%012x"):format(head >> 16, head & 0xffff, version, middle & 0xfff, 0x8000 | tail >> 48 & 0x3fff,
-    tail & 0xffffffffffff)
+  return core.uuid_text(head << 16 | version << 12 | middle & 0xfff, 1 << 63 | tail & 0x3fffffffffffffff)
 end
 
 ---@return string

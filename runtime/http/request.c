@@ -85,9 +85,11 @@ static const llhttp_settings_t settings = {
 
 /* llhttp before version 9 takes a lone CR for the end of a line, where a proxy may not. */
 static void check_lines(struct parser *p, const char *at, size_t len) {
-  for (size_t i = 0; i < len; i++) {
-    if (p->is_after_cr && at[i] != '\n') refuse(p, 400, "a carriage return without a line feed");
-    p->is_after_cr = at[i] == '\r';
+  for (const char *end = at + len; at < end;) {
+    if (p->is_after_cr && *at != '\n') refuse(p, 400, "a carriage return without a line feed");
+    const char *cr = memchr(at, '\r', (size_t)(end - at));
+    p->is_after_cr = cr != NULL;
+    at = cr != NULL ? cr + 1 : end;
   }
 }
 

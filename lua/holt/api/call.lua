@@ -5,6 +5,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local health = require("holt.cluster.health")
 local must = require("holt.util.must")
+local registry = require("holt.objects.registry")
 
 local M = {}
 
@@ -19,7 +20,7 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field key_ttl? integer Seconds for which `key` is remembered.
 ---@field fingerprint? string A digest of the request; it goes with `key`.
 ---@field wait_max? number
----@field watch? fun(leave: function): table Calls `leave` when the caller has gone, until the result is closed.
+---@field watch? fun(leave: function, caller: any): table Calls `leave` when the caller has gone, until the result is closed.
 
 ---@class holt.api.Call
 ---@field node holt.Node
@@ -85,13 +86,24 @@ function Call:may(role, name)
   return is_open_to_producers(self.operation, role, name) and may("produce", name)
 end
 
+---@param role string
+---@param name string
+---@return boolean
+local function is_reserved(role, name)
+  if role == "subject" then
+    return name:sub(1, 6) == "_holt."
+  end
+  local prefix = name:sub(1, 5)
+  return prefix == "holt." or prefix == "lock:"
+end
+
 ---The operation is about to use an object or a subject in a role: raises `denied` unless the caller has the right.
 ---@param role string
 ---@param name string|nil
 function Call:reach(role, name)
   if not name or self.caller.is_shell and not self.caller.may then
     return
-  elseif role == "subject" and name:find("^_holt%.") or role ~= "subject" and (name:find("^holt%.") or name:find("^lock:")) then
+  elseif is_reserved(role, name) then
     fail("denied", "'%s' is one of holt's own names", name)
   elseif not self:may(role, name) then
     local other = is_open_to_producers(self.operation, role, name) and (", or 'produce %s'"):format(name) or ""
@@ -166,6 +178,13 @@ function Call:reading(request)
   return { linearizable = not request.stale, timeout = self.timeout }
 end
 
+---The script's own options of a queue do not hold for other programs.
+---@param handle any One that the script has opened.
+---@return any handle
+local function for_others(handle)
+  return handle.kind == "queue" and handle.internal.by_stored_options(handle) or handle
+end
+
 ---The handle of the object that a request names, by `node:object`. It is valid until the call ends.
 ---@param request { name: string, stale?: boolean }
 ---@param opts holt.ObjectOptions
@@ -177,8 +196,8 @@ function Call:find(request, opts)
   end
   local handle, is_new = must(node:object(name, { kinds = opts.kinds, default = opts.default, any_codec = opts.any_codec,
     linearizable = not request.stale, timeout = self.timeout }))
-  if not is_new then -- the script's own options of a queue do not hold for other programs
-    return handle.kind == "queue" and handle.internal.by_stored_options(handle) or handle
+  if not is_new then
+    return for_others(handle)
   end
   shared[node] = shared[node] or {}
   local id = not opts.any_codec and handle.kind .. "\0" .. name or nil
@@ -197,6 +216,10 @@ end
 ---@param request { name: string, stale?: boolean }
 ---@return any handle
 function Call:open(kind, request)
+  local own = not self.used[1] and registry.first_of_script(self:cluster(), kind, request.name)
+  if own then
+    return for_others(own)
+  end
   return self:find(request, { kinds = { kind }, default = kind })
 end
 
@@ -222,7 +245,7 @@ function Call:wait(seconds, f)
   local _ <close> = watch(function()
     self.has_left = true
     ended:open()
-  end)
+  end, self.caller)
   while not has_ended and not self.has_left do
     if self.needs_member and health.is_unfit(self.node) then -- the caller asks again, and is then sent elsewhere
       self.has_left = true
@@ -250,7 +273,9 @@ local function release(self)
 end
 
 function Call:__close()
-  if not (self.has_left and self.used[1]) then
+  if not self.used[1] then
+    return
+  elseif not self.has_left then
     return release(self)
   end
   core.go_quiet(function() -- a canceled reserve needs its handle to give the job back

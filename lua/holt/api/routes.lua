@@ -5,10 +5,10 @@
 -- - A long poll or a stream takes a waiting place of the server before its operation runs, so a refusal has changed nothing.
 -- - A token changes or goes: its long polls and streams end, and the client's next request meets the new rules.
 -- @module holt.api.routes
+local Connection = require("holt.http.connection")
 local api = require("holt.api")
 local calls = require("holt.api.call")
 local core = require("holt.core")
-local crypto = require("holt.crypto")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local events = require("holt.http.events")
@@ -21,10 +21,10 @@ local responses = require("holt.http.response")
 local schema = require("holt.api.schema")
 local scope = require("holt.script.scope")
 local show = require("holt.util.show")
-local tables = require("holt.util.tables")
 local tokens = require("holt.api.tokens")
 local wide = require("holt.util.wide")
 
+local BRACE = ("{"):byte()
 local KEY_MAX = 255
 local OUTDATED = errors.new("denied", "the token of this stream has changed, or is gone; connect again")
 local JSON = "application/json"
@@ -36,6 +36,12 @@ local ERROR_HEADERS = { [401] = { ["WWW-Authenticate"] = 'Bearer realm="holt"' }
 ---@field find_token? fun(secret: string, may_wait?: boolean): holt.api.Token|nil
 ---@field waits table<function, true> Each ends a long poll.
 ---@field is_draining? boolean
+
+---@class holt.api.Route What the requests for one operation share.
+---@field operation holt.api.Operation
+---@field properties table<string, holt.api.Schema> The fields of its request.
+---@field places table<string, string> Where HTTP has each field.
+---@field headers { field: string, name: string }[] The fields that are headers, with their names in lower case.
 
 local DOOR = scope.kind({
   name = "route",
@@ -77,34 +83,41 @@ local function read_body(request)
   end
   local lossy = wide.problem(request.body)
   local body = lossy and error(lossy, 0) or request:json()
-  if type(body) ~= "table" or not request.body:find("^[%s\xEF\xBB\xBF]*{") then
+  local is_object = type(body) == "table" and (request.body:byte() == BRACE or request.body:find("^[%s\xEF\xBB\xBF]*{"))
+  if not is_object then
     refuse(400, "invalid", "the body is a JSON object, in UTF-8")
   end
   return body
 end
 
----@param operation holt.api.Operation
----@param fields table<string, string> Their places.
+---@param route holt.api.Route
 ---@param request any
 ---@return table
-local function read_fields(operation, fields, request)
-  local found, properties = read_body(request), operation.request.properties or {}
-  for name in pairs(found) do
+local function read_fields(route, request)
+  local found, fields, properties = read_body(request), route.places, route.properties
+  for name in next, found do
     if fields[name] and fields[name] ~= "body" then
       refuse(400, "invalid", ("'%s' belongs in the %s, not in the body"):format(name, fields[name]))
     end
   end
-  for name, text in pairs(request.query) do
-    if fields[name] and fields[name] ~= "query" then
-      refuse(400, "invalid", ("'%s' belongs in the %s, not in the query"):format(name, fields[name]))
+  if request.target ~= request.path or rawget(request, "query") then -- A filter of the script may have set the query.
+    for name, text in pairs(request.query) do
+      if fields[name] and fields[name] ~= "query" then
+        refuse(400, "invalid", ("'%s' belongs in the %s, not in the query"):format(name, fields[name]))
+      end
+      found[name] = schema.from_text(text, properties[name])
     end
-    found[name] = schema.from_text(text, properties[name])
   end
-  for name, header in pairs(places.HEADERS) do
-    local text = fields[name] and request.headers[header:lower()]
-    found[name] = text and schema.from_text(text, properties[name]) or found[name]
+  for i = 1, #route.headers do
+    local name, text = route.headers[i].field, request.headers[route.headers[i].name]
+    if text then
+      found[name] = schema.from_text(text, properties[name])
+    end
   end
-  return tables.assign(found, request.params)
+  for name, text in next, request.params do
+    found[name] = text
+  end
+  return found
 end
 
 ---@param text string The header Idempotency-TTL.
@@ -118,50 +131,68 @@ local function read_key_ttl(text)
   return seconds
 end
 
+---@class holt.api.HttpCaller: holt.api.Caller
+---@field door holt.api.Door
+---@field connection holt.HttpConnection
+---@field token? holt.api.Token
+---@field secret? string
+
+---Whether the caller's token has changed or gone, also by a reload.
+---@param caller holt.api.HttpCaller
+---@return boolean
+local function is_outdated(caller)
+  local door, settings = caller.door, caller.connection.server.settings
+  if not settings.api or settings.api_tokens ~= door.settings.api_tokens then
+    return true
+  end
+  return caller.token ~= nil and door.find_token(caller.secret) ~= caller.token
+end
+
+---@param leave function
+---@param caller holt.api.HttpCaller
+---@return holt.Guard
+local function watch(leave, caller)
+  local door, connection = caller.door, caller.connection
+  local watcher = connection:watch_departure(leave)
+  door.waits[leave] = true
+  function connection.recheck()
+    if is_outdated(caller) then
+      leave()
+    end
+  end
+  if door.is_draining then
+    leave()
+  end
+  return defer(function()
+    door.waits[leave], connection.recheck = nil, nil
+    watcher:cancel()
+  end)
+end
+
 ---@param door holt.api.Door
 ---@param request any
 ---@param connection holt.HttpConnection
----@return holt.api.Caller
----@return fun(): boolean is_outdated Whether the caller's token has changed or gone, also by a reload.
+---@return holt.api.HttpCaller
 local function caller_of(door, request, connection)
   local token, secret = admit(door, request)
-  local caller = { wait_max = door.settings.handler_timeout * 2 / 3 }
-  local function is_outdated()
-    local settings = connection.server.settings
-    return not settings.api or settings.api_tokens ~= door.settings.api_tokens or token ~= nil and door.find_token(secret or "") ~= token
-  end
+  local caller = { door = door, connection = connection, token = token, secret = secret, watch = watch,
+    wait_max = door.settings.handler_timeout * 2 / 3 }
   if token then
     function caller.may(right, name)
       return tokens.allows(token, right, name)
     end
-  end
-  function caller.watch(leave)
-    local watcher = connection:watch_departure(leave)
-    door.waits[leave] = true
-    function connection.recheck()
-      if is_outdated() then
-        leave()
-      end
-    end
-    if door.is_draining then
-      leave()
-    end
-    return defer(function()
-      door.waits[leave], connection.recheck = nil, nil
-      watcher:cancel()
-    end)
   end
   local key = request.method ~= "GET" and request.method ~= "HEAD" and request.headers["idempotency-key"]
   if key and (key == "" or #key > KEY_MAX) then
     refuse(400, "invalid", ("an Idempotency-Key has 1 to %d characters"):format(KEY_MAX))
   elseif key then
     local headers = request.headers
-    caller.key = crypto.sha256((token and token.name or "") .. "\0" .. key):sub(1, 16)
+    caller.key = core.digest("sha256", (token and token.name or "") .. "\0" .. key):sub(1, 16)
     caller.key_ttl = headers["idempotency-ttl"] and read_key_ttl(headers["idempotency-ttl"])
-    caller.fingerprint = crypto.sha256(table.concat({ request.method, request.target, headers["if-match"] or "",
+    caller.fingerprint = core.digest("sha256", table.concat({ request.method, request.target, headers["if-match"] or "",
       headers["if-none-match"] or "", request.body }, "\n")):sub(1, 8)
   end
-  return caller, is_outdated
+  return caller
 end
 
 ---@param err holt.Error|table
@@ -174,15 +205,14 @@ end
 ---@param door holt.api.Door
 ---@param operation holt.api.Operation
 ---@param fields table
----@param caller holt.api.Caller
----@param is_outdated fun(): boolean
+---@param caller holt.api.HttpCaller
 ---@return function
-local function stream_of(door, operation, fields, caller, is_outdated)
+local function stream_of(door, operation, fields, caller)
   return events(function(stream) ---@cast stream any
     local call <close> = calls.new(door.node, operation, caller)
     local connection, cancel = stream.connection, assert(core.canceler())
     local guarded = { send = function(_, value, opts)
-      if is_outdated() then
+      if is_outdated(caller) then
         error(OUTDATED, 0)
       elseif value == nil then -- only an id
         return stream:_advance(opts.id)
@@ -190,13 +220,13 @@ local function stream_of(door, operation, fields, caller, is_outdated)
       return stream:send(type(value) == "string" and value or must(jsonable.encode(value)), opts)
     end }
     function connection.recheck()
-      if is_outdated() then
+      if is_outdated(caller) then
         connection.recheck = nil
         cancel()
       end
     end
     local ok, err = pcall(operation.feed, call, fields, guarded) ---@type boolean, any
-    connection.recheck, err = nil, is_outdated() and OUTDATED or err
+    connection.recheck, err = nil, is_outdated(caller) and OUTDATED or err
     if not ok and errors.is(err) and err.code ~= "canceled" then
       stream:send(error_body(err), { event = "error" })
     elseif not ok then
@@ -206,24 +236,22 @@ local function stream_of(door, operation, fields, caller, is_outdated)
 end
 
 ---@param door holt.api.Door
----@param operation holt.api.Operation
----@param fields table<string, string> Their places.
+---@param route holt.api.Route
 ---@param request any
 ---@param connection holt.HttpConnection
 ---@return any ...
-local function answer(door, operation, fields, request, connection)
-  local caller, is_outdated = caller_of(door, request, connection)
-  local given = read_fields(operation, fields, request)
+local function answer(door, route, request, connection)
+  local caller = caller_of(door, request, connection)
+  local operation, given = route.operation, read_fields(route, request)
   local refusal = (operation.feed or type(given.wait) == "number" and given.wait > 0) and connection.server:move(connection, "waiting")
   if refusal then
     refuse(503, "limit", refusal)
   end
   local result = api.run(door.node, operation, given, caller)
   if operation.feed then
-    return stream_of(door, operation, given, caller, is_outdated)(request)
+    return stream_of(door, operation, given, caller)(request)
   end
-  return 200, assert(jsonable.encode(result)),
-    { ["Content-Type"] = JSON, ETag = operation.has_etag and result.revision and ('"%d"'):format(result.revision) or nil }
+  return Connection.JSON_TEXT, assert(jsonable.encode(result)), operation.has_etag and result.revision
 end
 
 ---@param ok boolean
@@ -256,9 +284,13 @@ return function(node, settings)
   end } }
   for _, operation in ipairs(api.routes) do
     local method, path, fields = places.of(operation)
+    local route = { operation = operation, properties = operation.request.properties or {}, places = fields, headers = {} }
+    for name, header in pairs(places.HEADERS) do
+      route.headers[#route.headers + 1] = fields[name] and { field = name, name = header:lower() }
+    end
     path = path:gsub("{key}$", "*key"):gsub("{(%a+)}", ":%1")
     routes[#routes + 1] = { method = method, path = path, handler = function(request, connection)
-      return conclude(pcall(answer, door, operation, fields, request, connection))
+      return conclude(pcall(answer, door, route, request, connection))
     end }
   end
   scope.add(DOOR, door, node)

@@ -1,14 +1,18 @@
 --- The part of JSON Schema in which operations describe their fields. The same tables check a request, shape an answer and go
--- into the OpenAPI document. Pure.
+-- into the OpenAPI document. At its first use a schema is turned into a function, so it must not change after that. Pure.
 --
 -- A field that holds any value or any bytes has a twin, NAME_exact, for the values that plain JSON changes (holt.util.jsonable).
 -- @module holt.api.schema
+local core = require("holt.core")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
 
 local M = {}
+
+local is_exact, is_text, null = core.json_is_exact, core.is_text, json.null
+local next, type = next, type
 
 local NONE = {}
 M.EXACT = { description = "The field without `_exact`, in a form that loses nothing. An answer has it only where plain JSON is not "
@@ -91,6 +95,27 @@ end
 M.STALE = M.boolean("Read what this member has, without asking the others. It works without a quorum.")
 M.FENCE = M.integer("The fence of a lock or a job: the write is refused once a later holder has written.", 1)
 
+---A table that prepares a schema when it is first looked up.
+---@param prepare fun(schema: holt.api.Schema, is_lenient?: boolean): function
+---@param is_lenient? boolean
+---@return table<holt.api.Schema, function>
+local function cache(prepare, is_lenient)
+  return setmetatable({}, { __mode = "k", __index = function(self, schema)
+    self[schema] = prepare(schema, is_lenient)
+    return self[schema]
+  end })
+end
+
+--- Requests -----------------------------------------------------------------------------------------------------------
+
+---What is wrong with a value. Its place is put together on the way out, so a good value pays nothing for it.
+---@class holt.api.Fault
+---@field format string For the place and the detail.
+---@field detail? string
+---@field place string Within the checked value, such as ".jobs[0].id".
+
+---@alias holt.api.Check fun(value: any): holt.api.Fault|nil
+
 local WORDS = { string = "a text", integer = "a whole number", number = "a number", boolean = "true or false", array = "a list",
   object = "an object" }
 
@@ -104,12 +129,34 @@ local function has_type(value, wanted)
   return wanted == "array" and (value[1] ~= nil or next(value) == nil) or wanted == "object" and value[1] == nil
 end
 
----@param count number
----@param least? number
----@param most? number
----@return string|nil
-local function range_problem(count, least, most)
-  return least and count < least and "at least " .. least or most and count > most and "at most " .. most or nil
+---@param format string
+---@param detail? string
+---@return holt.api.Fault
+local function new_fault(format, detail)
+  return { format = format, detail = detail, place = "" }
+end
+
+---@param step string
+---@param fault holt.api.Fault
+---@return holt.api.Fault
+local function within(step, fault)
+  fault.place = step .. fault.place
+  return fault
+end
+
+---@param kind string
+---@return holt.api.Fault
+local function type_fault(kind)
+  return new_fault("'%s' must be %s", WORDS[kind])
+end
+
+---@param format string
+---@param count number It is outside the range.
+---@param least number
+---@param most number
+---@return holt.api.Fault
+local function range_fault(format, count, least, most)
+  return new_fault(format, count < least and "at least " .. least or "at most " .. most)
 end
 
 ---@param name string
@@ -125,45 +172,183 @@ local function suggestion(name, properties)
   return near and ("did you mean '%s'?"):format(near) or "there are: " .. table.concat(known, ", ")
 end
 
----@param value table
----@param schema holt.api.Schema
----@param place string
----@param is_lenient? boolean
----@return string|nil
-local function object_problem(value, schema, place, is_lenient)
-  local prefix, properties, twins = place ~= "" and place .. "." or "", schema.properties or {}, nil
-  for name, item in pairs(value) do
-    local field = properties[name]
-    if not field and not is_lenient then
-      return ("there is no field '%s%s'; %s"):format(prefix, show.cut(name, 64), suggestion(name:sub(1, 64), properties))
-    elseif item == json.null and not (is_lenient and field and not field.type) then
-      value[name] = nil
-    elseif field == M.EXACT then
-      twins = twins or {}
-      twins[name:sub(1, -#"_exact" - 1)], value[name] = item, nil
-    elseif field then
-      local problem = M.problem(item, field, prefix .. name, is_lenient)
-      if problem then
-        return problem
-      end
-      value[name] = field.type == "integer" and math.tointeger(item) or item
-    end
-  end
-  for name, form in pairs(twins or NONE) do
-    local item, err = jsonable.from_exact(form)
-    local problem = err and ("'%s%s_exact': %s"):format(prefix, name, err.message)
-      or M.problem(item, properties[name], prefix .. name .. "_exact", is_lenient)
-    if problem then
-      return problem
-    end
-    value[name] = item
-  end
-  for _, name in ipairs(schema.required or {}) do
-    if value[name] == nil then
-      return ("the field '%s%s' is missing or null"):format(prefix, name)
+local prepare_check ---@type fun(schema: holt.api.Schema, is_lenient?: boolean): holt.api.Check
+
+local function accept() end
+
+---@param kind string
+---@return holt.api.Check
+local function type_check(kind)
+  return function(value)
+    if not has_type(value, kind) then
+      return type_fault(kind)
     end
   end
 end
+
+---@param schema holt.api.Schema
+---@param kind string
+---@return holt.api.Check
+local function enum_check(schema, kind)
+  local is_listed = {}
+  for _, word in ipairs(schema.enum) do
+    is_listed[word] = true
+  end
+  return function(value)
+    if not has_type(value, kind) then
+      return type_fault(kind)
+    elseif not is_listed[value] then
+      return new_fault("'%s' is one of: %s", table.concat(schema.enum, ", "))
+    end
+  end
+end
+
+---@param schema holt.api.Schema
+---@return holt.api.Check
+local function string_check(schema)
+  local least, most, takes_bytes = schema.minLength or 0, schema.maxLength or math.maxinteger, schema["x-bytes"]
+  return function(value)
+    local is_odd = not is_text(value)
+    if is_odd and type(value) ~= "string" then
+      return type_fault("string")
+    elseif #value < least or #value > most then
+      return range_fault("'%s' must have %s bytes", #value, least, most)
+    elseif is_odd and not takes_bytes then
+      return new_fault("'%s' has a zero byte, or is not UTF-8")
+    end
+  end
+end
+
+---@param schema holt.api.Schema
+---@param kind string
+---@return holt.api.Check
+local function number_check(schema, kind)
+  local least, most = schema.minimum or -math.huge, schema.maximum or math.huge
+  return function(value)
+    if not has_type(value, kind) then
+      return type_fault(kind)
+    elseif value < least or value > most then
+      return range_fault("'%s' must be %s", value, least, most)
+    end
+  end
+end
+
+---@param schema holt.api.Schema
+---@return holt.api.Check
+local function array_check(schema)
+  local least, most, check_item = schema.minItems or 0, schema.maxItems or math.maxinteger, prepare_check(schema.items or NONE)
+  return function(value)
+    if not has_type(value, "array") then
+      return type_fault("array")
+    elseif #value < least or #value > most then
+      return range_fault("'%s' must have %s items", #value, least, most)
+    end
+    for i = 1, #value do
+      local fault = check_item(value[i])
+      if fault then
+        return within(("[%d]"):format(i - 1), fault)
+      end
+    end
+  end
+end
+
+---Set the fields of an object that were given in their exact forms.
+---@param value table
+---@param forms table<string, any>
+---@param checks table<string, holt.api.Check>
+---@return holt.api.Fault|nil
+local function take_exact(value, forms, checks)
+  for name, form in pairs(forms) do
+    local item, err = jsonable.from_exact(form)
+    local fault = err and new_fault("'%s': %s", err.message) or checks[name](item)
+    if fault then
+      return within("." .. name .. "_exact", fault)
+    end
+    value[name] = item
+  end
+end
+
+---@param schema holt.api.Schema
+---@param is_lenient? boolean
+---@return holt.api.Check
+local function object_check(schema, is_lenient)
+  local properties, required, checks, keeps_null = schema.properties or NONE, schema.required or NONE, {}, {}
+  for name, field in pairs(properties) do
+    checks[name] = prepare_check(field, is_lenient)
+    keeps_null[name] = is_lenient and not field.type
+  end
+  return function(value)
+    if type(value) ~= "table" or value[1] ~= nil then
+      return type_fault("object")
+    end
+    local forms
+    for name, item in next, value do
+      local field = properties[name]
+      if not field and not is_lenient then
+        return within("." .. show.cut(name, 64), new_fault("there is no field '%s'; %s", suggestion(name:sub(1, 64), properties)))
+      elseif item == null and not keeps_null[name] then
+        value[name] = nil
+      elseif field and field.type then
+        local fault = checks[name](item)
+        if fault then
+          return within("." .. name, fault)
+        elseif field.type == "integer" then
+          value[name] = math.tointeger(item)
+        end
+      elseif field == M.EXACT then
+        forms = forms or {}
+        forms[name:sub(1, -#"_exact" - 1)], value[name] = item, nil
+      end
+    end
+    local fault = forms and take_exact(value, forms, checks)
+    if fault then
+      return fault
+    end
+    for i = 1, #required do
+      if value[required[i]] == nil then
+        return within("." .. required[i], new_fault("the field '%s' is missing or null"))
+      end
+    end
+  end
+end
+
+---@param schema holt.api.Schema
+---@param kind? string One of its types.
+---@param is_lenient? boolean
+---@return holt.api.Check
+local function check_as(schema, kind, is_lenient)
+  if not kind or is_lenient and kind == "boolean" then -- The shell's flags are true unless they are false.
+    return accept
+  elseif kind == "object" then
+    return object_check(schema, is_lenient)
+  elseif schema.enum then
+    return enum_check(schema, kind)
+  elseif is_lenient or kind == "boolean" then
+    return type_check(kind)
+  elseif kind == "string" then
+    return string_check(schema)
+  elseif kind == "array" then
+    return array_check(schema)
+  end
+  return number_check(schema, kind)
+end
+
+function prepare_check(schema, is_lenient)
+  local kinds = schema.type
+  assert(kinds or not schema.enum, "an enum has a type")
+  if type(kinds) ~= "table" then
+    return check_as(schema, kinds, is_lenient)
+  end
+  local first, second = check_as(schema, kinds[1], is_lenient), check_as(schema, kinds[2], is_lenient)
+  return function(value)
+    if has_type(value, kinds[2]) then
+      return second(value)
+    end
+    return first(value)
+  end
+end
+
+local strict_checks, lenient_checks = cache(prepare_check), cache(prepare_check, true)
 
 ---What is wrong with a decoded value, or nil. Fields that are null are taken out, exact twins replace their fields, and whole numbers
 ---become integers.
@@ -173,73 +358,94 @@ end
 ---@param is_lenient? boolean Check only types: unknown fields are ignored, null is a value, and there are no limits.
 ---@return string|nil
 function M.problem(value, schema, place, is_lenient)
-  local kind = schema.type
-  place = place or ""
-  if type(kind) == "table" then
-    kind = has_type(value, kind[2]) and kind[2] or kind[1]
-  end
-  if kind and not has_type(value, kind) and not (is_lenient and kind == "boolean") then -- the shell's flags are true unless false
-    return ("'%s' must be %s"):format(place, WORDS[kind])
-  elseif kind == "object" then
-    return object_problem(value, schema, place, is_lenient)
-  elseif schema.enum then
-    for _, word in ipairs(schema.enum) do
-      if value == word then
-        return nil
-      end
-    end
-    return ("'%s' is one of: %s"):format(place, table.concat(schema.enum, ", "))
-  elseif is_lenient then
-    return nil
-  elseif kind == "string" then
-    local problem = range_problem(#value, schema.minLength, schema.maxLength)
-    local is_odd = not schema["x-bytes"] and (value:find("\0", 1, true) or not utf8.len(value))
-    return problem and ("'%s' must have %s bytes"):format(place, problem)
-      or is_odd and ("'%s' has a zero byte, or is not UTF-8"):format(place) or nil
-  elseif kind == "integer" or kind == "number" then
-    local problem = range_problem(value, schema.minimum, schema.maximum)
-    return problem and ("'%s' must be %s"):format(place, problem)
-  elseif kind == "array" then
-    local problem = range_problem(#value, schema.minItems, schema.maxItems)
-    if problem then
-      return ("'%s' must have %s items"):format(place, problem)
-    end
-    local items = schema.items or {}
-    for i, item in ipairs(value) do
-      problem = M.problem(item, items, items.type == "object" and place .. "[" .. i - 1 .. "]" or "")
-      if problem then -- only a faulty text or number gets its place written out
-        return items.type == "object" and problem or M.problem(item, items, ("%s[%d]"):format(place, i - 1))
-      end
-    end
+  local checks = is_lenient and lenient_checks or strict_checks
+  local fault = checks[schema](value)
+  if fault then
+    local path = (place or "") .. fault.place
+    return fault.format:format(path:gsub("^%.", ""), fault.detail)
   end
 end
 
+--- Answers ------------------------------------------------------------------------------------------------------------
+
+local prepare_render ---@type fun(schema: holt.api.Schema): fun(value: any): any
+
+---@param properties table<string, holt.api.Schema>
+---@return fun(value: any): any
+local function object_render(properties)
+  local names, twins, renders = {}, {}, {}
+  for name, field in pairs(properties) do
+    names[#names + 1] = name
+    twins[name] = properties[name .. "_exact"] and name .. "_exact"
+    renders[name] = prepare_render(field)
+  end
+  return function(value)
+    if type(value) ~= "table" then
+      return value
+    end
+    local shown = {}
+    for i = 1, #names do
+      local name = names[i]
+      local item = value[name]
+      if item ~= nil then
+        if not twins[name] then
+          shown[name] = renders[name](item)
+        elseif is_exact(item) then
+          shown[name] = item
+        else
+          shown[name], shown[twins[name]] = jsonable.value(item), jsonable.exact(item)
+        end
+      end
+    end
+    return shown
+  end
+end
+
+---@param items holt.api.Schema
+---@return fun(value: any): any
+local function array_render(items)
+  local render_item = prepare_render(items)
+  return function(value)
+    if type(value) ~= "table" then
+      return value
+    end
+    local shown = json.array({})
+    for i, item in ipairs(value) do
+      shown[i] = render_item(item)
+    end
+    return shown
+  end
+end
+
+local function render_string(value)
+  if is_exact(value) then
+    return value
+  end
+  return jsonable.value(value)
+end
+
+local function unchanged(value)
+  return value
+end
+
+function prepare_render(schema)
+  if schema.properties then
+    return object_render(schema.properties)
+  elseif schema.items then
+    return array_render(schema.items)
+  end
+  return schema.type == "string" and render_string or unchanged
+end
+
+local renders = cache(prepare_render)
+
 ---An answer as JSON can say it: the fields of its schema, with exact twins where they are needed. Without a type it stays as it is.
+---The users' values in it are not copied, unless JSON would change them.
 ---@param value any
 ---@param schema holt.api.Schema
 ---@return any
 function M.render(value, schema)
-  if schema.properties then
-    local shown = {}
-    for name, field in pairs(schema.properties) do
-      local item = value[name]
-      if item ~= nil and jsonable.is_plain_scalar(item) then
-        shown[name] = item
-      elseif item ~= nil and schema.properties[name .. "_exact"] then
-        shown[name], shown[name .. "_exact"] = jsonable.value(item), jsonable.exact(item)
-      elseif item ~= nil then
-        shown[name] = M.render(item, field)
-      end
-    end
-    return shown
-  elseif schema.items then
-    local shown = json.array({})
-    for i, item in ipairs(value) do
-      shown[i] = M.render(item, schema.items)
-    end
-    return shown
-  end
-  return schema.type == "string" and jsonable.value(value) or value
+  return renders[schema](value)
 end
 
 ---The value for a text from a URL or a header. A text that does not fit stays, so that `problem` names it.

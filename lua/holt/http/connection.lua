@@ -61,7 +61,7 @@ end
 ---@return true|nil, holt.Error?
 function Connection:write(text)
   local timeout = self.server.settings.write_timeout
-  for at = 1, math.max(1, #text), PIECE do
+  for at = 1, text == "" and 1 or #text, PIECE do
     local ok, err = self.stream:write(#text <= PIECE and text or text:sub(at, at + PIECE - 1), timeout)
     if not ok then
       self.stream:close(true)
@@ -203,8 +203,13 @@ end
 ---What a route returns, with a function, to take the connection over.
 Connection.TAKE_OVER = {}
 
+---What a route returns, with JSON text and an optional integer as its ETag, for the status 200.
+Connection.JSON_TEXT = {}
+
 local function encode(status, body, headers)
-  if status == Connection.TAKE_OVER then
+  if status == Connection.JSON_TEXT then
+    return 200, responses.json_head(body, headers), body
+  elseif status == Connection.TAKE_OVER then
     return status, body
   elseif status == nil and body ~= nil then
     status = errors.is(body) and STATUSES[body.code] or error(body, 0)

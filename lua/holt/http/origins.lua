@@ -5,6 +5,8 @@ local core = require("holt.core")
 local M = {}
 
 local DEFAULT_PORTS = { http = ":80", https = ":443" }
+local USUAL_HEADERS = { host = true, connection = true, accept = true, ["accept-encoding"] = true, ["content-length"] = true,
+  ["content-type"] = true, ["user-agent"] = true, ["idempotency-key"] = true, ["idempotency-ttl"] = true }
 local PROXY_HEADERS = { forwarded = true, via = true, ["x-real-ip"] = true }
 
 -- As browsers write an origin: in lower case, without a default port and a final slash.
@@ -50,17 +52,25 @@ function M.cors_lines(headers, list)
     .. (allowed and allowed ~= "*" and "Access-Control-Allow-Credentials: true\r\n" or "")
 end
 
+local local_host -- The latest header Host that has named this machine.
+
 ---Whether a request names this machine, and has passed no proxy. A page of another site can give its own name the address 127.0.0.1.
 ---nginx by default adds no header, but speaks HTTP/1.0.
 ---@param request { version: string, headers: table<string, string> }
 ---@return boolean
 function M.is_from_here(request)
-  for name in pairs(request.headers) do
-    if PROXY_HEADERS[name] or name:find("^x%-forwarded%-") then
+  for name in next, request.headers do
+    if not USUAL_HEADERS[name] and (PROXY_HEADERS[name] or name:find("^x%-forwarded%-")) then
       return false
     end
   end
-  return request.version ~= "1.0" and core.address_is_local(request.headers.host:lower():gsub(":%d+$", "") .. ":1")
+  local host = request.headers.host
+  if request.version == "1.0" then
+    return false
+  elseif host ~= local_host and core.address_is_local(host:lower():gsub(":%d+$", "") .. ":1") then
+    local_host = host
+  end
+  return host ~= nil and host == local_host
 end
 
 return M

@@ -1,10 +1,13 @@
 --- A request as a handler gets it. What a client got wrong ends the handler with a refusal, which becomes the answer.
 -- @module holt.http.request
+local core = require("holt.core")
 local errors = require("holt.errors")
-local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local syntax = require("holt.http.syntax")
 
 local M = {}
+
+local SLASH = ("/"):byte()
 
 local function refuse(status, message)
   error(errors.new("invalid", message, { http_status = status }), 0)
@@ -14,14 +17,14 @@ end
 local Request = {}
 
 function Request:json()
-  local value, err = json.decode(self.body)
+  local value, err = json_reader.decode(self.body, true)
   if err then
-    local why = err.message:gsub("^json: ", ""):gsub("^lua/holt/%S+ ", "")
+    local why = err.message:gsub("^json: ", "")
     refuse(400, self.body == "" and "the body is empty; send JSON" or "the body is not JSON: " .. why)
-  elseif not utf8.len(self.body) and not self.body:find("^[\xFE\xFF]") then
+  elseif not core.json_is_exact(self.body) and not self.body:find("^[\xFE\xFF]") then
     refuse(400, "the body is not in UTF-8, which JSON must be")
   end
-  return json.keep_lists(value)
+  return value
 end
 
 function Request:form()
@@ -51,6 +54,12 @@ function meta:__index(key)
   return query
 end
 
+---@param target string
+---@return string|nil
+local function path_of(target)
+  return target:match("^/[^?#]*") or target:match("^https?://[^/?#]+([^?#]*)")
+end
+
 ---Complete what the parser made.
 ---@param request table
 ---@param peer string
@@ -60,11 +69,12 @@ end
 ---@return string? why
 function M.prepare(request, peer, has_keys_in)
   local headers, target = request.headers, request.target
-  local path = target:match("^/[^?#]*") or target:match("^https?://[^/?#]+([^?#]*)")
+  local is_plain = target:byte() == SLASH and not core.has_any(target, "?#%.")
+  local path = is_plain and target or path_of(target)
   local coding, host = headers["transfer-encoding"], headers.host
   if not path then
     return nil, 400, "the path must begin with /"
-  elseif not host and request.version == "1.1" or host and host:find(",", 1, true) then
+  elseif not host and request.version == "1.1" or host and core.has_any(host, ",") then
     return nil, 400, "a request has one header Host"
   elseif coding and (coding:lower() ~= "chunked" or request.version == "1.0") then
     return nil, 501, "the only transfer coding here is chunked, with HTTP/1.1"
@@ -73,7 +83,7 @@ function M.prepare(request, peer, has_keys_in)
   end
   path = path == "" and "/" or path
   request.path, request.peer = path, peer
-  if path:find("[%%.]") then
+  if not is_plain and core.has_any(path, "%.") then
     request.path = syntax.unescape(path)
     local is_unsafe = request.path:find("\0", 1, true) or (request.path .. "/"):find("/%.%.?/")
     if is_unsafe and not (has_keys_in and has_keys_in(request.method, path)) then

@@ -83,6 +83,15 @@ local function own_headers(headers, content_type, body)
   return table.concat(lines, "\r\n"), length
 end
 
+---The head of an answer with the status 200 and JSON text.
+---@param text string
+---@param etag? integer
+---@return string head Without its last, empty line.
+function M.json_head(text, etag)
+  local etag_line = etag and 'ETag: "' .. etag .. '"\r\n' or ""
+  return M.begin(200) .. JSON .. etag_line .. "Content-Length: " .. #text .. "\r\n"
+end
+
 ---Raises for what cannot be sent.
 ---@param status integer
 ---@param body any

@@ -1,5 +1,6 @@
 --- Routes as a tree of path segments. A fixed segment wins over `:name`, and that over `*name`. Pure.
 -- @module holt.http.router
+local core = require("holt.core")
 local syntax = require("holt.http.syntax")
 
 ---@class holt.Route
@@ -36,10 +37,7 @@ function Router:add(method, pattern, handler)
     return ("there is a route %s already"):format(branch[METHODS][method].label)
   end
   branch[METHODS][method] = { label = method .. " " .. pattern, names = names, handler = handler }
-end
-
-local function decoded(text)
-  return text:find("%", 1, true) and syntax.unescape(text) or text
+  self.is_empty = false
 end
 
 local function choose(branch, method, allowed)
@@ -52,20 +50,21 @@ local function choose(branch, method, allowed)
   return routes and (routes[method] or method == "HEAD" and routes.GET or routes["*"])
 end
 
--- The route for the path from `at` on, below `count` parameters. They are set on the way back.
-local function search(branch, method, path, at, count, params, allowed)
-  local segment, after = path:match("^/([^/]*)()", at)
-  if not segment then
+-- The route for the segments from `at` on, below `count` parameters. They are set on the way back.
+local function search(branch, method, segments, at, count, params, allowed)
+  local value = segments[at]
+  if not value then
     return choose(branch, method, allowed)
   end
-  local value = decoded(segment)
-  local route = branch[value] and search(branch[value], method, path, after, count, params, allowed)
+  local route = branch[value] and search(branch[value], method, segments, at + 1, count, params, allowed)
   if route then
     return route
+  elseif branch[ONE] and value ~= "" then
+    route = search(branch[ONE], method, segments, at + 1, count + 1, params, allowed)
   end
-  route = branch[ONE] and value ~= "" and search(branch[ONE], method, path, after, count + 1, params, allowed)
-  if not route then
-    route, value = choose(branch[REST], method, allowed), branch[REST] and decoded(path:sub(at + 1))
+  if not route and branch[REST] then
+    route = choose(branch[REST], method, allowed)
+    value = at < #segments and table.concat(segments, "/", at) or value
   end
   if route then
     params[route.names[count + 1]] = value
@@ -80,10 +79,19 @@ end
 ---@return table<string, string> params
 function Router:find(method, path, allowed)
   local params = {}
-  return search(self.root, method, path, 1, 0, params, allowed), params
+  if self.is_empty then
+    return nil, params
+  end
+  local segments, has_escapes = core.path_segments(path)
+  if has_escapes then
+    for i, segment in ipairs(segments) do
+      segments[i] = syntax.unescape(segment)
+    end
+  end
+  return search(self.root, method, segments, 1, 0, params, allowed), params
 end
 
 ---@return holt.Router
 return function()
-  return setmetatable({ root = {} }, Router)
+  return setmetatable({ root = {}, is_empty = true }, Router)
 end

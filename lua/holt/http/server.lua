@@ -102,25 +102,35 @@ local function files_max()
   return tonumber(file and file:read("a"):match("Max open files +(%d+)") or "") or math.maxinteger
 end
 
--- The limit for a kind of place, and what raises that limit.
-local function limit_of(self, kind)
-  local settings, spare = self.settings, math.min(FILES_SPARE, self.files_max // 4)
-  local wanted = settings[OPTIONS[kind]] or settings.max_connections + settings.max_waiting
-  local possible = self.files_max - (kind == "waiting" and 2 * spare or spare)
-  if possible < wanted then
-    return possible, "ulimit -n"
+-- The limit for each kind of place, and what raises that limit.
+local function limits_of(settings, files)
+  local limits, spare = {}, math.min(FILES_SPARE, files // 4)
+  for kind in pairs(WORDS) do
+    local wanted = settings[OPTIONS[kind]] or settings.max_connections + settings.max_waiting
+    local possible = files - (kind == "waiting" and 2 * spare or spare)
+    if possible < wanted then
+      limits[kind] = { most = possible, remedy = "ulimit -n" }
+    else
+      limits[kind] = { most = wanted, remedy = OPTIONS[kind] or "max_connections and max_waiting" }
+    end
   end
-  return wanted, OPTIONS[kind] or "max_connections and max_waiting"
+  return limits
+end
+
+---Take the settings of the script's latest run.
+---@param settings holt.WebOptions
+function Server:configure(settings)
+  self.settings, self.limits = settings, limits_of(settings, self.files_max)
 end
 
 -- Closes a connection if that is needed for one more of this kind. Returns the words of a refusal if there is no room.
 local function make_room(self, kind)
-  local most, remedy = limit_of(self, kind)
-  if self.used[kind] < most then
+  local limit = self.limits[kind]
+  if self.used[kind] < limit.most then
     return nil
   end
   local now = core.now()
-  local text = ("has %d %s, which is the limit (%s)"):format(most, WORDS[kind], remedy)
+  local text = ("has %d %s, which is the limit (%s)"):format(limit.most, WORDS[kind], limit.remedy)
   if now >= (self.told[kind] or -TOLD_EVERY) + TOLD_EVERY then
     self.told[kind] = now
     core.log("warn", ("%s: HTTP at %s %s"):format(self.node.name, self.address, text))
@@ -316,8 +326,9 @@ end
 ---@param wire table
 ---@return holt.HttpServer|nil, holt.Error?
 function Server.new(node, settings, key_files, wire)
-  local self = setmetatable({ node = node, settings = settings, key_files = key_files, wire = wire, connections = {}, answers = {},
+  local self = setmetatable({ node = node, key_files = key_files, wire = wire, connections = {}, answers = {},
     used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {} }, Server)
+  self:configure(settings)
   self.evictable = { open = Lru.new(), work = Lru.new() }
   local pem, err = read_keys(key_files) -- without waiting: no event and no request may come before the script has set its handlers
   if not err then

@@ -276,7 +276,8 @@ local ROUTES = scope.kind({
   name = "route",
   start = function(self)
     local server = self.server
-    server.web, server.settings, server.key_files = self, self.settings, self.key_files
+    server.web, server.key_files = self, self.key_files
+    server:configure(self.settings)
     server.answer = function(request, path, connection)
       return answer(self, request, path, connection)
     end

@@ -13,8 +13,7 @@ local M = {}
 ---@param fence integer
 ---@return string
 function M.write(node, kind, name, number, fence)
-  local seal = core.checksum(0, ("%s\0%s\0%s"):format(node.cluster_settings.name, kind, name))
-  return ("%x-%x-%x"):format(number, fence, core.checksum(seal, string.pack("<i8i8", number, fence)))
+  return core.lease_write(node.cluster_settings.name, kind, name, number, fence)
 end
 
 ---@param node holt.Node
@@ -24,15 +23,14 @@ end
 ---@return integer|nil number
 ---@return integer|holt.Error fence `invalid` unless the text is a lease of this object.
 function M.read(node, kind, name, text)
-  local number_text, fence_text = tostring(text):match("^(%x+)%-(%x+)%-%x+$")
-  local number, fence = tonumber(number_text or "0", 16) --[[@as integer]], tonumber(fence_text or "0", 16) --[[@as integer]]
-  if not number_text then
+  local number, fence = core.lease_read(node.cluster_settings.name, kind, name, text)
+  if number then
+    return number, fence
+  elseif not tostring(text):find("^%x+%-%x+%-%x+$") then
     return errors.fail("invalid", ("%q is not a lease; pass the lease unchanged"):format(tostring(text)))
-  elseif number < 0 or fence < 0 or M.write(node, kind, name, number, fence) ~= text then
-    local words = "the lease %q does not belong to %s '%s': it is from another object or cluster, or was changed"
-    return errors.fail("invalid", words:format(text, kind, name))
   end
-  return number, fence
+  local words = "the lease %q does not belong to %s '%s': it is from another object or cluster, or was changed"
+  return errors.fail("invalid", words:format(text, kind, name))
 end
 
 return M

@@ -68,8 +68,11 @@ end
 -- A write that is not plain: true and the previous value, or false and the present value.
 local function write_more(self, method, opts, key, value)
   opts = options.check("map:" .. method, opts, value == nil and REMOVE_RULES or SET_RULES)
-  local args = { key = key, value = value, also = value ~= nil and touch_of(self, opts) or nil }
-  return object.write_more(self, method, OP[method], opts, args)
+  local touch = value ~= nil and touch_of(self, opts) or nil
+  if touch or opts.fence or not opts.with_revision then
+    return object.write_more(self, method, OP[method], opts, { key = key, value = value, also = touch })
+  end
+  return write(self[1], OP[method], opts.timeout or patience(self.timeout), key, value, nil, true)
 end
 
 -- Whether conditions are decided by the entry itself; else `equal` runs here.

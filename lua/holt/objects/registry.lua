@@ -44,6 +44,23 @@ function M.of_script(node, kind, name)
   return list
 end
 
+---The first handle of `of_script`.
+---@return holt.Object|nil
+function M.first_of_script(node, kind, name)
+  local handles = node.objects_open[kind .. "\0" .. name]
+  if not handles then
+    return nil
+  end
+  local numbers, first, least = asked_by(scope.current()), nil, math.huge
+  for i = 1, #handles do
+    local number = numbers[handles[i]]
+    if number and number < least then
+      first, least = handles[i], number
+    end
+  end
+  return first
+end
+
 ---A handle was closed.
 function M.forget(object)
   local open, id = object.node.objects_open, object.kind .. "\0" .. object.name

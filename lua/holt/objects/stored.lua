@@ -106,11 +106,11 @@ end
 ---@param default string
 ---@return string|nil
 local function opened_kind(node, name, default)
-  if registry.of_script(node, default, name)[1] then
+  if registry.first_of_script(node, default, name) then
     return default
   end
   for kind in pairs(object.KINDS) do
-    if registry.of_script(node, kind, name)[1] then
+    if registry.first_of_script(node, kind, name) then
       return kind
     end
   end
@@ -135,7 +135,7 @@ return function(node, name, opts)
   elseif not kind then
     return errors.fail("not_found", ("there is no object '%s'%s"):format(name, opts.linearizable == false and " here" or ""))
   end
-  local own = registry.of_script(node, kind, name)[1]
+  local own = registry.first_of_script(node, kind, name)
   if own then
     return own, false
   end

@@ -261,34 +261,73 @@ function core.msgpack_encode(...) end
 ---@return any ... The values, or the error.
 function core.msgpack_decode(bytes) end
 
----Whether cjson alone writes this right; nil and the reason when it has no JSON form.
 ---@param value any
----@param number? integer
----@return boolean|nil
----@return string? problem
-function core.json_is_plain(value, number) end
+---@param number? integer Its place among the arguments, for the message. Default: 1.
+---@param depth_max? integer Tables within tables. Default: 100.
+---@return string|nil text
+---@return string problem Only without a text.
+function core.json_encode(value, number, depth_max) end
 
----@param value any
----@return any copy With marks for what cjson would spoil.
-function core.json_mark(value) end
-
+---@param parse function The `decode` of lua-cjson.
 ---@param text string
----@return string text The marks turned into what they stand for.
-function core.json_unmark(text) end
-
----@param text string
----@return string text With marks for what cjson would spoil.
-function core.json_scan(text) end
-
----@param value any
----@return any value Marks replaced, whole floats made integers; a table is changed in place.
-function core.json_restore(value) end
+---@param keeps_lists? boolean Mark the empty lists as `holt.json.keep_lists` does.
+---@return any value
+---@return any problem
+function core.json_decode(parse, text, keeps_lists) end
 
 ---Runs f with a decimal point in numbers, whatever the locale. f must not wait.
 ---@param f function
 ---@param ... any
 ---@return any ...
 function core.json_call(f, ...) end
+
+---Whether a value is its own plain form, and needs no exact form: see holt.util.jsonable.
+---@param value any
+---@return boolean
+function core.json_is_exact(value) end
+
+---Whether a value is a string in UTF-8 without a zero byte.
+---@param value any
+---@return boolean
+function core.is_text(value) end
+
+---Whether a text has so many digits in a row.
+---@param text string
+---@param count integer
+---@return boolean
+function core.has_digits(text, count) end
+
+---Whether a text has one of these bytes, or a zero byte.
+---@param text string
+---@param bytes string
+---@return boolean
+function core.has_any(text, bytes) end
+
+---@param path string
+---@return string[] segments The text behind each slash.
+---@return boolean has_escapes
+function core.path_segments(path) end
+
+---@param high integer The first 64 bits.
+---@param low integer
+---@return string
+function core.uuid_text(high, low) end
+
+---@param cluster string
+---@param kind string
+---@param name string
+---@param number integer
+---@param fence integer
+---@return string
+function core.lease_write(cluster, kind, name, number, fence) end
+
+---@param cluster string
+---@param kind string
+---@param name string
+---@param text any
+---@return integer|nil number Nil unless `lease_write` has made the text for this object.
+---@return integer fence
+function core.lease_read(cluster, kind, name, text) end
 
 -- The outside world: for the command line, specs and tools -------------------------------------------------------------
 

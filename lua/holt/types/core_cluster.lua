@@ -234,9 +234,11 @@ function core.object_pairs(box, is_raw, prefix, after, limit) end
 ---@param key? any
 ---@param value? any
 ---@param expected? any
+---@param with_revision? boolean
 ---@return boolean|nil done
 ---@return any found Or the error.
-function core.object_write(box, op, timeout, key, value, expected) end
+---@return integer? revision
+function core.object_write(box, op, timeout, key, value, expected, with_revision) end
 
 ---Several operations under conditions, all as bytes, in one step.
 ---@param node holt.Node

@@ -10,6 +10,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local reader = require("holt.util.json_reader")
 local show = require("holt.util.show")
 
 local M = {}
@@ -113,23 +114,18 @@ end
 --- Text ---------------------------------------------------------------------------------------------------------------
 
 -- holt.json takes 100 tables within tables. An answer has such values inside its own tables, and $pairs makes three tables of one.
-local function deep_cjson()
-  local cjson = require("cjson").new()
-  cjson.encode_max_depth(4 * DEPTH_MAX)
-  cjson.decode_max_depth(4 * DEPTH_MAX)
-  return cjson
-end
+local FORM_DEPTH_MAX = 4 * DEPTH_MAX
 
 ---Like json.encode, at any depth that a plain or an exact form can have.
 ---@param form any
 ---@return string|nil text
 ---@return holt.Error? err
 function M.encode(form)
-  local text, err = json.encode(form)
-  if err and err.message:find("nested more than", 1, true) then
-    return core.json_call(function() return core.json_unmark(deep_cjson().encode(core.json_mark(form))) end)
+  local text, problem = core.json_encode(form, 1, FORM_DEPTH_MAX)
+  if not text then
+    return errors.fail("codec", "json: " .. problem:gsub("^argument 1[:,] ", "", 1))
   end
-  return text, err
+  return text
 end
 
 ---@param text string From `encode`.
@@ -137,7 +133,7 @@ end
 function M.decode(text)
   local form, err = json.decode(text)
   if err then
-    return core.json_call(function() return core.json_restore(deep_cjson().decode(core.json_scan(text))) end)
+    return assert(core.json_decode(assert(reader.parser(FORM_DEPTH_MAX)), text))
   end
   return form
 end
@@ -188,16 +184,6 @@ function exact(value, depth, seen)
     return exact_table(value, depth, seen)
   end
   return convert(value, depth, seen), false
-end
-
----Whether a value is a text or an integer that is its own plain and exact form. Most fields of an answer are.
----@param value any
----@return boolean
-function M.is_plain_scalar(value)
-  if type(value) == "string" then
-    return utf8.len(value) ~= nil
-  end
-  return math.type(value) == "integer" and value <= SAFE_INTEGER_MAX and value >= -SAFE_INTEGER_MAX
 end
 
 ---The exact form of a value. What no node can store or send, such as a function, keeps its plain form.

@@ -1,11 +1,12 @@
 --- Whole numbers in JSON text with more digits than a Lua number can hold: 12345678901234567890. Decoding would silently round
 -- them. Pure.
 -- @module holt.util.wide
+local core = require("holt.core")
 local errors = require("holt.errors")
 
 local M = {}
 
-local LONG = ("%d"):rep(19) -- numbers with that many digits may not fit into 64 bits
+local LONG = 19 -- numbers with that many digits may not fit into 64 bits
 
 -- Whether decoding the digits gives a float with another value.
 local function is_lossy(digits)
@@ -35,7 +36,7 @@ local function find(text, at)
     else
       local to = select(2, text:find("^[%d%.eE+-]+", from))
       local number = text:sub(from, to)
-      if #number >= 19 and number:find("^-?%d+$") and is_lossy(number) then
+      if #number >= LONG and number:find("^-?%d+$") and is_lossy(number) then
         return from, to
       end
       at = to + 1
@@ -47,7 +48,7 @@ end
 ---@param text string
 ---@return string
 function M.quote(text)
-  if not text:find(LONG) then
+  if not core.has_digits(text, LONG) then
     return text
   end
   local parts, at = {}, 1
@@ -65,7 +66,7 @@ end
 ---@return holt.Error|nil err codec
 function M.problem(text)
   local from, to = nil, nil
-  if text:find(LONG) then
+  if core.has_digits(text, LONG) then
     from, to = find(text, 1)
   end
   return from and errors.new("codec", ("%s has more digits than a number keeps; write it as a text: \"%s\""):format(text:sub(from, to),

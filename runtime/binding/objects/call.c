@@ -56,6 +56,7 @@ void holt__object_calls_shut(struct lua_object *object) {
   HOLT_LIST_EACH(&node->cluster_calls, at, next) {
     struct cluster_call *call = HOLT_CONTAINER(at, struct cluster_call, node_list);
     if (call->object != object) continue;
+    if (call->shape == SHAPE_REVISED) continue; /* The API writes through handles that a script may close. */
     if (call->is_open) holt_cluster_cancel(holt_node_cluster(node->node), &call->request);
     on_answer(call, HOLT_ECLOSED, holt_buf(NULL, 0), 0);
   }
@@ -75,6 +76,18 @@ static int push_write(lua_State *L, const struct lua_object *object, struct holt
   if (!result.has_value || (is_if && result.is_done)) return 1;
   if (holt__value_push(L, object, result.value, &err) != 0) lua_pushnil(L); /* it was done; say so */
   return 2;
+}
+
+static int push_revised(lua_State *L, const struct lua_object *object, struct holt_answer *answer) {
+  int top = lua_gettop(L);
+  push_write(L, object, answer, false);
+  lua_settop(L, top + 2);
+  uint64_t revision = holt_answer_revision(answer);
+  if (revision == 0)
+    lua_pushnil(L);
+  else
+    lua_pushinteger(L, (lua_Integer)revision);
+  return 3;
 }
 
 static void push_bytes(lua_State *L, const struct holt_result *result) {
@@ -132,6 +145,7 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
     lua_pushinteger(L, (lua_Integer)answer.at + 1);
     return 2;
   }
+  if (shape == SHAPE_REVISED) return push_revised(L, blame->object, &answer);
   if (shape == SHAPE_BYTES) {
     struct holt_result result;
     if (holt_answer_next(&answer, &result) != 0) return holt__call_fail(L, node, blame, HOLT_EPROTOCOL);

@@ -1,5 +1,6 @@
 /* records.c - the bytes that collections/ defines, as values of Lua: results of operations, keys, and the
  * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
+#include "binding/objects/lease_text.h"
 #include "binding/objects/object_impl.h"
 #include "clients/clients.h"
 
@@ -212,5 +213,6 @@ void holt__binding_records(lua_State *L) {
                                        {NULL, NULL}};
   lua_pushvalue(L, -2);
   luaL_setfuncs(L, functions, 0);
+  holt__binding_lease_texts(L);
   lua_pop(L, 1);
 }

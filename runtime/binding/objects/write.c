@@ -3,7 +3,8 @@
 #include "binding/objects/call.h"
 #include "clients/clients.h"
 
-/* object_write(box, op, timeout, key, value, expected) -> true, old | false, found | nil, err */
+/* object_write(box, op, timeout, key, value, expected, with_revision) -> true, old | false, found | nil, err;
+ * the revision is a third result */
 static int l_object_write(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer op = luaL_checkinteger(L, 2);
@@ -12,6 +13,8 @@ static int l_object_write(lua_State *L) {
   if (shape == NULL || shape->numbers + shape->texts != 0)
     return luaL_argerror(L, 2, "not an operation of this kind");
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  enum shape results = shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE;
+  if (lua_toboolean(L, 7)) results = SHAPE_REVISED;
   lua_settop(L, 6);
   holt_wait_check(L);
   struct lua_node *node = object->node;
@@ -33,8 +36,7 @@ static int l_object_write(lua_State *L) {
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op(&command, number, (uint8_t)op, key, value, expected);
   holt_command_end(&command);
-  return holt__call_submit(L, node, object, timeout_ms,
-                           shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE, false);
+  return holt__call_submit(L, node, object, timeout_ms, results, false);
 }
 
 const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object *object, int at) {

@@ -1,6 +1,10 @@
-/* codec.c - msgpack for Lua; json and the table of codecs live in lua/holt/codec.lua. */
+/* codec.c - MessagePack and JSON for Lua; the table of codecs lives in lua/holt/codec.lua. */
 #include "script/codec.h"
 #include "binding/binding.h"
+#include "binding/script/text.h"
+#include "script/json.h"
+
+#define KEPT_BYTES (1u << 20) /* A larger buffer is freed after its use. */
 
 /* The buffer belongs to the state, so an error on the way cannot leak it. */
 static int l_writer_gc(lua_State *L) {
@@ -16,7 +20,7 @@ static int l_msgpack_encode(lua_State *L) {
   int rc = holt_msgpack_encode(L, 1, lua_gettop(L), out, &err);
   if (rc != 0) return holt_lua_fail(L, &err);
   lua_pushlstring(L, out->len > 0 ? (const char *)out->data : "", out->len);
-  if (out->cap > (1u << 20)) holt_writer_free(out);
+  if (out->cap > KEPT_BYTES) holt_writer_free(out);
   return 1;
 }
 
@@ -32,15 +36,43 @@ static int l_msgpack_decode(lua_State *L) {
   return count + 1;
 }
 
+/* json_encode(value, number of the argument, depth_max) -> text | nil, problem; upvalue 1 is the writer */
+static int l_json_encode(lua_State *L) {
+  struct holt_writer *out = lua_touserdata(L, lua_upvalueindex(1));
+  lua_Integer argument = luaL_optinteger(L, 2, 1), depth_max = luaL_optinteger(L, 3, HOLT_CODEC_DEPTH_MAX);
+  luaL_argcheck(L, depth_max >= HOLT_CODEC_DEPTH_MAX && depth_max <= 1000, 3, "expected 100 to 1000");
+  struct holt_err err;
+  lua_settop(L, 1);
+  out->len = 0;
+  if (holt_json_encode(L, argument, (int)depth_max, out, &err) != 0) {
+    holt_writer_free(out);
+    lua_pushnil(L);
+    lua_pushstring(L, err.message);
+    return 2;
+  }
+  lua_pushlstring(L, (const char *)out->data, out->len);
+  if (out->cap > KEPT_BYTES) holt_writer_free(out);
+  return 1;
+}
+
+static int l_json_is_exact(lua_State *L) {
+  lua_settop(L, 1);
+  lua_pushboolean(L, holt_json_is_exact(L));
+  return 1;
+}
+
 void holt_binding_codecs(lua_State *L) {
-  lua_pushcfunction(L, l_msgpack_decode);
-  lua_setfield(L, -2, "msgpack_decode");
+  static const luaL_Reg functions[] = {
+      {"msgpack_decode", l_msgpack_decode}, {"json_is_exact", l_json_is_exact}, {NULL, NULL}};
+  static const luaL_Reg encoders[] = {
+      {"msgpack_encode", l_msgpack_encode}, {"json_encode", l_json_encode}, {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
   struct holt_writer *out = lua_newuserdatauv(L, sizeof *out, 0);
   *out = (struct holt_writer){0};
   lua_createtable(L, 0, 1);
   holt_lua_set_finalizer(L, l_writer_gc);
   lua_setmetatable(L, -2);
-  lua_pushcclosure(L, l_msgpack_encode, 1);
-  lua_setfield(L, -2, "msgpack_encode");
+  luaL_setfuncs(L, encoders, 1);
   holt_json_open(L);
+  holt__binding_texts(L);
 }

@@ -1,4 +1,4 @@
-/* encoding.c - base64 on OpenSSL, hex on libsodium. */
+/* encoding.c - base64 on OpenSSL, hex on libsodium, and the text of a UUID. */
 #include "binding/script/encoding.h"
 
 #include <openssl/evp.h>
@@ -68,11 +68,23 @@ static int l_from_hex(lua_State *L) {
   return 1;
 }
 
+/* uuid_text(high 64 bits, low 64 bits) -> text */
+static int l_uuid_text(lua_State *L) {
+  const uint64_t halves[] = {(uint64_t)luaL_checkinteger(L, 1), (uint64_t)luaL_checkinteger(L, 2)};
+  char text[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx", *at = text;
+  for (int half = 0; half < 2; half++) {
+    for (int shift = 60; shift >= 0; shift -= 4) {
+      if (*at == '-') at++;
+      *at++ = "0123456789abcdef"[halves[half] >> shift & 15];
+    }
+  }
+  lua_pushlstring(L, text, sizeof text - 1);
+  return 1;
+}
+
 void holt__binding_encoding(lua_State *L) {
-  static const luaL_Reg functions[] = {{"to_base64", l_to_base64},
-                                       {"from_base64", l_from_base64},
-                                       {"to_hex", l_to_hex},
-                                       {"from_hex", l_from_hex},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"to_base64", l_to_base64}, {"from_base64", l_from_base64},
+                                       {"to_hex", l_to_hex},       {"from_hex", l_from_hex},
+                                       {"uuid_text", l_uuid_text}, {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }

@@ -1,0 +1,48 @@
+--- JSON text to values, by lua-cjson: what `holt.json.decode` and the body of a request share.
+-- @module holt.util.json_reader
+local core = require("holt.core")
+local errors = require("holt.errors")
+local texts = require("holt.util.text")
+
+local M = {}
+
+local parse -- cjson is loaded with the first use: a node that never reads JSON does not pay for it.
+
+---@param depth_max integer Tables within tables.
+---@return function|nil parse For `core.json_decode`; nil if lua-cjson is not installed.
+function M.parser(depth_max)
+  local ok, cjson = pcall(core.json_call, require, "cjson")
+  if not ok then
+    return nil
+  end
+  cjson = core.json_call(cjson.new) -- It remembers the locale's decimal point.
+  cjson.decode_invalid_numbers(false)
+  cjson.decode_max_depth(depth_max)
+  return cjson.decode
+end
+
+---@param text string
+---@param keeps_lists? boolean Mark the empty lists as `holt.json.keep_lists` does.
+---@return any value nil on failure; null is holt.null.
+---@return holt.Error? err `codec`
+function M.decode(text, keeps_lists)
+  local first, second = text:byte(1, 2)
+  if first and (first > 0x7F or second == 0 or text:byte(-1) == 0x1A) then -- not JSON, or with an editor's encoding marks
+    local decoded, err = texts.decode(text, "json: this")
+    if not decoded then
+      return nil, err
+    end
+    text = decoded
+  end
+  parse = parse or M.parser(core.constants.limit.depth)
+  if not parse then
+    return errors.fail("codec", "json: holt.json needs the package lua-cjson: run scripts/setup, or `apt-get install lua-cjson`")
+  end
+  local value, problem = core.json_decode(parse, text, keeps_lists)
+  if problem then
+    return errors.fail("codec", "json: " .. tostring(problem))
+  end
+  return value
+end
+
+return M
