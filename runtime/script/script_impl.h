@@ -54,6 +54,8 @@ struct holt__watch {
   bool was_interrupted;
   bool is_hurried; /* it was asked twice */
   int grace_ref;
+  struct holt_list urgent; /* of struct holt_urgent */
+  uint64_t turned_ns;      /* when the hook last turned the loop */
 };
 
 struct holt_script {

@@ -9,17 +9,22 @@
  * none, and a busy one pays no system call for a handler.
  * - The hook is armed still: a C function takes long. The tick stops, it could only disturb; the hook starts
  * it.
+ * - Urgent work (urgent.h) needs more turns than the script would leave it: the hook turns the loop until
+ *   that work has ended, but no longer than the script has just run.
  * - A hook of somebody else's (debug.sethook) is put back before ours does anything.
  * - A coroutine made while the hook was armed inherits it: it is taken away where it fires. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "script/script_impl.h"
+#include "script/urgent.h"
 
 enum { TICK_MS = 50, TICK_MIN_MS = 5 };
+enum { URGENT_TURNS = 16 };             /* A write may take so many turns, if it meets an election. */
 #define GRACE_NS ((uint64_t)1000000000) /* from being asked to the error */
 #define ECHO_NS                                                                                              \
   ((uint64_t)500000000) /* asked again within it: the same wish; see lua/holt/cli/lib/signals.lua            \
@@ -166,6 +171,28 @@ static bool may_turn(const struct holt_script *script) {
   return !script->is_closing && script->watch.calls == 0;
 }
 
+static bool has_urgent_work(struct holt__watch *watch, uint64_t before_ns) {
+  HOLT_LIST_EACH(&watch->urgent, at, next) {
+    if (HOLT_CONTAINER(at, struct holt_urgent, node)->deadline_ns < before_ns) return true;
+  }
+  return false;
+}
+
+/* Returns false when nothing is left that could ever happen. */
+static bool turn_loop(struct holt_script *script) {
+  struct holt__watch *watch = &script->watch;
+  uint64_t now_ns = holt_env_clock_ns(script->env), since_ns = watch->since_ns;
+  if (since_ns < watch->turned_ns) since_ns = watch->turned_ns;
+  uint64_t ran_ns = now_ns > since_ns ? now_ns - since_ns : 0;
+  for (;;) {
+    bool is_alive = holt_env_turn_held(script->env);
+    watch->turned_ns = holt_env_clock_ns(script->env);
+    if (watch->turned_ns >= now_ns + ran_ns || watch->why != NULL) return is_alive;
+    if (!has_urgent_work(watch, now_ns + URGENT_TURNS * ran_ns)) return is_alive;
+    nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+  }
+}
+
 static void on_hook(lua_State *L, lua_Debug *debug) {
   (void)debug;
   struct holt_script *script = holt_script_of(L);
@@ -190,7 +217,7 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
   if (may_turn(script)) {
     watch->counts.turns++;
     holt__collector_adapt(&script->collector, L, script->memory.bytes);
-    is_alive = holt_env_turn_held(script->env);
+    is_alive = turn_loop(script);
   }
   warn(script, L, held_ns);
   watch->running = L;
@@ -255,12 +282,20 @@ void holt__watch_over(struct holt_script *script) {
 void holt__watch_init(struct holt_script *script) {
   script->watch.sink_ref = script->watch.grace_ref = LUA_NOREF;
   script->watch.tick_ms = TICK_MS;
+  holt_list_init(&script->watch.urgent);
   holt_source_init(&script->watch.source, run_source);
 }
 
 void holt__watch_close(struct holt_script *script) {
   script->watch.running = NULL;
   stop(script);
+  while (holt_list_shift(&script->watch.urgent) != NULL) continue; /* Its owners may outlive the script. */
+}
+
+void holt_urgent_begin(struct holt_script *script, struct holt_urgent *work, uint64_t deadline_ns) {
+  work->deadline_ns = deadline_ns;
+  if (!script->is_closing && holt_list_is_empty(&work->node))
+    holt_list_push(&script->watch.urgent, &work->node);
 }
 
 void holt_watch_set(struct holt_script *script, uint64_t tick_ms, uint64_t limit_ms) {
