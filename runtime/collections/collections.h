@@ -151,6 +151,9 @@ enum holt_op {
   HOLT_OP_SNOOZE_AT, /* job, fence, time of day -> as HOLT_OP_NACK of an untried job, which waits until then
                       */
   HOLT_OP_SNOOZE_WITHIN, /* job, fence, time of day, delay -> the same, but it waits at most for the delay */
+  /* whether a member sends it; dead, numbers, node (jobs/declared.h) -> DONE, or REFUSED: nothing is new */
+  HOLT_OP_DECLARE,
+  HOLT_OP_DECLARE_BACK, /* the digests of an export -> DONE */
   HOLT_OPS
 };
 
@@ -342,6 +345,7 @@ enum holt_change_type {
   HOLT_CHANGE_EXPIRE,  /* like REMOVE: the entry expired */
   HOLT_CHANGE_DESTROY, /* follows the CLEAR of an object that is destroyed */
   HOLT_CHANGE_FINISH,  /* a job has left its queue: the value of `old` is its number, big-endian */
+  HOLT_CHANGE_REVOKE,  /* a cancel or a clear may have taken jobs from their workers */
   HOLT_CHANGES
 };
 /* "insert", "update" … */

@@ -45,7 +45,7 @@ const char *holt_change_name(enum holt_change_type type) {
   static const char *const NAMES[HOLT_CHANGES] = {
       [HOLT_CHANGE_INSERT] = "insert", [HOLT_CHANGE_UPDATE] = "update", [HOLT_CHANGE_REMOVE] = "remove",
       [HOLT_CHANGE_CLEAR] = "clear",   [HOLT_CHANGE_EXPIRE] = "expire", [HOLT_CHANGE_DESTROY] = "destroy",
-      [HOLT_CHANGE_FINISH] = "finish",
+      [HOLT_CHANGE_FINISH] = "finish", [HOLT_CHANGE_REVOKE] = "revoke",
   };
   return NAMES[type];
 }

@@ -211,6 +211,8 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_ACQUIRE:
     return 2 * (ITEM_BYTES + op->texts[0].len + 32);
   case HOLT_OP_CONFIGURE:
+  case HOLT_OP_DECLARE:
+  case HOLT_OP_DECLARE_BACK:
     return holt__options_added_bytes(target->object, op);
   case HOLT_OP_PAUSE_TENANT:
     return op->numbers[0] != 0 ? 2 * (ITEM_BYTES + op->texts[0].len + 10) : 0;

@@ -84,6 +84,9 @@ void holt_queue_settings(const struct holt_object *queue, struct holt_queue_sett
 
 /* --- Attempts and results ------------------------------------------------------------------------------ */
 
+/* Whether that job has the lease with this fence. `queue` may be NULL. */
+bool holt_queue_has_lease(const struct holt_object *queue, uint64_t number, uint64_t fence);
+
 enum { HOLT_JOB_HISTORY_MAX = 5 };         /* attempts that a job remembers */
 enum { HOLT_JOB_RESULT_MAX = 256 * 1024 }; /* bytes of a result's value */
 

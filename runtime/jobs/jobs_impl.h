@@ -195,6 +195,11 @@ uint64_t holt__options_added_bytes(const struct holt_object *queue, const struct
 void holt__options_restored(struct holt_collections *c, struct holt_object *queue,
                             const struct holt_item *item);
 
+/* Workers that have jobs of this queue check their leases. */
+void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue);
+/* Whether the arguments of a HOLT_OP_DECLARE or HOLT_OP_DECLARE_BACK are valid. */
+bool holt__declaration_is_fitting(const struct holt__op *op);
+extern const struct holt__op_type holt__op_declare, holt__op_declare_back;
 extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt__op_pause_for;
 
 /* --- name.c, history.c, result.c, reply.c ---------------------------------------------- */

@@ -1,8 +1,9 @@
 /* options.c - the stored options of a queue, and what holds all its jobs back: a pause, and the rate.
  *
- * sides[HOLT__MORE] has two items, which outlast a clear:
+ * sides[HOLT__MORE] has three items, which outlast a clear:
  *
  *   "o"   a number u64 for each enum holt_queue_option, HOLT_JOB_NONE if it is not stored; then `dead`
+ *   "od"  from version 5 on: what scripts have declared (declared.h)
  *   "op"  when the pause ends u64
  *
  * A reserve names the policy of its lease, so that the right to its dead letter queue can be checked. It also
@@ -12,13 +13,20 @@
  * Options are no content: storing them leaves the queue's revision, on which transactions depend. */
 #include <string.h>
 
+#include "jobs/declared_impl.h"
 #include "jobs/tenant.h"
 
-enum { NUMBERS_BYTES = 8 * HOLT_OPTION_DEAD, PAUSED_MS = 1000, BURST_US = 100000, STAMP_MAX = INT32_MAX };
+enum {
+  NUMBERS_BYTES = HOLT_OPTION_NUMBERS_BYTES,
+  PAUSED_MS = 1000,
+  BURST_US = 100000,
+  STAMP_MAX = INT32_MAX
+};
 
-#define OPTIONS_KEY holt_buf_text("o")
-#define PAUSE_KEY   holt_buf_text("op")
-#define PAUSE_REF   holt_buf((const uint8_t[]){HOLT__REF_PAUSE}, 1)
+#define OPTIONS_KEY  holt_buf_text("o")
+#define DECLARED_KEY holt_buf_text("od")
+#define PAUSE_KEY    holt_buf_text("op")
+#define PAUSE_REF    holt_buf((const uint8_t[]){HOLT__REF_PAUSE}, 1)
 
 static struct holt_item *item_of(const struct holt_object *queue, struct holt_buf key) {
   return holt_tree_get(&queue->sides[HOLT__MORE], key);
@@ -75,40 +83,113 @@ static void wake(struct holt__run *run, struct holt_object *queue) {
     run->c->on_change(run->c->arg, queue, HOLT_CHANGE_INSERT, NULL, NULL, run->revision);
 }
 
-static void store(struct holt__run *run, struct holt_object *queue,
-                  const struct holt_queue_settings *settings, uint64_t revision) {
-  struct holt_writer out = {0};
-  for (int i = 0; i < HOLT_OPTION_DEAD; i++) holt_write_u64(&out, settings->numbers[i]);
-  if (settings->dead.len > 0) holt_write_bytes(&out, settings->dead.data, settings->dead.len);
-  holt__run_side_put(run, queue, HOLT__MORE, OPTIONS_KEY, holt_buf(out.data, out.len));
-  holt_writer_free(&out);
+/* Put an item, and leave the queue's revision. */
+static void put_item(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
+                     struct holt_buf key, struct holt_buf value) {
+  bool is_new = run->uses[op->object] == 0; /* the command has created it for this operation */
+  uint64_t revision = is_new ? 0 : queue->revision;
+  holt__run_side_put(run, queue, HOLT__MORE, key, value);
   holt__run_open(run, queue);
   queue->revision = revision;
   run->c->hash += holt__object_hash(queue);
 }
 
+static bool are_same(const struct holt_queue_settings *a, const struct holt_queue_settings *b) {
+  if (memcmp(a->numbers, b->numbers, sizeof a->numbers) != 0 || a->dead.len != b->dead.len) return false;
+  return a->dead.len == 0 || memcmp(a->dead.data, b->dead.data, a->dead.len) == 0;
+}
+
+static void store(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
+                  const struct holt_queue_settings *settings) {
+  struct holt_queue_settings before;
+  holt_queue_settings(queue, &before);
+  struct holt_writer out = {0};
+  for (int i = 0; i < HOLT_OPTION_DEAD; i++) holt_write_u64(&out, settings->numbers[i]);
+  if (settings->dead.len > 0) holt_write_bytes(&out, settings->dead.data, settings->dead.len);
+  put_item(run, queue, op, OPTIONS_KEY, holt_buf(out.data, out.len));
+  holt_writer_free(&out);
+  if (before.numbers[HOLT_OPTION_TENANT_WORKERS] != settings->numbers[HOLT_OPTION_TENANT_WORKERS] ||
+      before.numbers[HOLT_OPTION_TENANT_RATE] != settings->numbers[HOLT_OPTION_TENANT_RATE])
+    holt__tenants_review(run, queue);
+  holt__flow_stir(run->c, queue);
+  wake(run, queue);
+}
+
+static void load(const struct holt_object *queue, struct holt_queue_settings *settings,
+                 struct holt__declared *declared) {
+  const struct holt_item *item = item_of(queue, DECLARED_KEY);
+  holt_queue_settings(queue, settings);
+  holt__declared_read(declared, item ? holt_item_value(item) : holt_buf(NULL, 0), settings);
+}
+
 static void configure(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_queue_settings settings;
-  struct holt_buf dead = op->texts[0];
-  holt_queue_settings(queue, &settings);
-  bool is_same;
-  if (op->numbers[0] == HOLT_OPTION_DEAD) {
-    is_same = dead.len == settings.dead.len &&
-              (dead.len == 0 || memcmp(dead.data, settings.dead.data, dead.len) == 0);
-    settings.dead = dead;
-  } else {
-    is_same = settings.numbers[op->numbers[0]] == op->numbers[1];
+  struct holt_queue_settings before;
+  struct holt__declared declared;
+  load(queue, &before, &declared);
+  struct holt_queue_settings settings = before;
+  if (op->numbers[0] == HOLT_OPTION_DEAD)
+    settings.dead = op->texts[0];
+  else
     settings.numbers[op->numbers[0]] = op->numbers[1];
+  bool is_changed = !are_same(&settings, &before);
+  if (is_changed) {
+    /* Without the record the new value would count as that of a script. */
+    if (run->c->version >= 5 && !item_of(queue, DECLARED_KEY))
+      put_item(run, queue, op, DECLARED_KEY, holt__declared_bytes(&declared));
+    store(run, queue, op, &settings);
   }
-  if (!is_same) {
-    bool is_new = run->uses[op->object] == 0; /* the command has created it for this operation */
-    store(run, queue, &settings, is_new ? 0 : queue->revision);
-    if (op->numbers[0] == HOLT_OPTION_TENANT_WORKERS || op->numbers[0] == HOLT_OPTION_TENANT_RATE)
-      holt__tenants_review(run, queue);
-    holt__flow_stir(run->c, queue);
-    wake(run, queue);
+  holt__run_answer(run, is_changed, NULL);
+}
+
+/* --- The options of scripts ---------------------------------------------------------------------------- */
+
+bool holt__declaration_is_fitting(const struct holt__op *op) {
+  if (op->op == HOLT_OP_DECLARE_BACK) return op->texts[0].len == HOLT_DIGESTS_BYTES;
+  if (op->texts[0].len > UINT8_MAX || op->texts[1].len != NUMBERS_BYTES) return false;
+  for (size_t at = 0; at < NUMBERS_BYTES; at += 8) {
+    uint64_t number = holt_get_u64(op->texts[1].data + at);
+    if (number > HOLT__FAR_MS && number != HOLT_JOB_NONE) return false;
   }
-  holt__run_answer(run, !is_same, NULL);
+  return true;
+}
+
+static void declare(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_declaration declaration = {
+      .dead = op->texts[0], .numbers = op->texts[1], .node = op->texts[2], .is_member = op->numbers[0] != 0};
+  struct holt_queue_settings before;
+  struct holt__declared declared;
+  load(queue, &before, &declared);
+  struct holt_queue_settings settings = before;
+  bool is_news = holt__declared_add(&declared, &declaration, &settings);
+  if (is_news) put_item(run, queue, op, DECLARED_KEY, holt__declared_bytes(&declared));
+  if (!are_same(&settings, &before)) store(run, queue, op, &settings);
+  holt__run_answer(run, is_news, NULL);
+}
+
+static void declare_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_queue_settings settings;
+  struct holt__declared declared;
+  load(queue, &settings, &declared);
+  holt__declared_import(&declared, op->texts[0]);
+  put_item(run, queue, op, DECLARED_KEY, holt__declared_bytes(&declared));
+  if (settings.stamp == 0) store(run, queue, op, &settings); /* An operator has removed all options. */
+  holt__run_answer(run, true, NULL);
+}
+
+bool holt_queue_has_declaration(const struct holt_object *queue, const struct holt_declaration *declaration) {
+  struct holt_queue_settings settings;
+  struct holt__declared declared;
+  load(queue, &settings, &declared);
+  return !holt__declared_add(&declared, declaration, &settings);
+}
+
+struct holt_buf holt_queue_declared(const struct holt_object *queue) {
+  struct holt_queue_settings settings;
+  struct holt__declared declared;
+  load(queue, &settings, &declared);
+  const struct holt_item *item = item_of(queue, DECLARED_KEY);
+  if (!item || !holt__declared_is_overridden(&declared, &settings)) return holt_buf(NULL, 0);
+  return holt_buf(holt_item_value(item).data, HOLT_DIGESTS_BYTES);
 }
 
 /* --- Pauses -------------------------------------------------------------------------------------------- */
@@ -199,7 +280,12 @@ bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64
 
 uint64_t holt__queue_lasting(const struct holt_object *queue) {
   return (uint64_t)(item_of(queue, OPTIONS_KEY) != NULL) + (item_of(queue, PAUSE_KEY) != NULL) +
-         queue->tallies[HOLT__PAUSED_TENANTS];
+         (item_of(queue, DECLARED_KEY) != NULL) + queue->tallies[HOLT__PAUSED_TENANTS];
+}
+
+void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue) {
+  if (run->c->on_change && queue->watchers > 0)
+    run->c->on_change(run->c->arg, queue, HOLT_CHANGE_REVOKE, NULL, NULL, run->revision);
 }
 
 static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -208,6 +294,9 @@ static void clear(struct holt__run *run, struct holt_object *queue, const struct
   if (options) holt_item_hold(options);
   struct holt_tree before = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__op_clear.run(run, queue, op);
+  if (run->is_silent) holt__queue_tell_revoked(run, queue); /* Nobody has heard of the clear. */
+  const struct holt_item *declared = holt_tree_get(&before, DECLARED_KEY);
+  if (declared) holt__run_side_put(run, queue, HOLT__MORE, DECLARED_KEY, holt_item_value(declared));
   holt__tenants_keep_pauses(run, queue, &before);
   holt_tree_bury(&before, &run->c->grave);
   if (options) holt__run_side_put(run, queue, HOLT__MORE, OPTIONS_KEY, holt_item_value(options));
@@ -219,5 +308,9 @@ const struct holt__op_type holt__op_clear_queue = {{.name = "clear", .op = HOLT_
                                                    clear};
 const struct holt__op_type holt__op_configure = {
     {.name = "configure", .op = HOLT_OP_CONFIGURE, .numbers = 2, .texts = 1, .version = 4}, configure};
+const struct holt__op_type holt__op_declare = {
+    {.name = "declare", .op = HOLT_OP_DECLARE, .numbers = 1, .texts = 3, .version = 5}, declare};
+const struct holt__op_type holt__op_declare_back = {
+    {.name = "declare_back", .op = HOLT_OP_DECLARE_BACK, .texts = 1, .version = 5}, declare_back};
 const struct holt__op_type holt__op_pause_for = {
     {.name = "pause_for", .op = HOLT_OP_PAUSE_FOR, .numbers = 1, .version = 4}, pause_for};

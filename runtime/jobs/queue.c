@@ -33,6 +33,9 @@ static bool has_fitting_names(const struct holt__op *op) {
 
 static bool is_fitting(const struct holt__op *op) {
   switch (op->op) {
+  case HOLT_OP_DECLARE:
+  case HOLT_OP_DECLARE_BACK:
+    return holt__declaration_is_fitting(op);
   case HOLT_OP_CONFIGURE:
     return op->numbers[0] <= HOLT_OPTION_DEAD && op->texts[0].len <= UINT8_MAX &&
            (op->numbers[1] <= HOLT__FAR_MS || op->numbers[1] == HOLT_JOB_NONE);
@@ -75,6 +78,8 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_POP] = &POP,
             [HOLT_OP_CLEAR] = &holt__op_clear_queue,
             [HOLT_OP_CONFIGURE] = &holt__op_configure,
+            [HOLT_OP_DECLARE] = &holt__op_declare,
+            [HOLT_OP_DECLARE_BACK] = &holt__op_declare_back,
             [HOLT_OP_PAUSE_FOR] = &holt__op_pause_for,
             [HOLT_OP_FENCE] = &holt__op_fence,
             [HOLT_OP_PUT] = &holt__op_put,

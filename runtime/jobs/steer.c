@@ -65,6 +65,7 @@ static void cancel(struct holt__run *run, struct holt_object *queue, const struc
   struct holt__job job;
   bool is_there = holt__job_find(queue, op->texts[0], op->numbers[0], &job);
   if (is_there) {
+    if (job.state == HOLT_JOB_LEASED) holt__queue_tell_revoked(run, queue);
     struct holt__id known;
     if (holt__id_load(queue, job.id, &known) && known.number == job.number)
       holt__id_forget(run, queue, job.id);

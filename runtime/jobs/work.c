@@ -101,6 +101,12 @@ static bool load_leased(const struct holt_object *queue, uint64_t number, uint64
   return holt__job_load(queue, number, job) && job->state == HOLT_JOB_LEASED && job->fence == fence;
 }
 
+bool holt_queue_has_lease(const struct holt_object *queue, uint64_t number, uint64_t fence) {
+  uint8_t bytes[8];
+  holt_put_u64(bytes, number);
+  return holt__job_is_leased(queue, holt_buf(bytes, sizeof bytes), fence);
+}
+
 bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence) {
   if (!queue || queue->kind != HOLT_KIND_QUEUE || number.len != 8) return false;
   struct holt__job job;

@@ -20,6 +20,7 @@ local NO_MODEL = {
   call_send = "calls are not shared objects",
   journal_append = "journals are not in the cluster's log",
   journal_read = "journals are not in the cluster's log",
+  job_watch = "it only waits for the end of a lease, which `extend` shows too",
   schedule_list = "it is about times of day",
   workflows = OF_WORKFLOWS,
   workflow_runs = OF_WORKFLOWS,

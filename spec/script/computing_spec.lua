@@ -56,6 +56,39 @@ for _, role in ipairs { "member", "client" } do
   end)
 end
 
+describe("a job that makes several C calls, each a quarter of its lease, keeps that lease and its lock", function()
+  -- The cluster of the busy node, and that of a second node. All roles run at the same time.
+  local ROLES = {
+    follower = { "members = 2, election_timeout = 3, can_lead = false", "members = 2, election_timeout = 3" },
+    leader = { "members = 2, election_timeout = 3", "members = 2, election_timeout = 3, can_lead = false" },
+    client = { "client = true", "members = 1" },
+    single = { "members = 1" },
+  }
+
+  it("at a follower, a leader, a client and a single member with a disk", function()
+    local nodes, held = {}, {}
+    for role, clusters in pairs(ROLES) do
+      local other = clusters[2] and start(role .. "-other", clusters[2])
+      nodes[role] = test.start { name = role, script = START:format(clusters[1], test.folder()), connect = { other },
+        listen = role ~= "client" and nil, flags = role == "single" and { "--data=" .. test.folder() .. "/single" } or nil }
+    end
+    for _, node in pairs(nodes) do
+      node:eval([[assert(node:ready(600))
+        local queue = node:queue("q", { visibility = 4, attempts = 1 })
+        queue:work(function(_, job)
+          local lock <close> = assert(node:lock("door", { ttl = 4 }))
+          for _ = 1, 7 do os.execute("sleep 1") end
+          print(("held %s %s"):format(job:is_held(), lock:is_held()))
+        end)
+        assert(queue:put(1, { delay = 0.5 }))]], 60)
+    end
+    for role, node in pairs(nodes) do
+      held[role] = node:wait_output("held (%a+ %a+)", 60)
+    end
+    assert.same({ follower = "true true", leader = "true true", client = "true true", single = "true true" }, held)
+  end)
+end)
+
 describe("a process that computes", function()
   local node
 

@@ -16,6 +16,9 @@ import threads from "node:worker_threads";
 const PATIENCE = 2; // a member that is silent for so long is left; it doubles with each round through the members
 const POLL = 1; // a long poll for jobs; a stop waits for its answer, which may hold leases
 const TICK = 0.05; // between two looks at the leases
+const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
+const WATCH_WAIT = 5;
+const WATCH_MAX = 10000;
 const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
 const ECHO = 0.5; // a signal that comes again so soon is the same one, sent to the process and to its group
 const BATCH_MAX = 1000;
@@ -630,7 +633,8 @@ export class Worker {
 }
 
 /**
- * @typedef {{ text: string, id: string, visibility: number, timeout?: number, renewed: number, due: number, isRenewing: boolean }} Lease
+ * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
+ *   isRenewing: boolean }} Lease
  */
 
 /** Reserves jobs for the idle handlers, renews their leases, and reports outcomes. A lease is `#held` until its outcome is decided. */
@@ -641,6 +645,9 @@ class Keeper {
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
   #held = new Map();
+  /** @type {Map<string, Lease>} Of canceled jobs whose handlers still run. */
+  #revoked = new Map();
+  #watchAt = 0; // the earliest time of the next poll for cancels
   #running = 0; // handlers
   #reporting = 0; // outcomes that the cluster has not confirmed
   #cutAt = Infinity; // the end of `drain`, once the worker stops
@@ -683,6 +690,7 @@ class Keeper {
       const lease = this.#held.get(text);
       this.#running--;
       if (lease) this.#end(lease, outcome);
+      else this.#letGo(text);
     }
     this.#wake();
   }
@@ -729,7 +737,7 @@ class Keeper {
     const [renewed, isStopping] = [now(), this.#cutAt < Infinity];
     timeout = this.#settings.timeout ?? timeout;
     for (const { lease: text, id } of jobs) {
-      const lease = { text, id, visibility, timeout, renewed, due: Infinity, isRenewing: false };
+      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false };
       this.#held.set(text, lease);
       if (isStopping) this.#end(lease, GIVE_BACK);
     }
@@ -750,7 +758,43 @@ class Keeper {
       this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job");
     } else if (time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing) {
       this.#renew(lease, time);
+    } else if (time >= Math.max(this.#watchAt, lease.began + WATCH_PAUSE)) {
+      this.#watch();
     }
+  }
+
+  /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
+  async #watch() {
+    this.#watchAt = Infinity;
+    const path = `${pathOf(this.#settings.queue)}/watch`;
+    const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
+    let pause = WATCH_PAUSE;
+    try {
+      const { lost } = await this.#client.request("POST", path, fields, { once: false, goesOn: () => false });
+      for (const text of lost) this.#revoke(text);
+    } catch (error) {
+      if (!isTransient(error)) pause = WATCH_WAIT; // An older member lacks the route. The next renewal finds the cancel.
+    }
+    this.#watchAt = now() + pause;
+  }
+
+  /** The cluster has ended the lease. If its time is over too, `#tend` deals with it. @param {string} text */
+  #revoke(text) {
+    const lease = this.#held.get(text);
+    if (!lease || now() >= lease.renewed + lease.visibility) return;
+    this.#revoked.set(text, lease);
+    this.#cancel(lease, undefined, "was canceled while it ran");
+  }
+
+  /** A handler has ended. If its job was canceled, the cluster refuses this step and frees the job's key. @param {string} text */
+  async #letGo(text) {
+    const lease = this.#revoked.get(text);
+    if (!lease) return;
+    this.#revoked.delete(text);
+    this.#reporting++;
+    await this.#submit(lease, GIVE_BACK).catch(() => {}); // The key is also free when the lease expires.
+    this.#reporting--;
+    this.#wake();
   }
 
   /** @param {Lease} lease @param {number} asked */
@@ -759,7 +803,7 @@ class Keeper {
     const holds = await this.#submit(lease, { verb: "extend", fields: `"visibility":${lease.visibility}` }).catch(() => undefined);
     lease.isRenewing = false;
     if (holds) lease.renewed = asked;
-    else if (holds === false) this.#cancel(lease, undefined, "has lost its lease: the job was canceled, or another worker may have it");
+    else if (holds === false) this.#revoke(lease.text);
   }
 
   /** @param {Lease} lease @param {Step | undefined} outcome @param {string} why */

@@ -42,7 +42,7 @@ local OBJECT_ERRORS = {
 M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.operations.maps"), require("holt.api.operations.jobs"),
   require("holt.api.operations.backlog"), require("holt.api.operations.tenants"), require("holt.api.operations.queue_options"),
   require("holt.api.operations.counters"), require("holt.api.operations.locks"), require("holt.api.operations.results"),
-  require("holt.api.operations.schedules"), require("holt.api.operations.workflows"),
+  require("holt.api.operations.schedules"), require("holt.api.operations.workflows"), require("holt.api.operations.leases"),
   require("holt.api.operations.journals"), require("holt.api.operations.objects"), (require("holt.api.operations.cluster")))
 
 ---In the order of their names.

@@ -88,6 +88,12 @@ function M.further_subjects()
   return {}
 end
 
+---Whether the operation `declare` with these texts would change nothing.
+---@type fun(queue: holt.Queue, ...: string): boolean|nil, holt.Error?
+function M.has_declaration(queue, ...)
+  return core.queue_has_declaration(queue.node, queue.name, ...)
+end
+
 ---Whether this node holds the state of the cluster, which `what` needs.
 ---@type fun(node: holt.Node, what?: string): true|nil, holt.Error?
 function M.holds_state()
@@ -126,6 +132,12 @@ end
 ---A place in a line before that of the log, for a request for a lock. A member waits in the log alone.
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
 function M.place() end
+
+---The places of the leases that have ended. If none has, it waits at most `wait` seconds until any lease of the queue is revoked.
+---@type fun(queue: holt.Queue, leases: holt.LeaseKey[], wait: number): integer[]|nil, holt.Error?
+function M.ended_leases(queue, leases, wait)
+  return require("holt.jobs.lease_watch").await(queue.node, queue.name, leases, wait)
+end
 
 ---Wait until this node should try to replace the entry of a schedule; false: the entry has changed.
 ---@type fun(map: holt.Map, id: string, found: table): boolean|nil, holt.Error?

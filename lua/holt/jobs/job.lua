@@ -1,4 +1,7 @@
 --- One job: an item of a queue while it is leased to this node.
+--
+-- A job that is canceled while it runs keeps its key until its holder *lets go*: any ack or nack does that, though it is refused.
+-- A holder that has learnt of the end in another way sets `must_let_go`, and sends a nack when its work has stopped.
 -- @module holt.jobs.job
 local clock = require("holt.cluster.clock")
 local contents = require("holt.objects.contents")
@@ -47,16 +50,65 @@ local function finished(job, done)
 end
 
 local function acknowledged(job, done)
-  job.is_acknowledged = job.is_acknowledged or done
+  if done then
+    job.is_acknowledged = true
+  end
   return finished(job, done)
+end
+
+-- The job stays among the leases of its handle, so that the end of its scope lets go of it.
+local function found_lost(job)
+  if not job.is_over then
+    job.is_over, job.must_let_go = true, true
+  end
+  return lost(job)
+end
+
+---The cluster has ended the lease before its time.
+---@param job holt.Job
+function M.revoke(job)
+  job.is_revoked = true
+  found_lost(job)
+end
+
+---The work on a job whose lease is lost has stopped: free its key. If that fails, the key is free when the lease would have expired.
+---@param job holt.Job
+---@param timeout? number
+function M.let_go(job, timeout)
+  job.must_let_go = false
+  job.queue.leases[job] = nil
+  local args = { numbers = { job.number, job.fence, 0, UNTRIED }, texts = { "", "" }, is_held = true }
+  object.change(job.queue, "nack", OP.nack, { timeout = timeout }, args)
+end
+
+local function is_at_work(job)
+  for _, running in pairs(M.by_task) do
+    if running == job then
+      return true
+    end
+  end
+  return false
+end
+
+---The script wanted to end a job whose lease is over. A worker of `queue:work` lets go only when its function has ended.
+---@param job holt.Job
+---@param timeout? number
+---@return nil
+---@return holt.Error err
+function M.abandon(job, timeout)
+  if job.must_let_go and not is_at_work(job) then
+    M.let_go(job, timeout)
+  end
+  return lost(job)
 end
 
 local function finish(job, what, op, opts, numbers, texts)
   if job.is_over then
-    return lost(job)
+    return M.abandon(job, opts and opts.timeout)
   end
+  local conclude = op == OP.ack and acknowledged or finished
   return object.change(job.queue, what, op, opts, { numbers = numbers, texts = texts, is_held = true }, function(done)
-    return (op == OP.ack and acknowledged or finished)(job, done)
+    return conclude(job, done)
   end)
 end
 
@@ -74,24 +126,35 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function M.finished(job, is_done, is_nacked)
-  return (is_nacked and finished or acknowledged)(job, is_done)
+  if not is_done then
+    return found_lost(job)
+  elseif not is_nacked then
+    job.is_acknowledged = true
+  end
+  return finished(job, true)
 end
 
 ---The job that each task of `queue:work` is doing.
 ---@type table<any, holt.Job>
 M.by_task = setmetatable({}, { __mode = "k" })
 
----Whether the lease is certainly still valid.
+---Whether the lease has not expired, and this node has heard of no cancel.
 ---@return boolean
 function Job:is_held()
-  return not self.is_over and core.now() < self.ends
+  if self.is_over or core.now() >= self.ends then
+    return false
+  end
+  return not core.lease_has_ended(self.queue[1], self.number, self.fence)
 end
 
 ---@param value any
 ---@param most integer
 ---@return string
 local function text_of(value, most)
-  return value == nil and "" or show.cut(type(value) == "string" and value or core.error_text(value), most)
+  if value == nil then
+    return ""
+  end
+  return show.cut(type(value) == "string" and value or core.error_text(value), most)
 end
 
 -- The job is done, but its result cannot be kept: those who ask for it are told why, and the log is told once for a handle.
@@ -118,10 +181,15 @@ function M.ack_op(job, result)
     return "ack", false, { job.number, job.fence }
   end
   local bytes, err = core.msgpack_encode({ result = result }) -- a reply has it one table deeper
-  bytes = bytes and bytes:sub(RESULT_AT)
+  local value = bytes and bytes:sub(RESULT_AT) or ""
   local problem = err and err.message
-    or #bytes > RESULT_MAX and ("it has %d bytes, and at most %d are allowed"):format(#bytes, RESULT_MAX)
-  return "finish", not problem and bytes or "", { job.number, job.fence, problem and without_result(job, problem) or "" }
+  if #value > RESULT_MAX then
+    problem = ("it has %d bytes, and at most %d are allowed"):format(#value, RESULT_MAX)
+  end
+  if problem then
+    return "finish", "", { job.number, job.fence, without_result(job, problem) }
+  end
+  return "finish", value, { job.number, job.fence, "" }
 end
 
 ---@param job holt.Job
@@ -273,7 +341,12 @@ M.SNOOZE_VERSIONS = { snooze_at = 4, snooze_within = 5 }
 ---@return integer[] numbers
 ---@return string[] texts
 function M.snooze_op(job, method, time, version)
-  local at = type(time) == "table" and options.check(method, time, SNOOZE_RULES).at or time == math.huge and time
+  local at
+  if type(time) == "table" then
+    at = options.check(method, time, SNOOZE_RULES).at
+  elseif time == math.huge then
+    at = time
+  end
   local seconds = at and math.max(0, at - clock.now(job.queue.node)) or time
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
     local text = "%s: expected a number of seconds, 0 or more, or { at = time }, got %s"
@@ -331,7 +404,7 @@ end
 function Job:fail(why, opts)
   opts = options.check("job:fail", opts, WAIT_RULES)
   if self.is_over then
-    return lost(self)
+    return M.abandon(self, opts.timeout)
   end
   local numbers, texts = M.fail_args(self, why)
   local args = { numbers = numbers, texts = texts, beside = texts[3], is_held = true }
@@ -386,8 +459,7 @@ function Job:extend(seconds, opts)
     is_held = true,
   }, function(done)
     if not done then
-      self.is_over, self.queue.leases[self] = true, nil
-      return lost(self)
+      return found_lost(self)
     end
     self.ends = asked + seconds
     return true

@@ -147,6 +147,30 @@ function M.operations(values, is_whole)
   return list
 end
 
+---The first two texts of the operation `declare`.
+---@param values holt.QueueValues
+---@return string dead
+---@return string numbers
+function M.declaration(values)
+  local numbers = {}
+  for name, place in pairs(PLACES) do
+    if name ~= "dead" then
+      numbers[place + 1] = string.pack("<i8", values[name] or NONE)
+    end
+  end
+  return values.dead or "", table.concat(numbers)
+end
+
+---The text of the operation `declare_back` for the field `declared` of an export; nil if that is invalid.
+---@param declared any
+---@return string|nil
+function M.digests_of(declared)
+  local bytes = type(declared) == "string" and core.from_base64(declared)
+  if bytes and #bytes == 4 * #NAMES then
+    return bytes
+  end
+end
+
 ---The seconds between two jobs that the cluster sustains at a rate (jobs/rate.c); 0 for no rate.
 ---@param rate integer
 ---@return number

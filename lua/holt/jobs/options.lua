@@ -1,14 +1,16 @@
 --- The options of a queue that concern jobs: those that a handle names, those that are stored with the queue, and the policy of the
 -- handle, which is made of both.
 --
--- - A handle stores the options that it names once in each run of the script, when that run is active and the node is ready. It compares
---   first, and writes only what differs. Its first `put` and `reserve` wait for that.
+-- - A handle declares the options that it names once in each run of the script, when that run is active and the node is ready. Its first
+--   `put` and `reserve` wait for that. The cluster stores those that have changed in the script (runtime/jobs/declared.h).
+-- - Before version 5 the cluster cannot tell that, and the handle writes each option that differs from the stored one.
 -- - The members have not agreed on version 4, or the state is full: it tries again. It lacks the right: a warning says so.
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
 -- @module holt.jobs.options
 local core = require("holt.core")
 local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
+local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
@@ -132,6 +134,47 @@ local function write(queue, changes, deadline)
   end, nil, ok, err)
 end
 
+---The options of the handle that the queue lacks, or has with another value.
+---@param queue holt.Queue
+---@param figures holt.QueueFigures
+---@return holt.QueueValues
+local function differences(queue, figures)
+  local stored, changes = figures.settings or {}, {}
+  for name, value in pairs(queue.settings.own) do
+    if stored[name] ~= value then
+      changes[name] = value
+    end
+  end
+  return changes
+end
+
+---@param queue holt.Queue
+---@return true|nil
+---@return holt.Error? err
+local function declare(queue)
+  local node, dead, numbers = queue.node, values.declaration(queue.settings.own)
+  local is_known, err = node.backend.has_declaration(queue, dead, numbers, node.name)
+  if is_known or err then
+    return is_known or nil, err
+  end
+  local args = { node.backend.holds_state(node) and 1 or 0, dead, numbers, node.name }
+  local ok, problem = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, OP.declare, false, false, args })
+  if not ok then
+    return nil, problem
+  end
+  return true
+end
+
+---@param queue holt.Queue
+local function tell_overridden(queue)
+  local figures = M.learn(queue)
+  local names = lists.keys(figures and differences(queue, figures) or {})
+  if names[1] then
+    local text = "%s: queue '%s' keeps what an operator or another script has stored for: %s; `holt queue options` shows and changes that"
+    core.log("info", text:format(queue.node.name, queue.name, table.concat(names, ", ")))
+  end
+end
+
 ---@param queue holt.Queue
 ---@return true|nil
 ---@return holt.Error? err
@@ -146,11 +189,17 @@ local function store_own(queue)
   elseif not figures.stamp then
     return errors.fail("wrong_version", "a member runs an older holt, which stores no options; update that member")
   end
-  local changes = {}
-  for name, value in pairs(queue.settings.own) do
-    changes[name] = (figures.settings or {})[name] ~= value and value or nil
+  local changes = differences(queue, figures)
+  ok, err = declare(queue)
+  local code = err and err.code
+  if code == "wrong_version" then
+    return write(queue, changes, core.now() + queue.timeout)
+  elseif not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
+    return true
+  elseif ok and next(changes) then
+    tell_overridden(queue)
   end
-  return write(queue, changes, core.now() + queue.timeout)
+  return ok, err
 end
 
 ---@param queue holt.Queue

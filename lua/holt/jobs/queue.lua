@@ -5,6 +5,7 @@ local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local initial = require("holt.objects.initial")
+local lease_watch = require("holt.jobs.lease_watch")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -39,6 +40,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field policy table The options that hold for its jobs.
 ---@field has_dead? boolean Its dead letter queue exists, or it has none.
 ---@field has_read_results? boolean So all members support results.
+---@field lease_watch? holt.Task|false
 ---@field failure_period? holt.FailurePeriod
 local Queue = object.class()
 
@@ -77,6 +79,7 @@ function Queue:close()
   self.job_line:wake_all()
   self.settings.closing:open()
   results.dismiss(self)
+  lease_watch.stop(self)
   if self.twin then
     self.twin:close()
   end
@@ -258,7 +261,7 @@ function M.new(node, name, given, level, fallback)
   queue_options.begin(self, given, fallback)
   reserve.begin(self)
   self.has_put, self.doubts = false, {}
-  self.twin = false
+  self.twin, self.lease_watch = false, false
   self.pop_line = node.backend.line(self, -1) -- a pause holds back only jobs
   self.job_line = node.backend.line(self, (fallback or self.settings.own).rate or 0)
   if given.initial and #given.initial > 0 then

@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local health = require("holt.cluster.health")
 local jobs = require("holt.jobs.job")
+local lease_watch = require("holt.jobs.lease_watch")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
@@ -215,6 +216,9 @@ local function hold(job, err)
     local queue = job.queue
     local group = scope.group(scope.current() or scope.process, JOB, queue.node)
     group.members[queue], queue.leases[job] = true, { group, core.current(), (core.lifetime()) }
+    if queue.node.backend.readers and not queue.lease_watch then -- At a member `is_held` reads the state.
+      lease_watch.start(job)
+    end
   elseif err then
     return object.later(err, hold)
   end

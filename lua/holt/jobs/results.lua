@@ -64,7 +64,7 @@ local function enlist(node, name, numbers, gate)
   if not board then
     board = { box = core.object_new(node, object.number("queue"), name, "", codecs.raw.core, codecs.raw.core), gates = {} }
     boards[node][name] = board
-    core.object_watch(board.box, board, hear, nil, true)
+    core.object_watch(board.box, board, hear, nil, "results")
   end
   local by_number = board.gates
   for _, number in ipairs(numbers) do

@@ -5,6 +5,7 @@
 -- - The function waits or computes: the loop renews its lease (runtime/binding/objects/renewal.c).
 -- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one.
 -- - A lease is lost (the cluster cannot be reached in time): the function is canceled, because another worker may have the job.
+-- - The job is canceled (holt.jobs.lease_watch): so is the function. When it has ended, the worker lets go of the job's key.
 -- - The function outlasts the option `timeout`: it is canceled, and the attempt has failed.
 -- - Their scope drains: they take no further job, and finish those under way. At the end of a stop these functions are canceled, and their
 --   jobs are given back.
@@ -17,6 +18,7 @@ local errors = require("holt.errors")
 local failures = require("holt.jobs.failures")
 local hints = require("holt.script.hints")
 local jobs = require("holt.jobs.job")
+local lease_watch = require("holt.jobs.lease_watch")
 local object = require("holt.objects.object")
 local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
@@ -28,9 +30,10 @@ local PAUSE = 0.2 -- seconds after a failure
 local CANCEL_AGAIN = 1 -- seconds until a function that goes on after its time-out is canceled again
 local FULL_DELAY = 1 -- seconds until a job comes again that found the state full
 local LEAVING = 1 -- the most seconds for giving a job back
+local NEVER <const> = math.huge
 local LONG = 0.1 -- seconds; after a job that took longer, other queues of this process may ask first
 
-local is_news = failures.is_news
+local by_task, is_news = jobs.by_task, failures.is_news
 
 ---@class holt.Workers
 ---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
@@ -53,26 +56,52 @@ local function interrupt(worker)
   end
 end
 
--- Another worker may have this job: cancel the function.
+-- The job was canceled, or another worker may have it: cancel the function.
 local function lose(worker, job)
   worker.lost_fence = job.fence
-  job.is_over = worker.renewal:stop()
-  core.log("warn", ("%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it%s"):format(
-    job.queue.node.name, job.queue.name, job.id, job.is_over and ", or the job was canceled" or ""))
+  local is_refused = worker.renewal:stop()
+  if is_refused then
+    jobs.revoke(job)
+  end
+  local text = "%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it"
+  if job.is_revoked then
+    text = "%s: queue '%s': job %s was canceled while it ran"
+  end
+  core.log("warn", text:format(job.queue.node.name, job.queue.name, job.id))
   interrupt(worker)
 end
 
--- A renewal opens `lost` when its lease has ended.
+local function is_lost(job)
+  if job.is_over then
+    return job.is_revoked
+  end
+  return job.ends <= core.now()
+end
+
+-- A renewal, or the watch of the queue's leases, opens `lost` when a lease has ended.
 local function watch_leases(self)
   while self.running > 0 do
     self.lost:wait()
     self.lost:shut()
     for _, worker in ipairs(self.list) do
       local job = worker.job
-      if job and not job.is_over and job.ends <= core.now() and worker.lost_fence ~= job.fence then
+      if job and worker.lost_fence ~= job.fence and is_lost(job) then
         lose(worker, job)
       end
     end
+  end
+end
+
+local function hold(self, worker, job)
+  local queue = self.queue
+  self.told, worker.job = false, job
+  queue.leases[worker] = true -- A new key for each job would rehash the table each time.
+  if job.visibility ~= self.visibility then
+    self.visibility, self.visibility_ms = job.visibility, jobs.ms(job.visibility)
+  end
+  worker.renewal:start(job, self.visibility_ms, job.number, job.fence)
+  if not queue.lease_watch then
+    lease_watch.start(job)
   end
 end
 
@@ -90,35 +119,33 @@ local function limit_runs(self)
         worker.due, worker.is_overdue = now + CANCEL_AGAIN, true
         interrupt(worker)
       end
-      next_due = worker.is_inside and math.min(next_due, worker.due) or next_due
+      if worker.is_inside then
+        next_due = math.min(next_due, worker.due)
+      end
     end
     self.limit_changed:wait(next_due - now)
     self.limit_changed:shut()
   end
 end
 
--- The stored options of the queue may have changed since the last job.
-local function follow_policy(self)
-  local timeout = self.own_timeout or self.queue.policy.timeout
-  if timeout ~= self.timeout then
-    self.timeout = timeout
-    self.limit_changed:open()
-  end
-end
-
 --- One job ------------------------------------------------------------------------------------------------------------
 
--- Report the outcome, while the lease is valid. `why` is the error, or the result of a job that is done.
-local function settle(job, is_done, why)
+---How the function of a job has ended. With "done" comes its result, and with the others an error.
+---@alias holt.JobOutcome "done"|"failed"|"raised"
+
+local function report(job, outcome, value)
+  if outcome == "done" then
+    return jobs.ack(job, job.is_kept and { result = value } or nil)
+  elseif quota.is_refusal(value) then
+    return jobs.give_back(job, nil, FULL_DELAY)
+  end
+  return job:nack({ error = errors.is(value) and value.message or value })
+end
+
+-- Report the outcome, and try again while the lease is valid.
+local function settle(job, outcome, value)
   repeat
-    local ok, err
-    if is_done then
-      ok, err = jobs.ack(job, job.is_kept and { result = why } or nil)
-    elseif quota.is_refusal(why) then
-      ok, err = jobs.give_back(job, nil, FULL_DELAY)
-    else
-      ok, err = job:nack({ error = errors.is(why) and why.message or why })
-    end
+    local ok, err = report(job, outcome, value)
     if not ok and err.outcome then
       ok = err:outcome(math.max(0, job.ends - core.now()))
     end
@@ -170,26 +197,53 @@ end
 
 -- Run the function: whether it returned, and its first two results or what it raised.
 local function call(self, worker, job)
+  local timeout = self.own_timeout or self.queue.policy.timeout
+  if timeout ~= self.timeout then -- The stored options have changed since the last job.
+    self.timeout = timeout
+    self.limit_changed:open()
+  end
   worker.is_inside, worker.is_canceled, worker.is_overdue = true, false, false
-  follow_policy(self)
-  worker.timeout, worker.due = self.timeout, worker.began + (self.timeout or math.huge)
-  if worker.timeout then
+  worker.due = NEVER
+  if timeout then
+    worker.timeout, worker.due = timeout, worker.began + timeout
     core.limit_run(worker.due)
   end
-  jobs.by_task[worker.current] = job
+  by_task[worker.current] = job
   local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
-  worker.is_inside, jobs.by_task[worker.current] = false, nil
-  if worker.timeout and core.limit_run() then
+  worker.is_inside, by_task[worker.current] = false, nil
+  if timeout and core.limit_run() then
     worker.is_canceled, worker.is_overdue = true, true
   end
   pieces.finish()
   if worker.is_canceled then
-    pcall(core.sleep, 0) -- takes a cancellation that came too late for the function
-  end
-  if has_returned and not result and is_cancellation(why) and (worker.is_canceled or core.was_interrupted()) then
-    return false, why -- as from `return pcall(…)`
+    pcall(core.sleep, 0) -- This takes a cancellation that came too late for the function.
   end
   return has_returned, result, why
+end
+
+-- Whether the function has caught its own cancellation and returned it, as `return pcall(…)` does.
+local function is_own_cancellation(worker, err)
+  return is_cancellation(err) and (worker.is_canceled or core.was_interrupted())
+end
+
+---@return holt.JobOutcome
+---@return any value
+local function attempt(self, worker, job)
+  local has_returned, result, why = call(self, worker, job)
+  if not has_returned then
+    return "raised", result
+  elseif why and not result and is_own_cancellation(worker, why) then
+    return "raised", why
+  end
+  local txn_error = job.txn_error or job.barrier_error
+  if txn_error and not job.is_over then -- Its transaction did not commit, whatever the function says.
+    return "failed", txn_error
+  elseif result == nil and why ~= nil then
+    return "failed", why
+  elseif result == false and not job.is_over then
+    warn_of_false(self, why)
+  end
+  return "done", result
 end
 
 -- Whether the function has computed until a stop ended it with this error.
@@ -205,47 +259,59 @@ local function certain(self, job, err)
   return job, err
 end
 
--- Returns the next job, if the acknowledgement has brought one.
-local function run(self, worker, job)
-  local has_returned, result, why = call(self, worker, job)
-  local txn_error = job.txn_error or job.barrier_error
-  if has_returned and txn_error and not job.is_over then -- its transaction did not commit, whatever the function says
-    result, why = nil, txn_error
+-- A stop has cut the function short.
+local function give_back(self, job, err)
+  if not self.is_left then -- The drain has not named this job.
+    local text = "%s: job %s of queue '%s' is given back: %s"
+    core.log("warn", text:format(self.queue.node.name, job.id, self.queue.name, core.error_text(err)))
   end
-  local is_done = has_returned and not (result == nil and why ~= nil)
-  local is_cut = not is_done and (self.is_left or is_ended_by_signal(worker, has_returned and why or result))
-  if not is_done and worker.is_overdue then
-    has_returned, result = false, errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
+  jobs.give_back(job, LEAVING)
+end
+
+local function fail(self, worker, job, outcome, err)
+  local is_cut = self.is_left or is_ended_by_signal(worker, err)
+  if worker.is_overdue then
+    outcome, err = "raised", errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
   end
-  if not has_returned and not self.is_left and not is_cancellation(result) then
-    tell_raised(self.queue, job, result)
+  if outcome == "raised" and not self.is_left and not is_cancellation(err) then
+    tell_raised(self.queue, job, err)
   end
-  if job.is_acknowledged and not is_done then
-    tell_too_late(self.queue, job, has_returned and why or result)
-    return
-  elseif job.is_over then -- the function has reported the result itself; or the lease is lost
+  if job.is_acknowledged then
+    tell_too_late(self.queue, job, err)
+  elseif job.is_over then -- The function has reported the outcome itself, or the lease is lost.
     return
   elseif is_cut then
-    if not self.is_left then -- the drain has not named it
-      core.log("warn", ("%s: job %s of queue '%s' is given back: %s"):format(self.queue.node.name, job.id, self.queue.name,
-        core.error_text(has_returned and why or result)))
+    give_back(self, job, err)
+  else
+    if outcome == "failed" then
+      tell_failed(self.queue, job, err)
     end
-    jobs.give_back(job, LEAVING)
-    return
-  elseif has_returned and not is_done then
-    tell_failed(self.queue, job, why)
-  elseif has_returned and result == false then
-    warn_of_false(self, why)
+    settle(job, outcome, err)
   end
-  local following, err
-  if is_done and core.now() < worker.began + LONG and not self.is_idle() then
-    following, err = certain(self, self.lease_after(job, result))
+end
+
+-- Returns the next job, if the acknowledgement has brought one.
+local function acknowledge(self, worker, job, result)
+  if core.now() < worker.began + LONG and not self.is_idle() then
+    local following, err = certain(self, self.lease_after(job, result))
+    if job.is_over then
+      return following, err
+    end
   end
-  if not job.is_over then
-    settle(job, is_done, not is_done and has_returned and why or result)
-    return
+  settle(job, "done", result)
+end
+
+-- Do one job. Returns what `acknowledge` returns.
+local function run(self, worker, job)
+  local outcome, value = attempt(self, worker, job)
+  if outcome ~= "done" then
+    fail(self, worker, job, outcome, value)
+  elseif not job.is_over then
+    return acknowledge(self, worker, job, value)
   end
-  return following, err
+  if job.must_let_go then
+    jobs.let_go(job, self.is_left and LEAVING or nil)
+  end
 end
 
 -- Log an error that affects all jobs only once.
@@ -268,9 +334,7 @@ local function take_some(self, worker)
       jobs.give_back(job, LEAVING)
       return
     end
-    self.told, worker.job = nil, job
-    self.queue.leases[worker] = true -- a new key for each job would rehash the table each time
-    worker.renewal:start(job, jobs.ms(job.visibility), job.number, job.fence)
+    hold(self, worker, job)
     job, err = run(self, worker, job)
     release(self, worker)
   end
@@ -314,7 +378,7 @@ local function work(self, worker)
 end
 
 local function hire(self)
-  local worker = { renewal = core.renewal(self.queue[1], self.lost) }
+  local worker = { renewal = core.renewal(self.queue[1], self.lost), lost = self.lost }
   function worker.note_raised(value)
     worker.job.raised = errors.is(value) and value.code == "script_error" and value.traceback or debug.traceback(nil, 2)
     return value
@@ -443,7 +507,8 @@ function M.new(queue, settings, f, lease, lease_after)
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end
   function self.is_idle()
-    return self.resumes > core.now() or self.is_over()
+    local is_paused = self.resumes > 0 and self.resumes > core.now()
+    return is_paused or self.is_over()
   end
   scope.add(WORKER, self, queue.node, queue.name)
   return self

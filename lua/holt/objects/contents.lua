@@ -316,14 +316,16 @@ function M.settings_of(about)
   return about.settings and next(about.settings) and queue_values.options(about.settings), seconds_of(about.pause_ms)
 end
 
----What is wrong with these two fields of an export, or nil.
+---What is wrong with these fields of an export, or nil.
 ---@param name string Of the queue.
----@param given { settings: any, resumes_in: any }
+---@param given { settings: any, resumes_in: any, declared: any }
 ---@return string|nil
 function M.settings_problem(name, given)
   local wrong = given.resumes_in ~= nil and M.RULES.resumes_in(given.resumes_in)
   if wrong then
     return "'resumes_in' " .. wrong
+  elseif given.declared ~= nil and not queue_values.digests_of(given.declared) then
+    return "'declared' is not as an export has written it; leave it out"
   elseif given.settings ~= nil then
     wrong = type(given.settings) ~= "table" and "it must have options by name" or queue_values.problem(name, given.settings, true)
   end
@@ -331,12 +333,16 @@ function M.settings_problem(name, given)
 end
 
 ---The operations that put them back, each as { op, args }. The options replace all that the queue has.
----@param given { settings?: table, resumes_in?: number }
+---@param given { settings?: table, resumes_in?: number, declared?: string }
+---@param version integer Of the shared objects.
 ---@return table[]
-function M.settings_back(given)
+function M.settings_back(given, version)
   local op, list = object.ops("queue"), {}
   for i, args in ipairs(given.settings and queue_values.operations(queue_values.of(given.settings), true) or {}) do
     list[i] = { op = op.configure, args = args }
+  end
+  if given.declared and version >= 5 then
+    list[#list + 1] = { op = op.declare_back, args = { queue_values.digests_of(given.declared) } }
   end
   if given.resumes_in then
     list[#list + 1] = { op = op.pause, args = { 0 } }
@@ -421,6 +427,7 @@ function M.export_jobs(queue, result)
   end
   result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
   result.settings, result.resumes_in = M.settings_of(about)
+  result.declared = about.declared and core.to_base64(about.declared)
   result.paused_tenants = M.paused_tenants(about)
 end
 
@@ -463,7 +470,7 @@ local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
   queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "results", "next", "paused", "resumes_in", "settings",
-    "paused_tenants" },
+    "paused_tenants", "declared" },
 }
 
 ---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
@@ -568,7 +575,7 @@ function M.import_jobs(queue, given, version)
   if given.paused ~= nil then
     list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
   end
-  for _, step in ipairs(version >= 4 and M.settings_back(given) or NONE) do
+  for _, step in ipairs(version >= 4 and M.settings_back(given, version) or NONE) do
     list[#list + 1] = step
   end
   for _, pause in ipairs(given.paused_tenants or {}) do

@@ -116,6 +116,7 @@ function actions.view(node, request)
   if about.settings then
     about.settings = core.to_base64(must(core.msgpack_encode(about.settings))) -- `dead` may have any bytes
   end
+  about.declared = about.declared and core.to_base64(about.declared)
   about.id, about.options = keep(node, source), core.to_base64(about.options)
   return about
 end
@@ -176,7 +177,7 @@ function builders.pause(op, list, _, _, is_paused)
 end
 
 function builders.settings(_, list, fields)
-  for _, step in ipairs(list.version >= 4 and contents.settings_back((select(2, core.msgpack_decode(fields)))) or {}) do
+  for _, step in ipairs(list.version >= 4 and contents.settings_back(select(2, core.msgpack_decode(fields)), list.version) or {}) do
     table.move({ 1, step.op, false, false, step.args }, 1, 5, #list + 1, list)
   end
 end
@@ -247,6 +248,9 @@ local function write(step, first, last)
   local ok, err = command(step, first, last)
   if ok ~= nil then
     return last
+  elseif err.code == "wrong_version" and step.version == 5 then -- The shell itself tries the versions before 4, and warns of them.
+    step.version = 4
+    return write(step, first, last)
   elseif err.code == "too_large" and last > first then
     local middle = (first + last) // 2
     local done, problem = write(step, first, middle)
@@ -302,7 +306,7 @@ local function write_all(node, request, conditions)
     kind = request.kind,
     items = unpack_items(bytes),
     conditions = conditions,
-    version = request.has_old_members and 2 or request.version or 4,
+    version = request.has_old_members and 2 or request.version or 5,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
   if request.name == schedule.MAP and request.kind == "map" and conditions ~= NEVER then
@@ -323,7 +327,7 @@ end
 ---For a queue that has ever had a job, `replaces` is the number of jobs that it has now. `version`: the newest that this node writes.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
-  answer.version = 4
+  answer.version = 5
   if request.kind == "queue" and not answer.code then
     local view <close>, about = core.queue_view(node, request.name)
     answer.replaces = view and about.next > 0 and about.size or nil

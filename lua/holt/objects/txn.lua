@@ -716,7 +716,11 @@ local function conclude(self, ok, done, bytes, revision)
     end
     return failed(self, done)
   elseif self.acks[done] or self.extended[done] then
-    return failed(self, select(2, jobs.finished(self.acks[done] or self.extended[done], false)))
+    local _, lost = jobs.finished(self.acks[done] or self.extended[done], false)
+    if self.acks[done] then
+      jobs.abandon(self.acks[done])
+    end
+    return failed(self, lost)
   elseif self.expected[done] then
     return failed(self, unexpected(self.expected[done]))
   elseif self.limits[done] then

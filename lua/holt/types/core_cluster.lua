@@ -171,8 +171,16 @@ function core.object_close(box) end
 ---@param self any
 ---@param f function|nil
 ---@param most? integer Changes that may wait.
----@param is_for_results? boolean Of a queue: in place of its items, "finish" tells the number of each job that leaves, as `old`.
-function core.object_watch(box, self, f, most, is_for_results) end
+---@param topic? "items"|"results"|"leases" Of a queue: "results" tells each job that leaves, "leases" each cancel of a leased job.
+function core.object_watch(box, self, f, most, topic) end
+
+---Whether the state of this member lacks that lease of a job. False at a node without the state.
+---@type fun(box: holt.Box, number: integer, fence: integer): boolean
+function core.lease_has_ended(box, number, fence) end
+
+---Whether the operation `declare` with these texts would change nothing, at a member. Before version 5 it fails with `wrong_version`.
+---@type fun(node: holt.Node, name: string, dead: string, numbers: string, declarer: string): boolean|nil, holt.Error?
+function core.queue_has_declaration(node, name, dead, numbers, declarer) end
 
 ---@param box holt.Box
 ---@param value any

@@ -112,6 +112,11 @@ static bool means(const struct lua_object *handle, const struct holt_object *obj
   return ours.len == 0 || (ours.len == theirs.len && memcmp(ours.data, theirs.data, ours.len) == 0);
 }
 
+static enum object_topic topic_of(enum holt_change_type type) {
+  if (type == HOLT_CHANGE_FINISH) return TOPIC_RESULTS;
+  return type == HOLT_CHANGE_REVOKE ? TOPIC_LEASES : TOPIC_ITEMS;
+}
+
 void holt__on_change(void *arg, struct holt_object *object, enum holt_change_type type, struct holt_item *old,
                      struct holt_item *now, uint64_t revision) {
   struct lua_node *node = arg;
@@ -119,7 +124,7 @@ void holt__on_change(void *arg, struct holt_object *object, enum holt_change_typ
   struct lua_object *watching = holt_map_get(&node->watching_by_name, name_hash(object->name));
   uint64_t count = object->kind == HOLT_KIND_COUNTER ? object->numbers[0] : object->tree.count;
   for (; watching != NULL; watching = watching->same_name) {
-    bool is_wanted = type == HOLT_CHANGE_CLEAR || watching->is_for_results == (type == HOLT_CHANGE_FINISH);
+    bool is_wanted = type == HOLT_CHANGE_CLEAR || watching->topic == topic_of(type);
     if (!is_wanted || !means(watching, object)) continue;
     if (type != HOLT_CHANGE_INSERT || now != NULL)
       push_change(watching, holt_change_name(type), old, now, count, revision);

@@ -4,6 +4,7 @@
  * tenant, reply, from, error, traceback, delay_ms, at_ms, limit_ms, age_ms, lease_ms, holder, history. */
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
+#include "jobs/declared.h"
 
 #define VIEW "holt.queue_view"
 
@@ -294,6 +295,25 @@ static int l_queue_result(lua_State *L) {
   return 1;
 }
 
+/* queue_has_declaration(node, name, dead, numbers, declarer) -> boolean | nil, err; only at a member */
+static int l_queue_has_declaration(lua_State *L) {
+  struct holt_declaration asked = {0};
+  asked.dead.data = (const uint8_t *)luaL_checklstring(L, 3, &asked.dead.len);
+  asked.numbers.data = (const uint8_t *)luaL_checklstring(L, 4, &asked.numbers.len);
+  asked.node.data = (const uint8_t *)luaL_checklstring(L, 5, &asked.node.len);
+  luaL_argcheck(L, asked.numbers.len == HOLT_OPTION_NUMBERS_BYTES, 4, "not the numbers of all options");
+  const struct holt_object *queue;
+  uint64_t now_ms;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (holt_collections_version(holt_cluster_collections(holt__open_cluster(holt__node_of(L, 1), NULL))) < 5) {
+    holt_err_set(&err, HOLT_EVERSION, "a member runs an older holt; update that member");
+    return holt_lua_fail(L, &err);
+  }
+  lua_pushboolean(L, queue != NULL && holt_queue_has_declaration(queue, &asked));
+  return 1;
+}
+
 /* queue_first_of_key(node, name, key) -> number | nil | nil, err */
 static int l_queue_first_of_key(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
@@ -406,6 +426,7 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "has_results");
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   set_settings(L, queue);
+  set_text(L, "declared", holt_queue_declared(queue));
   set_pauses(L, queue, now_ms, SIZE_MAX);
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);
@@ -491,6 +512,7 @@ void holt__binding_jobs(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
                                        {"queue_figures", l_queue_figures},
                                        {"queue_first_of_key", l_queue_first_of_key},
+                                       {"queue_has_declaration", l_queue_has_declaration},
                                        {"queue_job", l_queue_job},
                                        {"queue_remembers", l_queue_remembers},
                                        {"queue_result", l_queue_result},

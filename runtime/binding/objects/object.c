@@ -123,12 +123,13 @@ static int l_object_close(lua_State *L) {
   return 0;
 }
 
-/* object_watch(box, self, f | nil, most): f of change.c for each change from now on; at most so many wait */
+/* object_watch(box, self, f | nil, most, topic): f of change.c for each later change; at most so many wait */
 static int l_object_watch(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 4, CHANGES_MAX);
   luaL_argcheck(L, most > 0, 4, "a number above 0");
-  bool is_for_results = lua_toboolean(L, 5);
+  static const char *const TOPICS[] = {"items", "results", "leases", NULL};
+  int topic = luaL_checkoption(L, 5, TOPICS[TOPIC_ITEMS], TOPICS);
   lua_settop(L, 3);
   if (lua_isnil(L, 3)) {
     unwatch(L, object);
@@ -138,7 +139,7 @@ static int l_object_watch(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
   if (object->watch_ref != LUA_NOREF || cluster == NULL || object->is_closed) return 0;
   object->changes_max = (size_t)most;
-  object->is_for_results = is_for_results;
+  object->topic = (enum object_topic)topic;
   object->missed = 0;
   object->watch_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   object->self_ref = luaL_ref(L, LUA_REGISTRYINDEX);

@@ -17,6 +17,9 @@ struct object_codec {
 
 struct change; /* change.c */
 
+/* What a listener hears of, besides a clear. */
+enum object_topic { TOPIC_ITEMS, TOPIC_RESULTS, TOPIC_LEASES };
+
 struct lua_object {
   struct lua_node *node; /* counted */
   unsigned refs;
@@ -28,13 +31,13 @@ struct lua_object {
   struct lua_object *same_name; /* then: the next one whose name has the same hash */
   int watch_ref, self_ref;      /* the Lua function that is told of changes, and its first argument */
   size_t queued, queued_bytes, changes_max; /* changes that wait to be told, see change.c */
-  bool is_for_results;                      /* it is told of jobs that leave, not of items */
-  size_t missed;                            /* left out, to be told by "resync" */
-  uint64_t patience_ms;                     /* how long a local read waits for the state of this member */
-  struct change *newest;                    /* the one queued last, while it waits */
-  struct holt_object *found;                /* NULL: not there when looked for last */
-  unsigned epoch;                           /* of lua_node's `objects_epoch`, when it was found */
-  uint64_t ended;                           /* holt_collections_ended at that time */
+  enum object_topic topic;
+  size_t missed;             /* left out, to be told by "resync" */
+  uint64_t patience_ms;      /* how long a local read waits for the state of this member */
+  struct change *newest;     /* the one queued last, while it waits */
+  struct holt_object *found; /* NULL: not there when looked for last */
+  unsigned epoch;            /* of lua_node's `objects_epoch`, when it was found */
+  uint64_t ended;            /* holt_collections_ended at that time */
   char name[256];
 };
 

@@ -6,13 +6,16 @@
  * - After a third of the lease a timer submits the renewal. Done: `ends` counts from before it was sent.
  * - A member that Lua holds applies nothing, and so gets no answer. A renewal that is committed before `ends`
  *   has met a lease that had not expired, and counts as done.
+ * - Until it is done it is urgent work, for which the loop gets further turns between two C calls of Lua.
  * - It fails: it is submitted again, ten times in each third.
  * - It is refused, or `ends` has come: the renewal stops, and opens its gate.
  * - `is_over` is true: the renewal stops. */
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
+#include "script/urgent.h"
 
 #define RENEWAL_TYPE "holt.renewal"
+#define HELD_LOOK    0.002 /* seconds between two looks for the commit, while Lua holds the loop */
 
 enum { RENEWALS = 3, LOOKS = 10 };  /* within one lease; between two renewals */
 enum { ENDS = 1, IS_OVER, HOLDER }; /* the stack of `slots`: two keys, and their table */
@@ -23,6 +26,7 @@ struct renewal {
   struct lua_gate *gate;     /* a user value */
   lua_State *slots;          /* a user value, which never runs */
   struct holt_timer timer;
+  struct holt_urgent urgent;
   struct holt_cluster_request request;
   bool is_open; /* the cluster has the request */
   bool is_refused;
@@ -72,6 +76,7 @@ static bool is_over(const struct renewal *renewal) {
 static void stop(struct renewal *renewal) {
   struct lua_node *node = renewal->object->node;
   holt_timer_stop(&renewal->timer);
+  holt_urgent_end(&renewal->urgent);
   if (renewal->is_open && node->node != NULL)
     holt_cluster_forget(holt_node_cluster(node->node), &renewal->request);
   renewal->is_open = false;
@@ -100,8 +105,14 @@ static void on_answer(void *arg, int code, struct holt_buf bytes, uint64_t numbe
   struct holt_result result;
   renewal->is_open = false;
   if (code != 0 || !holt__last_result(bytes, &result)) return;
-  renewal->is_refused = !result.is_done;
+  renewal->is_refused = !result.is_done && now_of(renewal) < get_ends(renewal);
   (result.is_done ? prolong : lose)(renewal);
+}
+
+static void look_again(struct renewal *renewal, double left) {
+  double pause = least(renewal->length / RENEWALS / LOOKS, left);
+  if (renewal->is_open && holt_env_is_held(renewal->timer.env)) pause = least(pause, HELD_LOOK);
+  holt_timer_start(&renewal->timer, ms_of(pause));
 }
 
 static void on_timer(void *arg) {
@@ -117,9 +128,11 @@ static void on_timer(void *arg) {
   } else {
     ends = least(ends, now + renewal->length); /* a shorter time may count though its answer is lost */
     set_ends(renewal, ends);
-    holt_timer_start(&renewal->timer, ms_of(least(renewal->length / RENEWALS / LOOKS, ends - now)));
-    if (cluster == NULL || renewal->is_open) return;
-    renewal->is_open = true;
+    bool must_submit = cluster != NULL && !renewal->is_open;
+    renewal->is_open |= must_submit;
+    look_again(renewal, ends - now);
+    if (!must_submit) return;
+    holt_urgent_begin(renewal->object->node->script, &renewal->urgent, ms_of(ends) * 1000000);
     renewal->asked = now;
     holt__submit_op(renewal->object, &renewal->request, renewal->op, &renewal->args, ms_of(ends - now));
   }
@@ -158,7 +171,7 @@ static int l_start(lua_State *L) {
   return 0;
 }
 
-/* renewal:stop() -> whether the cluster has refused it */
+/* renewal:stop() -> whether the cluster has refused it before the end of the lease */
 static int l_stop(lua_State *L) {
   struct renewal *renewal = check_renewal(L);
   stop(renewal);
@@ -206,12 +219,29 @@ static int l_renewal(lua_State *L) {
   push_metatable(L);
   lua_setmetatable(L, -2);
   holt_timer_init(&renewal->timer, holt_script_env(object->node->script), on_timer, renewal);
+  holt_list_init(&renewal->urgent.node);
   renewal->object = object;
   object->refs++;
   return 1;
 }
 
+/* lease_has_ended(box, number, fence) -> whether the state of this member lacks that lease of a job; false at
+ * a node without the state */
+static int l_lease_has_ended(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  uint64_t number = (uint64_t)luaL_checkinteger(L, 2), fence = (uint64_t)luaL_checkinteger(L, 3);
+  struct holt_object *queue;
+  struct holt_err err;
+  int rc = holt__object_find(object, &queue, &err);
+  bool is_replaced = rc == HOLT_EWRONGKIND || rc == HOLT_EOPTIONS;
+  lua_pushboolean(L, rc == 0 ? !holt_queue_has_lease(queue, number, fence) : is_replaced);
+  return 1;
+}
+
 void holt__binding_renewals(lua_State *L) {
+  lua_pushvalue(L, -1);
+  lua_pushcclosure(L, l_lease_has_ended, 1);
+  lua_setfield(L, -3, "lease_has_ended");
   lua_pushvalue(L, -1);
   lua_pushcclosure(L, l_renewal, 1);
   lua_setfield(L, -3, "renewal");

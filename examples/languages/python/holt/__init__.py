@@ -39,6 +39,9 @@ _PATIENCE = 2.0  # a member that is silent for so long is left; it doubles with 
 _POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
 _SIGNAL_TICK = 0.25  # A signal that reaches another thread is handled only when the main thread wakes.
 _TICK = 0.05  # between two looks at the leases
+_WATCH_PAUSE = 0.2  # A job that has run so long is watched for a cancel; also the least time between two such polls.
+_WATCH_WAIT = 5.0
+_WATCH_MAX = 10000
 _LEAVING = 10.0  # the most that a stop waits for the cluster, after `drain`
 _ECHO = 0.5  # a signal that comes again so soon is the same one, sent to the process and to its group
 _BATCH_MAX = 1000
@@ -509,13 +512,14 @@ class _Lease:
         self.text: str = fields["lease"]
         self.job = Job(fields)
         self.visibility, self.timeout, self.has_result = visibility, timeout, has_result
-        self.renewed = _now()
+        self.began = self.renewed = _now()
         self.due = self.renewed + (timeout or math.inf)
         self.is_renewing = False
+        self.is_revoked = False
 
 
 class Worker:
-    """One thread reserves jobs for the idle handlers, and one renews leases. A lease is `_held` until its outcome is decided."""
+    """One thread reserves jobs for idle handlers, one renews leases, and one watches them. A lease is `_held` until it has an outcome."""
 
     def __init__(
         self, queue: Queue, handler: Callable[[Job], Any], workers: int, drain: float, visibility: float | None, timeout: float | None,
@@ -531,6 +535,7 @@ class Worker:
         self._reporting = 0  # outcomes that the cluster has not confirmed
         self._cut_at = math.inf  # the end of `drain`, once the worker stops
         self._is_taking = True
+        self._watch_at = 0.0  # the earliest time of the next poll for cancels
         self._is_cut_off = False  # a warning has said that no member answers
         self._ended = threading.Event()
         self._error: Exception | None = None
@@ -610,6 +615,8 @@ class Worker:
             outcome = _GIVE_BACK if lease.job.signal.is_set() else self._call(lease)
             with self._changed:
                 self._running -= 1
+                if lease.is_revoked:
+                    self._report(lease, _GIVE_BACK)  # The cluster refuses it, and frees the job's key.
                 self._end(lease, outcome)
                 self._changed.notify_all()
 
@@ -652,6 +659,29 @@ class Worker:
         elif now >= lease.renewed + lease.visibility / 3 and not lease.is_renewing:
             lease.is_renewing = True
             self._submit(lease, _Step("extend", f'"visibility":{lease.visibility}')).add_done_callback(partial(self._renewed, lease, now))
+        elif now >= max(self._watch_at, lease.began + _WATCH_PAUSE):
+            self._watch_at = math.inf
+            _start(partial(self._watch, {each.text: each for each in list(self._held)[:_WATCH_MAX]}))
+
+    def _watch(self, leases: dict[str, _Lease]) -> None:
+        """One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own."""
+        path, fields = self._queue._path + "/watch", {"leases": list(leases), "wait": _WATCH_WAIT}
+        lost, pause = [], _WATCH_PAUSE
+        try:
+            lost = self._queue.client.request("POST", path, fields, once=False, goes_on=lambda *_: False)["lost"]
+        except HoltError as error:
+            if not _is_transient(error):  # An older member lacks the route. The next renewal finds the cancel.
+                pause = _WATCH_WAIT
+        with self._changed:
+            self._watch_at = _now() + pause
+            for text in lost:
+                self._revoke(leases[text])
+
+    def _revoke(self, lease: _Lease) -> None:
+        """The cluster has ended the lease. If its time is over too, `_tend` deals with it."""
+        if lease in self._held and _now() < lease.renewed + lease.visibility:
+            lease.is_revoked = True
+            self._cancel(lease, None, "was canceled while it ran")
 
     def _renewed(self, lease: _Lease, asked: float, answer: Future[Any]) -> None:
         with self._changed:
@@ -661,7 +691,7 @@ class Worker:
             if answer.result():
                 lease.renewed = asked
             else:
-                self._cancel(lease, None, "has lost its lease: the job was canceled, or another worker may have it")
+                self._revoke(lease)
 
     def _cancel(self, lease: _Lease, outcome: _Step | None, why: str) -> None:
         if lease in self._held:

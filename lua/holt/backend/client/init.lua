@@ -35,6 +35,9 @@ return {
   further_subjects = function(node, prefix)
     return ask.call(node, 1, "subjects.served", prefix) or {}
   end,
+  has_declaration = function(queue, ...)
+    return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
+  end,
   holds_state = function(node, what)
     return errors.fail("unsupported", ("%s needs a member, and '%s' is a client; run it where a member runs"):format(what, node.name))
   end,
@@ -43,6 +46,9 @@ return {
   idle_workers = function() end,
   results = require("holt.backend.client.results"),
   place = require("holt.backend.client.lock").place,
+  ended_leases = function(queue, leases, wait)
+    return ask.call(queue.node, wait + queue.timeout, "workers.ended_leases", queue.name, leases, wait)
+  end,
   await_schedule = function(map, id, found) -- of the clients of one member, one tries
     return ask.call(map.node, core.patience(map.timeout), "schedules.wait", id, found.due, found.plan, found.last or false)
   end,

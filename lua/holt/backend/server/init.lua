@@ -22,6 +22,7 @@ local PARTS = {
   results = true,
   schedules = true,
   subjects = true,
+  workers = true,
 }
 local PAUSE = 0.005 -- seconds between two checks of a client that is behind
 

@@ -36,7 +36,7 @@ local FIELDS = {}
 for sort, names in pairs({
   map_head = "object* kind options",
   record_head = "object* kind options",
-  queue_head = "object* kind options next paused resumes_in settings dead*",
+  queue_head = "object* kind options next paused resumes_in settings declared dead*",
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
@@ -181,7 +181,7 @@ function Reader:head(line)
     end
     local is_paused, next = switch(line, "paused"), option(line, "next")
     items = { pack("clear"), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
-    local more = { settings = line.settings, resumes_in = line.resumes_in }
+    local more = { settings = line.settings, resumes_in = line.resumes_in, declared = line.declared }
     if type(more.settings) == "table" and has(line, "dead") then -- a name that is not UTF-8
       more.settings.dead = bytes(line, "dead", field.RAW)
     end
@@ -189,7 +189,9 @@ function Reader:head(line)
     if problem then
       wrong("%s", problem)
     end
-    items[#items + 1] = (more.settings or more.resumes_in) and pack("settings", core.msgpack_encode(more)) or nil
+    if more.settings or more.resumes_in or more.declared then
+      items[#items + 1] = pack("settings", core.msgpack_encode(more))
+    end
     of.last = next and pack("skip", nil, nil, next)
   end
   self.of, self.objects[name] = of, of

@@ -56,6 +56,7 @@ function M.head(name, about)
     parts[#parts + 1], settings.dead = part("dead", settings.dead), nil
   end
   parts[#parts + 1] = settings and '"settings":' .. assert(json.encode(settings))
+  parts[#parts + 1] = about.declared and part("declared", about.declared)
   return line(parts)
 end
 

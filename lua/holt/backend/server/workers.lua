@@ -1,0 +1,29 @@
+--- What the workers of a client ask: which of their leases have ended, and whether the queue knows their script's options.
+-- @module holt.backend.server.workers
+local core = require("holt.core")
+local lease_watch = require("holt.jobs.lease_watch")
+local must = require("holt.util.must")
+
+local M = { now = {}, later = {} }
+
+---@param asker holt.Asker
+---@param name string
+---@param leases holt.LeaseKey[]
+---@param wait number
+---@return integer[]
+function M.later.ended_leases(asker, name, leases, wait)
+  must(asker:may_read(name))
+  return lease_watch.await(asker.node, name, leases, wait)
+end
+
+---@param asker holt.Asker
+---@param name string
+---@param ... string
+---@return boolean|nil
+---@return holt.Error? err
+function M.now.has_declaration(asker, name, ...)
+  must(asker:may_read(name, true))
+  return core.queue_has_declaration(asker.node, name, ...)
+end
+
+return M

@@ -1,0 +1,147 @@
+--- Tells the holder of a job at once that a cancel, clear, import or destroy has ended its lease.
+--
+-- - A handle that holds jobs has one task, whatever the number of its workers. The task ends when it finds no job.
+-- - Once a job has run for `PAUSE`, the task waits at a member. Only a revoked lease of that queue wakes it; an acknowledgement does not.
+-- - The log confirms each end, since the holder's own acknowledgement may be under way.
+-- - An older member cannot be asked. A worker then learns of a cancel at its next renewal.
+-- @module holt.jobs.lease_watch
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local jobs = require("holt.jobs.job")
+local object = require("holt.objects.object")
+
+local M = {}
+
+local PAUSE = 0.1 -- seconds between two waits
+local WAIT = 10 -- the most seconds of one wait
+
+---The number of a job, and the fence of its lease.
+---@alias holt.LeaseKey integer[]
+
+--- At a member --------------------------------------------------------------------------------------------------------
+
+---@param box holt.Box
+---@param leases holt.LeaseKey[]
+---@return integer[] places
+local function find_ended(box, leases)
+  local places = {}
+  for place, lease in ipairs(leases) do
+    if core.lease_has_ended(box, lease[1], lease[2]) then
+      places[#places + 1] = place
+    end
+  end
+  return places
+end
+
+---The places of the leases that this member's state lacks. If it has them all, wait until any lease of the queue is revoked.
+---@param node holt.Node
+---@param name string
+---@param leases holt.LeaseKey[]
+---@param wait number Seconds.
+---@return integer[] places
+function M.await(node, name, leases, wait)
+  local box = core.object_new(node, object.number("queue"), name, "", codecs.raw.core, codecs.raw.core)
+  local _ <close> = defer(core.object_close, box)
+  local places = find_ended(box, leases)
+  if places[1] or wait == 0 then
+    return places
+  end
+  local revoked = core.gate()
+  core.object_watch(box, revoked, revoked.open, 1, "leases")
+  revoked:wait(wait)
+  return find_ended(box, leases)
+end
+
+--- At the holder ------------------------------------------------------------------------------------------------------
+
+---The keys of `queue.leases` are jobs that were reserved by hand, and workers that have a job.
+---@param queue holt.Queue
+---@param visit fun(job: holt.Job, worker?: table)
+local function each_job(queue, visit)
+  local now = core.now()
+  for holder in pairs(queue.leases) do
+    local worker = not jobs.is_job(holder) and holder or nil
+    local job = worker and worker.job or holder
+    if not job.is_over and now < job.ends then
+      visit(job, worker)
+    end
+  end
+end
+
+---@param job holt.Job
+---@param worker? table
+local function confirm(job, worker)
+  local holds, err = job:confirm()
+  local is_replaced = err and (err.code == "wrong_kind" or err.code == "option_conflict")
+  if job.is_over or core.now() >= job.ends then
+    return
+  elseif holds == false or is_replaced then
+    jobs.revoke(job)
+    if worker then
+      worker.lost:open()
+    end
+  end
+end
+
+---@param queue holt.Queue
+---@param leases holt.LeaseKey[]
+local function await_cancel(queue, leases)
+  local places, err = queue.node.backend.ended_leases(queue, leases, WAIT)
+  if err and (err.code == "wrong_version" or err.code == "denied") then
+    core.sleep(WAIT)
+  end
+  local ended, found = {}, {}
+  for _, place in ipairs(places or {}) do
+    ended[leases[place][1]] = true
+  end
+  each_job(queue, function(job, worker)
+    if ended[job.number] then
+      found[#found + 1] = { job = job, worker = worker }
+    end
+  end)
+  table.sort(found, function(a, b) return a.job.fence < b.job.fence end) -- A simulation needs a fixed order.
+  for _, one in ipairs(found) do
+    one.task = core.go_uncounted(confirm, one.job, one.worker)
+  end
+  for _, one in ipairs(found) do
+    one.task:join()
+  end
+end
+
+---@param queue holt.Queue
+---@param fence_before integer Fences rise, so a lease with at most this fence was held before the last pause.
+local function watch(queue, fence_before)
+  local _ <close> = defer(rawset, queue, "lease_watch", false)
+  repeat
+    core.sleep(PAUSE)
+    local leases, lowest, highest = {}, math.maxinteger, 0
+    each_job(queue, function(job)
+      leases[#leases + 1] = { job.number, job.fence }
+      lowest, highest = math.min(lowest, job.fence), math.max(highest, job.fence)
+    end)
+    if lowest <= fence_before then
+      await_cancel(queue, leases)
+    end
+    fence_before = highest
+  until not leases[1] or not core.node_is_open(queue.node)
+end
+
+---A handle without a `lease_watch` has got this job.
+---@param job holt.Job
+function M.start(job)
+  local queue = job.queue
+  if not queue.closed then
+    queue.lease_watch = core.go_uncounted(watch, queue, job.fence)
+  end
+end
+
+---The handle was closed.
+---@param queue holt.Queue
+function M.stop(queue)
+  if queue.lease_watch then
+    queue.lease_watch:cancel()
+  end
+end
+
+return M
