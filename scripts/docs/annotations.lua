@@ -114,8 +114,21 @@ end
 
 local tags = {}
 
+-- Lines are joined as Markdown joins them: an empty line ends a paragraph, and a dash begins an item of a list.
 local function take_comments(block)
-  local text = table.concat(block.comments, " ")
+  local text = ""
+  for _, line in ipairs(block.comments) do
+    local words = line:match("^%s*(.*)$")
+    if words == "" then
+      text = text .. "\n\n"
+    elseif text == "" or text:find("\n$") then
+      text = text .. words
+    elseif words:find("^%- ") then
+      text = text .. "\n" .. words
+    else
+      text = text .. " " .. words
+    end
+  end
   block.comments = {}
   return text ~= "" and text or nil
 end
@@ -299,6 +312,8 @@ function M.read(text, where)
       end
     elseif value and block.alias then
       table.insert(block.alias.values, { value = value:sub(2, -2), description = meaning ~= "" and meaning or nil })
+    elseif line == "---" then
+      table.insert(block.comments, "")
     elseif comment then
       if #block.params + #block.returns > 0 then
         complain("the editor shows this line as part of the function's description: write it above the first tag")

@@ -81,18 +81,24 @@ function M.codes(words)
   return "`" .. table.concat(words, "`, `") .. "`"
 end
 
--- The first heading of a page.
-local function title_of(path)
+-- The heading of a page that has this anchor; without an anchor, the first heading.
+local function title_of(path, anchor)
   local file <close> = assert(io.open(path))
-  return file:read("a"):match("%f[^\n%z]# ([^\n]+)")
+  for heading in file:read("a"):gmatch("%f[^\n%z]#+ ([^\n]+)") do
+    if anchor == "" or anchor == "#" .. M.anchor(heading) then
+      return heading
+    end
+  end
+  error(("%s has no heading %s"):format(path, anchor))
 end
 
----Text of a description: paths of pages become links with their titles.
+---Text of a description: paths of pages and of their sections become links with their titles.
 ---@param text string|nil
 ---@return string
 function M.text(text)
-  return ((text or ""):gsub("docs/([%w_/-]+%.md)", function(page)
-    return ("[%s](%s)"):format(title_of("docs/" .. page), page:match("^reference/(.+)$") or "../" .. page)
+  return ((text or ""):gsub("docs/([%w_/-]+%.md)(#?[%w_-]*)", function(page, anchor)
+    local target = page:match("^reference/(.+)$") or "../" .. page
+    return ("[%s](%s%s)"):format(title_of("docs/" .. page, anchor), target, anchor)
   end))
 end
 

@@ -1,5 +1,5 @@
---- The pages of docs/reference, made of the tables that the program uses and of the descriptions for editors. guarantees.md,
--- languages.md and limits.md are written by hand. The protocol of the control socket is made here too, and is in docs/internals.
+--- The pages of docs/reference, made of the tables that the program uses and of the descriptions for editors. Pages without
+-- NOTE in their first line are not generated. The protocol of the control socket is made here too, and is in docs/internals.
 local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")

@@ -2,6 +2,7 @@ local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")
 local explain = require("holt.cli.explain")
+local markdown = require("scripts.docs.markdown")
 local pages = require("scripts.docs.pages")
 
 local texts, problems = pages.all()
@@ -18,6 +19,15 @@ describe("docs/reference", function()
       local path = pages.path(name)
       assert(read(path) == text, ("%s is out of date; renew it with: %s"):format(path, pages.COMMAND))
     end
+  end)
+
+  it("keeps the paragraphs and lists of a description", function()
+    local source = "---One\n---line.\n---\n--- - An\n---   item.\n--- - Another.\nfunction a.b() end"
+    assert.equal("One line.\n\n- An item.\n- Another.", annotations.read(source, "a.lua")[1].description)
+  end)
+
+  it("links to a section by its heading", function()
+    assert.equal("See [Reload](../run/reload.md#reload).", markdown.text("See docs/run/reload.md#reload."))
   end)
 
   it("has the flags that verbs share once, and a link to them at each verb that takes them", function()
