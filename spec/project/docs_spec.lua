@@ -336,7 +336,7 @@ describe("docs/start/install.md", function()
     return source:read("a")
   end
 
-  local text = read("docs/start/install.md") .. read("docs/internals/package-details.md") .. read("docs/run/containers.md")
+  local text = read("docs/start/install.md") .. read("docs/reference/versions.md") .. read("docs/run/containers.md")
 
   -- The flags of a command end where the next one begins.
   local function flags_of(words)
