@@ -248,7 +248,14 @@ function errors.text(value) end
 
 holt.errors = errors
 
----JSON, whose null is `holt.null`.
+---JSON, in any locale.
+---
+--- - Integers and floats come back exactly, and `9.0` stays a float. A whole number beyond 64 bits is read as the nearest float; the
+---   control socket, `holt set` and `holt journal` refuse to round it.
+--- - `null` is `holt.null`, and nil as an argument of an event.
+--- - A decoded list stays a list, even when it is emptied. Small gaps in a list become `null`; with wide gaps it becomes an object.
+--- - Strings are written unchanged, though other programs expect UTF-8.
+--- - NaN, infinity, cycles, functions, threads, userdata, and keys other than strings and whole numbers give `codec`, with their place.
 ---@class holt.Json
 ---@field null lightuserdata The same as `holt.null`.
 local json = {}
@@ -283,7 +290,8 @@ function json.decode_values(text) end
 ---@return T
 function json.array(t) end
 
----Change and return a value so that its empty lists stay lists in MessagePack; otherwise they arrive as empty tables.
+---Change and return a value so that its empty lists stay lists in MessagePack; otherwise they arrive as empty tables. Such a list is
+---written as the bytes dc 00 00. `request:json()`, `response:json()`, `holt set` and `holt push` keep lists by themselves.
 ---@generic T
 ---@param value T From `decode`.
 ---@return T value
@@ -296,22 +304,34 @@ holt.json = json
 ---@field folders? string[] Look for imports here too, after the folder of the file.
 ---@field files? table<string, string> Texts by name: imports are looked for here first.
 
----A message type of a schema. Call its functions with a dot.
+---A message type of a schema. Call its functions with a dot. Fields have these values in Lua:
+---
+--- - Integer types: an integer in their range; `7.0` counts as 7. Fields of 64 bits also take decimal digits as a string, and unsigned
+---   values from 2^63 on are read as such a string.
+--- - `double`, `float`: a float, which `float` rounds to 32 bits. An integer that a double cannot hold is refused.
+--- - `string`: UTF-8. `bytes`: any string.
+--- - An enum: the value's name, or its number. A number without a name passes unchanged.
+--- - A message or a map: a table. Keys that are numbers or booleans may be given as texts (`"7"`, `"true"`).
+--- - `repeated`: a list without holes. `oneof`: at most one of its fields. An extension: the key `"[package.name]"`.
+---
+---`holt.null` is written as an absent field. An absent list or map is read as empty, and a scalar as its default. An absent message, field
+---of a `oneof`, or `optional` of proto3 is nil. A wrong field gives the error `schema` with its path, in which items count from 1.
 ---@class holt.Message
 ---@field name string Without its package: "Order.Item".
 ---@field full_name string
 ---@field schema holt.Schema
 ---@field encode fun(value: table): string|nil, holt.Error? A table as bytes; the same table gives the same bytes.
 ---@field decode fun(bytes: string, options?: { defaults?: boolean }): table|nil, holt.Error? `defaults = false` leaves absent fields out.
----@field check fun(bytes: string): true|nil, holt.Error? Whether the bytes are such a message and nothing else.
+---Whether stored bytes fit this schema. It refuses unknown fields, fields of another type, and numbers outside their enum or range.
+---@field check fun(bytes: string): true|nil, holt.Error?
 
 ---Protobuf messages: what `holt.schema` returns. See docs/use/codecs.md.
 ---@class holt.Schema
 ---@field name string The file it came from.
----@field messages table<string, holt.Message> By name. `pairs` goes over the outermost ones.
+---@field messages table<string, holt.Message> By name, as for `schema:message`. `pairs` goes over the outermost ones.
 local Schema = {}
 
----A message type, by its full name or a unique ending.
+---A message type, by its full name ("shop.Order.Item") or a unique ending ("Item"). The file's own messages go before imported ones.
 ---@param name string
 ---@return holt.Message|nil message
 ---@return holt.Error? err schema
@@ -338,8 +358,11 @@ function Schema:text() end
 ---@overload fun(source: string, options?: holt.SchemaOptions): holt.Schema|nil, holt.Error?
 local schema = {}
 
----Read protobuf messages from a text, or from a .proto file and what it imports. The error `schema` names line and column; `unsupported`
----means that the protobuf library is missing.
+---Read protobuf messages from a text, or from a .proto file and what it imports; `google/protobuf/…` needs no file. The error `schema`
+---names line and column.
+---
+---The first schema loads the protobuf library, which doubles the memory of an idle node. `unsupported` says what to install if it is
+---missing.
 ---@param source string The text, or the path of a file.
 ---@param options? holt.SchemaOptions
 ---@return holt.Schema|nil schema
@@ -371,7 +394,16 @@ holt.schema = schema
 ---@field decode fun(bytes: string): ... The arguments of the handlers.
 ---@field id? integer Its number on the wire, the same on every node: 16 to 255. Default 16.
 
----The built-in codecs, for direct use.
+---The built-in codecs, for direct use. `msgpack` writes its arguments one after the other:
+---
+--- - nil and `holt.null` become nil. That comes back as nil for an argument, and as `holt.null` in a table or as a shared object's value.
+--- - An integer takes its shortest form. A float takes 32 bits where that is exact, and stays a float: 9.0 is not 9, and -0.0 is not 0.0.
+--- - A string is `str` if it is UTF-8, and otherwise `bin`.
+--- - `{}` and a table with the keys 1…n are arrays. Any other table is a map, sorted by its encoded keys. A table that is referenced twice
+---   is sent twice.
+---
+---It does not encode functions, threads, userdata, tables as keys, or cycles. It does not decode extension types, nil or NaN as a key, or
+---whole numbers from 2^63 on. For sizes see docs/reference/limits.md#names-and-values.
 ---@class holt.Codecs
 ---@field msgpack holt.Codec
 ---@field json holt.Codec
