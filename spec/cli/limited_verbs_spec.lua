@@ -1,5 +1,6 @@
 -- Verbs that look for nodes can be limited to a folder of sockets or to a topology, and the test kit limits them.
 local bystander = require("spec.helper.bystander")
+local files = require("holt.file")
 local json = require("holt.json")
 local nodes = require("holt.test")
 
@@ -48,6 +49,42 @@ describe("verbs that look for nodes", function()
     assert.equal(0, (nodes.holt("down", "--sockets", apart):wait()))
     assert.equal(0, (a:wait()))
     assert.is_true(b:is_running())
+  end)
+
+  describe("while all nodes of holt up are down", function()
+    local function up_without_nodes(file, env)
+      nodes.write("broken.lua", "error('broken at once')")
+      local path = nodes.write(file, ("return { script = 'broken.lua', base_port = %d, nodes = { 'a' } }"):format(nodes.free_ports(1)))
+      local program = nodes.holt({ env = env or {}, "up", path, "--watch" })
+      program:wait_output("a |[^\n]*code 1")
+      return program, path
+    end
+
+    it("end it, within the same limits", function()
+      local apart = nodes.folder() .. "/apart"
+      local a, file = up_without_nodes("a.lua")
+      local b = up_without_nodes("b.lua")
+      local c = up_without_nodes("c.lua", { HOLT_SOCKETS = apart })
+      assert.equal(0, (nodes.holt("down", file):wait()))
+      a:wait()
+      assert.is_true(b:is_running())
+      assert.equal(0, (nodes.holt("down"):wait()))
+      b:wait()
+      assert.is_true(c:is_running())
+      assert.equal(0, (nodes.holt("down", "--sockets", apart):wait()))
+      c:wait()
+      assert.same({}, files.list(apart))
+    end)
+
+    it("remove what a killed holt up has left", function()
+      local apart = nodes.folder() .. "/apart"
+      local killed = up_without_nodes("a.lua", { HOLT_SOCKETS = apart })
+      killed.process:kill("KILL")
+      killed:wait()
+      assert.equal(1, #files.list(apart))
+      assert.equal(1, (nodes.holt("down", "--sockets", apart):wait()))
+      assert.same({}, files.list(apart))
+    end)
   end)
 
   it("keep to a topology, whether holt up or holt run has started its nodes", function()

@@ -33,10 +33,13 @@ local function send_term(pid)
   return code == 0 and not signal
 end
 
--- The processes of `holt up` behind the nodes, each with its topology file and the number of its nodes.
-local function launchers(nodes)
+-- The processes of `holt up` that run here, each with its topology file and the number of its nodes that answer.
+local function launchers(values)
   local list = {}
-  for _, node in ipairs(nodes) do
+  for i, up in ipairs(launched.read_pid_files(values)) do
+    list[i] = { pid = up.pid, topology = up.topology, count = 0, drain_timeout = DRAIN_TIMEOUT }
+  end
+  for _, node in ipairs(launched.list(values)) do
     if node.up then
       local found = lists.find_by(list, "pid", node.up)
       if not found then
@@ -51,7 +54,7 @@ end
 
 function verb.run(values, arguments)
   values.topology = arguments[1] or values.topology
-  local list = launchers(launched.list(values))
+  local list = launchers(values)
   if #list == 0 then
     term.stop(1, "no running node of holt up was found %s; holt ps lists what runs", asking.where(values))
   end
@@ -68,6 +71,8 @@ function verb.run(values, arguments)
     if launched.is_running(up.pid) then
       term.say("holt up of %s (process %d) still runs; kill -KILL %d ends it and its nodes at once", up.topology, up.pid, up.pid)
       code = 1
+    elseif up.count == 0 then
+      term.note("stopped holt up of %s; none of its nodes answered", up.topology)
     else
       term.note("stopped %d node%s of %s", up.count, up.count == 1 and "" or "s", up.topology)
     end

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local follow = require("holt.cli.lib.follow")
 local json = require("holt.json")
 local keeper = require("holt.cli.lib.keeper")
+local launched = require("holt.cli.lib.launched")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local signals = require("holt.cli.lib.signals")
@@ -229,6 +230,7 @@ function verb.run(values, arguments)
   end, function()
     group:kill()
   end)
+  local _ <close> = launched.write_pid_file(file)
 
   for _, node in ipairs(clients_last(list)) do
     if node.is_client then

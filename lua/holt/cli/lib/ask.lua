@@ -66,8 +66,11 @@ function M.wanted(values)
   return path, values.node or from_environment("HOLT_NAME")
 end
 
--- The folder of sockets and the topology file that the search for nodes is limited to.
-local function limits_of(values)
+---The folder of sockets and the topology file that the search for nodes is limited to.
+---@param values table
+---@return string|nil folder
+---@return string|nil file
+function M.limits(values)
   return values.sockets or from_environment("HOLT_SOCKETS"), values.topology or from_environment("HOLT_TOPOLOGY")
 end
 
@@ -75,7 +78,7 @@ end
 ---@param values table
 ---@return string
 function M.where(values)
-  local folder, file = limits_of(values)
+  local folder, file = M.limits(values)
   return "here" .. (file and " from " .. file or "") .. (folder and " with a socket in " .. folder or "")
 end
 
@@ -119,7 +122,7 @@ end
 ---@return boolean has_doubt A node is left out that may belong to the topology file.
 function M.running(name, values)
   values = values or {}
-  local folder, file = limits_of(values)
+  local folder, file = M.limits(values)
   local list, problem = {}, nil
   for _, found in ipairs(core.control_find(name, folder)) do
     local client, err = control.connect(found.path, CALL)

@@ -2,6 +2,8 @@
 -- @module holt.cli.lib.launched
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
+local files = require("holt.file")
 local read = require("holt.util.text").read
 local lists = require("holt.util.lists")
 
@@ -75,6 +77,66 @@ function M.list(values)
   table.sort(list, function(a, b)
     return a.name < b.name or (a.name == b.name and a.pid < b.pid)
   end)
+  return list
+end
+
+--- Pid files ----------------------------------------------------------------------------------------------------------
+
+-- Each `holt up` keeps a file beside the control sockets, so that it can be found while none of its nodes answers. The file holds the
+-- path of the topology. Its name has the start time of the process as well as the id, because ids are used again.
+
+local function pid_file_name(pid)
+  return ("up-%d-%s.pid"):format(pid, stat(pid)[20])
+end
+
+local function socket_folder()
+  local path = core.control_path("up")
+  return path and path:match("^(.*)/")
+end
+
+local function is_launcher(pid)
+  local file <close> = io.open(("/proc/%d/cmdline"):format(pid))
+  local command = file and file:read("a") or ""
+  return command:find("\0up\0", 1, true) ~= nil
+end
+
+---Write the pid file of this `holt up`.
+---@param topology string The path of its topology file.
+---@return holt.Guard|nil guard Removes the file. Nil if it cannot be written: the process is then found only through its nodes.
+function M.write_pid_file(topology)
+  local folder = socket_folder()
+  if not folder then
+    return nil
+  end
+  local path = folder .. "/" .. pid_file_name(core.pid())
+  local file <close> = io.open(path, "w")
+  if not file then
+    return nil
+  end
+  file:write(core.real_path(topology) or topology)
+  return defer(os.remove, path)
+end
+
+---The processes of `holt up` that have a pid file. The files of killed processes are removed.
+---@param values table Flags: sockets, topology.
+---@return { pid: integer, topology: string }[]
+function M.read_pid_files(values)
+  local folder, wanted = asking.limits(values)
+  folder = folder or socket_folder()
+  wanted = wanted and core.real_path(wanted) or wanted
+  local list = {}
+  for _, name in ipairs(folder and files.list(folder) or {}) do
+    local path = folder .. "/" .. name
+    local pid = math.tointeger(tonumber(name:match("^up%-(%d+)%-%d+%.pid$")))
+    if pid and name ~= pid_file_name(pid) then
+      os.remove(path)
+    elseif pid and is_launcher(pid) then
+      local topology = read(path)
+      if topology and topology == (wanted or topology) then
+        list[#list + 1] = { pid = pid, topology = topology }
+      end
+    end
+  end
   return list
 end
 
