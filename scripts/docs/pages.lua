@@ -49,7 +49,7 @@ local VARIABLES = {
   HOLT_SIM_STRICT = "The value 1 is the same as `holt test --strict`.",
   HOLT_SOCKETS = "The only folder in which nodes put their control sockets and verbs look for nodes. Only its owner may have the right "
     .. "to write there. A missing folder is created.",
-  HOLT_TOPOLOGY = "Verbs find only the nodes that were started from this topology file.",
+  HOLT_TOPOLOGY = "Verbs find only the nodes that were started from this topology file. They ask every node for its file.",
   HOLT_TEST_TIMEOUT = "Seconds that the test kit waits before a spec fails.",
   HOLT_LAUNCHED = false,
   HOLT_UP = false,

@@ -32,7 +32,8 @@ end
 return {
   name = "backup",
   usage = "holt backup FILE [options]",
-  summary = "Write a snapshot of all shared objects into one file while the cluster runs. For journals use holt journal export.",
+  summary = "Write a snapshot of all shared objects into one file while the cluster runs, with or without data folders. "
+    .. "For journals use holt journal export.",
   examples = { { "holt backup shop.backup --node n1", "any member will do" } },
   flags = asking.flags({ "local", help = "back up what this node has applied; works without a majority" }),
   arguments = { min = 1, max = 1, names = "FILE" },

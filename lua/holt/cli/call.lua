@@ -8,7 +8,8 @@ local verb = {
   name = "call",
   usage = "holt call SUBJECT [VALUE...] [options]",
   summary = "Call the nearest node that serves a subject, and print the answer. A value that is not JSON is a text; several values are "
-    .. "sent as a list. Exit codes: 7 no node serves it, 4 no answer in time, 1 the handler raised an error.",
+    .. "sent as a list. A text is printed as it is, and any other value as JSON. "
+    .. "Exit codes: 7 no node serves it, 4 no answer in time, 1 the handler raised an error.",
   examples = {
     { "holt call price apple --node n1", "ask with a text" },
     { "holt call add 1 2", "ask with the list [1, 2]" },

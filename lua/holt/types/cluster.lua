@@ -10,7 +10,7 @@ local Node = {}
 ---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
 ---@field name? string Default "default".
 ---@field members? integer The number of new nodes that begin the cluster.
----@field join? string|string[] Join the cluster whose members listen at these addresses.
+---@field join? string|string[] Join the cluster whose members listen at these addresses. Works beside `members` and `connect`.
 ---A member stands for election after hearing no leader for a random one to two times this many seconds.
 ---@field election_timeout? number Default 0.5.
 ---@field heartbeat? number Seconds between the leader's heartbeats. Default 0.05.

@@ -193,10 +193,10 @@ function Node:peers() end
 ---@return holt.Error? err closed
 function Node:stats() end
 
----Everything about the node, as `holt status --json` shows it.
----`slow` lists the receivers that hold up its events, each with `name` and `lag` in seconds. `groups` lists the groups of its handlers,
----each with `name` and `patterns`. A member's clients are not among its `peers`: `cluster.clients` counts them. A client has `cluster.via`.
----`cluster.health` is "healthy", "slow", "stalled" or "failed", and `cluster.health_reason` says why.
+---Everything about the node, as `holt status --json` shows it. `slow` lists the receivers that hold up its events, each with `name` and
+---`lag` in seconds. `groups` lists the groups of its handlers, each with `name` and `patterns`. A member's clients are not among its
+---`peers`: `cluster.clients` counts them. A client has `cluster.via`. `cluster.health` is "healthy", "slow", "stalled" or "failed", and
+---`cluster.health_reason` says why. `advertise` lists the addresses that it advertises.
 ---@return table
 function Node:status() end
 

@@ -17,6 +17,7 @@
 ---@class holt.TopologyNode
 ---@field name string Without spaces; each node has its own.
 ---The nodes that it dials: names from this file, or addresses. By default a client dials all nodes that are not clients.
+---`holt up` starts the clients when those nodes are ready, and spreads them over the members.
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
 ---@field count? integer Make up to 1000 such nodes, numbered after `name`.
