@@ -22,7 +22,7 @@ local PAGES = {
     "Manual: [A cluster](../use/cluster.md), [Maps](../use/maps.md), [Jobs](../use/jobs.md), [Locks](../use/locks.md), "
       .. "[Transactions](../use/transactions.md).", has_shared_errors = true },
   { "journal", "Journals", { "journal" }, "Manual: [Journals](../use/journal.md)." },
-  { "http", "HTTP", { "http" }, "Manual: [HTTP](../use/http.md)." },
+  { "http", "HTTP", { "http" }, "Manual: [HTTP](../use/http.md).", has_statuses = true },
   { "net", "Sockets", { "net", "udp" }, "Manual: [Sockets](../use/sockets.md)." },
   { "system", "Programs, files and metrics", { "system" },
     "Manual: [Programs and files](../use/processes-and-files.md), [Operations](../run/operations.md)." },
@@ -114,7 +114,7 @@ local function plan(files)
       found[#found + 1], by_name[name] = by_name[name], nil
     end
     list[#list + 1] = { name = page[1], title = page[2], lead = page[4], files = found, keeps_order = page.keeps_order,
-      has_shared_errors = page.has_shared_errors }
+      has_shared_errors = page.has_shared_errors, has_statuses = page.has_statuses }
   end
   for _, file in ipairs(files) do
     if by_name[file.name] then
@@ -238,6 +238,21 @@ function M.topology_fields()
   return known
 end
 
+-- The HTTP status of each error code, from the table of the server.
+local function status_lines()
+  local codes_of, rows = {}, {}
+  for code, status in pairs(require("holt.http.connection").STATUSES) do
+    codes_of[status] = codes_of[status] or {}
+    table.insert(codes_of[status], code)
+  end
+  for status, codes in pairs(codes_of) do
+    table.sort(codes)
+    rows[#rows + 1] = ("| %d | %s |"):format(status, markdown.codes(codes))
+  end
+  table.sort(rows)
+  return lists.joined({ prose.statuses }, rows)
+end
+
 local function function_page(index, page)
   local lines = begin(page.title, page.lead)
   local sections, behind, seen = {}, {}, {}
@@ -267,6 +282,9 @@ local function function_page(index, page)
     add(lines, prose.shared_errors)
   end
   add(lines, sections, behind) -- options and other tables follow the functions that take them
+  if page.has_statuses then
+    add(lines, status_lines())
+  end
   return lines
 end
 

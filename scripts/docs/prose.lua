@@ -33,6 +33,15 @@ A write can also fail with `busy`, `full`, `fenced`, `too_large` and others: see
 A call that fails returns nil and [an error table](holt.md#error), whose `message` names the cause. A wrong argument or option raises an
 error instead, at the line of the call. `holt explain CODE` prints the advice below.]],
 
+  statuses = [[
+## Statuses of errors
+
+When a handler returns `nil, err`, the code decides the status. Any other code, or an `err` that is a string, counts as a raised error: the
+client gets 500 without details.
+
+| status | `err.code` |
+|---|---|]],
+
   control = [[
 A running node answers the verbs of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
 `/tmp/holt-UID`, which only the node's user and root can enter. Verbs search both folders. `--control PATH` names another place, where no

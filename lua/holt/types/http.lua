@@ -16,18 +16,22 @@ local http = {}
 ---@field headers? table<string, string|string[]> By name; a list repeats the header.
 ---@field query? table<string, any> Encoded like `form`, and added to the URL.
 ---@field body? string|table|function A text; a table, sent as JSON; or a stream: a function, or an object with `read`.
----@field form? table<string, any> A body of the type application/x-www-form-urlencoded. A list repeats its name; tables take brackets.
+---A body of the type application/x-www-form-urlencoded. A list repeats its name; other tables take brackets: `items[0][price]=3`.
+---@field form? table<string, any>
 ---@field timeout? number Seconds for the whole request; with `stream`, for the headers and for each read. Default 30.
 ---@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
----@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } With it, `http://` is refused.
+---With it, a URL or a redirect with `http://` fails with `no_tls`. `name` also counts for `no_proxy`, but not for the header `Host`. A
+---redirect to another site keeps all fields but `name`.
+---@field tls? boolean|holt.ClientTls
 ---@field authority? string Like `tls.authority`, but allows `http://`. Changes to either file take effect within 10 s.
 ---@field keys? string Like `tls.keys`, but allows `http://`.
 ---@field stream? boolean Return after the headers; `response:read()` gives the body.
 ---@field max_bytes? integer The largest body of a response, unpacked, unless it is streamed. Default 64 MiB.
 
 ---Send a request and wait for the response. Any status is a response; see its `ok`. A POST or PATCH whose connection ends before the
----response fails with `unknown`, and is not sent again.
+---response fails with `unknown`, and is not sent again. GET, HEAD, PUT and DELETE are sent again if a reused connection ends without a
+---response. libcurl provides HTTP/2, compression and the reuse of connections.
 ---@param url string
 ---@param options? holt.HttpRequestOptions
 ---@return holt.HttpResponse|nil response
@@ -77,7 +81,7 @@ function Response:close() end
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
 ---Connections with a request under way. Beyond that, the oldest incomplete request is closed, or else the answer is 503. Default 1024.
 ---@field max_connections? integer
----Long polls, server-sent events and WebSockets; more get 503. Default 10000, or `max_connections` if that is more.
+---Long polls, server-sent events and WebSockets; more get 503 and `Retry-After`. Default 10000, or `max_connections` if that is more.
 ---@field max_waiting? integer
 ---@field max_header_bytes? integer URL and headers of a request; more get 414 or 431. Default 16384.
 ---@field max_body_bytes? integer The body of a request (413), or a message of a WebSocket (close code 1009). Default 1 MiB.
@@ -87,11 +91,17 @@ function Response:close() end
 ---@field idle_timeout? number Seconds of silence until a connection is closed. A WebSocket is pinged first. Default 60.
 
 ---Start an HTTP server, which closes with the node. Raises if the address or the keys cannot be used.
+---
+---It speaks HTTP/1.1, with TLS 1.2 or 1.3, and asks for no client certificate. It warns 14 days before its certificate expires. Malformed
+---requests get 400, and so do paths with `..`, except in a key of the API.
 ---@param options? holt.WebOptions
 ---@return holt.Web
 function Node:http(options) end
 
 ---What `node:http` returns. A handler gets the request, and returns `status, body, headers`.
+---
+---A streamed body is a function that returns the next string, and nil at the end; or an object with `read`, which is closed afterwards.
+---Streams go out in chunks, or with HTTP/1.0 until the connection ends. Their header `X-Accel-Buffering: no` stops the buffering of nginx.
 ---@class holt.Web
 ---@field address string With the real port.
 ---@field url string Such as "http://127.0.0.1:8080".
@@ -138,7 +148,8 @@ function Web:any(path, handler) end
 ---@return holt.Web self
 function Web:before(f) end
 
----Serve the files of a folder below a path.
+---Serve the files of a folder below a path, with `index.html`, ETags and ranges. It serves no name that begins with a dot, except
+---`.well-known`, and follows no link out of the folder. The folder itself may be a symbolic link that each deploy changes.
 ---@param path string
 ---@param folder string
 ---@return holt.Web self
@@ -151,7 +162,8 @@ function Web:files(path, folder) end
 ---@return holt.Web self
 function Web:websocket(path, handler, options) end
 
----Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or the events of subjects.
+---Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or the events of subjects. An
+---idle stream gets a comment every 15 seconds.
 ---@param path string
 ---@param handler function|string|{ hear: string|string[] }
 ---@return holt.Web self
@@ -168,7 +180,7 @@ function Web:close() end
 ---@field params table<string, string> What `:name` and `*name` stand for, decoded.
 ---@field query table<string, string> The first value of each name.
 ---@field headers table<string, string> By names in lower case; repeated ones are joined.
----@field body string Empty if there is none.
+---@field body string The whole body, in memory; empty if there is none.
 ---@field peer string The client's address.
 ---@field version string "1.0" or "1.1".
 local Request = {}

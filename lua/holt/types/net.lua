@@ -5,13 +5,22 @@
 ---@class holt
 local holt = {}
 
----Sockets. A call that waits parks only its task.
+---Sockets. A call that waits parks only its task. A connection or server closes with the script whose top level, task or timer has opened
+---it, unless `holt.stash` holds it. An idle connection keeps no process alive.
 ---@class holt.Net
----@field socket table The interface of LuaSocket. `holt.net.socket.install()` makes `require "socket"` return it.
+---@field socket table The interface of LuaSocket: docs/use/libraries.md#libraries-for-luasocket.
 local net = {}
 
+---The option `tls` of sockets, HTTP requests, and the clients of databases and brokers. With `true`, the server's certificate is checked
+---against the host name and the system's authorities, or those in `SSL_CERT_FILE`.
+---@class holt.ClientTls
+---@field authority? string A PEM file with the only authorities to trust.
+---@field keys? string A PEM file with the client's certificate, followed by its private key.
+---@field name? string The name that the client sends (SNI) and that the certificate must have, in place of the host name.
+---@field verify? boolean `false` accepts any certificate.
+
 ---@class holt.ConnectOptions
----@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } `true`: the defaults.
+---@field tls? boolean|holt.ClientTls `true`: the defaults.
 ---@field timeout? number Seconds for connecting and for the TLS handshake. Default 10.
 ---@field read_timeout? number Seconds that a read waits. Default: no limit.
 ---@field write_timeout? number Seconds that a write waits for the other side to take more. Default 30.
@@ -25,7 +34,8 @@ local net = {}
 ---@return holt.Error? err connection_refused, timeout, unknown_host, bad_address, no_tls, wrong_authority, wrong_name, expired
 function net.connect(address, options) end
 
----The PEM files of a server.
+---The PEM files of a server. They are read for each handshake, so renewed files count at once. With TLS 1.3 a client learns only at its
+---first read that its certificate was refused.
 ---@class holt.ServerTls
 ---@field keys? string Its certificate, intermediate certificates and private key.
 ---@field certificate? string With `key`, in the place of `keys`.
@@ -42,7 +52,13 @@ function net.connect(address, options) end
 ---@field keepalive? integer Seconds of silence until TCP probes the other side; 0: never. Default 60.
 ---@field max_bytes? integer The most that one read returns. Default 1 MiB.
 
----Listen. The handler runs in a task for each connection, which closes when it returns. Without a handler call `accept`.
+---Listen. The handler runs in a task for each connection, which closes when it returns. Without a handler call `accept`. What a handler
+---raises is reported, except an error of its own connection.
+---
+--- - At a stop the port closes, and handlers have `drain_timeout` to end. Writes still work. A read gives `closed`: at once if the handler
+---   has answered all that it has read, and otherwise after half a second of silence.
+--- - At a reload the new script takes the port if it listens on the same address. Open connections stay with their old handler. The old
+---   script closes its own sockets once these handlers wait in a read.
 ---@param address string "host:port" or "unix:PATH"; ":port" is 127.0.0.1, and the port 0 is a free one.
 ---@param options? holt.ListenOptions|fun(connection: holt.Connection) May be left out.
 ---@param handler? fun(connection: holt.Connection)
@@ -74,7 +90,11 @@ function Server:close() end
 ---@field version string "TLSv1.2" or "TLSv1.3"; in a simulation "simulated".
 ---@field names string[] Common name and DNS names of the other side's certificate; empty unless it was verified.
 
----A connection. A read that fails takes no bytes.
+---A connection. A read that fails takes no bytes, so `read` still gives an unfinished line after `end_of_stream`. That code does not prove
+---that the other side has sent everything: let your protocol mark its end.
+---
+---If the other side vanishes, a read gives `connection_reset` after about twice `keepalive`. While written bytes are unacknowledged, the
+---system's limit applies instead: about 15 minutes.
 ---@class holt.Connection
 local Connection = {}
 
@@ -115,14 +135,14 @@ function Connection:read_all(timeout) end
 ---@return fun(): string|nil
 function Connection:lines() end
 
----Send bytes, and wait until the system has taken them. A time-out resets the connection.
+---Send bytes, and wait until the system has taken them. A time-out resets the connection. Writes of several tasks are not interleaved.
 ---@param bytes string
 ---@param timeout? number
 ---@return true|nil ok
 ---@return holt.Error? err timeout, connection_reset, closed
 function Connection:write(bytes, timeout) end
 
----Close the sending half: the other side reads the end of the stream, and can still answer.
+---Close the sending half after earlier writes: the other side reads the end of the stream, and can still answer.
 ---@return true|nil ok
 ---@return holt.Error? err connection_reset, closed
 function Connection:shutdown() end
@@ -145,6 +165,6 @@ function Connection:peer() end
 ---@return boolean
 function Connection:is_draining() end
 
----Close the connection.
+---Close the connection, without waiting. For up to five seconds holt discards what arrives, so that no reset destroys written bytes.
 ---@param abort? boolean Reset it: what has not arrived yet is lost.
 function Connection:close(abort) end

@@ -5,7 +5,8 @@
 ---What `holt.node` takes. A flag of `holt run` wins over an environment variable, that over a topology file, and that over the script.
 ---Times are seconds.
 ---@class holt.NodeOptions
----The name that others know the node by. Default: a random one. With `keys`, "#" makes a random instance of the certificate's name.
+---The name that others know the node by. Default: a random one, or with `keys` the certificate's first name. With `keys`, "#" makes a
+---random instance of that name.
 ---@field name? string
 ---@field listen? string|string[] Accept links at these addresses: "127.0.0.1:7001", ":7001", "[::1]:7001"; port 0 takes a free one.
 ---@field connect? string|string[] Link to the nodes at these addresses, and again after each loss.
@@ -14,7 +15,8 @@
 ---@field channel? string Only nodes of the same channel link with each other. Default "holt".
 ---@field insecure? boolean Listen outside this machine without encryption.
 ---@field keys? string Use TLS, with this PEM file: the node's certificate and private key, and the certificate of its authority.
----Or a folder that has them as `tls.crt`, `tls.key` and `ca.crt`.
+---Or a folder that has them as `tls.crt`, `tls.key` and `ca.crt`. Only for TCP. New keys apply to new connections; a link stays unless
+---its certificate is revoked or its authority is removed.
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
@@ -147,13 +149,21 @@ function Node:serve(subject, f, options) end
 ---@return holt.Error? err no_responder, timeout, unreachable, remote_error, too_large, buffer_full, limit, codec, closed
 function Node:call(subject, request, options) end
 
----Accept links at a further address.
+---Accept links at a further address. `:port` listens on 127.0.0.1, `localhost` also on ::1, and another name on all its addresses on this
+---machine. A Unix socket of a dead process is replaced; anything else at its path gives `address_in_use`.
 ---@param address string
 ---@return true|nil ok
 ---@return string|holt.Error address The address with its real port.
 function Node:listen(address) end
 
 ---Link to the node at this address, and again after each loss. The same address gives the same peer.
+---
+---Each attempt looks the name up by the rules of the system; while no name server answers, the last answer counts. The attempt tries a
+---further address of the name every 250 ms, and fails after five seconds. An address that failed is tried last for two minutes. `:port`
+---and `localhost` are 127.0.0.1 and ::1.
+---
+---Without a link the node warns after three seconds, and then once a minute; `not_holt` means that another program answers. The level
+---`info` logs each link that goes up or down.
 ---@param address string
 ---@param options? { attempts?: integer } Give up after this many failures in a row. Default: never.
 ---@return holt.Peer|nil peer

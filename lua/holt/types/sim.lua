@@ -44,6 +44,10 @@
 ---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
 
 ---The `s` of a scenario. A node is given by its name, or by its place in `nodes`. Times are seconds.
+---
+---With `holt.net`, simulated nodes reach each other as `NAME:PORT`, under the faults of the seed. A Unix socket stays within its node. TLS
+---reads no file and gives no names, and there are no keep-alive probes. A cut loses all datagrams, and a delay reorders them. For five
+---seconds after a `drop`, about one in four is lost, one in four is repeated, and each is up to 0.2 s late.
 ---@class holt.Scenario
 ---@field seed integer The seed of this run.
 ---@field nodes string[] Names.

@@ -5,7 +5,7 @@
 ---@class holt.Net
 local net = {}
 
----UDP, as client and as server.
+---UDP, as client and as server, without broadcast or multicast. A host name stands for one address: its first of IPv4, if it has any.
 ---@class holt.Udp
 local udp = {}
 
@@ -18,7 +18,11 @@ local udp = {}
 ---@class holt.UdpListenOptions: holt.UdpOptions
 ---@field insecure? boolean Allow an address that other machines reach.
 
----Take the datagrams that come to an address. A handler gets them one at a time, in order; without one call `receive`.
+---Take the datagrams that come to an address. A handler gets them one at a time, in order; without one call `receive`. A handler keeps the
+---process alive until its socket is closed.
+---
+---A reload keeps the port and its queue if the new top level listens on the same address. At a stop the handler empties the queue within
+---`drain_timeout`. A socket on `0.0.0.0` or `[::]` answers a peer from the address at which it last heard that peer.
 ---@param address string "host:port"; ":port" is 127.0.0.1, and the port 0 is a free one.
 ---@param options? holt.UdpListenOptions|function May be left out.
 ---@param handler? fun(data: string, from: string, socket: holt.UdpSocket)
@@ -46,7 +50,7 @@ local UdpSocket = {}
 ---@field sent integer Datagrams that the system has taken.
 ---@field received integer Datagrams that entered the queue.
 ---@field waiting integer Datagrams in the queue.
----@field dropped integer By the queue, by the system's buffer, and by a close.
+---@field dropped integer By the queue, by the system's buffer, and by a close; also in `holt_connector_dropped_total`.
 
 ---Send one datagram. `true` says that the system has taken it, not that it arrives.
 ---@param data string Up to 65507 bytes.
