@@ -82,7 +82,8 @@ local uuid = {}
 ---@return string
 function uuid.v4() end
 
----A UUID that begins with the time. The UUIDs of one process ascend, even if the clock goes back.
+---A UUID that begins with the time. The UUIDs of one process ascend, even if the clock goes back. Between processes the order is as good
+---as their clocks.
 ---@return string
 function uuid.v7() end
 
@@ -145,7 +146,13 @@ function time.now() end
 ---@return string text
 function time.format(seconds, options) end
 
----Read a time with `Z` or an offset, or PostgreSQL's `timestamptz`. A leap second counts as the second after it.
+---Read a time with `Z` or an offset, or PostgreSQL's `timestamptz`. A leap second counts as the second after it. The number keeps
+---microseconds until the year 2242.
+---
+--- - Besides RFC 3339 it takes `t` and `z`, a space for `T` or before the offset, a comma before the fraction, `+0200` and `+02`.
+--- - Of PostgreSQL it takes offsets with seconds, `BC`, years above 9999, and `infinity` and `-infinity` as `math.huge` and its negative.
+--- - In the styles `SQL`, `Postgres` and `German` it refuses ambiguous dates (`02/03/2030`) and zones (`CST`, `IST`, `PST`). It knows
+---   common names of zones by their usual offset, even if a `TimeZone` such as `UTC+3` has given the name another.
 ---@param text string
 ---@return number|nil seconds Since 1970; an integer if the text has no fraction.
 ---@return holt.Error? err codec

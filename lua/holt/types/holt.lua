@@ -20,7 +20,8 @@ function holt.sleep(seconds) end
 ---@return number seconds
 function holt.now() end
 
----Standard input: a pipe, a file or a terminal. Only the calling task waits.
+---Standard input: a pipe, a file or a terminal. Only the calling task waits, and keeps the process alive meanwhile. After a reload the new
+---script gets the unread bytes. A stop does not wait for a reader, and drops what was read ahead.
 ---@class holt.Stdin
 local stdin = {}
 
@@ -109,6 +110,9 @@ function holt.require(name) end
 function holt.exit(code) end
 
 ---Run until nothing is left to do: the last line of a script for plain `lua5.4`. `holt run` does this by itself.
+---
+---In plain Lua the host program handles signals. Require holt before any module that saves `coroutine.resume` or `coroutine.wrap`:
+---otherwise links and heartbeats stand still while the coroutines of that module compute.
 function holt.run() end
 
 ---Where an event or a request came from. A request has no `id`, `sequence`, `age` or `late`.
@@ -153,7 +157,8 @@ function Timer:cancel() end
 ---@return boolean
 function Timer:is_active() end
 
----Log lines, on stderr.
+---Log lines, on stderr: `2026-12-18T04:17:53.123Z holt: warning: …`. A member logs changes of the members and the leader at `info`, and
+---the loss of the majority at `warn`.
 ---@class holt.Logger
 local log = {}
 
@@ -187,7 +192,8 @@ function log.error(format, ...) end
 ---@return string previous
 function log.level(level) end
 
----Write each line as text, or as a JSON object with `time`, `level` and `message`.
+---Write each line as text, or as a JSON object with `time`, `level` and `message`. `holt up --log-format json` adds the field `node`, and
+---makes any other output of a node the `message` of such an object.
 ---@param format? "text"|"json" Default: the format stays.
 ---@return "text"|"json" previous
 function log.format(format) end

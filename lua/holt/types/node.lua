@@ -93,15 +93,19 @@
 ---@field events holt.NodeEvents Events about this node.
 local Node = {}
 
----Wait until this node and all connected nodes know each other's subscriptions. It does not wait for events under way.
+---Wait until this node and all connected nodes know each other's subscriptions. It waits neither for events under way nor for
+---nodes that are away.
 ---@param timeout? number Seconds. Default `request_timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed
 function Node:flush(timeout) end
 
----Send an event to all other nodes that listen to its subject. The node's own handlers do not run.
----Waits while a linked peer is busy. If a peer (`err.node`) takes nothing for a second, the error is `stalled`, and the other peers got the
----event.
+---Send an event to all other nodes that listen to its subject. The node's own handlers do not run. Waits while a linked peer is busy. If a
+---peer (`err.node`) takes nothing for a second, the error is `stalled`, and the other peers got the event.
+---
+---A node without a link, and without an absent peer for which it keeps events, discards the event and counts it in `stats().no_peer`. If
+---the node listens or dials, it also reports `dropped`, and warns at most once a minute. What a handler of that `dropped` raises is only
+---logged at the level `info`.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -110,6 +114,9 @@ function Node:emit(subject, ...) end
 
 ---Run `f(...)` for each event of another node whose subject the pattern covers. Events of one origin are handled one at a time, in order,
 ---unless `concurrency` (default 1) allows more. Of the nodes whose handlers have the same `group`, one handles each event.
+---
+---The origin chooses that node, and chooses itself only for what its bridge imports. Each node gets its share in order. A group divides
+---the work but not the traffic: each of its nodes, except a client, receives all events, and decodes only its own.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
 ---@param f function
 ---@param options? { concurrency?: integer, group?: string }
@@ -177,6 +184,9 @@ function Node:disconnect() end
 
 ---Close the node in the steps of a stop: docs/run/reload.md. A second call closes at once. After `unreachable` the node is closed, and
 ---`err.undelivered` counts the unacknowledged events for each peer, which `dropped` reports too.
+---
+---Calls on a closed node let other tasks run before they give `closed`, so a loop around them ends with its process. If a script raises
+---`closed`, `unknown` or `no_quorum` while its node closes, that is logged at the level `info`, and is no failure.
 ---@return true|nil ok
 ---@return holt.Error? err unreachable
 function Node:close() end
@@ -247,6 +257,9 @@ function Node:settings() end
 ---| "changes_missed" # (object, missed) Listeners of a shared object were too slow, and missed changes.
 
 ---`node.events`. The events from `joined` on occur only in a cluster.
+---
+---A `gap` comes in the place of the missed events. It comes after later events only if the missed events could still arrive over another
+---path, or if no node has reported their loss.
 ---@class holt.NodeEvents: holt.Emitter
 local NodeEvents = {}
 

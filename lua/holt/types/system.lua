@@ -5,7 +5,11 @@
 ---@class holt
 local holt = {}
 
----Other programs.
+---Other programs. They stay in holt's process group, so they can use the terminal and get its Ctrl-C. They get the limit of open files
+---that holt was started with, and only the standard streams. `os.execute` and `io.popen` also pass on the files of `io.open`.
+---
+---A stop or reload ends the programs of the top level and its tasks, and their descendants: with SIGTERM, and SIGKILL a second later. A
+---stop also ends a handler's programs. To let such a program outlive the node, drop its handle and its pipes.
 ---@class holt.Processes
 local process = {}
 
@@ -24,6 +28,9 @@ local process = {}
 ---@field directory? string Where it runs.
 
 ---Run a program to its end. Any exit code is a result; see its `ok`. If the task is canceled, the program is killed.
+---
+---Like `$(…)` in a shell, it also waits for descendants that hold the program's output. A daemon lives on if its output is redirected, and
+---it has called `setsid` or outlived its parent.
 ---@param command string[] The program and its arguments.
 ---@param options? holt.RunOptions
 ---@return holt.Exit|nil exit
@@ -101,7 +108,8 @@ function Pipe:write(text, timeout) end
 ---Close it: for `stdin`, the end of the input.
 function Pipe:close() end
 
----Files.
+---Regular files; opening a folder, pipe or device gives `invalid`. Two calls run at a time, so that a slow disk leaves threads for the
+---cluster's log. Writes to one path keep their order. A call whose task is canceled may still take effect.
 ---@class holt.Files
 local file = {}
 
@@ -112,7 +120,8 @@ local file = {}
 ---@return holt.Error? err not_found, permission, too_large
 function file.read(path, options) end
 
----Make or replace a file, and sync it. After a crash it has the old text or the new one. Its folder must be writable.
+---Make or replace a file, and sync it. After a crash it has the old text or the new one. Its folder must be writable. The file keeps its
+---permissions, and its owner, group and access list if the process may set them. Other hard links keep the old text.
 ---@param path string
 ---@param text string
 ---@return true|nil ok
