@@ -14,7 +14,7 @@ local test = {}
 ---@return holt.TestGroup
 function test.up(topology, options) end
 
----Start one node. Wait until it answers and has a link to each running node in `connect`.
+---Start one node. Wait until it answers and has a link to each running node in `connect`. For a client, wait until a member serves it.
 ---@param script string Path of a Lua file.
 ---@param options? holt.TestRunOptions
 ---@return holt.TestNode
@@ -228,7 +228,7 @@ function Node:wait_links(count, timeout) end
 ---@return holt.TestProgram
 function Node:holt(verb, ...) end
 
----End the links to other nodes, and refuse new ones until `heal`.
+---End the links to other nodes, and refuse new ones until `heal`. A client that is cut from one member moves to another.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
 ---@param how? { silent?: boolean } `silent`: links stay, and their bytes are held up.
 function Node:cut(other, how) end
