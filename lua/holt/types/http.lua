@@ -23,7 +23,7 @@ local http = {}
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
 ---With it, a URL or a redirect with `http://` fails with `no_tls`. `name` also counts for `no_proxy`, but not for the header `Host`. A
 ---redirect to another site keeps all fields but `name`.
----@field tls? boolean|holt.ClientTls
+---@field tls? boolean|holt.TlsOptions
 ---@field authority? string Like `tls.authority`, but allows `http://`. Changes to either file take effect within 10 s.
 ---@field keys? string Like `tls.keys`, but allows `http://`.
 ---@field stream? boolean Return after the headers; `response:read()` gives the body.

@@ -11,7 +11,7 @@ local Node = {}
 ---@field url? string `mqtt://host:1883` or `mqtts://host:8883`, also with `user:password@`. Default "mqtt://127.0.0.1".
 ---@field user? string The user at the broker. Default: none.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
----@field tls? boolean|holt.ClientTls Default: on for `mqtts://`.
+---@field tls? boolean|holt.TlsOptions Default: on for `mqtts://`.
 ---@field timeout? number Seconds for a login, and for a call. Default 5.
 ---@field name? string In metrics. Default: the URL without its login.
 ---@field version? "5"|"3.1.1" The version of MQTT. Default "5".

@@ -11,7 +11,7 @@ local holt = {}
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
 ---@field token? { file?: string, env?: string } The file or environment variable with the token.
 ---@field credentials? string Path of a `.creds` file, with a user's JWT and seed.
----@field tls? boolean|holt.ClientTls Default: as the URL and the server ask.
+---@field tls? boolean|holt.TlsOptions Default: as the URL and the server ask.
 ---@field timeout? number Seconds for a login, a request, a flush, or room in the buffer. Default 5.
 ---@field keepalive? number Seconds of silence until it asks the server; after twice as many it reconnects. Default 10.
 ---@field buffer_bytes? integer Bytes of messages that wait to be sent. Default 8 MiB.

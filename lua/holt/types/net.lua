@@ -13,14 +13,14 @@ local net = {}
 
 ---The option `tls` of sockets, HTTP requests, and the clients of databases and brokers. With `true`, the server's certificate is checked
 ---against the host name and the system's authorities, or those in `SSL_CERT_FILE`.
----@class holt.ClientTls
+---@class holt.TlsOptions
 ---@field authority? string A PEM file with the only authorities to trust.
 ---@field keys? string A PEM file with the client's certificate, followed by its private key.
 ---@field name? string The name that the client sends (SNI) and that the certificate must have, in place of the host name.
 ---@field verify? boolean `false` accepts any certificate.
 
 ---@class holt.ConnectOptions
----@field tls? boolean|holt.ClientTls `true`: the defaults.
+---@field tls? boolean|holt.TlsOptions `true`: the defaults.
 ---@field timeout? number Seconds for connecting and for the TLS handshake. Default 10.
 ---@field read_timeout? number Seconds that a read waits. Default: no limit.
 ---@field write_timeout? number Seconds that a write waits for the other side to take more. Default 30.

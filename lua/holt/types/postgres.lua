@@ -11,7 +11,7 @@ local holt = {}
 ---@field url? string Default: the `PG…` variables.
 ---@field user? string In place of the URL's.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password; each connection reads it again.
----@field tls? boolean|holt.ClientTls In place of the URL's `sslmode`.
+---@field tls? boolean|holt.TlsOptions In place of the URL's `sslmode`.
 ---@field timeout? number Seconds for one statement, with its wait for a connection. Default 10.
 ---@field name? string Its label on /metrics. Default: host, port and database.
 ---@field pool? integer The most connections for statements. Default 10.

@@ -14,7 +14,7 @@ local Node = {}
 ---@field user? string A user of the server's access list. Default: the user `default`.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
 ---@field database? integer Number of the database. Default 0.
----@field tls? boolean|holt.ClientTls Default: only with `rediss://`.
+---@field tls? boolean|holt.TlsOptions Default: only with `rediss://`.
 ---@field timeout? number Seconds until a command that is not answered fails. Default 5.
 ---@field name? string Its label in metrics. Default: the address.
 ---@field prefix? string The prefix of the Redis keys of remote maps. Default "holt:".
