@@ -1,5 +1,5 @@
 --- The pages of docs/reference, made of the tables that the program uses and of the descriptions for editors. Pages without
--- NOTE in their first line are not generated. The protocol of the control socket is made here too, and is in docs/internals.
+-- NOTE in their first line are not generated.
 local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")
@@ -74,7 +74,7 @@ local VARIABLES = {
 ---@param name string
 ---@return string
 function M.path(name)
-  return (name == "control-socket.md" and "docs/internals" or M.FOLDER) .. "/" .. name
+  return M.FOLDER .. "/" .. name
 end
 
 local function read(path)

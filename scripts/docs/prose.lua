@@ -52,7 +52,7 @@ Each request and each answer is a JSON object on one line:
     {"id": 1, "op": "call", "subject": "add", "value": [1, 2]}
     {"id": 1, "ok": true, "value": [3]}
 
-After a failure `ok` is false, and `error` has a [`code`](../reference/errors.md) and a `message`. Answers can arrive in any order, and
+After a failure `ok` is false, and `error` has a [`code`](errors.md) and a `message`. Answers can arrive in any order, and
 repeat the `id` of their request.
 
 ## Requests

@@ -34,7 +34,7 @@ WORDS["docs/run/backup.md"] = {
 }
 
 -- What an export looks like can be imported.
-WORDS["docs/internals/export-format.md"] = {
+WORDS["docs/reference/export-format.md"] = {
   begin = start_node,
   before = function(reader, block)
     reader:save { file = "example.ndjson", text = block.text }

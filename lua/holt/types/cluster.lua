@@ -308,7 +308,7 @@ function Container:is_empty(options) end
 function Container:clear(options) end
 
 ---A snapshot as a table: `kind`, `name`, `revision`, and `entries` (map, record), `items`, `head` and `tail` (queue), or `subscriptions`
----(emitter). Its further fields: docs/internals/export-format.md.
+---(emitter). Its further fields: docs/reference/export-format.md.
 ---@return table|nil content
 ---@return holt.Error? err no_quorum, timeout, closed
 function Container:export() end

@@ -1,4 +1,4 @@
---- The requests that the verbs send to the control socket: docs/internals/control-socket.md.
+--- The requests that the verbs send to the control socket: docs/reference/control-socket.md.
 -- An answer is { value } or { error = code }.
 local values = require("spec.model.values")
 
