@@ -14,9 +14,10 @@
 ---@field advertise? string|string[] Default: where it listens; for all interfaces (0.0.0.0) the local address of a link.
 ---@field channel? string Only nodes of the same channel link with each other. Default "holt".
 ---@field insecure? boolean Listen outside this machine without encryption.
----@field keys? string Use TLS, with this PEM file: the node's certificate and private key, and the certificate of its authority.
----Or a folder that has them as `tls.crt`, `tls.key` and `ca.crt`. Only for TCP. New keys apply to new connections; a link stays unless
----its certificate is revoked or its authority is removed.
+---Use TLS over TCP, with this PEM file: the node's certificate and private key, and the certificate of its authority. Or a folder that
+---has them as `tls.crt`, `tls.key` and `ca.crt`. New keys apply to new connections; a link stays unless its certificate is revoked or its
+---authority is removed.
+---@field keys? string
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
