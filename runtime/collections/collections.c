@@ -39,6 +39,7 @@ uint64_t holt_collections_version_3_at(const struct holt_collections *c) {
 bool holt_collections_free_some(struct holt_collections *c) {
   if (holt__past_free_some(c) || holt_grave_dig(&c->grave, DIG_NODES) || holt__objects_free_some(c))
     return true;
+  holt__batches_free(c);
   holt_tree_bury(&c->due, &c->grave);
   holt_tree_bury(&c->alarms, &c->grave);
   holt_tree_bury(&c->limits, &c->grave);
@@ -108,7 +109,7 @@ void holt__run_tell(struct holt__run *run, struct holt_object *object, enum holt
   if (!c->on_change || object->watchers == 0) return;
   if (!run->is_silent)
     c->on_change(c->arg, object, type, old, now, run->revision);
-  else if (object->kind == HOLT_KIND_QUEUE && type == HOLT_CHANGE_INSERT) /* waiting workers must know */
+  else if (holt__kind(object->kind)->has_waiters && type == HOLT_CHANGE_INSERT)
     c->on_change(c->arg, object, type, NULL, NULL, run->revision);
 }
 
@@ -187,6 +188,7 @@ static void clear(struct holt__run *run, struct holt_object *object, const struc
   struct holt_tree *initial = &object->sides[HOLT_SIDE_INITIAL];
   struct holt_tree kept =
       holt__kind(object->kind)->has_initial ? holt_tree_share(initial) : (struct holt_tree){0};
+  holt__finalizer_detach(run, object, 0);
   holt__run_open(run, object);
   holt__object_empty(run->c, object);
   *initial = kept;
@@ -232,6 +234,7 @@ static void destroy(struct holt__run *run, struct holt_object *object, const str
   bool was_there = run->uses[op->object] & USE_FOUND;
   if (was_there || object->tree.count > 0) holt__run_tell(run, object, HOLT_CHANGE_CLEAR, NULL, NULL);
   if (was_there) holt__run_tell(run, object, HOLT_CHANGE_DESTROY, NULL, NULL);
+  holt__finalizer_detach(run, object, 0);
   holt__object_end(run->c, object);
   run->objects[op->object] = NULL;
   run->uses[op->object] = 0;
@@ -268,13 +271,18 @@ void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf
 
 /* --- Conditions ---------------------------------------------------------------------------------------- */
 
+static bool is_leased(const struct holt_object *object, const struct holt__condition *condition) {
+  if (!object) return false;
+  const struct holt__kind *kind = holt__kind(object->kind);
+  return kind->is_leased && kind->is_leased(object, condition->key, condition->revision);
+}
+
 static bool holds(const struct holt__run *run, const struct holt__condition *condition) {
   const struct holt_object *object = run->objects[condition->object];
   if (condition->type == HOLT_IF_UNCHANGED) return (object ? object->revision : 0) == condition->revision;
   if (condition->type == HOLT_IF_FENCE)
     return !object || holt__fence_admits(run->c, object, condition->revision);
-  if (condition->type == HOLT_IF_LEASED)
-    return holt__job_is_leased(object, condition->key, condition->revision);
+  if (condition->type == HOLT_IF_LEASED) return is_leased(object, condition);
   int64_t sum;
   if (condition->type == HOLT_IF_FITS)
     return !object ||
@@ -368,7 +376,9 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.revision = revision;
   run.answer = answer;
   run.leased_bytes = 0;
-  run.is_silent = run.was_done = false;
+  run.is_silent = run.was_done = run.has_batch = false;
+  run.added = UINT64_MAX;
+  run.prefix.op = 0;
   uint32_t at = 0;
   int rc = holt__command_view(&view, command);
   if (rc == 0 && (view.version > c->version || !is_consistent(&view))) rc = HOLT_EINVAL;
@@ -398,9 +408,9 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
     const struct holt__op_type *type = holt__op_next(&view, &op);
-    holt__quota_trim(c, &op);
     type->run(&run, need(&run, &view, op.object), &op);
     if (run.objects[op.object]) run.uses[op.object] |= run.was_done ? USE_WRITTEN : USE_ASKED;
   }
   if (c->version >= 3) end_unused(&run, &view);
+  if (run.has_batch) holt__finalizer_run(&run);
 }

@@ -55,15 +55,17 @@ struct holt_object {
   uint64_t due_ms;                /* the first of them; 0: none */
   struct holt_tree index;         /* what a kind derives from the above; in no snapshot and no hash */
   uint64_t tallies[HOLT_TALLIES]; /* the same */
-  struct holt_queue_flow *flow;   /* owned; NULL: nothing has passed through it. See jobs/flow.c */
-  uint64_t identity, items_hash;  /* the machine's own: parts of the state's hash */
-  uint32_t watchers;              /* how many want its changes told: see holt_collections_on_change */
-  uint64_t lineage;               /* see holt_object_lineage */
-  int64_t size_beside;            /* what its sides add to holt_object_size */
-  uint64_t counted_bytes;         /* its share of holt_collections_bytes */
-  size_t leases;                  /* how many of the fences that are held are its own: fence.c */
-  size_t place;                   /* in the machine's list */
-  struct holt_object *same_hash;  /* the next object whose name has the same hash */
+  struct holt_tree to_finalize;   /* derived too: see finalizer.c */
+  uint64_t to_finalize_hash;
+  struct holt_queue_flow *flow;  /* owned; NULL: nothing has passed through it. See jobs/flow.c */
+  uint64_t identity, items_hash; /* the machine's own: parts of the state's hash */
+  uint32_t watchers;             /* how many want its changes told: see holt_collections_on_change */
+  uint64_t lineage;              /* see holt_object_lineage */
+  int64_t size_beside;           /* what its sides add to holt_object_size */
+  uint64_t counted_bytes;        /* its share of holt_collections_bytes */
+  size_t leases;                 /* how many of the fences that are held are its own: fence.c */
+  size_t place;                  /* in the machine's list */
+  struct holt_object *same_hash; /* the next object whose name has the same hash */
 };
 
 struct holt_collections *holt_collections_new(void);
@@ -154,6 +156,12 @@ enum holt_op {
   /* whether a member sends it; dead, numbers, node (jobs/declared.h) -> DONE, or REFUSED: nothing is new */
   HOLT_OP_DECLARE,
   HOLT_OP_DECLARE_BACK, /* the digests of an export -> DONE */
+  HOLT_OP_RETRY_ONE,    /* job; from -> DONE: this ready dead letter has gone back, or REFUSED */
+  HOLT_OP_REPLACE,  /* time, job -> as HOLT_OP_CLEAR and HOLT_OP_SKIP_TO. The replies of the removed jobs are
+                     * held back for that time, because an import may bring these jobs back */
+  HOLT_OP_IDENTIFY, /* job, count, origin number or HOLT_JOB_NONE, time; worker id -> DONE: the next `count`
+                     * jobs that the command pushes or puts back get the numbers from `job` on, if these are
+                     * free. The time of HOLT_OP_REPLACE begins again */
   HOLT_OPS
 };
 

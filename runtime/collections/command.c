@@ -250,8 +250,6 @@ const struct holt__op_type *holt__op_next(struct holt__command_view *view, struc
 }
 
 bool holt_command_records_work(struct holt_buf command) {
-  static const uint8_t REPORTS[] = {HOLT_OP_ACK,  HOLT_OP_NACK,     HOLT_OP_EXTEND,    HOLT_OP_FINISH,
-                                    HOLT_OP_FAIL, HOLT_OP_PROGRESS, HOLT_OP_SNOOZE_AT, HOLT_OP_REMOTE_DONE};
   struct holt__command_view view;
   struct holt__condition condition;
   if (holt__command_view(&view, command) != 0) return false;
@@ -260,7 +258,7 @@ bool holt_command_records_work(struct holt_buf command) {
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
-    if (memchr(REPORTS, op.op, sizeof REPORTS)) return true;
+    if (holt__kind(view.objects[op.object].kind)->records_work[op.op]) return true;
   }
   return false;
 }

@@ -60,9 +60,16 @@ void holt__due_remove(struct holt_collections *c, struct holt_object *object, ui
   holt__due_refresh(c, object);
 }
 
-uint64_t holt_collections_due_ms(const struct holt_collections *c) {
+static uint64_t first_deadline_ms(const struct holt_collections *c) {
   const struct holt_item *first = holt_tree_first(&c->due);
   return first ? read_be(first->bytes, 8) : UINT64_MAX;
+}
+
+uint64_t holt_collections_due_ms(const struct holt_collections *c) {
+  uint64_t deadline_ms = first_deadline_ms(c);
+  if (!c->batches) return deadline_ms;
+  uint64_t batch_ms = holt__finalizer_due_ms(c);
+  return batch_ms < deadline_ms ? batch_ms : deadline_ms;
 }
 
 uint64_t holt_collections_now_ms(const struct holt_collections *c) {
@@ -72,7 +79,7 @@ uint64_t holt_collections_now_ms(const struct holt_collections *c) {
 static uint32_t meet(struct holt_collections *c, uint64_t revision) {
   struct holt__run run = {.c = c, .revision = revision};
   uint32_t met = 0;
-  for (; met < PIECE && holt_collections_due_ms(c) <= c->now_ms; met++) {
+  for (; met < PIECE && first_deadline_ms(c) <= c->now_ms; met++) {
     struct holt_object *object;
     memcpy(&object, holt_item_value(holt_tree_first(&c->due)).data, sizeof(struct holt_object *));
     struct holt_item *due = holt_item_hold(holt_tree_first(&object->due));
@@ -82,7 +89,7 @@ static uint32_t meet(struct holt_collections *c, uint64_t revision) {
     holt_item_drop(due);
     holt__object_end_if_idle(c, object);
   }
-  return met;
+  return met + holt__finalizer_run(&run);
 }
 
 uint32_t holt_collections_advance(struct holt_collections *c, uint64_t revision, uint64_t now_ms) {

@@ -14,18 +14,24 @@ struct holt__run {
   struct holt_collections *c;
   uint64_t revision;
   bool is_silent;
-  struct holt_writer *answer;                            /* NULL: no answer is needed */
-  bool was_done;                                         /* the result of the previous operation */
-  size_t leased_bytes;                                   /* of the jobs in the answer */
+  struct holt_writer *answer; /* NULL: no answer is needed */
+  bool was_done;              /* the result of the previous operation */
+  size_t leased_bytes;        /* of the jobs in the answer */
+  bool has_batch;             /* The command has left items to finalize. */
+  uint64_t added;             /* The number of the last item that an operation has added to a queue. */
+  struct holt__op prefix; /* An earlier operation that modifies later ones. Its `op` is 0 if there is none. */
   struct holt_object *objects[HOLT_COMMAND_OBJECTS_MAX]; /* NULL: it does not exist */
   uint8_t uses[HOLT_COMMAND_OBJECTS_MAX];                /* of each: enum use in collections.c */
 };
 
 /* What one item means beyond its bytes. */
 struct holt__weight {
-  uint64_t fence; /* of the lease that it stands for; 0: none */
-  int size;       /* what it adds to holt_object_size; an item of the tree counts without this */
+  uint64_t fence;        /* of the lease that it stands for; 0: none */
+  int size;              /* what it adds to holt_object_size; an item of the tree counts without this */
+  bool needs_finalizing; /* The kind's `finalize` gets the item after a clear or a destroy. */
 };
+
+struct holt__estimate; /* estimate.h */
 
 struct holt__op_type {
   struct holt_op_shape shape;
@@ -41,6 +47,15 @@ struct holt__kind {
   bool has_initial;  /* sides[HOLT_SIDE_INITIAL] outlasts `clear` */
   bool is_transient; /* from version 3 on, an object ends when its tree and its sides are empty */
   const struct holt__op_type *ops[HOLT_OPS];
+  bool records_work[HOLT_OPS]; /* see holt_command_records_work */
+  bool has_indexed_side;       /* The quota counts one item of the index for each item of sides[0]. */
+  bool has_waiters;            /* Watchers are told of an insert even if the command is silent. */
+  /* Note what an operation frees, and return what it adds. NULL: quota.c knows the operations. */
+  uint64_t (*estimate)(struct holt__estimate *estimate, const struct holt__op *op);
+  /* The condition HOLT_IF_LEASED. NULL: it never holds. */
+  bool (*is_leased)(const struct holt_object *object, struct holt_buf key, uint64_t fence);
+  /* The item was in the object `name` when that was cleared or destroyed. */
+  void (*finalize)(struct holt__run *run, const char *name, const struct holt_item *item);
   /* Whether the arguments of an operation are valid; NULL: always. */
   bool (*is_fitting)(const struct holt__op *op);
   /* The deadline that was added with `ref` has expired, and is removed. */
@@ -69,7 +84,7 @@ extern const struct holt__op_type holt__op_set, holt__op_insert, holt__op_update
     holt__op_remove, holt__op_remove_if;                            /* keyed.c */
 extern const struct holt__op_type holt__op_clear, holt__op_destroy; /* collections.c */
 extern const struct holt__op_type holt__op_fence; /* fence.c; every kind with writes has it */
-extern const struct holt__kind holt__queue;       /* queue.c */
+extern const struct holt__kind holt__queue;       /* jobs/queue.c: the only name of jobs/ in this folder */
 extern const struct holt__kind holt__emitter;     /* emitter.c */
 extern const struct holt__kind holt__counter;     /* counter.c */
 extern const struct holt__kind holt__semaphore;   /* semaphore.c */
@@ -104,8 +119,26 @@ void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf
 
 bool holt__item_is(const struct holt_item *item, struct holt_buf value);
 
-/* The condition HOLT_IF_LEASED (jobs/work.c); `queue` may be NULL, or of another kind. */
-bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence);
+/* --- Finalizers (finalizer.c) --------------------------------------------------------------------------- */
+
+/* An item that needs finalizing has come into the object (`sign` 1), or has left it (-1). */
+void holt__finalizer_note(struct holt_object *object, const struct holt_item *item, int sign);
+/* The object is about to be emptied: such items become a batch that is due in `delay_ms`. */
+void holt__finalizer_detach(struct holt__run *run, struct holt_object *object, uint64_t delay_ms);
+/* Finalize a bounded number of items that are due. Returns how many. */
+uint32_t holt__finalizer_run(struct holt__run *run);
+/* UINT64_MAX: there is no batch. */
+uint64_t holt__finalizer_due_ms(const struct holt_collections *c);
+/* Append an empty batch, which the machine owns. It ends when it is due and empty. */
+struct holt__batch *holt__batch_new(struct holt_collections *c, uint8_t kind, const char *name,
+                                    uint64_t due_ms);
+/* `item` is taken. */
+void holt__batch_put(struct holt_collections *c, struct holt__batch *batch, struct holt_item *item);
+/* The batch must have an item with this key. */
+void holt__batch_remove(struct holt_collections *c, struct holt__batch *batch, struct holt_buf key);
+void holt__batch_postpone(struct holt_collections *c, struct holt__batch *batch, uint64_t due_ms);
+/* Free all batches of a machine that is being freed. Their items go to the grave. */
+void holt__batches_free(struct holt_collections *c);
 
 /* --- Retained changes (past.c) ------------------------------------------------------------------------- */
 

@@ -45,6 +45,16 @@ struct holt__fences {
   struct holt__grants jobs;  /* that were acknowledged */
 };
 
+/* The items of an object that was cleared or destroyed, which its kind has yet to finalize: finalizer.c. */
+struct holt__batch {
+  char name[256];
+  uint8_t kind;
+  uint64_t due_ms;
+  struct holt_tree items;
+  uint64_t items_hash;
+  struct holt__batch *next;
+};
+
 struct holt_collections {
   struct holt_object **objects; /* in order of creation; NULL where one has ended, but never at the end */
   size_t count, cap, holes;     /* `count` includes the holes */
@@ -56,6 +66,7 @@ struct holt_collections {
   uint64_t bytes;          /* sum over all objects: quota.c */
   struct holt_quota quota;
   struct holt_grave grave;
+  struct holt__batch *batches; /* owned; the oldest first */
   struct holt__watch *watches;
   size_t watch_count;
   holt_change_cb on_change;
@@ -161,12 +172,11 @@ void holt__quota_count(struct holt_collections *c, struct holt_object *object);
 /* Whether the quota admits the operations of a command whose conditions are read. */
 struct holt__run;
 bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view);
-/* Shorten the texts of an operation that the quota never refuses. */
-void holt__quota_trim(const struct holt_collections *c, struct holt__op *op);
 bool holt__quota_is_exceeded(const struct holt_collections *c);
-/* Whether there is room for a job's result. Results may take half of the reserve. */
-bool holt__quota_fits_result(const struct holt_collections *c, size_t id_bytes, size_t other_bytes);
-/* A job fails for the first time: raise the reserve above what that adds. */
-void holt__quota_note_first_failure(struct holt_collections *c);
+/* Whether so many more bytes leave half of the reserve free. */
+bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t bytes);
+/* The state grows by up to `bytes` in a way that cannot be refused: move the reserve above that. */
+void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes);
+uint64_t holt__quota_tree_bytes(const struct holt_tree *tree);
 
 #endif /* HOLT_COLLECTIONS_MACHINE_H */

@@ -135,6 +135,7 @@ static void bury_trees(struct holt_object *object, struct holt_grave *grave) {
   for (int side = 0; side < HOLT_SIDES; side++) holt_tree_bury(&object->sides[side], grave);
   holt_tree_bury(&object->due, grave);
   holt_tree_bury(&object->index, grave);
+  holt_tree_bury(&object->to_finalize, grave);
 }
 
 static void object_free(struct holt_object *object) {
@@ -146,7 +147,7 @@ static void object_free(struct holt_object *object) {
 void holt__object_empty(struct holt_collections *c, struct holt_object *object) {
   if (holt__kind(object->kind)->emptying) holt__kind(object->kind)->emptying(c, object);
   bury_trees(object, &c->grave);
-  object->items_hash = 0;
+  object->items_hash = object->to_finalize_hash = 0;
   object->size_beside = 0;
   memset(object->tallies, 0, sizeof object->tallies);
   holt__fences_drop(c, object);
@@ -185,6 +186,7 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
   struct holt__weight weight = kind->weigh(side, item);
   object->size_beside += (int64_t)sign * weight.size;
   if (weight.fence != 0) holt__fence_hold(c, object, weight.fence, sign > 0);
+  if (weight.needs_finalizing) holt__finalizer_note(object, item, sign);
 }
 
 uint64_t holt_object_size(const struct holt_object *object) {

@@ -1,8 +1,7 @@
 /* quota.c - counting the state's memory, and refusing commands that grow it beyond the quota.
  *
  * A command is applied as a whole or not at all, so its growth is estimated before it runs: what its
- * operations add, less what they certainly remove. The operations of workers on their jobs (reserve, ack,
- * nack, extend), renewals and retries count as adding nothing.
+ * operations add, less what they certainly remove.
  *
  * These commands may use the reserve: those that say so, those that acknowledge a job, and those that add
  * only to locks, subscriptions and remote maps.
@@ -13,32 +12,29 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "jobs/tenant.h"
+#include "collections/estimate.h"
 
 enum {
   OBJECT_BYTES = 1280, /* its struct, its place in the lists, and its head in the frozen snapshot */
   ROOT_BYTES = 512,    /* the first node of a tree */
-  ITEM_BYTES = 72,     /* its head, that of the allocator, and its share of a node that is half full */
-  JOB_KEY_BYTES = 16,
-  RECORD_BYTES = 96,                     /* of a job, with its key and without its texts */
-  OP_BYTES_MAX = 14 * ITEM_BYTES + 2048, /* what one operation adds beside its keys, values and texts */
-  COPIES_MAX = 3,                        /* of one of these in the state */
+  OP_BYTES_MAX = 14 * HOLT__ITEM_BYTES + 2048, /* what one operation adds beside its keys, values and texts */
+  COPIES_MAX = 3,                              /* of one of these in the state */
   RESERVE_SHARE = 8,
-  ERROR_BYTES_MAX = 200, /* of a failed job, while the state is over its quota */
-  FAILURE_BYTES = 4 * ITEM_BYTES + RECORD_BYTES + ERROR_BYTES_MAX, /* the most that a failure adds */
 };
 
 /* --- Counting ------------------------------------------------------------------------------------------ */
 
-static uint64_t tree_bytes(const struct holt_tree *tree) {
-  return tree->count == 0 ? 0 : ROOT_BYTES + tree->bytes + tree->count * (uint64_t)ITEM_BYTES;
+uint64_t holt__quota_tree_bytes(const struct holt_tree *tree) {
+  return tree->count == 0 ? 0 : ROOT_BYTES + tree->bytes + tree->count * (uint64_t)HOLT__ITEM_BYTES;
 }
 
-/* A queue's index differs between members, so each record counts for one item of it. */
+/* An index differs between members, so its own size cannot count. */
 void holt__quota_count(struct holt_collections *c, struct holt_object *object) {
-  uint64_t bytes = OBJECT_BYTES + object->options.len + tree_bytes(&object->tree) + tree_bytes(&object->due);
-  for (int side = 0; side < HOLT_SIDES; side++) bytes += tree_bytes(&object->sides[side]);
-  if (object->kind == HOLT_KIND_QUEUE) bytes += object->sides[HOLT__JOBS].count * (uint64_t)ITEM_BYTES;
+  uint64_t bytes = OBJECT_BYTES + object->options.len + holt__quota_tree_bytes(&object->tree) +
+                   holt__quota_tree_bytes(&object->due);
+  for (int side = 0; side < HOLT_SIDES; side++) bytes += holt__quota_tree_bytes(&object->sides[side]);
+  if (holt__kind(object->kind)->has_indexed_side)
+    bytes += object->sides[0].count * (uint64_t)HOLT__ITEM_BYTES;
   c->bytes += bytes - object->counted_bytes;
   object->counted_bytes = bytes;
 }
@@ -61,36 +57,12 @@ struct holt_quota holt_quota_begin(const struct holt_collections *c, uint64_t ma
 
 /* --- The growth of a command --------------------------------------------------------------------------- */
 
-/* What a command does to one of its objects. */
-struct target {
-  const struct holt_object *object; /* NULL: it does not exist, or the command has emptied it */
-  uint64_t freed;
-  uint32_t pops; /* of jobs that were there before the command */
-  bool is_new, has_puts;
-};
-
-struct estimate {
-  struct target targets[HOLT_COMMAND_OBJECTS_MAX];
-  struct holt_map seen; /* hashes of the keys and jobs that earlier operations named */
-  uint64_t added;
-  uint8_t version;
-  bool adds_data; /* to a map, record, queue or counter */
-  bool has_ack;
-  bool follows_write; /* the previous operation may have put an entry */
-  bool follows_put;   /* or a job */
-};
-
-static uint64_t item_bytes(const struct holt_item *item) {
-  return item ? (uint64_t)ITEM_BYTES + item->key_len + item->value_len : 0;
-}
-
-/* Only for the first operation on a key does the state tell what it finds. */
-static bool is_first(struct estimate *e, const struct holt__op *op, struct holt_buf key) {
+bool holt__estimate_is_first(struct holt__estimate *e, const struct holt__op *op, struct holt_buf key) {
   return holt_map_set(&e->seen, holt_hash_bytes(op->object, key.data, key.len) | 1, e) == NULL;
 }
 
 static uint64_t expiry_bytes(struct holt_buf key) {
-  return 2 * (ITEM_BYTES + key.len + 8); /* the time, and the deadline */
+  return 2 * (HOLT__ITEM_BYTES + key.len + 8); /* the time, and the deadline */
 }
 
 /* Whether an operation on an entry is done, when it finds `there`. */
@@ -111,19 +83,20 @@ static bool is_done(const struct holt__op *op, const struct holt_object *object,
   }
 }
 
-static uint64_t change_entry(struct estimate *e, struct target *target, const struct holt__op *op) {
+static uint64_t change_entry(struct holt__estimate *e, struct holt__target *target,
+                             const struct holt__op *op) {
   const struct holt_object *object = target->object;
-  bool is_known = is_first(e, op, op->key);
+  bool is_known = holt__estimate_is_first(e, op, op->key);
   const struct holt_item *there = object && is_known ? holt_tree_get(&object->tree, op->key) : NULL;
   if (is_known && !is_done(op, object, there)) return 0;
-  target->freed += item_bytes(there);
+  target->freed += holt__item_bytes(there);
   if (there && holt_object_ends_ms(object, op->key) != 0) target->freed += expiry_bytes(op->key);
   if (op->op == HOLT_OP_REMOVE || op->op == HOLT_OP_REMOVE_IF) return 0;
   e->follows_write = true;
-  return ITEM_BYTES + op->key.len + op->value.len;
+  return HOLT__ITEM_BYTES + op->key.len + op->value.len;
 }
 
-static uint64_t touch(const struct target *target, const struct holt__op *op, bool follows_write) {
+static uint64_t touch(const struct holt__target *target, const struct holt__op *op, bool follows_write) {
   const struct holt_object *object = target->object;
   if (op->numbers[0] == 0) return 0;
   if (op->numbers[1] & HOLT_TOUCH_WRITTEN) return follows_write ? expiry_bytes(op->key) : 0;
@@ -132,58 +105,30 @@ static uint64_t touch(const struct target *target, const struct holt__op *op, bo
   return is_lasting || follows_write ? expiry_bytes(op->key) : 0;
 }
 
-static uint64_t mark(const struct target *target, const struct holt__op *op) {
+static uint64_t mark(const struct holt__target *target, const struct holt__op *op) {
   bool is_marked = target->object && holt_tree_get(&target->object->sides[HOLT_SIDE_INITIAL], op->key);
-  return is_marked ? 0 : ITEM_BYTES + op->key.len;
-}
-
-static uint64_t put_job(struct estimate *e, struct target *target, const struct holt__op *op) {
-  struct holt_buf key = op->texts[0], id = op->texts[1];
-  uint64_t known;
-  bool is_back = op->op == HOLT_OP_PUT_BACK || op->op == HOLT_OP_PUT_BACK_FOR;
-  if (!is_back && target->object && holt__id_is_duplicate(target->object, e->version, id, &known)) return 0;
-  target->has_puts = e->follows_put = true;
-  uint64_t bytes = ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
-  for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
-  bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
-  if (!is_plain) bytes += 2 * ITEM_BYTES + RECORD_BYTES + text_bytes;
-  if (key.len > 0) bytes += ITEM_BYTES + key.len + 9;
-  if (id.len > 0) bytes += 2 * (ITEM_BYTES + id.len + 16);
-  return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], ITEM_BYTES);
-}
-
-static void ack(struct estimate *e, struct target *target, const struct holt__op *op) {
-  uint8_t number[8];
-  holt_put_u64(number, op->numbers[0]);
-  struct holt_buf name = holt_buf(number, sizeof number);
-  if (!holt__job_is_leased(target->object, name, op->numbers[1]) || !is_first(e, op, name)) return;
-  struct holt__job job;
-  holt__job_load(target->object, op->numbers[0], &job);
-  target->freed += item_bytes(job.record);
-  holt__job_close(&job);
-  e->has_ack = true;
-}
-
-/* The result, its deadline, and its id. */
-static uint64_t result_bytes(uint64_t id_bytes, uint64_t other_bytes) {
-  return 2 * ITEM_BYTES + 48 + other_bytes + (id_bytes > 0 ? ITEM_BYTES + 16 + 2 * id_bytes : 0);
+  return is_marked ? 0 : HOLT__ITEM_BYTES + op->key.len;
 }
 
 /* Marks of `initial` outlast a clear. */
-static void empty(struct target *target, const struct holt__op *op) {
+void holt__estimate_empty(struct holt__estimate *e, const struct holt__op *op) {
+  struct holt__target *target = &e->targets[op->object];
   const struct holt_object *object = target->object;
   if (!object) return;
   bool keeps_marks = op->op == HOLT_OP_CLEAR && holt__kind(object->kind)->has_initial;
   target->freed = object->counted_bytes - OBJECT_BYTES - object->options.len -
-                  (keeps_marks ? tree_bytes(&object->sides[HOLT_SIDE_INITIAL]) : 0);
+                  (keeps_marks ? holt__quota_tree_bytes(&object->sides[HOLT_SIDE_INITIAL]) : 0);
+  if (e->version >= 5) target->freed -= holt__quota_tree_bytes(&object->to_finalize);
   target->object = NULL;
 }
 
 /* Note what the operation frees, and return what it adds. */
-static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
-  struct target *target = &e->targets[op->object];
-  bool follows_write = e->follows_write, follows_put = e->follows_put;
-  e->follows_write = e->follows_put = false;
+static uint64_t look_at(struct holt__estimate *e, const struct holt__kind *kind, const struct holt__op *op) {
+  struct holt__target *target = &e->targets[op->object];
+  bool follows_write = e->follows_write;
+  e->follows_put = e->is_put;
+  e->follows_write = e->is_put = false;
+  if (kind->estimate) return kind->estimate(e, op);
   switch (op->op) {
   case HOLT_OP_SET:
   case HOLT_OP_INSERT:
@@ -198,59 +143,33 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
     return mark(target, op);
   case HOLT_OP_TOUCH:
     return touch(target, op, follows_write);
-  case HOLT_OP_PUSH:
-  case HOLT_OP_PUT:
-  case HOLT_OP_PUT_AT:
-  case HOLT_OP_PUT_BACK:
-  case HOLT_OP_PUT_FOR:
-  case HOLT_OP_PUT_BACK_FOR:
-    return put_job(e, target, op);
-  case HOLT_OP_REPLY_TO: /* the job may have had no record */
-    return follows_put ? 2 * ITEM_BYTES + RECORD_BYTES + op->texts[0].len : 0;
-  case HOLT_OP_REMEMBER:
   case HOLT_OP_ACQUIRE:
-    return 2 * (ITEM_BYTES + op->texts[0].len + 32);
-  case HOLT_OP_CONFIGURE:
-  case HOLT_OP_DECLARE:
-  case HOLT_OP_DECLARE_BACK:
-    return holt__options_added_bytes(target->object, op);
-  case HOLT_OP_PAUSE_TENANT:
-    return op->numbers[0] != 0 ? 2 * (ITEM_BYTES + op->texts[0].len + 10) : 0;
+    return 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 32);
   case HOLT_OP_REMOTE_ASK:
-    return ITEM_BYTES + op->value.len + 17;
+    return HOLT__ITEM_BYTES + op->value.len + 17;
   case HOLT_OP_COUNT_ADD:
   case HOLT_OP_COUNT_SET:
     return target->is_new; /* they add only the object itself */
-  case HOLT_OP_POP:
-    target->pops += !target->has_puts;
-    return 0;
-  case HOLT_OP_KEEP:
-    return result_bytes(op->texts[0].len, op->texts[1].len + op->value.len);
-  case HOLT_OP_RECALL:
-    return 19 + op->texts[0].len + op->texts[1].len + op->texts[2].len;
-  case HOLT_OP_ACK:
-  case HOLT_OP_FINISH:
-    ack(e, target, op);
-    return 0;
   case HOLT_OP_CLEAR:
   case HOLT_OP_DESTROY:
-    empty(target, op);
+    holt__estimate_empty(e, op);
     return 0;
   default:
     return 0;
   }
 }
 
-static uint64_t freed_bytes(const struct target *target) {
+static uint64_t freed_bytes(const struct holt__target *target) {
   uint64_t bytes = target->freed;
   if (!target->object || target->pops == 0) return bytes;
   struct holt_cursor cursor;
   holt_cursor_seek(&cursor, &target->object->tree, holt_buf(NULL, 0));
-  for (uint32_t i = 0; i < target->pops; i++) bytes += item_bytes(holt_cursor_next(&cursor));
+  for (uint32_t i = 0; i < target->pops; i++) bytes += holt__item_bytes(holt_cursor_next(&cursor));
   return bytes;
 }
 
-static void add(struct estimate *e, const struct holt__command_view *view, uint32_t at, uint64_t bytes) {
+static void add(struct holt__estimate *e, const struct holt__command_view *view, uint32_t at,
+                uint64_t bytes) {
   uint8_t kind = view->objects[at].kind;
   e->added += bytes + (e->targets[at].is_new ? OBJECT_BYTES + view->objects[at].options.len : 0);
   e->targets[at].is_new = false;
@@ -265,16 +184,16 @@ static uint64_t reserve_begin(struct holt_quota quota) {
 /* `view` stands before its operations, and is read to its end. `objects`: NULL where one does not exist. */
 static bool admits(const struct holt_collections *c, struct holt_quota quota, struct holt__command_view *view,
                    struct holt_object *const *objects) {
-  struct estimate e = {.version = c->version};
+  struct holt__estimate e = {.version = c->version};
   for (uint32_t i = 0; i < view->object_count; i++) {
-    e.targets[i] = (struct target){.object = objects[i], .is_new = !objects[i]};
+    e.targets[i] = (struct holt__target){.object = objects[i], .is_new = !objects[i]};
     if (view->op_count == 0 && view->condition_count == 0 && !objects[i]) add(&e, view, i, 0);
   }
   holt__ops_begin(view);
   for (uint32_t i = 0; i < view->op_count; i++) {
     struct holt__op op;
     holt__op_next(view, &op);
-    uint64_t bytes = look_at(&e, &op);
+    uint64_t bytes = look_at(&e, holt__kind(view->objects[op.object].kind), &op);
     if (bytes > 0) add(&e, view, op.object, bytes);
   }
   holt_map_free(&e.seen);
@@ -310,27 +229,15 @@ bool holt__quota_is_exceeded(const struct holt_collections *c) {
   return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes;
 }
 
-bool holt__quota_fits_result(const struct holt_collections *c, size_t id_bytes, size_t other_bytes) {
+bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t bytes) {
   uint64_t limit = reserve_begin(c->quota) + c->quota.max_bytes / RESERVE_SHARE / 2;
-  return c->quota.max_bytes == 0 || c->bytes + result_bytes(id_bytes, other_bytes) <= limit;
+  return c->quota.max_bytes == 0 || c->bytes + bytes <= limit;
 }
 
-/* Failures must not fill the memory: a traceback can be a hundred times the size of its job. */
-void holt__quota_trim(const struct holt_collections *c, struct holt__op *op) {
-  if ((op->op != HOLT_OP_NACK && op->op != HOLT_OP_FAIL) || !holt__quota_is_exceeded(c)) return;
-  struct holt_buf *error = &op->texts[0];
-  op->texts[1].len = 0;
-  if (error->len <= ERROR_BYTES_MAX) return;
-  error->len = ERROR_BYTES_MAX;
-  while (error->len > 1 && (error->data[error->len] & 0xc0) == 0x80) error->len--; /* a whole character */
-}
-
-/* A job that has failed keeps a record. In a backlog of small jobs these would use up the reserve, and no
- * worker could finish one. Later failures do not count: they would raise the reserve without end. */
-void holt__quota_note_first_failure(struct holt_collections *c) {
+void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes) {
   struct holt_quota *quota = &c->quota;
   if (quota->max_bytes == 0 || c->bytes <= quota->max_bytes || c->bytes <= quota->found_bytes) return;
-  uint64_t raised = reserve_begin(*quota) + FAILURE_BYTES + (c->version >= 4 ? HOLT__REQUEUED_BYTES : 0);
+  uint64_t raised = reserve_begin(*quota) + bytes;
   quota->found_bytes = raised < c->bytes ? raised : c->bytes;
 }
 

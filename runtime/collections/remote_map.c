@@ -189,5 +189,6 @@ const struct holt__kind holt__remote_map = {
             [HOLT_OP_REMOTE_LOST] = &IS_LOST,
             [HOLT_OP_REMOTE_RESULT] = &RESULT,
             [HOLT_OP_FENCE] = &holt__op_fence},
+    .records_work = {[HOLT_OP_REMOTE_DONE] = true},
     .begin = begin,
 };

@@ -6,7 +6,10 @@
  * version 2 on its numbers and the items of its sides, each u64. Each item: revision u64, key u32, value u32,
  * bytes; first those of the tree, then those of the sides. The head has the hash of the state, which the
  * receiver computes again: it proves that the content is complete and correct. The version is that of the
- * cluster, so that every member can read the snapshot. */
+ * cluster, so that every member can read the snapshot.
+ *
+ * From version 5 on the batches of finalizer.c follow the objects, and the head counts them as such. Each:
+ * BATCH_MARK u64, kind u8, name text8, due_ms, items, each u64; then its items. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,6 +18,7 @@
 #include "collections/kind.h"
 
 enum { MAGIC = 0x544c4f48, ITEM_HEAD_BYTES = 16 };
+#define BATCH_MARK UINT64_MAX /* No object has this number. */
 
 /* --- Out ----------------------------------------------------------------------------------------------- */
 
@@ -43,10 +47,16 @@ struct holt_frozen {
   size_t piece_at;
 };
 
+static size_t count_with_batches(const struct holt_collections *c) {
+  size_t count = holt_collections_count(c);
+  for (const struct holt__batch *batch = c->batches; batch; batch = batch->next) count++;
+  return count;
+}
+
 static void write_head(struct holt_writer *out, const struct holt_collections *c) {
   holt_write_u32(out, MAGIC);
   holt_write_u32(out, c->version);
-  holt_write_u64(out, holt_collections_count(c));
+  holt_write_u64(out, count_with_batches(c));
   holt_write_u64(out, holt_collections_hash(c));
   if (c->version < 3) return;
   holt_write_u64(out, c->version_3_at);
@@ -77,9 +87,20 @@ static struct holt_frozen *frozen_new(struct frozen_state *state) {
   return frozen;
 }
 
+static void freeze_batch(struct frozen_state *state, const struct holt__batch *batch) {
+  struct frozen_object *frozen = &state->objects[state->count++];
+  holt_write_u64(&frozen->head, BATCH_MARK);
+  holt_write_u8(&frozen->head, batch->kind);
+  holt_write_text8(&frozen->head, batch->name);
+  holt_write_u64(&frozen->head, batch->due_ms);
+  holt_write_u64(&frozen->head, batch->items.count);
+  frozen->trees[0] = holt_tree_share(&batch->items);
+  state->size += frozen->head.len + batch->items.bytes + batch->items.count * (uint64_t)ITEM_HEAD_BYTES;
+}
+
 struct holt_frozen *holt_collections_freeze(const struct holt_collections *c) {
   struct frozen_state *state = holt_alloc(sizeof *state);
-  state->objects = holt_alloc((holt_collections_count(c) + 1) * sizeof *state->objects);
+  state->objects = holt_alloc((count_with_batches(c) + 1) * sizeof *state->objects);
   write_head(&state->head, c);
   state->size = state->head.len;
   for (size_t i = 0; i < c->count; i++) {
@@ -93,6 +114,7 @@ struct holt_frozen *holt_collections_freeze(const struct holt_collections *c) {
       state->size += from->bytes + from->count * (uint64_t)ITEM_HEAD_BYTES;
     }
   }
+  for (const struct holt__batch *batch = c->batches; batch; batch = batch->next) freeze_batch(state, batch);
   return frozen_new(state);
 }
 
@@ -193,6 +215,7 @@ struct holt_restore {
   uint64_t objects_left, hash, made;
   uint64_t items_left[HOLT_SIDES + 1]; /* of the object: in its tree, then in its sides */
   struct holt_object *object;
+  struct holt__batch *batch; /* Takes the items in place of `object`, unless it is NULL. */
 };
 
 struct holt_restore *holt_restore_new(void) {
@@ -233,8 +256,25 @@ static int take_head(struct holt_restore *restore, struct holt_reader *in) {
   return 0;
 }
 
+static int take_batch(struct holt_restore *restore, struct holt_reader *in) {
+  uint8_t kind = holt_read_u8(in);
+  struct holt_buf name = holt_read_bytes(in, holt_read_u8(in));
+  uint64_t due_ms = holt_read_u64(in), count = holt_read_u64(in);
+  if (in->failed) return HOLT_EAGAIN;
+  if (!holt__kind(kind) || !holt__kind(kind)->finalize) return HOLT_EPROTOCOL;
+  if (name.len == 0 || memchr(name.data, 0, name.len)) return HOLT_EPROTOCOL;
+  char text[256] = "";
+  memcpy(text, name.data, name.len);
+  restore->batch = holt__batch_new(restore->c, kind, text, due_ms);
+  restore->items_left[0] = count;
+  restore->objects_left--;
+  return 0;
+}
+
 static int take_object(struct holt_restore *restore, struct holt_reader *in) {
   uint64_t number = restore->c->version >= 3 ? holt_read_u64(in) : restore->c->made;
+  if (number == BATCH_MARK && restore->c->version >= 5) return take_batch(restore, in);
+  restore->batch = NULL;
   uint8_t kind = holt_read_u8(in);
   struct holt_buf name = holt_read_bytes(in, holt_read_u8(in));
   struct holt_buf options = holt_read_bytes(in, holt_read_u16(in));
@@ -277,6 +317,11 @@ static int take_item(struct holt_restore *restore, struct holt_reader *in) {
   struct holt_buf key = holt_read_bytes(in, key_len), value = holt_read_bytes(in, value_len);
   if (in->failed) return HOLT_EAGAIN;
   struct holt_item *item = holt_item_new(key, value, revision);
+  if (restore->batch) {
+    holt__batch_put(restore->c, restore->batch, item);
+    restore->items_left[0]--;
+    return 0;
+  }
   struct holt_object *object = restore->object;
   int tree = tree_left(restore);
   restore->c->hash -= holt__object_hash(object);

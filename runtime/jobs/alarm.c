@@ -11,8 +11,6 @@
 
 #include "jobs/jobs_impl.h"
 
-enum { PIECE = 1024 }; /* jobs that one entry makes ready. All members must use the same number */
-
 static struct holt_tree *tree_of(struct holt_collections *c, uint8_t order) {
   return order == HOLT__BY_TIME ? &c->alarms : &c->limits;
 }
@@ -70,26 +68,13 @@ uint64_t holt_collections_limit_ms(const struct holt_collections *c) {
   return first_ms(&c->limits);
 }
 
-static uint32_t ring(struct holt__run *run, uint8_t order, uint64_t now_ms, uint32_t count_max) {
-  const struct holt_tree *alarms = tree_of(run->c, order);
-  uint32_t count = 0;
-  while (count < count_max && alarms->count > 0 && first_ms(alarms) <= now_ms) {
-    struct holt_object *queue =
-        holt_collections_find(run->c, (const char *)holt_tree_first(alarms)->bytes + 8);
-    const struct holt_item *first = queue ? first_job(queue, order) : NULL;
-    HOLT_ASSERT(first);
-    struct holt__job job;
-    bool is_there = holt__job_load(queue, holt__position_of(first->bytes + 9), &job);
-    HOLT_ASSERT(is_there);
-    holt__job_ring(run, queue, &job);
-    holt__job_close(&job);
-    count++;
-  }
-  return count;
-}
-
-uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms) {
-  struct holt__run run = {.c = c, .revision = revision};
-  uint32_t count = ring(&run, HOLT__BY_TIME, wall_ms, PIECE);
-  return count + ring(&run, HOLT__BY_LIMIT, c->now_ms, PIECE - count);
+struct holt_object *holt__alarm_next(struct holt_collections *c, uint8_t order, uint64_t now_ms,
+                                     uint64_t *number) {
+  const struct holt_tree *alarms = tree_of(c, order);
+  if (alarms->count == 0 || first_ms(alarms) > now_ms) return NULL;
+  struct holt_object *queue = holt_collections_find(c, (const char *)holt_tree_first(alarms)->bytes + 8);
+  const struct holt_item *first = queue ? first_job(queue, order) : NULL;
+  HOLT_ASSERT(first);
+  *number = holt__position_of(first->bytes + 9);
+  return queue;
 }

@@ -122,19 +122,8 @@ static uint64_t at_most_far(uint64_t ms) {
   return ms < HOLT__FAR_MS ? ms : HOLT__FAR_MS;
 }
 
-static void recall(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt__job job;
-  bool is_done = holt__job_find(queue, holt_buf(NULL, 0), queue->tail - 1, &job) && run->was_done &&
-                 job.state != HOLT_JOB_LEASED;
-  if (is_done) {
-    append(&job, (struct attempt){run->c->now_ms + HOLT__FAR_MS - at_most_far(op->numbers[0]),
-                                  at_most_far(op->numbers[1]),
-                                  {op->texts[0], op->texts[1], op->texts[2]}});
-    holt__job_store(run, queue, &job);
-  }
-  holt__job_close(&job);
-  holt__run_answer(run, is_done, NULL);
+void holt__history_add(struct holt__job *job, const struct holt_job_attempt *attempt, uint64_t now_ms) {
+  append(job, (struct attempt){now_ms + HOLT__FAR_MS - at_most_far(attempt->ago_ms),
+                               at_most_far(attempt->duration_ms),
+                               {attempt->node, attempt->worker, attempt->error}});
 }
-
-const struct holt__op_type holt__op_recall = {
-    {.name = "recall", .op = HOLT_OP_RECALL, .numbers = 2, .texts = 3, .version = 4}, recall};

@@ -7,6 +7,7 @@
  *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
  *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
+ *   BLOCKING    a number, big-endian    -> 1, 0 u64: a leased job with a key or a tenant
  *   LAST_ERROR                          -> number u64, u16 + id, the error
  *   BY_TIME, BY_LIMIT: see alarm.c */
 #include <string.h>
@@ -19,13 +20,6 @@ _Static_assert((int)FAILURES < (int)HOLT__HELD_BACK, "every tally has a place");
 enum { NAME_BYTES_MAX = 255 };
 
 static const uint8_t ERROR_KEY[] = {HOLT__LAST_ERROR};
-
-struct holt_item *holt__index_seek(const struct holt_object *queue, struct holt_buf key, size_t shared) {
-  struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, &queue->index, key);
-  struct holt_item *item = holt_cursor_next(&cursor);
-  return item && item->key_len >= shared && memcmp(item->bytes, key.data, shared) == 0 ? item : NULL;
-}
 
 /* Change the count under `key`, and note the least `mark`. A count of 0 has no item. */
 static void count(struct holt_object *queue, struct holt_buf key, int step, uint64_t mark) {
@@ -125,6 +119,12 @@ bool holt__job_is_failing(const struct holt__job *job) {
          (job->error.len > 0 || job->attempts > (job->state == HOLT_JOB_LEASED ? 1U : 0U));
 }
 
+static void list_blocking(struct holt_object *queue, uint64_t number, int step) {
+  uint8_t key[9] = {HOLT__BLOCKING};
+  holt__position_key(key + 1, number);
+  count(queue, holt_buf(key, sizeof key), step, 0);
+}
+
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                         int step) {
   queue->tallies[job->state] += (uint64_t)step;
@@ -133,6 +133,7 @@ void holt__index_record(struct holt_collections *c, struct holt_object *queue, c
   else if (holt__job_is_failing(job))
     queue->tallies[FAILING] += (uint64_t)step;
   if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
+  if (holt__job_blocks_others(job)) list_blocking(queue, job->number, step);
 }
 
 void holt__index_error(struct holt_object *queue, const struct holt__job *job, uint64_t revision) {

@@ -33,9 +33,11 @@ struct holt_job_info {
   uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
   uint64_t holder;  /* the member that has its lease */
   struct holt_buf key, id, tenant, error, traceback, body;
-  struct holt_buf from;    /* of a dead letter: the queue it was in */
-  struct holt_buf reply;   /* the queue that its end is reported to */
-  struct holt_buf history; /* see holt_job_attempts, which also needs: */
+  struct holt_buf from;      /* of a dead letter: the queue it was in */
+  uint64_t origin_number;    /* and its number there; HOLT_JOB_NONE: not known */
+  struct holt_buf worker_id; /* The id that workers see, unless it is empty: see name.c. */
+  struct holt_buf reply;     /* the queue that its end is reported to */
+  struct holt_buf history;   /* see holt_job_attempts, which also needs: */
   uint64_t now_ms;
 };
 
@@ -49,6 +51,10 @@ bool holt_queue_job(const struct holt_object *queue, const struct holt_item *ite
 uint64_t holt_queue_first_of_key(const struct holt_object *queue, struct holt_buf key);
 /* For how long the queue still remembers an id; 0: it does not, or only as long as the job exists. */
 uint64_t holt_queue_remembers_ms(const struct holt_object *queue, struct holt_buf id, uint64_t now_ms);
+
+/* Check all invariants of a queue, in a pass over its jobs. For tests and fuzzers. Returned: a static text
+ * that names the first one that is broken, or NULL. */
+const char *holt_queue_check(const struct holt_object *queue);
 
 /* --- Stored options ------------------------------------------------------------------------------------ */
 

@@ -1,22 +1,16 @@
-/* jobs_impl.h - what the files of a queue share. jobs.c describes the states of a job.
+/* jobs_impl.h - what the files of a queue share. Read state.c and end.c first.
  *
- *   record.c  the bytes of jobs and ids; no other file knows them
- *   index.c   what is derived from them: counts, ages, the last error
- *   flow.c    what has passed through the queue, for monitors
- *   alarm.c   jobs that wait for a time of day
- *   rate.c    the limit of a rate
- *   options.c stored options, pauses, and whether a reserve may have a job
- *   jobs.c        the moves between states, and deadlines
- *   work.c    the operations of producers and workers
- *   steer.c   the operations of operators and of an import
- *   tenant.c  tenants and their limits; turn.c has their lines
- *   name.c    ids and numbers
- *   history.c the last attempts of a job
- *   result.c  how jobs have ended
- *   reply.c   reporting that to another queue
- *   view.c    reading */
+ * A file calls only files that stand before it here:
+ *
+ *   bytes       record.c, history.c, settings.c, declared.c, rate.c
+ *   structures  alarm.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c, result.c, store.c, name.c
+ *   life cycle  state.c, hold.c, reply.c, options.c, end.c
+ *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
+ *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
 #define HOLT_JOBS_JOBS_IMPL_H
+
+#include <string.h>
 
 #include "collections/kind.h"
 #include "jobs/jobs.h"
@@ -26,7 +20,18 @@ enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US };      /* places in numb
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
-enum { HOLT__ALIAS_BYTES = 48, HOLT__REF_RESULT = 'k' };
+enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 19 };
+/* The first byte of the reference of a deadline. The number of a job follows HOLT__DUE_JOB. */
+enum { HOLT__REF_HOLD = 'h', HOLT__REF_ID = 'i', HOLT__DUE_JOB = 'j', HOLT__REF_RESULT = 'k' };
+
+/* States as bits of a set. A job that has not entered its queue has the state 0. */
+enum {
+  HOLT__NEW = 1,
+  HOLT__READY = 1 << HOLT_JOB_READY,
+  HOLT__WAITING = 1 << HOLT_JOB_WAITING,
+  HOLT__DELAYED = 1 << HOLT_JOB_DELAYED,
+  HOLT__LEASED = 1 << HOLT_JOB_LEASED,
+};
 
 struct holt__job {
   struct holt_item *record; /* held: as it is stored; texts and body may point into it. NULL: it has none */
@@ -42,6 +47,11 @@ struct holt__job {
   /* The place of a ready job that was requeued: behind the job with the number `behind`, and among the
    * others there by `requeued_at`, a revision. `requeued_at` 0: its place is its number. */
   uint64_t behind, requeued_at;
+  uint64_t armed_ms;         /* The deadline that the machine has for it; 0: none. */
+  uint64_t position;         /* Orders it in place of its number, unless it is 0: see import.c. */
+  uint64_t origin;           /* Of a dead letter: its number in the queue `from`, plus 1; 0: not known. */
+  struct holt_buf worker_id; /* The id that workers see, unless it is empty: see name.c. */
+  uint8_t digits[HOLT__DIGITS_BYTES]; /* Room for `worker_id`. */
   struct holt_buf key, id, dead, error, traceback, from;
   struct holt_buf tenant, reply;
   struct holt_buf body;
@@ -54,13 +64,87 @@ static inline uint64_t holt__job_age_ms(uint64_t since_ms, uint64_t now_ms) {
   return now_ms + HOLT__FAR_MS > since_ms ? now_ms + HOLT__FAR_MS - since_ms : 0;
 }
 
+static inline bool holt__job_is_in(const struct holt__job *job, unsigned states) {
+  return (states >> job->state & 1) != 0;
+}
+
+/* Dead letters keep their key, but are not ordered by it. */
+static inline bool holt__job_is_ordered(const struct holt__job *job) {
+  return job->key.len > 0 && job->from.len == 0;
+}
+
+/* Whether it runs, and takes a key or a place of its tenant for that. */
+static inline bool holt__job_blocks_others(const struct holt__job *job) {
+  if (job->state != HOLT_JOB_LEASED) return false;
+  return job->tenant.len > 0 || holt__job_is_ordered(job);
+}
+
+static inline bool holt__job_has_delay(const struct holt__job *job, uint64_t now_ms) {
+  return job->due_ms > now_ms || job->at_ms != 0;
+}
+
+/* Whether its record has the fields of version 5. */
+static inline bool holt__job_has_identity(const struct holt__job *job) {
+  return (job->position | job->origin | job->worker_id.len) != 0;
+}
+
+/* The deadline that its state needs; 0: none. alarm.c wakes a job that waits for a time of day. */
+static inline uint64_t holt__job_deadline_ms(const struct holt__job *job) {
+  if (job->state == HOLT_JOB_LEASED) return job->due_ms;
+  return job->state == HOLT_JOB_DELAYED && job->at_ms == 0 ? job->due_ms : 0;
+}
+
+/* The time by the cluster's clock in `delay_ms`; never 0. */
+static inline uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms) {
+  uint64_t then_ms = run->c->now_ms + (delay_ms < HOLT__FAR_MS ? delay_ms : HOLT__FAR_MS);
+  return then_ms > 0 ? then_ms : 1;
+}
+
+static inline void holt__job_answer(struct holt__run *run, bool is_done, uint64_t number) {
+  uint8_t bytes[8];
+  holt_put_u64(bytes, number);
+  holt__run_answer_bytes(run, is_done, holt_buf(bytes, sizeof bytes));
+}
+
+static inline bool holt__is_same(struct holt_buf a, struct holt_buf b) {
+  if (a.len != b.len) return false;
+  return a.len == 0 || memcmp(a.data, b.data, a.len) == 0;
+}
+
+/* The first item from `key` on that begins with the first `shared` bytes of `key`, or NULL. */
+static inline struct holt_item *holt__seek(const struct holt_tree *tree, struct holt_buf key, size_t shared) {
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, tree, key);
+  struct holt_item *item = holt_cursor_next(&cursor);
+  return item && item->key_len >= shared && memcmp(item->bytes, key.data, shared) == 0 ? item : NULL;
+}
+
+static inline struct holt_item *holt__index_seek(const struct holt_object *queue, struct holt_buf key,
+                                                 size_t shared) {
+  return holt__seek(&queue->index, key, shared);
+}
+
+enum { HOLT__TENANT_KEY_HEAD = 2, HOLT__TENANT_KEY_MAX = HOLT__TENANT_KEY_HEAD + HOLT_JOB_TENANT_MAX + 255 };
+
+/* `first`, the tenant with its length u8 in front, and `rest`. */
+static inline struct holt_buf holt__tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], uint8_t first,
+                                               struct holt_buf tenant, struct holt_buf rest) {
+  size_t len = HOLT__TENANT_KEY_HEAD + tenant.len;
+  HOLT_ASSERT(tenant.len <= HOLT_JOB_TENANT_MAX && len + rest.len <= HOLT__TENANT_KEY_MAX);
+  out[0] = first;
+  out[1] = (uint8_t)tenant.len;
+  if (tenant.len > 0) memcpy(out + HOLT__TENANT_KEY_HEAD, tenant.data, tenant.len);
+  if (rest.len > 0) memcpy(out + len, rest.data, rest.len);
+  return holt_buf(out, len + rest.len);
+}
+
 /* What a queue knows of an id. */
 struct holt__id {
   uint64_t number;
   uint64_t until_ms; /* 0: as long as the job exists */
 };
 
-/* --- record.c -------------------------------------------------------------------------------------- */
+/* --- record.c ------------------------------------------------------------------------------------------- */
 
 /* Eight bytes, big-endian: the reverse of holt__position_key. */
 uint64_t holt__position_of(const uint8_t bytes[8]);
@@ -80,22 +164,22 @@ uint64_t holt__job_item_place(const struct holt_item *item);
 /* The ready item of a requeued job in `tree`; NULL: it has none. */
 struct holt_item *holt__job_requeued_item(const struct holt_tree *tree, const struct holt__job *job);
 /* These three hold the job's items until holt__job_close, which is also allowed after false. A ready job has
- * its body only from the last two. holt__job_find is the search of holt_queue_find. */
+ * its body only from the last two. */
 bool holt__job_load(const struct holt_object *queue, uint64_t number, struct holt__job *job);
 void holt__job_load_ready(const struct holt_object *queue, struct holt_item *ready, struct holt__job *job);
-bool holt__job_find(const struct holt_object *queue, struct holt_buf id, uint64_t number,
-                    struct holt__job *job);
+bool holt__job_load_any(const struct holt_object *queue, uint64_t number, struct holt__job *job);
+/* Load a job, and return whether it has the lease with this fence. Close it either way. */
+bool holt__job_load_leased(const struct holt_object *queue, uint64_t number, uint64_t fence,
+                           struct holt__job *job);
+/* The condition HOLT_IF_LEASED; `queue` may be NULL, or of another kind. */
+bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence);
+/* Whether a ready job of its rank stands behind the number of `job`, which is not in the queue. */
+bool holt__job_has_ready_after(const struct holt_object *queue, const struct holt__job *job);
 void holt__job_close(struct holt__job *job);
 /* Write a text with its length u16 in front; returns its end. */
 uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text);
-/* Write or remove the record of a job, once after it was loaded. Both keep the index up to date. */
-void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* Put a ready job into the queue's tree. */
-void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* Take a loaded ready job out of that tree, before its record is written or removed. */
-void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* The key of a ready job in that tree. */
+void holt__job_write(struct holt_writer *out, const struct holt__job *job);
+/* The key of a ready job in the queue's tree. */
 enum { HOLT__READY_KEY_MAX = 40 };
 struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const struct holt__job *job);
 
@@ -105,7 +189,7 @@ bool holt__id_load(const struct holt_object *queue, struct holt_buf id, struct h
 void holt__id_store(struct holt__run *run, struct holt_object *queue, struct holt_buf id,
                     struct holt__id known);
 
-/* --- index.c --------------------------------------------------------------------------------------- */
+/* --- index.c -------------------------------------------------------------------------------------------- */
 
 /* The first byte of a key in a queue's index. */
 enum {
@@ -113,6 +197,7 @@ enum {
   HOLT__LAST_ERROR = 'e',
   HOLT__BY_ORIGIN = 'f',
   HOLT__BY_TENANT = 'g',
+  HOLT__BLOCKING = 'h',
   HOLT__BY_ID = 'i',
   HOLT__BY_LIMIT = 'l',
   HOLT__BY_TIME = 't'
@@ -132,13 +217,11 @@ void holt__index_failure(const struct holt_collections *c, struct holt_object *q
                          const struct holt__job *job, uint64_t revision);
 /* The number of the first dead letter in `queue` with this id; HOLT_JOB_NONE: none. */
 uint64_t holt__index_letter(const struct holt_object *queue, struct holt_buf id);
-/* The first item of the index from `key` on that begins with the first `shared` bytes of `key`, or NULL. */
-struct holt_item *holt__index_seek(const struct holt_object *queue, struct holt_buf key, size_t shared);
 /* An item of the queue was loaded from a snapshot: `side` as in struct holt__kind. */
 void holt__index_restored(struct holt_collections *c, struct holt_object *queue, int side,
                           const struct holt_item *item);
 
-/* --- flow.c ---------------------------------------------------------------------------------------- */
+/* --- flow.c --------------------------------------------------------------------------------------------- */
 
 /* Jobs may have become free for workers: the time without a worker begins anew. */
 void holt__flow_stir(const struct holt_collections *c, struct holt_object *queue);
@@ -150,15 +233,18 @@ void holt__flow_taken(const struct holt_collections *c, struct holt_object *queu
 void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue, const struct holt__job *job);
 void holt__flow_finished(const struct holt_collections *c, struct holt_object *queue);
 
-/* --- alarm.c --------------------------------------------------------------------------------------- */
+/* --- alarm.c -------------------------------------------------------------------------------------------- */
 
 /* A job begins (`step` 1) or ends (-1) to wait for its time of day. */
 void holt__alarm_count(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                        int step);
+/* The queue and the number of the first job whose time has come, by HOLT__BY_TIME or _LIMIT; NULL: none. */
+struct holt_object *holt__alarm_next(struct holt_collections *c, uint8_t order, uint64_t now_ms,
+                                     uint64_t *number);
 /* All jobs of the queue are about to be removed. */
 void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue);
 
-/* --- rate.c ---------------------------------------------------------------------------------------- */
+/* --- rate.c --------------------------------------------------------------------------------------------- */
 
 /* `last_us`: the state of one limit, 0 at first. `rate`: jobs in a thousand seconds, 0: no limit. */
 /* How long the next job must wait; 0: it may begin. */
@@ -168,7 +254,7 @@ uint64_t holt__rate_count(uint64_t last_us, uint64_t rate, uint64_t now_ms);
 /* From this time on the state is as good as 0, and need not be kept. */
 uint64_t holt__rate_idle_ms(uint64_t last_us, uint64_t rate);
 
-/* --- options.c ------------------------------------------------------------------------------------- */
+/* --- settings.c, options.c ------------------------------------------------------------------------------ */
 
 enum { HOLT__REF_PAUSE = 'o' }; /* the deadline that ends a pause */
 
@@ -187,6 +273,8 @@ bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64
 /* Begin or end a pause. `until_ms`: when it ends by itself; 0: never. */
 void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is_paused, uint64_t until_ms);
 uint64_t holt__queue_resumes_ms(const struct holt_object *queue); /* that time */
+/* Remove everything but the options and pauses, and answer. */
+void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, const struct holt__op *op);
 /* How many items of its sides outlast a clear. */
 uint64_t holt__queue_lasting(const struct holt_object *queue);
 /* What a HOLT_OP_CONFIGURE adds at most. `queue` may be NULL. */
@@ -200,12 +288,15 @@ void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue);
 /* Whether the arguments of a HOLT_OP_DECLARE or HOLT_OP_DECLARE_BACK are valid. */
 bool holt__declaration_is_fitting(const struct holt__op *op);
 extern const struct holt__op_type holt__op_declare, holt__op_declare_back;
-extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt__op_pause_for;
+extern const struct holt__op_type holt__op_configure, holt__op_pause_for;
 
-/* --- name.c, history.c, result.c, reply.c ---------------------------------------------- */
+/* --- name.c, history.c, result.c, reply.c --------------------------------------------------------------- */
 
-/* Write a number in at most 20 decimal digits; returns how many. */
-size_t holt__write_digits(uint8_t *out, uint64_t number);
+/* The id that its workers see. It is borrowed from the job, or from `digits`. */
+struct holt_buf holt__job_worker_id(const struct holt__job *job, uint8_t digits[HOLT__DIGITS_BYTES]);
+bool holt__job_was_reserved(const struct holt__job *job);
+/* The job's id or number may change now: workers go on seeing the present one. */
+void holt__job_pin_worker_id(const struct holt__run *run, struct holt__job *job);
 /* Whether a put with this id is a duplicate, of the job `*number`. */
 bool holt__id_is_duplicate(const struct holt_object *queue, uint8_t version, struct holt_buf id,
                            uint64_t *number);
@@ -220,16 +311,18 @@ void holt__history_begin(struct holt__run *run, struct holt__job *job);
 /* For how long the attempt under way has run; HOLT_JOB_NONE: the history has none. */
 uint64_t holt__history_running_ms(const struct holt__job *job, uint64_t now_ms);
 void holt__history_end(struct holt__run *run, struct holt__job *job, bool was_tried);
+void holt__history_add(struct holt__job *job, const struct holt_job_attempt *attempt, uint64_t now_ms);
 
 bool holt__result_is_kept(const struct holt_object *queue);
-/* The job is about to leave: send state, value and error of `result` as its reply, if it has one, and keep
- * them, if the queue keeps results. */
-void holt__result_report(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
-                         struct holt_job_result result);
+/* What a result adds to the state. */
+uint64_t holt__result_bytes(uint64_t id_bytes, uint64_t other_bytes);
+/* For end.c: keep state, value and error of `result`, if the queue keeps results. */
+void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                       struct holt_job_result result);
 /* The result without its value and with a short error, if the state has no room for all of it. */
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result);
-/* The reply alone. */
-void holt__reply_send(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job,
+/* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */
+void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result);
 /* Tell the watchers that a job has left. */
 void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number);
@@ -244,58 +337,154 @@ bool holt__result_read(const struct holt_item *item, uint64_t now_ms, struct hol
 void holt__result_restored(struct holt_collections *c, struct holt_object *queue,
                            const struct holt_item *item);
 
-extern const struct holt__op_type holt__op_finish, holt__op_fail, holt__op_progress, holt__op_snooze_at,
-    holt__op_snooze_within; /* work.c */
-extern const struct holt__op_type holt__op_recall, holt__op_keep, holt__op_reply_to;
+/* --- key.c ---------------------------------------------------------------------------------------------- */
 
-/* --- jobs.c -------------------------------------------------------------------------------------------- */
+/* The number of the job that may run; HOLT_JOB_NONE: the key has no job, or a hold. */
+uint64_t holt__key_owner(const struct holt_object *queue, struct holt_buf key);
+/* Whether a job of its key stands behind the number of `job`, which is not in the queue. */
+bool holt__key_has_job_after(const struct holt_object *queue, const struct holt__job *job);
+void holt__key_join(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+void holt__key_leave(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* No job of the key may run between these two. */
+void holt__key_hold(struct holt__run *run, struct holt_object *queue, struct holt_buf key, uint64_t number);
+void holt__key_release(struct holt__run *run, struct holt_object *queue, struct holt_buf key);
 
-enum { HOLT__DUE_JOB = 'j' }; /* the reference of a job's deadline begins with it; its number follows */
+/* --- id.c ----------------------------------------------------------------------------------------------- */
 
-/* The time by the cluster's clock in `delay_ms`; never 0. */
-uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms);
-/* Take the number for a new job. */
-uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue);
-/* The next job gets at least this number. */
-void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_t next);
-/* Add a new job, after the others of its key. */
-void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
-/* Store a job that is neither ready nor leased in the state that its key and its times allow. */
-void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
-/* The time of day that a job waits for has come. */
-void holt__job_ring(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
-/* Remove a job that has no deadline; the next one of its key may run. */
-void holt__job_finish(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* The same for a job that was taken for good: it counts in `head`. */
-void holt__job_consume(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* A lease has ended, and the job is not done: it comes again after `delay_ms`, or is a dead letter. */
-void holt__job_come_again(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
-                          bool was_tried, uint64_t delay_ms);
-/* Add or remove the deadline of a job's lease or delay, if its state has one. */
-void holt__job_arm(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job);
-void holt__job_disarm(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job);
-/* The queue of that name, if it is not `queue` itself; NULL: none. If no object has the name and `options` is
- * not NULL, the queue is created with these. */
-struct holt_object *holt__other_queue(struct holt__run *run, const struct holt_object *queue,
-                                      struct holt_buf name, const struct holt_buf *options);
 /* Remember an id for so long, and as long as its job exists. The id must have no deadline. */
 void holt__id_remember(struct holt__run *run, struct holt_object *queue, struct holt_buf id, uint64_t number,
                        uint64_t remember_ms);
 void holt__id_forget(struct holt__run *run, struct holt_object *queue, struct holt_buf id);
 /* Whether the job that the id names exists. */
 bool holt__id_has_job(const struct holt_object *queue, struct holt_buf id, struct holt__id known);
-/* Answer with eight bytes. */
-void holt__job_answer(struct holt__run *run, bool is_done, uint64_t number);
-/* The handlers of the kind. */
-void holt__job_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
-void holt__job_restored(struct holt_collections *c, struct holt_object *queue, int side,
-                        const struct holt_item *item);
-struct holt__weight holt__job_weigh(int side, const struct holt_item *item);
+void holt__id_due(struct holt__run *run, struct holt_object *queue, struct holt_buf id);
+void holt__id_restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item);
+/* The search of holt_queue_find. Close the job either way. */
+bool holt__job_find(const struct holt_object *queue, struct holt_buf id, uint64_t number,
+                    struct holt__job *job);
+
+/* --- store.c -------------------------------------------------------------------------------------------- */
+
+/* Write or remove the record of a job, once after it was loaded. Both keep the index up to date. */
+void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Put a ready job into the queue's tree. */
+void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Take a loaded ready job out of that tree, before its record is written or removed. */
+void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Take the number for a new job. */
+uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue);
+/* The next job gets at least this number. */
+void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_t next);
+/* The queue of that name, unless the name is `own`; NULL: none. If no object has the name and `options` is
+ * not NULL, the queue is created with these. */
+struct holt_object *holt__other_queue(struct holt__run *run, const char *own, struct holt_buf name,
+                                      const struct holt_buf *options);
+
+/* --- state.c -------------------------------------------------------------------------------------------- */
+
+enum holt__move {
+  HOLT__MOVE_ADMIT,
+  HOLT__MOVE_UNBLOCK,
+  HOLT__MOVE_WAKE,
+  HOLT__MOVE_WAKE_AGAIN, /* The delay that followed a lease is over. */
+  HOLT__MOVE_PROMOTE,
+  HOLT__MOVE_RESERVE,
+  HOLT__MOVE_EXTEND,
+  HOLT__MOVE_GIVE_BACK,
+  HOLT__MOVE_FAIL,
+};
+
+bool holt__job_can_move(const struct holt__job *job, enum holt__move name);
+/* Store a loaded job in its next state. The caller has set its other fields, and closes it. */
+void holt__job_move(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                    enum holt__move name);
+/* Add a new job, after the others of its key. */
+void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
+/* A job or a hold has left the key: move the next job, if it may run now. */
+void holt__job_unblock_next(struct holt__run *run, struct holt_object *queue, struct holt_buf key);
+/* Add the deadline that the job's state needs; remove the one that it has. */
+void holt__job_arm(struct holt_collections *c, struct holt_object *queue, struct holt__job *job);
+void holt__job_disarm(struct holt_collections *c, struct holt_object *queue, struct holt__job *job);
+/* The invariant of one job, in constant time. Returned: a static text that says what is wrong, or NULL. */
+const char *holt__job_fault(const struct holt_object *queue, const struct holt__job *job);
+
+/* --- hold.c --------------------------------------------------------------------------------------------- */
+
+struct holt__hold {
+  uint64_t number, fence, until_ms;
+  uint64_t revision; /* of the job's last record */
+  struct holt_buf key, tenant;
+};
+
+/* The hold borrows from the item. False: that is NULL, damaged, or something else. */
+bool holt__hold_read(const struct holt_item *item, struct holt__hold *hold);
+/* A job is ended by force. It leaves a hold if it blocks others. */
+void holt__hold_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* These end a hold, if there is one: by its deadline's reference, by its lease, or as unreserve.c names it.
+ */
+void holt__hold_end(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
+void holt__hold_release(struct holt__run *run, struct holt_object *queue, uint64_t number, uint64_t fence);
+void holt__hold_unreserve(struct holt__run *run, struct holt_object *queue, uint64_t revision,
+                          uint64_t until_ms);
+/* The queue was cleared: put back the holds of `side`, which is what sides[HOLT__MORE] was before. */
+void holt__holds_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side);
+void holt__hold_restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item);
+
+/* --- end.c ---------------------------------------------------------------------------------------------- */
+
+struct holt__end {
+  enum {
+    HOLT__END_ACK,
+    HOLT__END_POP,
+    HOLT__END_FAIL,  /* It has become a dead letter. */
+    HOLT__END_RETRY, /* A dead letter has gone back. */
+    HOLT__END_CANCEL,
+    HOLT__END_PURGE, /* By a clear, an import or a destroy. */
+  } how;
+  struct holt_buf value, error; /* borrowed */
+  const char *purged_queue;     /* borrowed: with HOLT__END_PURGE the name of the job's queue */
+};
+
+/* End a loaded job, which the caller closes. With HOLT__END_PURGE `queue` is NULL. */
+void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                   struct holt__end end);
+
+/* --- growth.c, purge.c, import.c, letter.c, work.c, expiry.c -------------------------------------------- */
+
+/* Shorten the error and the traceback of a job, while the state is over its quota. */
+void holt__growth_trim_failure(const struct holt_collections *c, struct holt__job *job);
+/* A job fails for the first time: raise the reserve above what that adds. */
+void holt__growth_note_first_failure(struct holt_collections *c);
+/* An import goes on: the replies that it holds back wait for at least so long. */
+void holt__purge_postpone(struct holt__run *run, const struct holt_object *queue, uint64_t delay_ms);
+/* An import has brought this job back, so its purge sends no reply. */
+void holt__purge_revoke(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job);
+/* Give the job of `op` what an earlier HOLT_OP_IDENTIFY has for it. False: there is nothing. */
+bool holt__import_identify(struct holt__run *run, const struct holt__op *op, struct holt__job *job);
+/* Add a job that was accepted before. It gets a new number if its own is taken, or is HOLT_JOB_NONE. */
+void holt__job_readmit(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                       bool is_retry);
+/* End a leased job as a dead letter. False: it has no dead letter queue, and nothing was done. */
+bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
+/* A lease has ended, and the job is not done: it comes again after `delay_ms`, or is a dead letter. */
+void holt__job_come_again(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                          bool was_tried, uint64_t delay_ms);
+
+/* The handlers and operations of the kind. */
+uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *op);
+void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record);
+void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
 
 extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserve, holt__op_ack,
-    holt__op_nack, holt__op_extend; /* work.c */
-extern const struct holt__op_type holt__op_pause, holt__op_retry, holt__op_cancel, holt__op_promote,
-    holt__op_put_back, holt__op_remember, holt__op_skip_to; /* steer.c */
-extern const struct holt__op_type holt__op_unreserve;       /* unreserve.c */
+    holt__op_nack, holt__op_extend, holt__op_finish, holt__op_fail, holt__op_progress, holt__op_snooze_at,
+    holt__op_snooze_within; /* work.c */
+extern const struct holt__op_type holt__op_identify, holt__op_put_back, holt__op_recall, holt__op_reply_to,
+    holt__op_remember, holt__op_skip_to;                                             /* import.c */
+extern const struct holt__op_type holt__op_pause, holt__op_cancel, holt__op_promote; /* steer.c */
+extern const struct holt__op_type holt__op_retry, holt__op_retry_one;                /* letter.c */
+extern const struct holt__op_type holt__op_clear_queue, holt__op_replace;            /* purge.c */
+extern const struct holt__op_type holt__op_keep;                                     /* result.c */
+extern const struct holt__op_type holt__op_unreserve;                                /* unreserve.c */
 
 #endif /* HOLT_JOBS_JOBS_IMPL_H */

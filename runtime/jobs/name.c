@@ -2,7 +2,10 @@
  *
  * A job without an id answers to the digits of its number. When those digits are also an id, the id wins,
  * and the other job gets an id of holt's own: "holt.job." and its number. That alias gives way to an id too:
- * then "+1", "+2" … follows. No put gets the number of which its id would be an alias. */
+ * then "+1", "+2" … follows. No put gets the number of which its id would be an alias.
+ *
+ * Workers use the id as an idempotency key. So from version 5 on a job that was ever reserved keeps what they
+ * have seen as its `worker_id`, when it has to answer to another id. */
 #include <string.h>
 
 #include "jobs/jobs_impl.h"
@@ -12,7 +15,7 @@ static const char PREFIX[] = "holt.job.";
 enum { DIGITS_MAX = 17 }; /* numbers have 56 bits */
 _Static_assert(sizeof PREFIX + 2 * (size_t)DIGITS_MAX < HOLT__ALIAS_BYTES, "an alias fits");
 
-size_t holt__write_digits(uint8_t *out, uint64_t number) {
+static size_t write_digits(uint8_t *out, uint64_t number) {
   size_t len = 1;
   for (uint64_t rest = number / 10; rest > 0; rest /= 10) len++;
   for (size_t i = len; i > 0; number /= 10) out[--i] = (uint8_t)('0' + number % 10);
@@ -38,6 +41,24 @@ static uint64_t number_in_alias(struct holt_buf id) {
   return number_in(holt_buf(id.data + at, (plus ? (size_t)(plus - id.data) : id.len) - at));
 }
 
+static struct holt_buf address_of(const struct holt__job *job, uint8_t digits[HOLT__DIGITS_BYTES]) {
+  return job->id.len > 0 ? job->id : holt_buf(digits, write_digits(digits, job->number));
+}
+
+struct holt_buf holt__job_worker_id(const struct holt__job *job, uint8_t digits[HOLT__DIGITS_BYTES]) {
+  return job->worker_id.len > 0 ? job->worker_id : address_of(job, digits);
+}
+
+bool holt__job_was_reserved(const struct holt__job *job) {
+  if (job->fence != 0 || job->attempts > 0) return true;
+  return job->position != 0 || job->error.len > 0; /* A retry resets the attempts. */
+}
+
+void holt__job_pin_worker_id(const struct holt__run *run, struct holt__job *job) {
+  if (run->c->version < 5 || job->from.len > 0) return;
+  if (job->id.len > 0 || job->number != HOLT_JOB_NONE) job->worker_id = holt__job_worker_id(job, job->digits);
+}
+
 static bool is_taken(const struct holt_object *queue, struct holt_buf id) {
   struct holt__id known;
   return holt__id_load(queue, id, &known) || holt__result_number(queue, id) != HOLT_JOB_NONE ||
@@ -48,12 +69,18 @@ static bool is_taken(const struct holt_object *queue, struct holt_buf id) {
 static void give_alias(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
   size_t len = sizeof PREFIX - 1;
   memcpy(job->alias, PREFIX, len);
-  len += holt__write_digits(job->alias + len, job->number);
+  len += write_digits(job->alias + len, job->number);
   job->alias[len] = '+';
   job->id = holt_buf(job->alias, len);
   for (uint64_t turn = 1; is_taken(queue, job->id); turn++)
-    job->id.len = len + 1 + holt__write_digits(job->alias + len + 1, turn);
+    job->id.len = len + 1 + write_digits(job->alias + len + 1, turn);
   if (job->from.len == 0) holt__id_remember(run, queue, job->id, job->number, 0);
+}
+
+static void rename_job(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  if (holt__job_was_reserved(job)) holt__job_pin_worker_id(run, job);
+  give_alias(run, queue, job);
+  holt__job_store(run, queue, job);
 }
 
 /* The job without an id that answers to `id` so far gets an alias. */
@@ -62,8 +89,7 @@ static void displace(struct holt__run *run, struct holt_object *queue, struct ho
   if (number >= queue->tail) return;
   struct holt__job other;
   if (holt__job_find(queue, holt_buf(NULL, 0), number, &other) && other.id.len == 0) {
-    give_alias(run, queue, &other);
-    holt__job_store(run, queue, &other);
+    rename_job(run, queue, &other);
   }
   holt__job_close(&other);
 }
@@ -84,21 +110,22 @@ void holt__id_claim(struct holt__run *run, struct holt_object *queue, struct hol
   if (!holt__id_load(queue, id, &known)) return;
   struct holt__job other;
   if (holt__job_find(queue, id, HOLT_JOB_NONE, &other) && other.number == known.number) {
-    give_alias(run, queue, &other);
-    holt__job_store(run, queue, &other);
+    rename_job(run, queue, &other);
   }
   holt__job_close(&other);
 }
 
 void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
   if (run->c->version < 4) return;
-  uint8_t digits[20];
+  uint8_t digits[HOLT__DIGITS_BYTES];
   if (job->id.len > 0) {
     holt__result_disown(run, queue, job->id);
     displace(run, queue, job->id);
   } else if (queue->sides[HOLT__IDS].count + queue->sides[HOLT__JOBS].count + queue->sides[HOLT__MORE].count >
                  0 &&
-             is_taken(queue, holt_buf(digits, holt__write_digits(digits, job->number)))) {
+             is_taken(queue, holt_buf(digits, write_digits(digits, job->number)))) {
     give_alias(run, queue, job);
   }
+  bool is_pinned = job->worker_id.len > 0 && job->from.len == 0;
+  if (is_pinned && holt__is_same(job->worker_id, address_of(job, digits))) job->worker_id.len = 0;
 }

@@ -1,10 +1,4 @@
-/* options.c - the stored options of a queue, and what holds all its jobs back: a pause, and the rate.
- *
- * sides[HOLT__MORE] has three items, which outlast a clear:
- *
- *   "o"   a number u64 for each enum holt_queue_option, HOLT_JOB_NONE if it is not stored; then `dead`
- *   "od"  from version 5 on: what scripts have declared (declared.h)
- *   "op"  when the pause ends u64
+/* options.c - storing the options of a queue, and what holds all its jobs back: a pause, and the rate.
  *
  * A reserve names the policy of its lease, so that the right to its dead letter queue can be checked. It also
  * names the stamp of the stored options from which its handle has made that policy. With another stamp it is
@@ -14,68 +8,14 @@
 #include <string.h>
 
 #include "jobs/declared_impl.h"
+#include "jobs/settings.h"
 #include "jobs/tenant.h"
 
-enum {
-  NUMBERS_BYTES = HOLT_OPTION_NUMBERS_BYTES,
-  PAUSED_MS = 1000,
-  BURST_US = 100000,
-  STAMP_MAX = INT32_MAX
-};
+enum { PAUSED_MS = 1000, BURST_US = 100000 };
 
-#define OPTIONS_KEY  holt_buf_text("o")
-#define DECLARED_KEY holt_buf_text("od")
-#define PAUSE_KEY    holt_buf_text("op")
-#define PAUSE_REF    holt_buf((const uint8_t[]){HOLT__REF_PAUSE}, 1)
-
-static struct holt_item *item_of(const struct holt_object *queue, struct holt_buf key) {
-  return holt_tree_get(&queue->sides[HOLT__MORE], key);
-}
+#define PAUSE_REF holt_buf((const uint8_t[]){HOLT__REF_PAUSE}, 1)
 
 /* --- Options ------------------------------------------------------------------------------------------- */
-
-void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out) {
-  const struct holt_item *item = item_of(queue, OPTIONS_KEY);
-  bool is_stored = item && item->value_len >= NUMBERS_BYTES;
-  const uint8_t *bytes = is_stored ? holt_item_value(item).data : NULL;
-  for (size_t i = 0; i < HOLT_OPTION_DEAD; i++)
-    out->numbers[i] = is_stored ? holt_get_u64(bytes + 8 * i) : HOLT_JOB_NONE;
-  out->dead =
-      is_stored ? holt_buf(bytes + NUMBERS_BYTES, item->value_len - NUMBERS_BYTES) : holt_buf(NULL, 0);
-  out->stamp = is_stored ? (uint32_t)(item->revision % STAMP_MAX) + 1 : 0;
-}
-
-static uint64_t number_or(const struct holt_queue_settings *stored, enum holt_queue_option option,
-                          uint64_t otherwise) {
-  return stored->numbers[option] != HOLT_JOB_NONE ? stored->numbers[option] : otherwise;
-}
-
-void holt__queue_options(const struct holt_object *queue, struct holt__queue_options *out) {
-  struct holt_queue_settings stored;
-  holt_queue_settings(queue, &stored);
-  *out = (struct holt__queue_options){.visibility_ms = number_or(&stored, HOLT_OPTION_VISIBILITY, 0),
-                                      .timeout_ms = number_or(&stored, HOLT_OPTION_TIMEOUT, 0),
-                                      .attempts = number_or(&stored, HOLT_OPTION_ATTEMPTS, 0),
-                                      .backoff_min_ms = number_or(&stored, HOLT_OPTION_BACKOFF_MIN, 0),
-                                      .backoff_max_ms = number_or(&stored, HOLT_OPTION_BACKOFF_MAX, 0),
-                                      .remember_ms = number_or(&stored, HOLT_OPTION_REMEMBER, 0),
-                                      .keep_ms = number_or(&stored, HOLT_OPTION_KEEP, 0),
-                                      .rate = number_or(&stored, HOLT_OPTION_RATE, 0),
-                                      .tenant_workers = number_or(&stored, HOLT_OPTION_TENANT_WORKERS, 0),
-                                      .tenant_rate = number_or(&stored, HOLT_OPTION_TENANT_RATE, 0),
-                                      .dead = stored.dead};
-}
-
-uint64_t holt__queue_remember_ms(const struct holt_object *queue, uint64_t asked_ms) {
-  if (asked_ms != HOLT_REMEMBER_USUAL_MS) return asked_ms;
-  struct holt_queue_settings stored;
-  holt_queue_settings(queue, &stored);
-  return number_or(&stored, HOLT_OPTION_REMEMBER, asked_ms);
-}
-
-uint64_t holt__options_added_bytes(const struct holt_object *queue, const struct holt__op *op) {
-  return op->texts[0].len + (queue && item_of(queue, OPTIONS_KEY) ? 0 : NUMBERS_BYTES);
-}
 
 /* Waiting workers ask again. Listeners hear nothing. */
 static void wake(struct holt__run *run, struct holt_object *queue) {
@@ -106,7 +46,7 @@ static void store(struct holt__run *run, struct holt_object *queue, const struct
   struct holt_writer out = {0};
   for (int i = 0; i < HOLT_OPTION_DEAD; i++) holt_write_u64(&out, settings->numbers[i]);
   if (settings->dead.len > 0) holt_write_bytes(&out, settings->dead.data, settings->dead.len);
-  put_item(run, queue, op, OPTIONS_KEY, holt_buf(out.data, out.len));
+  put_item(run, queue, op, HOLT__OPTIONS_KEY, holt_buf(out.data, out.len));
   holt_writer_free(&out);
   if (before.numbers[HOLT_OPTION_TENANT_WORKERS] != settings->numbers[HOLT_OPTION_TENANT_WORKERS] ||
       before.numbers[HOLT_OPTION_TENANT_RATE] != settings->numbers[HOLT_OPTION_TENANT_RATE])
@@ -117,7 +57,7 @@ static void store(struct holt__run *run, struct holt_object *queue, const struct
 
 static void load(const struct holt_object *queue, struct holt_queue_settings *settings,
                  struct holt__declared *declared) {
-  const struct holt_item *item = item_of(queue, DECLARED_KEY);
+  const struct holt_item *item = holt__settings_item(queue, HOLT__DECLARED_KEY);
   holt_queue_settings(queue, settings);
   holt__declared_read(declared, item ? holt_item_value(item) : holt_buf(NULL, 0), settings);
 }
@@ -134,8 +74,8 @@ static void configure(struct holt__run *run, struct holt_object *queue, const st
   bool is_changed = !are_same(&settings, &before);
   if (is_changed) {
     /* Without the record the new value would count as that of a script. */
-    if (run->c->version >= 5 && !item_of(queue, DECLARED_KEY))
-      put_item(run, queue, op, DECLARED_KEY, holt__declared_bytes(&declared));
+    if (run->c->version >= 5 && !holt__settings_item(queue, HOLT__DECLARED_KEY))
+      put_item(run, queue, op, HOLT__DECLARED_KEY, holt__declared_bytes(&declared));
     store(run, queue, op, &settings);
   }
   holt__run_answer(run, is_changed, NULL);
@@ -145,8 +85,8 @@ static void configure(struct holt__run *run, struct holt_object *queue, const st
 
 bool holt__declaration_is_fitting(const struct holt__op *op) {
   if (op->op == HOLT_OP_DECLARE_BACK) return op->texts[0].len == HOLT_DIGESTS_BYTES;
-  if (op->texts[0].len > UINT8_MAX || op->texts[1].len != NUMBERS_BYTES) return false;
-  for (size_t at = 0; at < NUMBERS_BYTES; at += 8) {
+  if (op->texts[0].len > UINT8_MAX || op->texts[1].len != HOLT_OPTION_NUMBERS_BYTES) return false;
+  for (size_t at = 0; at < HOLT_OPTION_NUMBERS_BYTES; at += 8) {
     uint64_t number = holt_get_u64(op->texts[1].data + at);
     if (number > HOLT__FAR_MS && number != HOLT_JOB_NONE) return false;
   }
@@ -161,7 +101,7 @@ static void declare(struct holt__run *run, struct holt_object *queue, const stru
   load(queue, &before, &declared);
   struct holt_queue_settings settings = before;
   bool is_news = holt__declared_add(&declared, &declaration, &settings);
-  if (is_news) put_item(run, queue, op, DECLARED_KEY, holt__declared_bytes(&declared));
+  if (is_news) put_item(run, queue, op, HOLT__DECLARED_KEY, holt__declared_bytes(&declared));
   if (!are_same(&settings, &before)) store(run, queue, op, &settings);
   holt__run_answer(run, is_news, NULL);
 }
@@ -171,7 +111,7 @@ static void declare_back(struct holt__run *run, struct holt_object *queue, const
   struct holt__declared declared;
   load(queue, &settings, &declared);
   holt__declared_import(&declared, op->texts[0]);
-  put_item(run, queue, op, DECLARED_KEY, holt__declared_bytes(&declared));
+  put_item(run, queue, op, HOLT__DECLARED_KEY, holt__declared_bytes(&declared));
   if (settings.stamp == 0) store(run, queue, op, &settings); /* An operator has removed all options. */
   holt__run_answer(run, true, NULL);
 }
@@ -187,31 +127,23 @@ struct holt_buf holt_queue_declared(const struct holt_object *queue) {
   struct holt_queue_settings settings;
   struct holt__declared declared;
   load(queue, &settings, &declared);
-  const struct holt_item *item = item_of(queue, DECLARED_KEY);
+  const struct holt_item *item = holt__settings_item(queue, HOLT__DECLARED_KEY);
   if (!item || !holt__declared_is_overridden(&declared, &settings)) return holt_buf(NULL, 0);
   return holt_buf(holt_item_value(item).data, HOLT_DIGESTS_BYTES);
 }
 
 /* --- Pauses -------------------------------------------------------------------------------------------- */
 
-static uint64_t time_of(const struct holt_item *pause) {
-  return pause && pause->value_len == 8 ? holt_get_u64(holt_item_value(pause).data) : 0;
-}
-
-uint64_t holt__queue_resumes_ms(const struct holt_object *queue) {
-  return time_of(item_of(queue, PAUSE_KEY));
-}
-
 void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is_paused, uint64_t until_ms) {
   uint64_t before_ms = holt__queue_resumes_ms(queue);
   if (before_ms != 0) {
     holt__due_remove(run->c, queue, before_ms, PAUSE_REF);
-    holt__run_side_take(run, queue, HOLT__MORE, PAUSE_KEY);
+    holt__run_side_take(run, queue, HOLT__MORE, HOLT__PAUSE_KEY);
   }
   if (until_ms != 0) {
     uint8_t bytes[8];
     holt_put_u64(bytes, until_ms);
-    holt__run_side_put(run, queue, HOLT__MORE, PAUSE_KEY, holt_buf(bytes, sizeof bytes));
+    holt__run_side_put(run, queue, HOLT__MORE, HOLT__PAUSE_KEY, holt_buf(bytes, sizeof bytes));
     holt__due_add(run->c, queue, until_ms, PAUSE_REF);
   }
   holt__run_open(run, queue);
@@ -230,7 +162,8 @@ static void pause_for(struct holt__run *run, struct holt_object *queue, const st
 
 void holt__options_restored(struct holt_collections *c, struct holt_object *queue,
                             const struct holt_item *item) {
-  if (item == item_of(queue, PAUSE_KEY)) holt__due_add(c, queue, time_of(item), PAUSE_REF);
+  if (item == holt__settings_item(queue, HOLT__PAUSE_KEY))
+    holt__due_add(c, queue, holt__queue_resumes_ms(queue), PAUSE_REF);
 }
 
 /* --- Reserving ----------------------------------------------------------------------------------------- */
@@ -266,10 +199,10 @@ bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64
     wait_ms = until_ms > now_ms && until_ms - now_ms < PAUSED_MS ? until_ms - now_ms : PAUSED_MS;
   } else if (has_job && run->c->version < 4) {
     wait_ms = hold_back_loosely_ms(run, queue, pace);
-  } else if (has_job && has_stamp && (pace >> 32 & STAMP_MAX) != stored.stamp) {
+  } else if (has_job && has_stamp && (pace >> 32 & HOLT__STAMP_MAX) != stored.stamp) {
     wait_ms = HOLT_JOB_NONE;
   } else if (has_job) {
-    wait_ms = hold_back_ms(run, queue, number_or(&stored, HOLT_OPTION_RATE, own_rate));
+    wait_ms = hold_back_ms(run, queue, holt__setting_or(&stored, HOLT_OPTION_RATE, own_rate));
   }
   if (has_job && wait_ms == 0) return true;
   holt__job_answer(run, false, wait_ms);
@@ -278,34 +211,27 @@ bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64
 
 /* --- Clearing ------------------------------------------------------------------------------------------ */
 
-uint64_t holt__queue_lasting(const struct holt_object *queue) {
-  return (uint64_t)(item_of(queue, OPTIONS_KEY) != NULL) + (item_of(queue, PAUSE_KEY) != NULL) +
-         (item_of(queue, DECLARED_KEY) != NULL) + queue->tallies[HOLT__PAUSED_TENANTS];
-}
-
 void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue) {
   if (run->c->on_change && queue->watchers > 0)
     run->c->on_change(run->c->arg, queue, HOLT_CHANGE_REVOKE, NULL, NULL, run->revision);
 }
 
-static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_item *options = item_of(queue, OPTIONS_KEY);
+void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_item *options = holt__settings_item(queue, HOLT__OPTIONS_KEY);
   uint64_t until_ms = holt__queue_resumes_ms(queue);
   if (options) holt_item_hold(options);
   struct holt_tree before = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__op_clear.run(run, queue, op);
   if (run->is_silent) holt__queue_tell_revoked(run, queue); /* Nobody has heard of the clear. */
-  const struct holt_item *declared = holt_tree_get(&before, DECLARED_KEY);
-  if (declared) holt__run_side_put(run, queue, HOLT__MORE, DECLARED_KEY, holt_item_value(declared));
+  const struct holt_item *declared = holt_tree_get(&before, HOLT__DECLARED_KEY);
+  if (declared) holt__run_side_put(run, queue, HOLT__MORE, HOLT__DECLARED_KEY, holt_item_value(declared));
   holt__tenants_keep_pauses(run, queue, &before);
   holt_tree_bury(&before, &run->c->grave);
-  if (options) holt__run_side_put(run, queue, HOLT__MORE, OPTIONS_KEY, holt_item_value(options));
+  if (options) holt__run_side_put(run, queue, HOLT__MORE, HOLT__OPTIONS_KEY, holt_item_value(options));
   if (until_ms != 0) holt__queue_pause(run, queue, true, until_ms);
   holt_item_drop(options);
 }
 
-const struct holt__op_type holt__op_clear_queue = {{.name = "clear", .op = HOLT_OP_CLEAR, .version = 1},
-                                                   clear};
 const struct holt__op_type holt__op_configure = {
     {.name = "configure", .op = HOLT_OP_CONFIGURE, .numbers = 2, .texts = 1, .version = 4}, configure};
 const struct holt__op_type holt__op_declare = {

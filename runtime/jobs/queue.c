@@ -1,4 +1,4 @@
-/* queue.c - the kind queue: push, pop and clear. Each item is a job; jobs_impl.h lists the files of jobs. */
+/* queue.c - the descriptor of the kind queue, with push and pop. jobs_impl.h lists the files of jobs. */
 #include <string.h>
 
 #include "jobs/tenant.h"
@@ -6,8 +6,14 @@
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
 
 static void push(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt__job job = {.number = holt__job_number(run, queue), .rank = HOLT__RANK, .body = op->value};
-  holt__job_admit(run, queue, &job);
+  struct holt__job job = {.rank = HOLT__RANK, .body = op->value};
+  if (holt__import_identify(run, op, &job)) {
+    holt__job_readmit(run, queue, &job, false);
+  } else {
+    job.number = holt__job_number(run, queue);
+    holt__job_admit(run, queue, &job);
+  }
+  run->added = job.number;
   holt__run_answer(run, true, NULL);
 }
 
@@ -19,9 +25,7 @@ static void pop(struct holt__run *run, struct holt_object *queue, const struct h
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   holt__flow_taken(run->c, queue, &job, HOLT_USE_ITEMS);
-  holt__flow_finished(run->c, queue);
-  holt__reply_send(run, queue, &job, (struct holt_job_result){.state = HOLT_JOB_DONE});
-  holt__job_consume(run, queue, &job);
+  holt__job_end(run, queue, &job, (struct holt__end){.how = HOLT__END_POP});
   holt__job_close(&job);
 }
 
@@ -55,6 +59,13 @@ static bool is_fitting(const struct holt__op *op) {
     return op->value.len <= HOLT_JOB_RESULT_MAX;
   case HOLT_OP_FAIL:
     return op->texts[2].len <= UINT8_MAX;
+  case HOLT_OP_REPLACE:
+    return op->numbers[0] <= HOLT__FAR_MS && op->numbers[1] < NUMBER_END;
+  case HOLT_OP_IDENTIFY:
+    if (op->numbers[2] >= NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
+    if (op->numbers[3] > HOLT__FAR_MS) return false;
+    return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
+  case HOLT_OP_RETRY_ONE:
   case HOLT_OP_REPLY_TO:
     return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
   case HOLT_OP_KEEP:
@@ -64,6 +75,30 @@ static bool is_fitting(const struct holt__op *op) {
   default:
     return true;
   }
+}
+
+static void restored(struct holt_collections *c, struct holt_object *queue, int side,
+                     const struct holt_item *item) {
+  struct holt__job job;
+  if (side == HOLT__JOBS && holt__job_read(item, &job)) holt__job_arm(c, queue, &job);
+  if (side == HOLT__IDS) holt__id_restored(c, queue, item);
+  if (side == HOLT__MORE) {
+    holt__result_restored(c, queue, item);
+    holt__options_restored(c, queue, item);
+    holt__tenant_restored(c, queue, item);
+    holt__hold_restored(c, queue, item);
+  }
+  holt__index_restored(c, queue, side, item);
+}
+
+/* Each job counts once: a ready one in the tree, one that has its id remembered with that id. */
+static struct holt__weight weigh(int side, const struct holt_item *item) {
+  struct holt__job job;
+  if (side != HOLT__JOBS || !holt__job_read(item, &job))
+    return (struct holt__weight){.size = side == HOLT__IDS};
+  return (struct holt__weight){.fence = job.fence,
+                               .needs_finalizing = job.reply.len > 0,
+                               .size = (job.state != HOLT_JOB_READY) - (job.id.len > 0 && job.from.len == 0)};
 }
 
 static const struct holt__op_type PUSH = {
@@ -102,14 +137,30 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_EXTEND] = &holt__op_extend,
             [HOLT_OP_PAUSE] = &holt__op_pause,
             [HOLT_OP_RETRY] = &holt__op_retry,
+            [HOLT_OP_RETRY_ONE] = &holt__op_retry_one,
+            [HOLT_OP_REPLACE] = &holt__op_replace,
+            [HOLT_OP_IDENTIFY] = &holt__op_identify,
             [HOLT_OP_CANCEL] = &holt__op_cancel,
             [HOLT_OP_PROMOTE] = &holt__op_promote,
             [HOLT_OP_PUT_BACK] = &holt__op_put_back,
             [HOLT_OP_REMEMBER] = &holt__op_remember,
             [HOLT_OP_SKIP_TO] = &holt__op_skip_to},
+    .records_work = {[HOLT_OP_ACK] = true,
+                     [HOLT_OP_NACK] = true,
+                     [HOLT_OP_EXTEND] = true,
+                     [HOLT_OP_FINISH] = true,
+                     [HOLT_OP_FAIL] = true,
+                     [HOLT_OP_PROGRESS] = true,
+                     [HOLT_OP_SNOOZE_AT] = true,
+                     [HOLT_OP_SNOOZE_WITHIN] = true},
+    .has_indexed_side = true,
+    .has_waiters = true,
+    .estimate = holt__growth_estimate,
+    .is_leased = holt__job_is_leased,
+    .finalize = holt__purge_finalize,
     .is_fitting = is_fitting,
-    .due = holt__job_due,
-    .restored = holt__job_restored,
+    .due = holt__queue_due,
+    .restored = restored,
     .emptying = holt__alarm_clear,
-    .weigh = holt__job_weigh,
+    .weigh = weigh,
 };

@@ -13,14 +13,17 @@
  * tenant, u8 + bytes; with HAS_HISTORY (version 4) the history, u16 + bytes; with HAS_REPLY (version 4) the
  * queue for its reply, u16 + bytes; then the body, unless the job is ready.
  *
+ * From version 5 on, WITH_IDENTITY may stand in place of the state. Then these precede the key: the state u8,
+ * position, origin u64, and the worker id, u16 + bytes.
+ *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
 
-#include "jobs/tenant.h"
+#include "jobs/jobs_impl.h"
 
 enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
 enum { STATE_BITS = 0x07 };
-enum { DELAYED_WITH_LIMIT = 7 }; /* stands in place of the state, from version 5 on */
+enum { WITH_IDENTITY = 6, DELAYED_WITH_LIMIT }; /* They stand in place of the state, from version 5 on. */
 enum { TEXTS = 6, ID_BYTES = 16 };
 enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
@@ -70,6 +73,15 @@ static inline bool read_text(const uint8_t **at, const uint8_t *end, struct holt
   return true;
 }
 
+static bool read_identity(const uint8_t **at, const uint8_t *end, struct holt__job *job) {
+  if (end - *at < HOLT__IDENTITY_BYTES) return false;
+  job->state = **at;
+  job->position = holt_get_u64(*at + 1);
+  job->origin = holt_get_u64(*at + 9);
+  *at += 17;
+  return read_text(at, end, &job->worker_id);
+}
+
 bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   const uint8_t *at = holt_item_value(record).data, *end = at + record->value_len;
   if (record->key_len != PLACE_BYTES || record->value_len < AT_SINCE) return false;
@@ -80,8 +92,6 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->record = job->ready = NULL;
   job->number = holt__position_of(record->bytes);
   job->state = at[AT_STATE] & STATE_BITS;
-  job->has_limit = job->state == DELAYED_WITH_LIMIT;
-  if (job->has_limit) job->state = HOLT_JOB_DELAYED;
   job->rank = at[AT_RANK];
   job->attempts = holt_get_u32(at + AT_ATTEMPTS);
   job->attempts_max = holt_get_u32(at + AT_ATTEMPTS_MAX);
@@ -95,6 +105,12 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->behind = is_requeued ? holt_get_u64(at + AT_BEHIND) : 0;
   job->requeued_at = is_requeued ? holt_get_u64(at + AT_REQUEUED_AT) : 0;
   at += head_bytes_of(at[AT_STATE]);
+  job->position = job->origin = 0;
+  job->worker_id = holt_buf(NULL, 0);
+  if (job->state == WITH_IDENTITY && !read_identity(&at, end, job)) return false;
+  job->has_limit = job->state == DELAYED_WITH_LIMIT;
+  if (job->has_limit) job->state = HOLT_JOB_DELAYED;
+  job->armed_ms = holt__job_deadline_ms(job);
   struct holt_buf *texts[TEXTS] = {&job->key, &job->id, &job->dead, &job->error, &job->traceback, &job->from};
   for (int i = 0; i < TEXTS; i++)
     if (!read_text(&at, end, texts[i])) return false;
@@ -228,27 +244,38 @@ static struct holt_item *find_ready(const struct holt_object *queue, uint64_t nu
   return NULL;
 }
 
-bool holt__job_find(const struct holt_object *queue, struct holt_buf id, uint64_t number,
-                    struct holt__job *job) {
-  struct holt__id known;
-  bool is_known = holt__id_load(queue, id, &known);
-  if (!is_known || !holt__id_has_job(queue, id, known)) known.number = holt__index_letter(queue, id);
-  bool is_by_id = is_known || known.number != HOLT_JOB_NONE;
-  if (is_by_id) number = known.number;
+bool holt__job_load_any(const struct holt_object *queue, uint64_t number, struct holt__job *job) {
   struct holt_item *ready = find_ready(queue, number);
-  if (ready)
-    holt__job_load_ready(queue, ready, job);
-  else if (!holt__job_load(queue, number, job))
-    return false;
-  return is_by_id || id.len == 0 || job->id.len == 0;
+  if (!ready) return holt__job_load(queue, number, job);
+  holt__job_load_ready(queue, ready, job);
+  return true;
+}
+
+bool holt__job_has_ready_after(const struct holt_object *queue, const struct holt__job *job) {
+  struct holt_cursor cursor;
+  seek(&cursor, &queue->tree, job->rank, job->number);
+  const struct holt_item *ready = holt_cursor_next(&cursor);
+  return ready && ready->bytes[0] == job->rank;
+}
+
+bool holt__job_load_leased(const struct holt_object *queue, uint64_t number, uint64_t fence,
+                           struct holt__job *job) {
+  return holt__job_load(queue, number, job) && job->state == HOLT_JOB_LEASED && job->fence == fence;
+}
+
+bool holt_queue_has_lease(const struct holt_object *queue, uint64_t number, uint64_t fence) {
+  if (!queue || queue->kind != HOLT_KIND_QUEUE) return false;
+  struct holt__job job;
+  bool is_leased = holt__job_load_leased(queue, number, fence, &job);
+  holt__job_close(&job);
+  return is_leased;
+}
+
+bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence) {
+  return number.len == 8 && holt_queue_has_lease(queue, holt_get_u64(number.data), fence);
 }
 
 /* --- Writing ------------------------------------------------------------------------------------------- */
-
-static void count_out(struct holt__run *run, struct holt_object *queue, const struct holt_item *record) {
-  struct holt__job stored;
-  if (record && holt__job_read(record, &stored)) holt__index_record(run->c, queue, &stored, -1);
-}
 
 uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text) {
   holt_put_u16(at, (uint16_t)text.len);
@@ -256,7 +283,14 @@ uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text) {
   return at + 2 + text.len;
 }
 
-static void write_record(struct holt_writer *out, const struct holt__job *job) {
+static uint8_t *put_identity(uint8_t *at, uint8_t state, const struct holt__job *job) {
+  at[0] = state;
+  holt_put_u64(at + 1, job->position);
+  holt_put_u64(at + 9, job->origin);
+  return holt__job_put_text(at + 17, job->worker_id);
+}
+
+void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
   bool is_requeued = job->requeued_at != 0, has_times = is_requeued || job->since_ms != 0 || job->at_ms != 0;
   uint8_t flags = (has_times ? HAS_TIMES : 0) | (is_requeued ? IS_REQUEUED : 0);
   struct holt_buf texts[TEXTS] = {job->key, job->id, job->dead, job->error, job->traceback, job->from};
@@ -275,9 +309,12 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
     flags |= HAS_REPLY;
     text_bytes += 2 + job->reply.len;
   }
+  bool has_identity = holt__job_has_identity(job);
+  if (has_identity) text_bytes += HOLT__IDENTITY_BYTES + job->worker_id.len;
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
   bool is_timed = job->state == HOLT_JOB_DELAYED && job->at_ms != 0;
-  at[AT_STATE] = (job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state) | flags;
+  uint8_t state = job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state;
+  at[AT_STATE] = (has_identity ? WITH_IDENTITY : state) | flags;
   at[AT_RANK] = job->rank;
   holt_put_u32(at + AT_ATTEMPTS, job->attempts);
   holt_put_u32(at + AT_ATTEMPTS_MAX, job->attempts_max);
@@ -295,6 +332,7 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
     holt_put_u64(at + AT_REQUEUED_AT, job->requeued_at);
   }
   at += head_bytes;
+  if (has_identity) at = put_identity(at, state, job);
   for (int i = 0; i < TEXTS; i++) at = holt__job_put_text(at, texts[i]);
   if (job->tenant.len > 0) {
     *at++ = (uint8_t)job->tenant.len;
@@ -303,41 +341,6 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
   if (job->history.len > 0) at = holt__job_put_text(at, job->history);
   if (job->reply.len > 0) at = holt__job_put_text(at, job->reply);
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
-}
-
-void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  HOLT_ASSERT(run->c->version >= 3 || (job->since_ms == 0 && job->at_ms == 0));
-  HOLT_ASSERT(job->requeued_at == 0 || job->state == HOLT_JOB_READY);
-  struct holt_writer out = {0};
-  uint8_t place[PLACE_BYTES];
-  holt__position_key(place, job->number);
-  write_record(&out, job);
-  count_out(run, queue, job->record);
-  holt__index_record(run->c, queue, job, 1);
-  holt__run_side_put(run, queue, HOLT__JOBS, holt_buf(place, sizeof place), holt_buf(out.data, out.len));
-  holt_writer_free(&out);
-  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, job);
-}
-
-void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (!job->record) return;
-  count_out(run, queue, job->record);
-  holt__run_side_take(run, queue, HOLT__JOBS, holt_item_key(job->record));
-  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, NULL);
-}
-
-void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  uint8_t room[REQUEUED_PLACE_BYTES];
-  struct holt_buf key = holt__job_ready_key(room, job);
-  if (run->c->version == 1) room[0] = 0;
-  if (job->tenant.len == 0) holt__turn_join(run, queue, job->tenant, key);
-  holt__run_put(run, queue, key, job->body);
-}
-
-void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  struct holt_buf key = holt_item_key(job->ready);
-  holt__run_take(run, queue, key, HOLT_CHANGE_REMOVE);
-  if (job->tenant.len == 0) holt__turn_leave(run, queue, job->tenant, key, job->state == HOLT_JOB_LEASED);
 }
 
 /* --- Ids ----------------------------------------------------------------------------------------------- */

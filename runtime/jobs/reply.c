@@ -40,32 +40,20 @@ static void pack_reply(struct holt_writer *out, const char *queue, const struct 
   holt_write_bytes(out, result->value.data, result->value.len);
 }
 
-void holt__reply_send(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job,
+void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result) {
   static const uint8_t CODECS[] = {HOLT_REPLY_KEY_CODEC, HOLT_REPLY_VALUE_CODEC};
   if (job->reply.len == 0) return;
   struct holt_buf options = holt_buf(CODECS, sizeof CODECS);
   struct holt_object *replies = holt__other_queue(run, queue, job->reply, &options);
   if (!replies) return;
-  uint8_t digits[20];
-  result.id = job->id.len > 0 ? job->id : holt_buf(digits, holt__write_digits(digits, job->number));
+  uint8_t digits[HOLT__DIGITS_BYTES];
+  result.id = holt__job_worker_id(job, digits);
   result = holt__result_trim(run->c, result);
   struct holt_writer body = {0};
-  pack_reply(&body, queue->name, &result);
+  pack_reply(&body, queue, &result);
   struct holt__job reply = {
       .number = holt__job_number(run, replies), .rank = HOLT__RANK, .body = holt_buf(body.data, body.len)};
   holt__job_admit(run, replies, &reply);
   holt_writer_free(&body);
 }
-
-static void reply_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt__job job;
-  bool is_done = holt__job_find(queue, holt_buf(NULL, 0), queue->tail - 1, &job) && run->was_done;
-  job.reply = op->texts[0];
-  if (is_done) holt__job_store(run, queue, &job);
-  holt__job_close(&job);
-  holt__run_answer(run, is_done, NULL);
-}
-
-const struct holt__op_type holt__op_reply_to = {
-    {.name = "reply_to", .op = HOLT_OP_REPLY_TO, .texts = 1, .version = 4}, reply_to};

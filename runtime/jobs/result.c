@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/utf8.h"
+#include "collections/estimate.h"
 #include "jobs/jobs_impl.h"
 
 enum { SIDE = HOLT__MORE, RESULTS = HOLT__REF_RESULT, BY_NUMBER = 'n', BY_ID = 'i' };
@@ -82,8 +83,10 @@ uint64_t holt__result_number(const struct holt_object *queue, struct holt_buf id
 bool holt_queue_result(const struct holt_object *queue, struct holt_buf id, uint64_t number, uint64_t now_ms,
                        struct holt_job_result *out) {
   if (holt__result_read(item_of(queue, holt__result_number(queue, id)), now_ms, out)) return true;
-  struct holt_job_info job;
-  if (holt_queue_find(queue, id, number, now_ms, &job)) {
+  struct holt__job job;
+  bool is_pending = holt__job_find(queue, id, number, &job);
+  holt__job_close(&job); /* The queue still holds its items. */
+  if (is_pending) {
     *out = (struct holt_job_result){.state = HOLT_JOB_PENDING, .number = job.number, .id = job.id};
     return true;
   }
@@ -133,8 +136,14 @@ static void store(struct holt__run *run, struct holt_object *queue, const struct
     holt__run_side_put(run, queue, SIDE, id_key(room, result->id), holt_buf(number, sizeof number));
 }
 
+/* The result, its deadline, and its id. */
+uint64_t holt__result_bytes(uint64_t id_bytes, uint64_t other_bytes) {
+  return 2 * HOLT__ITEM_BYTES + 48 + other_bytes + (id_bytes > 0 ? HOLT__ITEM_BYTES + 16 + 2 * id_bytes : 0);
+}
+
 static bool fits(const struct holt_collections *c, const struct holt_job_result *result) {
-  return holt__quota_fits_result(c, result->id.len, result->error.len + result->value.len);
+  return holt__quota_fits_half_reserve(
+      c, holt__result_bytes(result->id.len, result->error.len + result->value.len));
 }
 
 static uint64_t keep_ms(const struct holt_object *queue) {
@@ -155,9 +164,8 @@ struct holt_job_result holt__result_trim(const struct holt_collections *c, struc
   return result;
 }
 
-void holt__result_report(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
-                         struct holt_job_result result) {
-  holt__reply_send(run, queue, job, result);
+void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                       struct holt_job_result result) {
   result.left_ms = keep_ms(queue);
   if (result.left_ms == 0) return;
   result.number = job->number;

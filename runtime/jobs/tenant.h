@@ -2,27 +2,12 @@
 #ifndef HOLT_JOBS_TENANT_H
 #define HOLT_JOBS_TENANT_H
 
-#include <string.h>
-
 #include "jobs/jobs_impl.h"
 
 /* The first byte of a key in sides[HOLT__MORE], and of the deadline of that item. */
 enum { HOLT__TENANT_PAUSE = 'p', HOLT__TENANT = 't', HOLT__ROTATION = 'u' };
 /* Places in tallies: the ready jobs that the limits of their tenants hold back; the paused tenants. */
 enum { HOLT__HELD_BACK = HOLT_TALLIES - 2, HOLT__PAUSED_TENANTS };
-enum { HOLT__TENANT_KEY_HEAD = 2, HOLT__TENANT_KEY_MAX = HOLT__TENANT_KEY_HEAD + HOLT_JOB_TENANT_MAX + 255 };
-
-/* `first`, the tenant with its length u8 in front, and `rest`. */
-static inline struct holt_buf holt__tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], uint8_t first,
-                                               struct holt_buf tenant, struct holt_buf rest) {
-  size_t len = HOLT__TENANT_KEY_HEAD + tenant.len;
-  HOLT_ASSERT(tenant.len <= HOLT_JOB_TENANT_MAX && len + rest.len <= HOLT__TENANT_KEY_MAX);
-  out[0] = first;
-  out[1] = (uint8_t)tenant.len;
-  if (tenant.len > 0) memcpy(out + HOLT__TENANT_KEY_HEAD, tenant.data, tenant.len);
-  if (rest.len > 0) memcpy(out + len, rest.data, rest.len);
-  return holt_buf(out, len + rest.len);
-}
 
 /* --- turn.c ---------------------------------------------------------------------------------------- */
 
@@ -53,6 +38,9 @@ struct holt_item *holt__turn_next(const struct holt_object *queue);
  * for a job that leaves. The job is not in the queue's tree, unless it is ready in both. */
 void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const struct holt_item *before,
                        const struct holt__job *after);
+/* A hold takes a place in the tenant's limit of workers (`step` 1), or frees it (-1). */
+void holt__tenant_count_hold(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
+                             int step);
 /* The stored limits of tenants have changed. */
 void holt__tenants_review(struct holt__run *run, struct holt_object *queue);
 /* The queue was cleared: put back the pauses of `side`, which is what sides[HOLT__MORE] was before. */
@@ -67,6 +55,6 @@ void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue
                            const struct holt_item *item);
 
 extern const struct holt__op_type holt__op_pause_tenant;
-extern const struct holt__op_type holt__op_put_for, holt__op_put_back_for; /* work.c, steer.c */
+extern const struct holt__op_type holt__op_put_for, holt__op_put_back_for; /* work.c, import.c */
 
 #endif /* HOLT_JOBS_TENANT_H */

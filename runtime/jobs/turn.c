@@ -27,13 +27,6 @@ struct round {
 
 static const struct holt_buf PLAIN, NOTHING;
 
-static struct holt_item *seek(const struct holt_tree *tree, struct holt_buf key, size_t shared) {
-  struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, tree, key);
-  struct holt_item *item = holt_cursor_next(&cursor);
-  return item && item->key_len >= shared && memcmp(item->bytes, key.data, shared) == 0 ? item : NULL;
-}
-
 /* --- Rounds -------------------------------------------------------------------------------------------- */
 
 static bool round_load(const struct holt_object *queue, uint8_t rank, struct round *round) {
@@ -61,8 +54,8 @@ static void round_store(struct holt__run *run, struct holt_object *queue, uint8_
 }
 
 bool holt__turn_has_rounds(const struct holt_object *queue) {
-  return seek(&queue->sides[HOLT__MORE], holt_buf((uint8_t[]){HOLT__ROTATION, 0}, ROUND_KEY_BYTES), 1) !=
-         NULL;
+  return holt__seek(&queue->sides[HOLT__MORE], holt_buf((uint8_t[]){HOLT__ROTATION, 0}, ROUND_KEY_BYTES),
+                    1) != NULL;
 }
 
 void holt__turn_rotate(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
@@ -84,7 +77,7 @@ static const struct holt_item *first_listed(const struct holt_object *queue, str
                                             uint8_t rank) {
   uint8_t room[HOLT__TENANT_KEY_MAX];
   struct holt_buf key = holt__tenant_key(room, HOLT__TENANT, tenant, holt_buf((uint8_t[]){rank, 0}, 2));
-  return seek(&queue->sides[HOLT__MORE], key, key.len - 1);
+  return holt__seek(&queue->sides[HOLT__MORE], key, key.len - 1);
 }
 
 static void list(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
@@ -96,7 +89,7 @@ static void list(struct holt__run *run, struct holt_object *queue, struct holt_b
 
 /* List the first ready job of a rank from `key` on, if it is plain. `key` is not in the tree. */
 static bool list_if_plain(struct holt__run *run, struct holt_object *queue, struct holt_buf key) {
-  const struct holt_item *ready = seek(&queue->tree, key, 1);
+  const struct holt_item *ready = holt__seek(&queue->tree, key, 1);
   struct holt__job job;
   if (!ready || !holt__job_read_ready(&queue->sides[HOLT__JOBS], ready, &job) || job.tenant.len > 0)
     return false;
@@ -158,7 +151,7 @@ void holt__turn_leave(struct holt__run *run, struct holt_object *queue, struct h
 struct holt__turn holt__turn_of(const struct holt_object *queue, struct holt_buf tenant) {
   uint8_t room[HOLT__TENANT_KEY_MAX];
   struct holt_buf key = holt__tenant_key(room, HOLT__TENANT, tenant, holt_buf((uint8_t[]){0}, 1));
-  const struct holt_item *line = seek(&queue->sides[HOLT__MORE], key, key.len - 1);
+  const struct holt_item *line = holt__seek(&queue->sides[HOLT__MORE], key, key.len - 1);
   if (!line) return (struct holt__turn){0};
   HOLT_ASSERT(line->key_len == key.len);
   return (struct holt__turn){holt_get_u64(holt_item_value(line).data), line->bytes[key.len - 1]};
@@ -169,7 +162,8 @@ struct holt__turn holt__turn_of(const struct holt_object *queue, struct holt_buf
 /* NULL: all lines of the rank are out of the rotation. */
 static struct holt_item *next_of_rank(const struct holt_object *queue, uint8_t rank, uint64_t plain_turn) {
   uint8_t key[ROUND_KEY_BYTES + 1] = {HOLT__ROTATION, rank};
-  const struct holt_item *first = seek(&queue->sides[HOLT__MORE], holt_buf(key, sizeof key), ROUND_KEY_BYTES);
+  const struct holt_item *first =
+      holt__seek(&queue->sides[HOLT__MORE], holt_buf(key, sizeof key), ROUND_KEY_BYTES);
   if (first && plain_turn != 0 && plain_turn < holt__position_of(first->bytes + ROUND_KEY_BYTES))
     first = NULL;
   if (!first && plain_turn == 0) return NULL;
@@ -187,7 +181,11 @@ struct holt_item *holt__turn_next(const struct holt_object *queue) {
   for (struct round round; first && round_load(queue, first->bytes[0], &round);) {
     struct holt_item *next = next_of_rank(queue, first->bytes[0], round.plain_turn);
     if (next) return next;
-    first = seek(&queue->tree, holt_buf((uint8_t[]){(uint8_t)(first->bytes[0] + 1)}, 1), 0);
+    first = holt__seek(&queue->tree, holt_buf((uint8_t[]){(uint8_t)(first->bytes[0] + 1)}, 1), 0);
   }
   return first;
+}
+
+uint64_t holt_queue_available(const struct holt_object *queue) {
+  return queue->tree.count - queue->tallies[HOLT__HELD_BACK];
 }

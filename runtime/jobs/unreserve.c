@@ -22,6 +22,7 @@ static bool find(const struct holt_object *queue, uint64_t revision, uint64_t du
 static void unreserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!find(queue, op->numbers[0], op->numbers[1], &job)) {
+    holt__hold_unreserve(run, queue, op->numbers[0], op->numbers[1]);
     holt__run_answer(run, false, NULL);
     return;
   }

@@ -38,6 +38,8 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .holder = job->holder,
       .key = job->key,
       .id = job->id,
+      .worker_id = job->worker_id,
+      .origin_number = job->origin - 1,
       .tenant = job->tenant,
       .error = job->error,
       .traceback = job->traceback,

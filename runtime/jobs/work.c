@@ -36,6 +36,7 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
     holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
   holt__flow_put(queue);
   holt__job_admit(run, queue, &job);
+  run->added = job.number;
   answer_put(run, &job);
 }
 
@@ -46,7 +47,8 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, bool 
   bool has_tenant = knows_tenants && job->tenant.len > 0;
   uint8_t flags = (has_tenant ? HOLT_JOB_HAS_TENANT : 0) | (is_kept ? HOLT_JOB_IS_KEPT : 0);
   struct holt_writer out = {0};
-  struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
+  struct holt_buf id = job->worker_id.len > 0 ? job->worker_id : job->id;
+  struct holt_buf texts[] = {job->key, id, job->from, job->error, job->traceback};
   size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) len += 2 + texts[i].len;
   uint8_t *at = holt_writer_grow(&out, len);
@@ -76,8 +78,6 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
-  job.state = HOLT_JOB_LEASED;
-  job.requeued_at = 0;
   job.attempts++;
   job.fence = holt__fence_next(run);
   job.due_ms = holt__job_after(run, op->numbers[0]);
@@ -89,43 +89,35 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   holt__history_begin(run, &job);
   bool is_kept = job.reply.len > 0 || holt__result_is_kept(queue);
   answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, is_kept);
-  holt__job_withdraw(run, queue, &job);
-  holt__job_store(run, queue, &job);
-  holt__job_arm(run->c, queue, &job);
+  holt__job_move(run, queue, &job, HOLT__MOVE_RESERVE);
   holt__job_close(&job);
 }
 
-/* Load a job, and return whether it has the lease with this fence. Close it either way. */
-static bool load_leased(const struct holt_object *queue, uint64_t number, uint64_t fence,
-                        struct holt__job *job) {
-  return holt__job_load(queue, number, job) && job->state == HOLT_JOB_LEASED && job->fence == fence;
-}
-
-bool holt_queue_has_lease(const struct holt_object *queue, uint64_t number, uint64_t fence) {
-  uint8_t bytes[8];
-  holt_put_u64(bytes, number);
-  return holt__job_is_leased(queue, holt_buf(bytes, sizeof bytes), fence);
-}
-
-bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence) {
-  if (!queue || queue->kind != HOLT_KIND_QUEUE || number.len != 8) return false;
-  struct holt__job job;
-  bool is_leased = load_leased(queue, holt_get_u64(number.data), fence, &job);
-  holt__job_close(&job);
-  return is_leased;
-}
-
-/* The job that the operation names, if its lease is still valid; its deadline is removed. Otherwise answers
- * REFUSED. */
+/* Load the job that the operation names, if its lease is still valid, and answer. A worker that has lost its
+ * job shows by any operation but an extend that it has stopped. */
 static bool take_lease(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
                        struct holt__job *job) {
-  bool is_held = load_leased(queue, op->numbers[0], op->numbers[1], job);
-  if (is_held)
-    holt__job_disarm(run->c, queue, job);
-  else
-    holt__job_close(job);
-  holt__run_answer(run, is_held, NULL);
-  return is_held;
+  bool is_leased = holt__job_load_leased(queue, op->numbers[0], op->numbers[1], job);
+  holt__run_answer(run, is_leased, NULL);
+  if (is_leased) return true;
+  holt__job_close(job);
+  if (op->op != HOLT_OP_EXTEND) holt__hold_release(run, queue, op->numbers[0], op->numbers[1]);
+  return false;
+}
+
+void holt__job_come_again(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                          bool was_tried, uint64_t delay_ms) {
+  holt__job_disarm(run->c, queue, job);
+  holt__flow_ran(run->c, queue, job);
+  holt__history_end(run, job, was_tried);
+  if (was_tried) holt__index_failure(run->c, queue, job, run->revision);
+  if (was_tried && job->attempts == 1) holt__growth_note_first_failure(run->c);
+  bool was_last = was_tried && job->attempts_max > 0 && job->attempts >= job->attempts_max;
+  if (was_last && holt__letter_send(run, queue, job)) return;
+  job->due_ms = holt__job_after(run, delay_ms);
+  job->holder = 0;
+  if (run->c->version < 3) job->fence = 0; /* else it stays the newest fence of this job: fence.c */
+  holt__job_move(run, queue, job, was_tried ? HOLT__MOVE_FAIL : HOLT__MOVE_GIVE_BACK);
 }
 
 static void ack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -133,11 +125,9 @@ static void ack(struct holt__run *run, struct holt_object *queue, const struct h
   if (!take_lease(run, queue, op, &job)) return;
   if (job.fence > run->c->version_3_at) /* no lease follows this one, so the fence names the job */
     holt__grants_add(&run->c->fences.jobs, (struct holt__grant){job.fence, job.fence});
-  struct holt_job_result result = {.state = HOLT_JOB_DONE, .value = op->value, .error = op->texts[0]};
   holt__flow_ran(run->c, queue, &job);
-  holt__flow_finished(run->c, queue);
-  holt__result_report(run, queue, &job, result);
-  holt__job_consume(run, queue, &job);
+  holt__job_end(run, queue, &job,
+                (struct holt__end){.how = HOLT__END_ACK, .value = op->value, .error = op->texts[0]});
   holt__job_close(&job);
 }
 
@@ -158,6 +148,7 @@ static void nack(struct holt__run *run, struct holt_object *queue, const struct 
   } else {
     job.error = op->texts[0];
     job.traceback = op->texts[1];
+    holt__growth_trim_failure(run->c, &job);
   }
   holt__job_come_again(run, queue, &job, was_tried, delay_ms);
   holt__job_close(&job);
@@ -179,6 +170,7 @@ static void fail(struct holt__run *run, struct holt_object *queue, const struct 
   if (!take_lease(run, queue, op, &job)) return;
   job.error = op->texts[0];
   job.traceback = op->texts[1];
+  holt__growth_trim_failure(run->c, &job);
   job.attempts_max = job.attempts;
   if (job.dead.len == 0) job.dead = op->texts[2];
   holt__job_come_again(run, queue, &job, true, backoff_ms(&job));
@@ -189,14 +181,13 @@ static void extend(struct holt__run *run, struct holt_object *queue, const struc
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
   job.due_ms = holt__job_after(run, op->numbers[2]);
-  holt__job_store(run, queue, &job);
-  holt__job_arm(run->c, queue, &job);
+  holt__job_move(run, queue, &job, HOLT__MOVE_EXTEND);
   holt__job_close(&job);
 }
 
 static void progress(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
-  bool is_held = load_leased(queue, op->numbers[0], op->numbers[1], &job);
+  bool is_held = holt__job_load_leased(queue, op->numbers[0], op->numbers[1], &job);
   job.attempts = 1;
   job.error.len = job.traceback.len = 0;
   if (is_held) holt__job_store(run, queue, &job);

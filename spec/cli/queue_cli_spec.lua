@@ -123,7 +123,7 @@ describe("holt queue", function()
     assert.same({ 1, "", "holt: job '3' of queue 'mail' has no delay; it was ready [not_found]" }, { queue("promote", "mail", "3", at) })
     assert.equal("leased", json.decode((select(2, queue("cancel", "mail", "m2", "--json", at)))).state)
     assert.same({ 1, "", "holt: queue 'mail' has no job 'm2' [not_found]" }, { queue("cancel", "mail", "m2", at) })
-    assert.equal("ready", node:eval("return mail:get('m3').state"))
+    assert.equal("waiting", node:eval("return mail:get('m3').state")) -- The worker of m2 has not let go of the key.
     local status = nodes.holt("status", at)
     assert.equal(0, status:wait())
     assert.matches("\nqueue    mail: 3 ready, 1 dead.*; last error: no such street\n", status:output("stdout"))

@@ -65,11 +65,10 @@ describe("the reply of a job", function()
     assert.same({ a = "A", b = "B", c = "C", e = "E" }, got)
   end)
 
-  it("is sent once, and not for a duplicate, a clear or a destroy", function()
+  it("is sent once, and not for a duplicate", function()
     assert(queue:put("x", { id = "a", reply = replies }) and queue:put("y", { id = "b", delay = 500 }))
     assert.is_false(queue:put("y", { id = "b", reply = replies }))
     assert(queue:reserve():fail("no") and queue:retry({ id = "a" }) == 1 and queue:reserve():ack() and queue:cancel("b"))
-    assert(queue:put("x", { reply = replies }) and queue:clear() and queue:put("x", { reply = replies }) and queue:destroy())
     assert.same({ { queue = "q", id = "a", state = "failed", error = "no" } }, drain(replies))
   end)
 

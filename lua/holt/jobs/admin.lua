@@ -42,7 +42,7 @@ end
 ---@return holt.Error? err
 local function cancel_letter(node, holder, letter, deadline, keeps_id)
   local boxes, ops = { raw_box(node, holder, deadline) }, { 1, OP.cancel, false, false, { letter.number, "" } }
-  if letter.id and letter.from ~= holder and not keeps_id then
+  if lookup.given_id(letter) and letter.from ~= holder and not keeps_id then
     boxes[2], ops = raw_box(node, letter.from, deadline), lists.joined(ops, { 2, OP.remember, false, false, { 0, 0, letter.id } })
   end
   local ok, done = object.submit(node, deadline, false, boxes, {}, ops)
@@ -90,7 +90,7 @@ local function steer(node, name, op, id, timeout, keeps_id)
   return object.applied(shape, nil, ok, done)
 end
 
--- Move a letter from the queue `name` to its origin in one command, unless `name` has changed since `revision`.
+-- The retry of a cluster before version 5: cancel the letter and put a new job, unless `name` has changed since `revision`.
 ---@param node holt.Node
 ---@param name string
 ---@param revision integer
@@ -98,7 +98,7 @@ end
 ---@param deadline number
 ---@return integer|nil count
 ---@return holt.Error? err
-local function send_back(node, name, revision, letter, deadline)
+local function put_anew(node, name, revision, letter, deadline)
   local _ <close> = quota.use_reserve() -- to the quota, the move looks like a new job
   local boxes = { raw_box(node, name, deadline), raw_box(node, letter.from, deadline) }
   local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
@@ -112,6 +112,26 @@ local function send_back(node, name, revision, letter, deadline)
   local ok, done = object.submit(node, deadline, false, boxes, { 1, object.IF.unchanged, false, false, revision }, ops)
   return object.applied(function(_, is_moved)
     return is_moved and 1 or 0
+  end, nil, ok, done)
+end
+
+-- Move a letter from the queue `name` to its origin in one command. Gives 0 if the queue has changed since `revision`.
+---@param node holt.Node
+---@param name string
+---@param revision integer
+---@param letter holt.StoredJob
+---@param deadline number
+---@return integer|nil count
+---@return holt.Error? err
+local function send_back(node, name, revision, letter, deadline)
+  local conditions = { 1, object.IF.unchanged, false, false, revision }
+  local ops = { 1, OP.retry_one, false, false, { letter.number, letter.from } }
+  local ok, done = object.submit(node, deadline, false, { raw_box(node, name, deadline) }, conditions, ops)
+  if ok == nil and done.code == "wrong_version" then
+    return put_anew(node, name, revision, letter, deadline)
+  end
+  return object.applied(function(_, is_applied, results)
+    return is_applied and results[1] and 1 or 0
   end, nil, ok, done)
 end
 

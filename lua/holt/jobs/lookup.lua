@@ -88,6 +88,13 @@ function M.locate(node, name, id)
   return M.find_letter(node, name, id)
 end
 
+---The id under which the original queue knows a dead letter. The letter of a job without an id has none there.
+---@param letter holt.StoredJob
+---@return string|nil
+function M.given_id(letter)
+  return letter.id ~= letter.worker_id and letter.id or nil
+end
+
 ---@param ms? integer
 ---@return number? seconds
 function M.seconds(ms)
@@ -115,6 +122,8 @@ function M.info_of(job, name, holder, now)
     error = job.error,
     traceback = job.traceback,
     from = job.from,
+    origin_number = job.origin_number,
+    worker_id = job.worker_id ~= job.id and job.worker_id or nil,
     age = M.seconds(job.age_ms),
     delay = M.seconds(job.delay_ms),
     at = M.seconds(job.at_ms),

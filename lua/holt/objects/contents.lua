@@ -44,6 +44,8 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field error? string
 ---@field traceback? string
 ---@field from? string Of a dead letter: the queue that it was in.
+---@field origin_number? integer Of a dead letter: its number in that queue.
+---@field worker_id? string The id that its workers have seen, if `put` did not give it or another job has it now.
 ---@field history? holt.Attempt[]
 
 ---@class holt.ExportedResult
@@ -102,6 +104,7 @@ end
 ---@type table<string, holt.FieldRule>
 M.RULES = {
   number = whole(0, NUMBER_MAX),
+  origin_number = whole(0, NUMBER_MAX),
   next = whole(0, NUMBER_MAX),
   priority = whole(-100, 100),
   attempts = whole(0, 0xFFFFFFFF),
@@ -114,6 +117,7 @@ M.RULES = {
   state = text(16),
   key = text(1024, true),
   id = text(1024),
+  worker_id = text(1024),
   tenant = text(core.constants.limit.tenant),
   seconds = seconds("seconds"),
   error = text(65535),
@@ -155,7 +159,7 @@ end
 
 ---The fields of a job besides its body, in the order of an export.
 M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
-  "traceback" }
+  "traceback", "origin_number", "worker_id" }
 
 ---Seconds as milliseconds, rounded up unless the rest is an error of the float.
 ---@param value number|nil
@@ -231,6 +235,8 @@ function M.next_jobs(view, now)
       error = job.error,
       traceback = job.traceback,
       from = job.from,
+      origin_number = job.origin_number,
+      worker_id = job.worker_id,
       history = M.history_of(job, now),
     }
     local limit = seconds_of(job.limit_ms)
@@ -278,6 +284,14 @@ function M.each_entry(bytes, is_removed, now, f)
 end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
+
+---The arguments of the operation `identify`, by which the next job keeps its number and id. It needs version 5.
+---@param job holt.ExportedJob With a number.
+---@param hold_ms integer For how long the replies of the replaced jobs are held back from now on.
+---@return table arguments The second counts the jobs, which get consecutive numbers.
+function M.identify(job, hold_ms)
+  return { job.number, 1, job.origin_number or core.constants.job.none, hold_ms, job.worker_id or "" }
+end
 
 ---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
 ---@param job holt.ExportedJob
@@ -564,6 +578,25 @@ local function is_plain(job)
     or job.tenant or job.history or job.reply)
 end
 
+-- Have the next job of `list` keep its number. Consecutive numbers share one operation, so that many jobs fit into a command.
+---@param list table[]
+---@param job holt.ExportedJob
+---@param last? table What this function has returned for the previous job.
+---@return table|nil
+local function add_identity(list, job, last)
+  if not job.number then
+    return nil
+  end
+  local is_consecutive = last and job.number == last[1] + last[2]
+  local needs_own = job.origin_number or job.worker_id
+  if last and is_consecutive and not needs_own then
+    last[2] = last[2] + 1
+    return last
+  end
+  list[#list + 1] = { op = object.ops("queue").identify, args = M.identify(job, 0) }
+  return list[#list].args
+end
+
 ---The operations that replace a queue's content by an export.
 ---@param queue holt.Queue
 ---@param given table
@@ -571,7 +604,7 @@ end
 ---@return table[]
 function M.import_jobs(queue, given, version)
   local op = object.ops("queue")
-  local list = { { op = op.clear } }
+  local list = { version >= 5 and { op = op.replace, args = { 0, given.next or 0 } } or { op = op.clear } }
   if given.paused ~= nil then
     list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
   end
@@ -582,11 +615,15 @@ function M.import_jobs(queue, given, version)
     list[#list + 1] = { op = op.pause_tenant, args = { 1, M.ms(pause.seconds), pause.tenant } }
   end
   local jobs, expected = chosen_jobs(queue, given), 0
+  local identity
   for _, job in ipairs(jobs) do
+    if version >= 5 then
+      identity = add_identity(list, job, identity)
+    end
     local code, args = op.push, false ---@type integer, table|false
     if not is_plain(job) or (job.age and #jobs <= AGES_MAX) then
       code, args = M.put_back(job, version, clock.now(queue.node))
-    elseif job.number and job.number > expected and version >= 3 then
+    elseif not identity and (job.number or 0) > expected and version >= 3 then
       list[#list + 1] = { op = op.skip_to, args = { job.number } }
     end
     list[#list + 1], expected = { op = code, value = job.body, args = args, also = M.reply_back(job) }, (job.number or expected) + 1

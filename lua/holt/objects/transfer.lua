@@ -168,8 +168,15 @@ function builders.count(op, list, _, _, number)
   table.move({ 1, op.set, false, false, { number } }, 1, 5, #list + 1, list)
 end
 
-function builders.clear(op, list)
-  table.move({ 1, op.clear, false, false, false }, 1, 5, #list + 1, list)
+-- An import takes many commands. The jobs that it replaces send their replies when no job has come back for this time.
+local HOLD_REPLIES_MS = 10000
+
+function builders.clear(op, list, _, _, next_number)
+  if op.replace and list.version >= 5 then
+    table.move({ 1, op.replace, false, false, { HOLD_REPLIES_MS, next_number } }, 1, 5, #list + 1, list)
+  else
+    table.move({ 1, op.clear, false, false, false }, 1, 5, #list + 1, list)
+  end
 end
 
 function builders.pause(op, list, _, _, is_paused)
@@ -197,6 +204,9 @@ end
 
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
+  if job.number then
+    since(5, list, op.identify, false, false, contents.identify(job, HOLD_REPLIES_MS))
+  end
   local code, args = contents.put_back(job, list.version, list.now)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
   local reply = contents.reply_back(job)

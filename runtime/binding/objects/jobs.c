@@ -72,6 +72,8 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_text(L, "tenant", job->tenant);
   set_text(L, "reply", job->reply);
   set_text(L, "from", job->from);
+  set_text(L, "worker_id", job->worker_id);
+  if (job->origin_number != HOLT_JOB_NONE) set_integer(L, "origin_number", job->origin_number);
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);
   set_history(L, job);

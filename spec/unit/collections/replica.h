@@ -59,6 +59,15 @@ static inline uint64_t result_number(struct holt_result result, size_t place) {
   return holt_get_u64(result.value.data + 8 * place);
 }
 
+/* Fail unless every queue keeps its invariants. */
+static inline void replica_check(const struct replica *b) {
+  const struct holt_object *object;
+  for (size_t i = 0; (object = holt_collections_at(b->c, i)) != NULL; i++) {
+    const char *fault = object->kind == HOLT_KIND_QUEUE ? holt_queue_check(object) : NULL;
+    if (fault) fail_msg("queue '%s': %s", object->name, fault);
+  }
+}
+
 /* What another member makes of a snapshot. */
 static struct holt_collections *replica_copy(const struct holt_collections *c) {
   struct holt_frozen *frozen = holt_collections_freeze(c);

@@ -24,6 +24,7 @@ static const char *const IDS[] = {"", "", "", "", "", "x", "2", "5", "9", "20", 
 #define ONE_OF(all) holt_buf_text((all)[BELOW(sizeof(all) / sizeof(all)[0])])
 
 static void assert_same(const struct mix *m) {
+  replica_check(&m->loaded);
   assert_int_equal(holt_collections_hash(m->loaded.c), holt_collections_hash(m->replayed.c));
   assert_int_equal(holt_collections_bytes(m->loaded.c), holt_collections_bytes(m->replayed.c));
   assert_int_equal(holt_collections_due_ms(m->loaded.c), holt_collections_due_ms(m->replayed.c));

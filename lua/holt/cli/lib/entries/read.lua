@@ -40,7 +40,8 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* tenant* reply* remember delay at number state attempts age from* error* traceback* history",
+  job = "item* priority key* group* id* tenant* reply* remember delay at number state attempts age from* error* traceback* history"
+    .. " origin_number worker_id*",
   result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
   pause = "paused_tenant* seconds",
@@ -180,7 +181,7 @@ function Reader:head(line)
       self.warn(("queue '%s' begins a second time, which replaces the jobs of the first"):format(name))
     end
     local is_paused, next = switch(line, "paused"), option(line, "next")
-    items = { pack("clear"), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
+    items = { pack("clear", nil, nil, next), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
     local more = { settings = line.settings, resumes_in = line.resumes_in, declared = line.declared }
     if type(more.settings) == "table" and has(line, "dead") then -- a name that is not UTF-8
       more.settings.dead = bytes(line, "dead", field.RAW)

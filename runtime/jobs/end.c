@@ -1,0 +1,75 @@
+/* end.c - the end of a job in its queue. No other file keeps its result, sends its reply, or frees its key,
+ * id and tenant.
+ *
+ * A clear, an import and a destroy drop the trees of a queue in constant time, with all keys, ids, tenants
+ * and results. A job that owes a reply comes here afterwards, from collections/finalizer.c. */
+#include "jobs/jobs_impl.h"
+
+enum { ANY_STATE = HOLT__WAITING | HOLT__DELAYED | HOLT__READY | HOLT__LEASED };
+
+static const struct ending {
+  const char *error;             /* NULL: the caller gives it. */
+  enum holt_job_outcome outcome; /* HOLT_JOB_PENDING: there is nothing to report. */
+  uint8_t from;                  /* A set of states. */
+  uint8_t result_version;        /* The result is kept from this version on. */
+  bool moves_on;                 /* The job lives on in another queue. */
+  bool is_forced;                /* Its id is free at once, and its worker may still be at work. */
+} ENDINGS[] = {
+    [HOLT__END_ACK] = {.from = HOLT__LEASED, .outcome = HOLT_JOB_DONE},
+    [HOLT__END_POP] = {.from = HOLT__READY, .outcome = HOLT_JOB_DONE, .result_version = 5},
+    [HOLT__END_FAIL] = {.from = HOLT__LEASED, .outcome = HOLT_JOB_FAILED, .moves_on = true},
+    [HOLT__END_RETRY] = {.from = HOLT__READY, .outcome = HOLT_JOB_PENDING, .moves_on = true},
+    [HOLT__END_CANCEL] = {.from = ANY_STATE,
+                          .outcome = HOLT_JOB_FAILED,
+                          .error = "it was canceled",
+                          .is_forced = true},
+    [HOLT__END_PURGE] = {.from = ANY_STATE, .outcome = HOLT_JOB_FAILED, .error = "it was purged"},
+};
+
+/* An id that is remembered for a time outlasts its job, unless the end is forced. */
+static void free_id(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                    bool is_forced) {
+  struct holt__id known;
+  if (!holt__id_load(queue, job->id, &known) || known.number != job->number) return;
+  if (is_forced || known.until_ms == 0) holt__id_forget(run, queue, job->id);
+}
+
+static void remove_job(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  if (job->ready) holt__job_withdraw(run, queue, job);
+  holt__job_erase(run, queue, job);
+  holt__index_age(queue, job->since_ms, -1);
+  holt__result_tell(run, queue, job->number);
+  free_id(run, queue, job, false);
+  if (!holt__job_is_ordered(job)) return;
+  holt__key_leave(run, queue, job);
+  holt__job_unblock_next(run, queue, job->key);
+}
+
+/* The order of the steps is part of the log's meaning: near the quota it decides whether a result fits. */
+void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                   struct holt__end end) {
+  const struct ending *ending = &ENDINGS[end.how];
+  HOLT_ASSERT(holt__job_is_in(job, ending->from));
+  HOLT_ASSERT((queue == NULL) == (end.how == HOLT__END_PURGE));
+  struct holt_job_result result = {.state = ending->outcome, .value = end.value, .error = end.error};
+  if (ending->error) result.error = holt_buf_text(ending->error);
+  bool has_outcome = ending->outcome != HOLT_JOB_PENDING;
+  if (queue) {
+    holt__job_disarm(run->c, queue, job);
+    if (ending->is_forced) free_id(run, queue, job, true);
+  }
+  if (has_outcome) holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result);
+  if (!queue) return;
+  if (has_outcome && run->c->version >= ending->result_version) holt__result_keep(run, queue, job, result);
+  if (ending->outcome == HOLT_JOB_DONE) holt__flow_finished(run->c, queue);
+  if (!ending->moves_on) {
+    holt__run_open(run, queue);
+    queue->head++;
+    holt__run_shut(run, queue);
+  }
+  if (ending->is_forced && job->state == HOLT_JOB_LEASED) {
+    holt__queue_tell_revoked(run, queue);
+    holt__hold_begin(run, queue, job);
+  }
+  remove_job(run, queue, job);
+}

@@ -1,0 +1,101 @@
+/* growth.c - what the operations of a queue add to the state, for the quota.
+ *
+ * The operations of workers on their jobs (reserve, ack, nack, extend) and retries count as adding nothing.
+ * All members must use the same numbers and rules: a change needs a new version of the cluster. */
+#include "collections/estimate.h"
+#include "jobs/tenant.h"
+
+enum {
+  JOB_KEY_BYTES = 16,
+  RECORD_BYTES = 96,     /* of a job, with its key and without its texts */
+  ERROR_BYTES_MAX = 200, /* of a failed job, while the state is over its quota */
+  FAILURE_BYTES = 4 * HOLT__ITEM_BYTES + RECORD_BYTES + ERROR_BYTES_MAX, /* the most that a failure adds */
+};
+
+static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
+  struct holt_buf key = op->texts[0], id = op->texts[1];
+  uint64_t known;
+  bool is_back = op->op == HOLT_OP_PUT_BACK || op->op == HOLT_OP_PUT_BACK_FOR;
+  if (!is_back && target->object && holt__id_is_duplicate(target->object, e->version, id, &known)) return 0;
+  target->has_puts = e->is_put = true;
+  uint64_t bytes = HOLT__ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
+  for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
+  bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
+  if (!is_plain) bytes += 2 * HOLT__ITEM_BYTES + RECORD_BYTES + text_bytes;
+  if (key.len > 0) bytes += HOLT__ITEM_BYTES + key.len + 9;
+  if (id.len > 0) bytes += 2 * (HOLT__ITEM_BYTES + id.len + 16);
+  return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], HOLT__ITEM_BYTES);
+}
+
+static void ack(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
+  uint8_t number[8];
+  holt_put_u64(number, op->numbers[0]);
+  struct holt_buf name = holt_buf(number, sizeof number);
+  if (!holt__job_is_leased(target->object, name, op->numbers[1]) || !holt__estimate_is_first(e, op, name))
+    return;
+  struct holt__job job;
+  holt__job_load(target->object, op->numbers[0], &job);
+  target->freed += holt__item_bytes(job.record);
+  holt__job_close(&job);
+  e->has_ack = true;
+}
+
+uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *op) {
+  struct holt__target *target = &e->targets[op->object];
+  switch (op->op) {
+  case HOLT_OP_PUSH:
+  case HOLT_OP_PUT:
+  case HOLT_OP_PUT_AT:
+  case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_BACK_FOR:
+    return put_job(e, target, op);
+  case HOLT_OP_REPLY_TO: /* the job may have had no record */
+    return e->follows_put ? 2 * HOLT__ITEM_BYTES + RECORD_BYTES + op->texts[0].len : 0;
+  case HOLT_OP_REMEMBER:
+    return 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 32);
+  case HOLT_OP_CONFIGURE:
+  case HOLT_OP_DECLARE:
+  case HOLT_OP_DECLARE_BACK:
+    return holt__options_added_bytes(target->object, op);
+  case HOLT_OP_PAUSE_TENANT:
+    return op->numbers[0] != 0 ? 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 10) : 0;
+  case HOLT_OP_POP:
+    target->pops += !target->has_puts;
+    return 0;
+  case HOLT_OP_KEEP:
+    return holt__result_bytes(op->texts[0].len, op->texts[1].len + op->value.len);
+  case HOLT_OP_RECALL:
+    return 19 + op->texts[0].len + op->texts[1].len + op->texts[2].len;
+  case HOLT_OP_ACK:
+  case HOLT_OP_FINISH:
+    ack(e, target, op);
+    return 0;
+  case HOLT_OP_IDENTIFY:
+    if (op->numbers[2] == HOLT_JOB_NONE && op->texts[0].len == 0) return 0;
+    return HOLT__IDENTITY_BYTES + op->texts[0].len;
+  case HOLT_OP_CLEAR:
+  case HOLT_OP_REPLACE:
+  case HOLT_OP_DESTROY:
+    holt__estimate_empty(e, op);
+    return 0;
+  default:
+    return 0;
+  }
+}
+
+/* Failures must not fill the memory: a traceback can be a hundred times the size of its job. */
+void holt__growth_trim_failure(const struct holt_collections *c, struct holt__job *job) {
+  if (!holt__quota_is_exceeded(c)) return;
+  struct holt_buf *error = &job->error;
+  job->traceback.len = 0;
+  if (error->len <= ERROR_BYTES_MAX) return;
+  error->len = ERROR_BYTES_MAX;
+  while (error->len > 1 && (error->data[error->len] & 0xc0) == 0x80) error->len--; /* a whole character */
+}
+
+/* A job that has failed keeps a record. In a backlog of small jobs these would use up the reserve, and no
+ * worker could finish one. Later failures do not count: they would raise the reserve without end. */
+void holt__growth_note_first_failure(struct holt_collections *c) {
+  holt__quota_raise_reserve(c, FAILURE_BYTES + (c->version >= 4 ? HOLT__REQUEUED_BYTES : 0));
+}

@@ -1,0 +1,183 @@
+/* import.c - jobs that come back into a queue: the operations of an import, and the way in for a retry.
+ *
+ * Such a job goes behind those that are there. From version 5 on it keeps its number all the same: a fresh
+ * number then serves as its position in the queue and among the jobs of its key. */
+#include "jobs/tenant.h"
+
+/* Another job can have the number after a destroy or an import. */
+static bool is_free(const struct holt_object *queue, uint64_t number) {
+  if (number >= queue->tail) return number != HOLT_JOB_NONE;
+  struct holt_job_result result;
+  if (!holt_queue_result(queue, holt_buf(NULL, 0), number, 0, &result)) return true;
+  return result.state == HOLT_JOB_FAILED;
+}
+
+static bool would_overtake(const struct holt_object *queue, const struct holt__job *job) {
+  if (holt__job_is_ordered(job) && holt__key_has_job_after(queue, job)) return true;
+  return holt__job_has_ready_after(queue, job);
+}
+
+static void keep_number(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                        bool is_retry) {
+  holt__job_skip_to(run, queue, job->number + 1);
+  holt__result_forget(run, queue, job->number);
+  if (is_retry || would_overtake(queue, job)) {
+    job->position = holt__job_number(run, queue);
+  } else if (queue->head > 0) { /* The number was counted as gone. */
+    holt__run_open(run, queue);
+    queue->head--;
+    holt__run_shut(run, queue);
+  }
+}
+
+/* The id names the job as long as it exists, and keeps the time it has. From version 4 on, another job that
+ * has the id keeps it. */
+static void reclaim_id(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  if (job->id.len == 0 || job->from.len > 0) return;
+  struct holt__id known;
+  bool is_taken = holt__id_load(queue, job->id, &known) && holt__id_has_job(queue, job->id, known);
+  if (is_taken && run->c->version >= 4) {
+    job->id.len = 0;
+    return;
+  }
+  known.number = job->number;
+  holt__id_store(run, queue, job->id, known);
+}
+
+void holt__job_readmit(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
+                       bool is_retry) {
+  if (is_retry || holt__job_was_reserved(job)) holt__job_pin_worker_id(run, job);
+  if (is_free(queue, job->number))
+    keep_number(run, queue, job, is_retry);
+  else
+    job->number = holt__job_number(run, queue);
+  reclaim_id(run, queue, job);
+  holt__job_admit(run, queue, job);
+}
+
+/* --- Operations ----------------------------------------------------------------------------------------- */
+
+enum { NUMBER, COUNT, ORIGIN, DELAY_MS }; /* The numbers of HOLT_OP_IDENTIFY. */
+
+static void identify(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  run->prefix = *op;
+  holt__purge_postpone(run, queue, op->numbers[DELAY_MS]);
+  holt__run_answer(run, true, NULL);
+}
+
+bool holt__import_identify(struct holt__run *run, const struct holt__op *op, struct holt__job *job) {
+  struct holt__op *identity = &run->prefix;
+  if (identity->op != HOLT_OP_IDENTIFY) return false;
+  if (identity->object != op->object || identity->numbers[COUNT] == 0) return false;
+  job->number = identity->numbers[NUMBER]++;
+  job->origin = identity->numbers[ORIGIN] + 1;
+  job->worker_id = identity->texts[0];
+  identity->numbers[COUNT]--;
+  identity->numbers[ORIGIN] = HOLT_JOB_NONE; /* These two belong to the first job. */
+  identity->texts[0].len = 0;
+  return true;
+}
+
+static void put_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  uint64_t delay_ms = op->numbers[3], age_ms = op->numbers[5];
+  struct holt__job job = {.number = HOLT_JOB_NONE,
+                          .rank = holt__rank_of((int64_t)op->numbers[1]),
+                          .attempts = (uint32_t)op->numbers[2],
+                          .due_ms = delay_ms > 0 ? holt__job_after(run, delay_ms) : 0,
+                          .at_ms = op->numbers[4],
+                          .key = op->texts[0],
+                          .id = op->texts[1],
+                          .error = op->texts[2],
+                          .traceback = op->texts[3],
+                          .from = op->texts[4],
+                          .tenant = op->texts[5],
+                          .body = op->value};
+  if (age_ms > 0 && age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - age_ms;
+  if (!holt__import_identify(run, op, &job)) holt__job_skip_to(run, queue, op->numbers[0]);
+  holt__job_readmit(run, queue, &job, false);
+  run->added = job.number;
+  /* A retried letter has no attempts, and its error may be older than the queue's last. */
+  if (job.error.len > 0) holt__index_error(queue, &job, job.attempts > 0 ? run->revision : 0);
+  holt__job_answer(run, true, job.number);
+}
+
+/* Load the job that the previous operation has added. Close it either way. */
+static bool load_added(const struct holt__run *run, const struct holt_object *queue, struct holt__job *job) {
+  uint64_t number = run->c->version >= 5 ? run->added : queue->tail - 1;
+  return holt__job_load_any(queue, number, job) && run->was_done;
+}
+
+static void recall(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  bool is_done = load_added(run, queue, &job) && job.state != HOLT_JOB_LEASED;
+  if (is_done) {
+    struct holt_job_attempt attempt = {.ago_ms = op->numbers[0],
+                                       .duration_ms = op->numbers[1],
+                                       .node = op->texts[0],
+                                       .worker = op->texts[1],
+                                       .error = op->texts[2]};
+    holt__history_add(&job, &attempt, run->c->now_ms);
+    holt__job_store(run, queue, &job);
+  }
+  holt__job_close(&job);
+  holt__run_answer(run, is_done, NULL);
+}
+
+/* It also follows an ordinary put. */
+static void reply_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  bool is_done = load_added(run, queue, &job);
+  if (is_done) {
+    job.reply = op->texts[0];
+    holt__job_store(run, queue, &job);
+    if (run->prefix.op == HOLT_OP_IDENTIFY) holt__purge_revoke(run, queue, &job);
+  }
+  holt__job_close(&job);
+  holt__run_answer(run, is_done, NULL);
+}
+
+/* An id whose job is in the queue goes on naming that job. */
+static void remember(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_buf id = op->texts[0];
+  struct holt__id known;
+  bool has_job = holt__id_load(queue, id, &known) && holt__id_has_job(queue, id, known);
+  bool is_done = id.len > 0 && op->numbers[1] > 0;
+  if (!is_done && !has_job && run->was_done && run->c->version >= 4) holt__id_forget(run, queue, id);
+  if (is_done) {
+    holt__id_forget(run, queue, id);
+    holt__id_remember(run, queue, id, has_job ? known.number : op->numbers[0], op->numbers[1]);
+  }
+  holt__run_answer(run, is_done, NULL);
+}
+
+static void skip_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  holt__job_skip_to(run, queue, op->numbers[0]);
+  holt__run_answer(run, true, NULL);
+}
+
+const struct holt__op_type holt__op_put_back = {{.name = "put_back",
+                                                 .op = HOLT_OP_PUT_BACK,
+                                                 .fields = HOLT_HAS_VALUE,
+                                                 .numbers = 6,
+                                                 .texts = 5,
+                                                 .version = 3,
+                                                 .result = HOLT_RESULT_BYTES},
+                                                put_back};
+const struct holt__op_type holt__op_put_back_for = {{.name = "put_back_for",
+                                                     .op = HOLT_OP_PUT_BACK_FOR,
+                                                     .fields = HOLT_HAS_VALUE,
+                                                     .numbers = 6,
+                                                     .texts = 6,
+                                                     .version = 4,
+                                                     .result = HOLT_RESULT_BYTES},
+                                                    put_back};
+const struct holt__op_type holt__op_remember = {
+    {.name = "remember", .op = HOLT_OP_REMEMBER, .numbers = 2, .texts = 1, .version = 3}, remember};
+const struct holt__op_type holt__op_skip_to = {
+    {.name = "skip_to", .op = HOLT_OP_SKIP_TO, .numbers = 1, .version = 3}, skip_to};
+const struct holt__op_type holt__op_reply_to = {
+    {.name = "reply_to", .op = HOLT_OP_REPLY_TO, .texts = 1, .version = 4}, reply_to};
+const struct holt__op_type holt__op_recall = {
+    {.name = "recall", .op = HOLT_OP_RECALL, .numbers = 2, .texts = 3, .version = 4}, recall};
+const struct holt__op_type holt__op_identify = {
+    {.name = "identify", .op = HOLT_OP_IDENTIFY, .numbers = 4, .texts = 1, .version = 5}, identify};

@@ -1,0 +1,92 @@
+/* letter.c - dead letters: a job moves to another queue after its last attempt, and back by a retry.
+ *
+ * A letter is an ordinary job of that queue, with a number there, but is not ordered by its key. It names its
+ * original queue in `from`. From version 5 on it also carries the job's number, and has an id even if the job
+ * had none: then its `worker_id` equals its `id`. */
+#include "jobs/jobs_impl.h"
+
+/* The letter borrows `digits`. */
+static void note_origin(struct holt__job *letter, const struct holt__job *job,
+                        uint8_t digits[HOLT__DIGITS_BYTES]) {
+  letter->origin = job->number + 1;
+  if (job->id.len == 0) letter->id = letter->worker_id = holt__job_worker_id(job, digits);
+}
+
+/* A dead letter queue that was destroyed begins anew, with the codec of `queue`. */
+bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  struct holt_object *letters =
+      holt__other_queue(run, queue->name, job->dead, run->c->version >= 3 ? &queue->options : NULL);
+  if (!letters) return false;
+  uint8_t digits[HOLT__DIGITS_BYTES];
+  struct holt__job letter = *job;
+  if (job->from.len == 0) {
+    letter.from = holt_buf_text(queue->name);
+    if (run->c->version >= 5) note_origin(&letter, job, digits);
+  }
+  letter.record = NULL;
+  letter.state = 0;
+  letter.dead = letter.reply = holt_buf(NULL, 0);
+  letter.due_ms = letter.armed_ms = letter.fence = letter.holder = letter.since_ms = letter.position = 0;
+  letter.number = holt__job_number(run, letters);
+  holt__job_admit(run, letters, &letter);
+  holt__index_error(letters, &letter, run->revision);
+  struct holt_job_info told = {
+      .number = job->number, .attempts = job->attempts, .id = job->id, .error = job->error};
+  if (run->c->on_dead) run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);
+  holt__job_end(run, queue, job, (struct holt__end){.how = HOLT__END_FAIL, .error = job->error});
+  return true;
+}
+
+/* Move a ready letter back, if it is from the queue `from`, or `from` is empty. False: it stays. */
+static bool send_back(struct holt__run *run, struct holt_object *queue, struct holt__job *letter,
+                      struct holt_buf from) {
+  if (from.len > 0 && !holt__is_same(from, letter->from)) return false;
+  struct holt_object *origin = holt__other_queue(run, queue->name, letter->from, NULL);
+  if (!origin) return false;
+  struct holt__job job = {.number = letter->origin - 1,
+                          .rank = letter->rank,
+                          .key = letter->key,
+                          .id = letter->id,
+                          .worker_id = letter->worker_id,
+                          .tenant = letter->tenant,
+                          .error = letter->error,
+                          .traceback = letter->traceback,
+                          .history = letter->history,
+                          .body = letter->body};
+  if (holt__is_same(job.id, job.worker_id)) job.id.len = 0;
+  holt__job_readmit(run, origin, &job, true);
+  holt__job_end(run, queue, letter, (struct holt__end){.how = HOLT__END_RETRY});
+  return true;
+}
+
+static void retry(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  uint64_t count = 0, most = op->numbers[0] < HOLT_JOB_RETRIES_MAX ? op->numbers[0] : HOLT_JOB_RETRIES_MAX;
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));
+  for (struct holt_item *item; count < most && (item = holt_cursor_next(&cursor)) != NULL;) {
+    struct holt__job letter;
+    holt__job_load_ready(queue, item, &letter);
+    if (send_back(run, queue, &letter, op->texts[0])) count++;
+    holt__job_seek_after(&cursor, &queue->tree, item);
+    holt__job_close(&letter);
+  }
+  holt__job_answer(run, count > 0, count);
+}
+
+static void retry_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job letter;
+  bool is_ready = holt__job_load_any(queue, op->numbers[0], &letter) && letter.state == HOLT_JOB_READY;
+  bool is_done = is_ready && send_back(run, queue, &letter, op->texts[0]);
+  holt__job_close(&letter);
+  holt__run_answer(run, is_done, NULL);
+}
+
+const struct holt__op_type holt__op_retry = {{.name = "retry",
+                                              .op = HOLT_OP_RETRY,
+                                              .numbers = 1,
+                                              .texts = 1,
+                                              .version = 2,
+                                              .result = HOLT_RESULT_BYTES},
+                                             retry};
+const struct holt__op_type holt__op_retry_one = {
+    {.name = "retry_one", .op = HOLT_OP_RETRY_ONE, .numbers = 1, .texts = 1, .version = 5}, retry_one};

@@ -1,0 +1,74 @@
+/* purge.c - removing all jobs of a queue, by a clear or at the start of an import.
+ *
+ * Its cost depends on the jobs that run, not on the backlog. Options, pauses and holds outlast it. The
+ * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
+#include "jobs/jobs_impl.h"
+
+/* `index` and `records` are those of the queue before it was cleared. */
+static void hold_leases(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
+                        const struct holt_tree *records) {
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
+  for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL;) {
+    if (item->bytes[0] != HOLT__BLOCKING) return;
+    struct holt_item *record = holt_tree_get(records, holt_buf(item->bytes + 1, 8));
+    struct holt__job job;
+    bool is_there = record && holt__job_read(record, &job);
+    HOLT_ASSERT(is_there);
+    job.record = record;
+    holt__hold_begin(run, queue, &job);
+  }
+}
+
+static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_tree index = holt_tree_share(&queue->index);
+  struct holt_tree records = holt_tree_share(&queue->sides[HOLT__JOBS]);
+  struct holt_tree more = holt_tree_share(&queue->sides[HOLT__MORE]);
+  holt__options_clear_rest(run, queue, op);
+  holt__holds_keep(run, queue, &more);
+  hold_leases(run, queue, &index, &records);
+  holt_tree_bury(&index, &run->c->grave);
+  holt_tree_bury(&records, &run->c->grave);
+  holt_tree_bury(&more, &run->c->grave);
+}
+
+static void replace(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  holt__finalizer_detach(run, queue, op->numbers[0]);
+  clear(run, queue, op);
+  holt__job_skip_to(run, queue, op->numbers[1]);
+}
+
+void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record) {
+  struct holt__job job;
+  if (!holt__job_read(record, &job)) return;
+  holt__job_end(run, NULL, &job, (struct holt__end){.how = HOLT__END_PURGE, .purged_queue = name});
+}
+
+void holt__purge_postpone(struct holt__run *run, const struct holt_object *queue, uint64_t delay_ms) {
+  uint64_t now_ms = run->c->now_ms, due_ms = now_ms + delay_ms;
+  for (struct holt__batch *batch = run->c->batches; batch; batch = batch->next) {
+    if (strcmp(batch->name, queue->name) != 0) continue;
+    if (batch->due_ms > now_ms && batch->due_ms < due_ms) holt__batch_postpone(run->c, batch, due_ms);
+  }
+}
+
+void holt__purge_revoke(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job) {
+  uint8_t number[8];
+  struct holt_buf key = holt_buf(number, sizeof number);
+  holt__position_key(number, job->number);
+  for (struct holt__batch *batch = run->c->batches; batch; batch = batch->next) {
+    if (strcmp(batch->name, queue->name) != 0) continue;
+    const struct holt_item *record = holt_tree_get(&batch->items, key);
+    struct holt__job purged;
+    if (!record || !holt__job_read(record, &purged)) continue;
+    if (holt__is_same(purged.id, job->id) && holt__is_same(purged.reply, job->reply)) {
+      holt__batch_remove(run->c, batch, key);
+      return;
+    }
+  }
+}
+
+const struct holt__op_type holt__op_clear_queue = {{.name = "clear", .op = HOLT_OP_CLEAR, .version = 1},
+                                                   clear};
+const struct holt__op_type holt__op_replace = {
+    {.name = "replace", .op = HOLT_OP_REPLACE, .numbers = 2, .version = 5}, replace};
