@@ -126,7 +126,7 @@ describe("holt queue", function()
     assert.equal("waiting", node:eval("return mail:get('m3').state")) -- The worker of m2 has not let go of the key.
     local status = nodes.holt("status", at)
     assert.equal(0, status:wait())
-    assert.matches("\nqueue    mail: 3 ready, 1 dead.*; last error: no such street\n", status:output("stdout"))
+    assert.matches("\nqueue    mail: 2 ready, 1 waiting, 1 dead.*; last error: no such street\n", status:output("stdout"))
   end)
 
   it("names the job that blocks a key, tells a finished job from an unknown one, and lists failing jobs", function()
