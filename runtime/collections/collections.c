@@ -376,6 +376,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.revision = revision;
   run.answer = answer;
   run.leased_bytes = 0;
+  run.extra_results = 0;
   run.is_silent = run.was_done = run.has_batch = false;
   run.added = UINT64_MAX;
   run.prefix.op = 0;
@@ -404,6 +405,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.is_silent = view.is_silent;
   holt__ops_begin(&view);
   holt_write_u8(answer, HOLT_ANSWER_DONE);
+  size_t count_at = answer->len;
   holt_write_u32(answer, view.op_count);
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
@@ -411,6 +413,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
     type->run(&run, need(&run, &view, op.object), &op);
     if (run.objects[op.object]) run.uses[op.object] |= run.was_done ? USE_WRITTEN : USE_ASKED;
   }
+  if (run.extra_results > 0) holt_put_u32(answer->data + count_at, view.op_count + run.extra_results);
   if (c->version >= 3) end_unused(&run, &view);
   if (run.has_batch) holt__finalizer_run(&run);
 }

@@ -16,6 +16,7 @@ struct holt__run {
   bool is_silent;
   struct holt_writer *answer; /* NULL: no answer is needed */
   bool was_done;              /* the result of the previous operation */
+  uint32_t extra_results;     /* in the answer, beyond one for each operation */
   size_t leased_bytes;        /* of the jobs in the answer */
   bool has_batch;             /* The command has left items to finalize. */
   uint64_t added;             /* The number of the last item that an operation has added to a queue. */

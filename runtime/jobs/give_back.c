@@ -50,14 +50,16 @@ int holt_reserve_give_back(struct holt_buf reserve, struct holt_buf digest, stru
   *out = (struct holt_give_back){0};
   if (holt_reserve_lease_ms(reserve) == 0 || holt__command_view(&view, reserve) != 0) return HOLT_EPROTOCOL;
   if (digest.len == 0) return 0;
-  if (digest.len != (size_t)view.op_count * RESULT_BYTES) return HOLT_EPROTOCOL;
+  size_t count = digest.len / RESULT_BYTES;
+  if (digest.len % RESULT_BYTES != 0 || count < view.op_count) return HOLT_EPROTOCOL;
   begin_nacks(&nacks, &out->command, &view.objects[0]);
   holt_write_u8(&out->answer, HOLT_ANSWER_DONE);
-  holt_write_u32(&out->answer, view.op_count);
+  holt_write_u32(&out->answer, (uint32_t)count);
   holt__ops_begin(&view);
-  for (const uint8_t *result = digest.data; result < digest.data + digest.len; result += RESULT_BYTES) {
-    struct holt__op op;
-    holt__op_next(&view, &op);
+  struct holt__op op = {0};
+  for (size_t i = 0; i < count; i++) {
+    const uint8_t *result = digest.data + i * RESULT_BYTES;
+    if (i < view.op_count) holt__op_next(&view, &op); /* Further results are the jobs of a batch. */
     bool is_done = result[0] != 0;
     bool is_ack = op.op != HOLT_OP_RESERVE;
     has_ack |= is_ack;

@@ -80,6 +80,11 @@ enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each 
  * without a stamp. */
 #define HOLT_PACE_HAS_STAMP (UINT64_C(1) << 63)
 
+/* From version 5 on, the upper half of a reserve's number `attempts` says how many more jobs than one it
+ * wants. The answer has a result for each job, and then a refusal if there were fewer. Older versions ignore
+ * it. */
+enum { HOLT_RESERVE_MORE_SHIFT = 32, HOLT_RESERVE_COUNT_MAX = 10000 };
+
 struct holt_queue_settings {
   uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */
   struct holt_buf dead;

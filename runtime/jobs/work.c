@@ -71,7 +71,7 @@ static bool fits_answer(const struct holt__run *run, const struct holt_item *rea
          run->c->version < 4;
 }
 
-static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+static void reserve_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_item *first = holt__turn_next(queue);
   if (first && !fits_answer(run, first)) first = NULL;
   if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
@@ -91,6 +91,17 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, is_kept);
   holt__job_move(run, queue, &job, HOLT__MOVE_RESERVE);
   holt__job_close(&job);
+}
+
+static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  uint64_t more = run->c->version >= 5 ? op->numbers[1] >> HOLT_RESERVE_MORE_SHIFT : 0;
+  reserve_one(run, queue, op);
+  bool has_leased = run->was_done;
+  for (; more > 0 && run->was_done && run->extra_results + 1 < HOLT_RESERVE_COUNT_MAX; more--) {
+    run->extra_results++;
+    reserve_one(run, queue, op);
+  }
+  run->was_done = has_leased;
 }
 
 /* Load the job that the operation names, if its lease is still valid, and answer. A worker that has lost its

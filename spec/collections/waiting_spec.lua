@@ -147,7 +147,7 @@ describe("of many that wait", function()
       local queue, done = node:queue("q"), 0
       start(queue, 300, function() done = done + 1 end)
       test.wait_until("the first claims of a client to end", function()
-        return not cluster.is_through_clients or queue.pop_line.waiters.count + queue.job_line.waiters.count == 300
+        return not cluster.is_through_clients or queue.pop_waits.waiters.count + queue.job_waits.waiters.count == 300
       end)
       settle()
       local waits = waits_during(function()
@@ -172,9 +172,10 @@ describe("of many that wait", function()
       end)
     end
     settle()
-    local wake = queue.pop_line.wake
-    function queue.pop_line.wake(line)
-      wake(line)
+    local waiters = (queue.pop_waits.dispatcher or queue.pop_waits).waiters
+    local wake = waiters.wake
+    function waiters.wake(...)
+      wake(...)
       tasks[1]:cancel()
     end
     for i = 1, 3 do

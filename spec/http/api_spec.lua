@@ -72,7 +72,7 @@ describe("the HTTP API", function()
   end
 
   local function wait_for_polls(member, queue, count)
-    nodes[member]:wait_for(("(node:queue(%q).twin or node:queue(%q)).job_line.waiting == %d"):format(queue, queue, count))
+    nodes[member]:wait_for(("(require('holt.jobs.dispatcher').find(node, %q, false) or { idle = 0 }).idle == %d"):format(queue, count))
   end
 
   describe("at a running cluster", function()

@@ -323,11 +323,11 @@ describe("a worker", function()
       queue:put("first")
       queue:work(function(body) print(body) end)
       function stall_once()
-        local apply, reserve = core.object_apply, core.object_kinds().queue.ops.reserve
-        function core.object_apply(box, op, ...)
-          if op ~= reserve then return apply(box, op, ...) end
-          core.object_apply = apply
-          return nil, holt.errors.new("unknown", "no answer", { outcome = function() return false, string.pack("<I8", 0) end })
+        local reserve, no_job = core.queue_reserve, nil
+        function core.queue_reserve(box, ...)
+          core.queue_reserve = reserve
+          no_job = reserve(node:queue("empty")[1], ...)
+          return nil, holt.errors.new("unknown", "no answer", { outcome = function() return no_job end })
         end
         return queue:put("second")
       end

@@ -15,7 +15,6 @@ local must = require("holt.util.must")
 ---@class holt.Backend
 ---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
 local M = {
-  least_version = 1, -- of the shared objects, which the cluster certainly has
   may_lead = true,
   has_one_link = false, -- true: it has one link at a time, and is no vertex of the graph
   words = { -- level and text for the log; a text gets the name of the cluster
@@ -108,18 +107,16 @@ end
 
 --- Wait and follow ----------------------------------------------------------------------------------------------------
 
----The line of the tasks that wait for items of a queue.
----@type fun(queue: holt.Queue, rate: integer): holt.Line|holt.ClientLine
-function M.line(queue, rate)
-  return require("holt.jobs.dispatcher").new(queue, rate)
+---How the tasks of a handle wait for items of its queue: for jobs with the handle's rate, or 0; for `pop` without one.
+---@type fun(queue: holt.Queue, rate?: integer): holt.MemberWaits|holt.ClientWaits
+function M.queue_waits(queue, rate)
+  return require("holt.backend.member_waits").new(queue, rate)
 end
 
 ---How many tasks of this node and of its clients wait for a job, by the name of the queue. A client gives nil.
 ---@type fun(node: holt.Node): table<string, integer>|nil
 function M.idle_workers(node)
-  local counts = require("holt.backend.server.queues").idle_workers(node)
-  require("holt.jobs.dispatcher").count_idle(node, counts)
-  return counts
+  return require("holt.jobs.dispatcher").idle_workers(node)
 end
 
 ---The results of jobs, once one of them is not pending or `wait` seconds are over.
@@ -129,7 +126,7 @@ function M.results(queue, ids, wait, timeout)
   return require("holt.objects.object").caught(pcall(await, queue.node, queue.name, ids, wait, timeout, queue))
 end
 
----A place in a line before that of the log, for a request for a lock. A member waits in the log alone.
+---A place in a wait queue before that of the log, for a request for a lock. A member waits in the log alone.
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
 function M.place() end
 

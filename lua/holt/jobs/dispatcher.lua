@@ -1,194 +1,317 @@
---- The tasks of one handle that wait for items of its queue. A new item wakes one of them, the one that has waited longest.
+--- The dispatcher of a member. For each queue it has one wait queue, in which the member's workers, the long polls of its API and its
+-- clients wait for a turn, oldest first. A turn allows one reserve. Turns are advice: the log decides each reserve, and enforces limits.
 --
--- - A task takes a turn before it asks the cluster. There are at most as many turns as items; the jobs of a tenant at its limit
---   do not count.
--- - A woken task that takes no turn (it was canceled, its time is over, its script ends) wakes the next one.
--- - The cluster holds jobs back (a pause, a rate), or a job came while Lua computed: the line narrows to one turn, and widens by one
---   with each job.
--- - The queue has a rate: each turn waits for a slot of its own, so that the cluster need not refuse it.
+-- - There are at most as many turns as ready jobs. The jobs of a tenant at its limit do not count.
+-- - The queue is paused, or this member is stalled or has failed: there is no turn.
+-- - The queue has a rate: turns are an interval apart. A client gets several at once, with the interval at which to use them.
+-- - The cluster has throttled a reserve, because other members share the rate: the next turn comes later, and goes to the same party.
+-- - A turn is not used: it passes on. After a client's turn has lapsed, the member's own tasks come first.
+-- - A job came while Lua computed: the member's own tasks get one turn at a time, and one more with each job.
+--
+-- Calls of `pop` have a second wait queue, to which no pause and no rate applies. Handles wait through holt.backend.member_waits,
+-- and clients through holt.backend.server.queues.
 -- @module holt.jobs.dispatcher
+local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
-local defer = require("holt.util.defer")
-local queue_options = require("holt.jobs.options")
-local scope = require("holt.script.scope")
+local grants = require("holt.backend.server.grants")
+local object = require("holt.objects.object")
+local values = require("holt.jobs.option_values")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local PAUSED = core.constants.place.paused
-local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed or has a new rate
-local AHEAD = 0.25 -- seconds of a rate that turns may be under way for
+local POLL = 0.25 -- seconds between two checks for what no change announces: a resume, a new rate, better health
+local IN_FLIGHT = 0.25 -- seconds of a rate for which the member's own reserves may be under way
+local GRANT_SPAN = 0.1 -- seconds of a rate that one grant to a client may cover
 local SLACK = core.constants.job.rate_slack_ms / 2000 -- seconds: half of what the cluster lets a job be early
+local PLENTY = math.maxinteger // 2
+local OWN = "own" -- the party of the member's own tasks
 
-local job_lines = setmetatable({}, { __mode = "k" }) ---@type table<holt.Line, true>
+local now, queue_supply = core.now, core.queue_supply
 
-local object_size, gate_wake, now = core.object_size, core.gate_wake, core.now
+---@class holt.DispatchWaiter: holt.Waiter
+---@field party "own"|holt.Asker
+---@field wanted integer The most items that it takes.
+---@field rate integer Jobs in a thousand seconds by its handle. It holds while the queue has no stored options.
+---@field key? string Of a client's grant.
 
----@class holt.Line
----@field package width number The most turns at a time.
+---@class holt.Dispatcher
+---@field waiters holt.WaitQueue Each is woken with the number of items that its turn covers.
+---@field idle integer Tasks of this member and of its clients that wait.
+---@field interval number Seconds between two turns; 0: there is no rate.
+---@field package node holt.Node
+---@field package name string
+---@field package box holt.Box
+---@field package is_pop boolean
+---@field package users integer Handles, and open questions of clients.
+---@field package grants holt.Grants
+---@field package turns integer Of the member's own tasks.
+---@field package covered integer The items that these turns cover.
+---@field package window number The most turns of the member's own tasks at a time.
 ---@field package rate integer
----@field package interval number Seconds between two jobs, by the rate that `next_slot` was made of.
----@field package next_slot number When the rate allows the next job.
----@field package queue holt.Queue
----@field package gate holt.Gate
----@field package turns integer
----@field package waiting integer
----@field package is_taken boolean The task that leaves `wait` takes a turn at once.
----@field package turn table Closing it ends a turn.
----@field package leaving table Closing it ends a wait.
-local Line = {}
-Line.__index = Line
+---@field package next_slot number When the rate allows the next turn.
+---@field package favored? "own"|holt.Asker The party that gets the next turn.
+---@field package alarm? holt.Gate It wakes the timer task, while that runs.
+local Dispatcher = {}
+Dispatcher.__index = Dispatcher
 
----How many more turns there may be. If this member cannot read the queue, every task may ask: the cluster says what is wrong.
----@package
----@return number
-function Line:room()
-  local size, _, _, available = object_size(self.queue[1], true)
-  if not size then
-    return math.huge
+---@type table<holt.Node, table<boolean, table<string, holt.Dispatcher>>> By node, by `is_pop`, and by name.
+local dispatchers = setmetatable({}, { __mode = "k" })
+
+--- Giving turns -------------------------------------------------------------------------------------------------------
+
+---@param self holt.Dispatcher
+---@param rate integer
+local function set_rate(self, rate)
+  self.rate, self.interval, self.next_slot = rate, values.interval(rate), 0
+end
+
+---@param self holt.Dispatcher
+---@return holt.DispatchWaiter
+local function next_waiter(self)
+  local waiter = self.favored and self.waiters.first
+  while waiter and waiter.party ~= self.favored do
+    waiter = waiter.after
   end
-  size = self.rate >= 0 and available or size
-  return (size < self.width and size or self.width) - self.turns
+  return waiter or self.waiters.first --[[@as holt.DispatchWaiter]]
 end
 
----Whether a task would take its turn without a wait.
----@return boolean
-function Line:is_open()
-  return self.queue.policy.interval == 0 and self:room() > 0
-end
-
----The process could not begin a job that it had taken.
-function Line:narrow()
-  self.width = 1
-end
-
----There may be an item: wake a task.
-function Line:wake()
-  if self.waiting > 0 and self:room() > 0 then
-    gate_wake(self.gate)
-  end
-end
-
----Wake all tasks, so that each checks whether its wait is over.
-function Line:wake_all()
-  self.gate:open()
-  self.gate:shut()
-end
-
----Wait until there may be an item for this task, until `deadline`, or until `is_over`.
----@param deadline number
----@param is_over? fun(): boolean
----@return boolean has_waited
-function Line:wait(deadline, is_over)
-  if self:room() > 0 then
-    return false
-  end
-  self.waiting = self.waiting + 1
-  local _ <close> = self.leaving
-  while not self.queue.closed and not (is_over and is_over()) do
-    local rest = deadline - now()
-    if rest <= 0 then
-      break
-    end
-    self.gate:wait(rest)
-    if self:room() > 0 then
-      self.is_taken = scope.is_settled(self.queue.node) and not (is_over and is_over())
-      break
-    end
-  end
-  return true
-end
-
----@param self holt.Line
-local function follow_rate(self)
-  local interval = self.rate >= 0 and self.queue.policy.interval or 0
-  if interval ~= self.interval then
-    self.interval, self.next_slot = interval, 0
-  end
-end
-
----Sleep until `deadline`, until `is_over`, or until the queue has a new rate.
----@param self holt.Line
----@param deadline number
----@param is_over fun(): boolean
-local function doze(self, deadline, is_over)
-  local interval = self.interval
-  while now() < deadline and not is_over() and self.interval == interval do
-    core.doze(DOZE, math.max(0, deadline - now()))
-    if now() < deadline then
-      queue_options.learn(self.queue)
-      follow_rate(self)
-    end
-  end
-end
-
----Asks the cluster: an item and a second result; or no item, and an error or the seconds for which the cluster holds jobs back.
----@alias holt.Take fun(queue: holt.Queue, visibility: number?, timeout: number?, may_wait: boolean): any, any
-
----Run `take` in a turn, and return its results after the time for which the cluster holds jobs back. Only jobs need the last two arguments.
----@type fun(self, take: holt.Take, visibility?: number, timeout?: number, may_wait: boolean, has_waited: boolean, ...: any): any, any
-function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
-  local queue = self.queue
-  self.turns = self.turns + 1
-  local _ <close> = self.turn
-  follow_rate(self)
-  if self.interval > 0 and may_wait then
-    self.width = math.min(self.width, math.ceil(AHEAD / self.interval))
-    if self.turns > self.width then
-      return nil, 0
-    end
-    local slot = math.max(self.next_slot, now() - SLACK)
-    self.next_slot = slot + self.interval
-    doze(self, math.min(deadline, slot), is_over)
-    if not queue.closed and (is_over() or not scope.admit(queue.node)) then -- its script began to end meanwhile
-      return nil, 0
-    end
-  end
-  local item, found = take(queue, visibility, timeout, may_wait)
-  if item then
-    self.width = self.width + 1
-  elseif found == 0 then
+---Book slots of the rate for up to `count` turns; returns for how many.
+---@param self holt.Dispatcher
+---@param waiter holt.DispatchWaiter
+---@param count integer
+---@return integer
+local function book_slots(self, waiter, count)
+  local interval, time = self.interval, now()
+  if self.next_slot > time then
+    return 0
+  elseif interval == 0 then -- The cluster had throttled a reserve.
     self.next_slot = 0
-  elseif type(found) == "number" and may_wait then
-    follow_rate(self)
-    self.next_slot, self.width = now() + found, 1
-    doze(self, math.min(deadline, self.next_slot), is_over)
-    while (core.object_number(queue[1], PAUSED) or 0) ~= 0 and now() < deadline and not is_over() do
-      core.doze(DOZE, math.max(DOZE, deadline - now()))
-    end
+    return count
   end
-  return item, found
+  count = waiter.party == OWN and 1 or math.min(count, math.ceil(GRANT_SPAN / interval))
+  self.next_slot = math.max(self.next_slot, time - SLACK) + count * interval
+  self.window = math.min(self.window, math.ceil(IN_FLIGHT / interval))
+  return count
 end
 
----Add the tasks of a node that wait for a job, ask for one, or are held back, to the counts of their queues.
+---Give all turns that may begin now. Returns what the remaining waiters wait for: a change of the queue or the end of a turn, the next
+---slot of the rate, or something that has to be polled.
+---@param self holt.Dispatcher
+---@return "change"|"slot"|"poll"
+local function give_turns(self)
+  local waiters, granted = self.waiters, self.grants
+  if not waiters.first then
+    return "change"
+  end
+  local state, supply, stored_rate = queue_supply(self.box, self.is_pop)
+  if state == "conflict" then -- The command of each waiter will say what is wrong.
+    supply = PLENTY
+  elseif state ~= "open" then
+    return "poll"
+  elseif supply == 0 then
+    granted.lapses = 0
+  elseif granted.lapses > 0 then
+    supply = supply + granted:extra()
+  end
+  while waiters.first do
+    local room = supply - self.covered - granted.turns
+    if room <= 0 then
+      break
+    end
+    local waiter = next_waiter(self)
+    if waiter.party == OWN and self.turns >= self.window then
+      break
+    end
+    local count, rate = math.min(waiter.wanted, room), stored_rate or waiter.rate
+    if rate ~= self.rate then
+      set_rate(self, rate)
+    end
+    if rate > 0 or self.next_slot > 0 then
+      count = book_slots(self, waiter, count)
+      if count == 0 then
+        return "slot"
+      end
+    end
+    if waiter.party == OWN then
+      self.turns, self.covered = self.turns + 1, self.covered + count
+    else
+      granted:add(waiter.key, count)
+    end
+    self.favored = nil
+    waiters:wake(waiter, count)
+  end
+  return "change"
+end
+
+---The timer task runs while something is due at a time. It removes a wait queue that nobody uses.
+---@param self holt.Dispatcher
+---@param alarm holt.Gate
+local function run_timer(self, alarm)
+  while self.node:is_open() do
+    if self.grants:lapse(self.node) then
+      self.next_slot, self.favored = 0, OWN
+    end
+    alarm:shut()
+    local awaited = give_turns(self)
+    local due = self.grants:next_due()
+    if awaited == "slot" or (self.users == 0 and self.next_slot > now()) then
+      due = math.min(due, self.next_slot)
+    end
+    if due == math.huge and awaited == "change" then
+      break
+    end
+    core.doze(POLL, math.max(0, due - now()), alarm)
+  end
+  self.alarm = nil
+  if self.users == 0 then
+    dispatchers[self.node][self.is_pop][self.name] = nil
+    core.object_close(self.box)
+  end
+end
+
+---@param self holt.Dispatcher
+local function wake_timer(self)
+  if self.alarm then
+    self.alarm:open()
+  else
+    self.alarm = core.gate()
+    core.go_uncounted(run_timer, self, self.alarm)
+  end
+end
+
+---Something has changed: give the turns that are possible now.
+function Dispatcher:dispatch()
+  if give_turns(self) ~= "change" or (self.grants.turns > 0 and not self.alarm) then
+    wake_timer(self)
+  end
+end
+
+---@param self holt.Dispatcher
+---@param type string
+local function on_change(self, type)
+  if type ~= "remove" then
+    self:dispatch()
+  end
+end
+
+--- The member's own tasks ---------------------------------------------------------------------------------------------
+
+---Begin a turn without a wait, if no pause, rate or older waiter stands against it.
+---@param box holt.Box Of the task's handle. If that cannot read the queue, the task may ask: the cluster says what is wrong.
+---@param rate integer Of that handle.
+---@param wanted integer
+---@param is_eager? boolean The task also asks if this member sees no item.
+---@return "turn"|"empty"|"queued" verdict Without a turn the task must wait; with "empty" at least until the queue changes.
+---@return integer? covered
+function Dispatcher:try(box, rate, wanted, is_eager)
+  local state, supply, stored_rate = queue_supply(box, self.is_pop)
+  local count = 0
+  if state == "stopped" then
+    return "queued"
+  elseif state == "open" and supply == 0 then
+    if not is_eager then
+      return "empty"
+    end
+  elseif state == "open" then
+    count = math.min(wanted, supply - self.covered - self.grants.turns)
+    local is_paced = (stored_rate or rate) > 0 or self.next_slot > 0
+    local has_room = count > 0 and self.turns < self.window
+    if is_paced or not has_room or self.waiters.first then
+      return "queued"
+    end
+  end
+  self.turns, self.covered = self.turns + 1, self.covered + count
+  return "turn", count
+end
+
+---A turn of one of the member's own tasks has ended.
+---@param covered integer
+---@param outcome holt.ReserveOutcome|"unused"
+---@param taken integer How many items it has got.
+---@param retry_after? number
+function Dispatcher:end_turn(covered, outcome, taken, retry_after)
+  assert(self.turns > 0 and self.covered >= covered, "this turn has ended before")
+  self.turns, self.covered = self.turns - 1, self.covered - covered
+  if outcome == "leased" then
+    self.window = self.window + 1
+    self.next_slot = self.next_slot + (taken - 1) * self.interval
+  elseif outcome == "throttled" then
+    self.next_slot, self.window, self.favored = now() + retry_after, 1, OWN
+  elseif outcome == "recalled" then
+    self.window = 1
+  elseif covered > 0 then
+    self.next_slot = 0
+  end
+  self:dispatch()
+end
+
+--- Clients ------------------------------------------------------------------------------------------------------------
+
+---A client has used these turns, or does not need them.
+---@param asker holt.Asker
+---@param id any
+---@param retry_after? number Seconds for which the cluster holds the next job back; nil: the turns have got jobs.
+function Dispatcher:end_grant(asker, id, retry_after)
+  if self.grants:remove(grants.key(asker, id)) and retry_after then
+    self.next_slot = now() + math.min(retry_after, self.interval)
+    if retry_after > 0 then
+      self.favored = asker
+    end
+  end
+  self.grants.lapses = 0
+  self:dispatch()
+end
+
+--- Finding the wait queues --------------------------------------------------------------------------------------------
+
+---The caller of `open` is done.
+function Dispatcher:release()
+  assert(self.users > 0, "the wait queue was released twice")
+  self.users = self.users - 1
+  if self.users == 0 and self.node:is_open() then
+    wake_timer(self)
+  elseif self.users == 0 then
+    core.object_close(self.box)
+  end
+end
+
 ---@param node holt.Node
----@param counts table<string, integer>
-function M.count_idle(node, counts)
-  for line in pairs(job_lines) do
-    if line.queue.node == node then
-      counts[line.queue.name] = (counts[line.queue.name] or 0) + line.waiting + line.turns
-    end
-  end
+---@param name string
+---@param is_pop boolean
+---@return holt.Dispatcher|nil
+function M.find(node, name, is_pop)
+  return dispatchers[node] and dispatchers[node][is_pop][name]
 end
 
----@param queue holt.Queue
----@param rate integer -1: the line is for `pop`. Otherwise the rate is that of the handle's policy.
----@return holt.Line
-function M.new(queue, rate)
-  local self = setmetatable({ queue = queue, rate = rate, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, next_slot = 0,
-    interval = 0, is_taken = false }, Line)
-  job_lines[self] = rate >= 0 or nil
-  self.turn = defer(function()
-    self.turns = self.turns - 1
-    self:wake()
-  end)
-  self.leaving = defer(function()
-    local own = self.is_taken and 1 or 0
-    self.waiting, self.is_taken = self.waiting - 1, false
-    if self.waiting > 0 and self:room() > own then
-      gate_wake(self.gate)
-    end
-  end)
+---Find or make the wait queue of a queue. It stays until the caller releases it.
+---@param node holt.Node
+---@param name string
+---@param is_pop boolean
+---@return holt.Dispatcher
+function M.open(node, name, is_pop)
+  local self = M.find(node, name, is_pop)
+  if not self then
+    local box = core.object_new(node, object.number("queue"), name, "", codecs.raw.core, codecs.raw.core, 0)
+    self = setmetatable({ node = node, name = name, box = box, is_pop = is_pop, waiters = wait_queue.new(), grants = grants.new(),
+      users = 0, idle = 0, turns = 0, covered = 0, window = math.huge, rate = 0, interval = 0, next_slot = 0 }, Dispatcher)
+    dispatchers[node] = dispatchers[node] or { [true] = {}, [false] = {} }
+    dispatchers[node][is_pop][name] = self
+    core.object_watch(box, self, on_change, 1) -- All further changes of a turn of the loop come as one "resync".
+  end
+  self.users = self.users + 1
   return self
+end
+
+---How many tasks of this member and of its clients wait for a job or ask for one, by the name of the queue.
+---@param node holt.Node
+---@return table<string, integer>
+function M.idle_workers(node)
+  local counts = {}
+  for name, self in pairs(dispatchers[node] and dispatchers[node][false] or {}) do
+    counts[name] = self.idle + self.turns
+  end
+  return counts
 end
 
 return M

@@ -470,33 +470,16 @@ function Job:__tostring()
   return ("holt.job (%s, attempt %d)"):format(self.id, self.attempts)
 end
 
----The job from the answer to a reserve, which was sent at `asked`.
----@return holt.Job|nil
----@return holt.Error? err The body cannot be decoded; the job was already reported as failed.
-function M.new(queue, bytes, asked, visibility)
-  local number, fence, attempts, key, id, from, err, traceback, encoded, is_kept, tenant = core.job_of(bytes)
-  local job = setmetatable({
-    queue = queue,
-    number = number,
-    fence = fence,
-    attempts = attempts,
-    key = key,
-    id = id or tostring(number),
-    tenant = tenant,
-    from = from,
-    error = err,
-    traceback = traceback,
-    is_kept = is_kept, -- the queue keeps results, or the job has a reply
-    visibility = visibility,
-    ends = asked + visibility,
-  }, Job)
-  local ok, body = core.object_decode(queue[1], encoded)
-  if not ok then
-    job:nack({ error = body.message })
-    return nil, body
-  end
-  job.body = body
-  return job
+---The jobs in the answer to a reserve, which was sent at `asked`. runtime/binding/objects/reserve_answer.c makes them.
+---@param queue holt.Queue
+---@param bytes string
+---@param asked number
+---@param visibility number
+---@param has_ack boolean The command began with an acknowledgement.
+---@param is_recalled? boolean
+---@return holt.ReserveAnswer
+function M.of_answer(queue, bytes, asked, visibility, has_ack, is_recalled)
+  return core.reserve_answer(queue[1], bytes, Job, queue, visibility, asked + visibility, has_ack, is_recalled)
 end
 
 ---The job of a lease that any node has detached. It has no body, and its number as its id.

@@ -39,6 +39,8 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field settings holt.QueueSettings
 ---@field policy table The options that hold for its jobs.
 ---@field has_dead? boolean Its dead letter queue exists, or it has none.
+---@field recall_after number Seconds for which a reserved job may wait behind Lua that computes.
+---@field taken integer How many reserves have got jobs.
 ---@field has_read_results? boolean So all members support results.
 ---@field lease_watch? holt.Task|false
 ---@field failure_period? holt.FailurePeriod
@@ -75,8 +77,8 @@ local close = Queue.close
 ---Let go of this handle; who waits for an item gets `closed`.
 function Queue:close()
   local is_closed = close(self)
-  self.pop_line:wake_all()
-  self.job_line:wake_all()
+  self.pop_waits:wake_all()
+  self.job_waits:wake_all()
   self.settings.closing:open()
   results.dismiss(self)
   lease_watch.stop(self)
@@ -88,16 +90,33 @@ end
 
 Queue.__close = Queue.close
 
--- For a caller that waits if it gets no item, the leader may decline a pop without an entry of the log.
-local function take(self, _, timeout, may_wait)
-  return (may_wait and core.object_claim or write)(self[1], OP.pop, timeout)
-end
-
 local function popped(done, found)
   if done == nil then
-    return nil, found
+    return object.later(found, popped)
   end
   return found
+end
+
+-- Pop in the turns that the dispatcher gives; the leader may decline such a pop without an entry of the log. Returns true and the item,
+-- false when the wait is over, or nil and an error.
+local function pop_in_turn(self, deadline, timeout)
+  local is_eager = true
+  repeat
+    local is_admitted, refusal = scope.admit(self.node)
+    if not is_admitted then
+      return nil, refusal
+    end
+    local turn <close> = self.pop_waits:wait(deadline, nil, 1, is_eager)
+    is_eager = false
+    if turn and scope.may_take(self.node) then
+      local done, found = core.object_claim(self[1], OP.pop, timeout)
+      turn:report(done and "leased" or "empty", done and 1 or 0)
+      if done ~= false then
+        return done, found
+      end
+    end
+  until not turn or core.now() >= deadline
+  return false
 end
 
 ---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
@@ -109,27 +128,21 @@ function Queue:pop(opts)
   end
   timeout = after_initial(self, timeout)
   if wait > 0 then
-    self.node.backend.follow(self)
+    local done, found = pop_in_turn(self, core.now() + wait, timeout)
+    if done ~= false then
+      return popped(done, found)
+    elseif not self.closed then
+      local may_have_item, err = self.pop_waits:may_have_item(timeout)
+      if not may_have_item then
+        return nil, err
+      end
+    end
   end
-  local deadline = wait > 0 and core.now() + wait or 0
-  while true do
-    local done, item = scope.admit(self.node)
-    local may_wait = wait > 0 and core.now() < deadline
-    if done and wait > 0 then
-      done, item = self.pop_line:attempt(take, nil, timeout, may_wait, true)
-    elseif done then
-      done, item = write(self[1], OP.pop, timeout)
-    end
-    if done == nil then
-      return object.later(item, popped)
-    elseif done then
-      return item
-    end
-    if not may_wait then
-      return nil
-    end
-    self.pop_line:wait(deadline)
+  local is_admitted, refusal = scope.admit(self.node)
+  if not is_admitted then
+    return nil, refusal
   end
+  return popped(write(self[1], OP.pop, timeout))
 end
 
 ---The first item, which stays.
@@ -171,10 +184,6 @@ function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)
   if type == "replaced" or type == "resync" then
     self.was_empty = false
     events:miss(type == "resync" and count or nil)
-  end
-  if type ~= "remove" and type ~= "clear" then
-    self.pop_line:wake()
-    self.job_line:wake()
   end
 end
 
@@ -262,8 +271,8 @@ function M.new(node, name, given, level, fallback)
   reserve.begin(self)
   self.has_put, self.doubts = false, {}
   self.twin, self.lease_watch = false, false
-  self.pop_line = node.backend.line(self, -1) -- a pause holds back only jobs
-  self.job_line = node.backend.line(self, (fallback or self.settings.own).rate or 0)
+  self.pop_waits = node.backend.queue_waits(self)
+  self.job_waits = node.backend.queue_waits(self, (fallback or self.settings.own).rate or 0)
   if given.initial and #given.initial > 0 then
     initial.items(self, given.initial, level)
   end

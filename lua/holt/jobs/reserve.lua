@@ -1,362 +1,237 @@
 --- Leasing jobs: `queue:reserve`, `queue:reserve_many`, `queue:attach` and `queue:work`.
+--
+-- A caller that may wait gets a turn from the dispatcher (holt.jobs.dispatcher), sends one command in it (holt.jobs.reserve_command),
+-- and reports the answer. It repeats that until it has a job or its time is over. Any other caller sends one command.
 -- @module holt.jobs.reserve
 local arguments = require("holt.util.arguments")
+local command = require("holt.jobs.reserve_command")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local health = require("holt.cluster.health")
+local held = require("holt.jobs.held")
 local jobs = require("holt.jobs.job")
-local lease_watch = require("holt.jobs.lease_watch")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local scope = require("holt.script.scope")
-local shield = require("holt.objects.shield")
 local workers = require("holt.jobs.worker")
 
 local M = {}
 
-local OP = object.ops("queue")
 local WORKER_MAX = 64 -- bytes of a worker's name
-local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
-local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
-local PATIENCE = 0.2 -- seconds for which a job may wait behind Lua that computes
-local UNUSUAL = { again = true, wrong_version = true, wrong_kind = true, option_conflict = true } -- `ask_first` deals with these
-local ms, is_unfit = jobs.ms, health.is_unfit
+local OLD_BATCH_BYTES = 512 * 1024 -- of the jobs that `fill_batch` adds; the log keeps an answer of up to 1 MiB
+local NO_OPTIONS = {}
 
 local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, worker = { "string" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
 
--- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait; below 0 for an outdated policy.
-local function leased(self, done, bytes, asked, visibility)
-  if done then
-    return jobs.new(self, bytes, asked, visibility)
-  end
-  return nil, bytes and core.result_of(OP.reserve, bytes) / 1000 or 0
+local is_unfit, now, send = health.is_unfit, core.now, command.send
+
+---Whether a sick member has ended the reserve, and given its jobs back (runtime/cluster/requests/recall.c).
+---@param queue holt.Queue
+---@param err holt.Error
+---@return boolean
+local function is_ended_by_sickness(queue, err)
+  local cluster = err.code == "busy" and core.cluster_status(queue.node)
+  return cluster and cluster.health_reason ~= nil or false
 end
 
--- Give back what a reserve without a caller has got, or may yet get.
-local function undo(visibility, job, err)
-  if not job and type(err) == "table" and err.outcome then
-    job = jobs.await_reserve(err, visibility)
-  end
-  if job then
-    jobs.give_back(job)
-  end
-end
-
--- The text of a reserve: the dead letter queue; from version 4 on a zero byte and the name of the worker may follow.
-local function signed(self, worker)
-  return worker and self.settings.stamp and self.policy.dead .. "\0" .. worker or self.policy.dead
-end
-
--- A first reserve of a handle, which waits until all members support jobs, and creates the dead letter queue.
-local function ask_first(self, visibility, timeout, worker)
-  local rules, asked = self.policy, core.now()
-  local function shape(done, found)
-    self.has_dead = true -- an answer means that the dead letter queue exists
-    return leased(self, done, found, asked, visibility)
-  end
-  local job, found = object.change(self, "reserve", OP.reserve, timeout and { timeout = timeout }, {
-    numbers = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0 },
-    texts = { signed(self, worker) },
-    beside = rules.dead ~= "" and not self.has_dead and rules.dead or nil, -- it is created with this queue's codec
-  }, shape)
-  if type(found) == "table" and rules.dead ~= "" and (found.code == "wrong_kind" or found.code == "option_conflict") then
-    found.message = ("queue '%s', or '%s' for its dead letters: %s"):format(self.name, rules.dead, found.message)
-  end
-  return job, found
-end
-
--- The numbers and texts of a reserve.
-local function reserve_args(self, visibility, worker)
-  local rules = self.policy
-  return visibility == rules.visibility and rules.visibility_ms or ms(visibility), rules.attempts, rules.min, rules.max, rules.rate,
-    core.cluster_self(self.node) or 0, signed(self, worker)
-end
-
--- What a request { queue, asked, visibility, dead, patience, taken, finished } comes to. If the loop has given its job back, and no other
--- request has got one meanwhile, the next one has twice the patience: a process that always computes still gets jobs.
-local function answered(request, done, bytes, is_first_done)
-  local self = request.queue
-  if done == nil then
-    return object.later(bytes, function(...)
-      return answered(request, ...)
+---Ask once, through the log: only that can say for certain that there is no job.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@return holt.ReserveAnswer|nil leased
+---@return holt.Error? err
+local function lease_now(queue, request)
+  local node = queue.node
+  if is_unfit(node) then -- This member would not see its job before the lease is over.
+    local timeout = request.timeout or core.patience(queue.timeout)
+    health.await_fit(node, now() + timeout - (request.wait or 0), function()
+      return queue.closed
     end)
-  elseif request.finished then
-    jobs.finished(request.finished, is_first_done)
-  end
-  self.has_dead = self.has_dead or request.dead == self.policy.dead
-  if bytes == true then
-    self.patience = request.taken == self.taken and 2 * request.patience or self.patience
-    self.job_line:narrow()
-    return nil, 0
-  elseif done then
-    self.patience, self.taken = PATIENCE, self.taken + 1
-  end
-  return leased(self, done, bytes, request.asked, request.visibility)
-end
-
-local function answered_or_canceled(request, ok, raised, ...)
-  if ok then
-    return answered(request, raised, ...)
-  elseif type(raised) == "table" and raised.cause then
-    core.go_quiet(undo, request.visibility, answered(request, nil, raised.cause))
-    raised.cause = nil
-  end
-  error(raised, 0)
-end
-
-local function send_after(box, timeout, patience, op, value, number, fence, text, ...)
-  if text then
-    return core.object_take(box, timeout, patience, nil, op, value, number, fence, text, OP.reserve, nil, ...)
-  end
-  return core.object_take(box, timeout, patience, nil, op, value, number, fence, OP.reserve, nil, ...)
-end
-
--- A reserve of a caller that does not wait. It needs no task of its own: the error of a canceled caller leads to the outcome.
-local function ask(self, visibility, timeout, worker)
-  local asked = core.now()
-  local ok, done, bytes = pcall(core.object_apply, self[1], OP.reserve, timeout or core.patience(self.timeout), nil,
-    reserve_args(self, visibility, worker))
-  if ok and done then
-    return jobs.new(self, bytes, asked, visibility)
-  end
-  return answered_or_canceled({ queue = self, asked = asked, visibility = visibility }, ok, done, bytes)
-end
-
--- The same for a caller that waits: the leader may decline it without an entry of the log. With `finished` its entry acknowledges that job.
-local function claim(self, visibility, timeout, worker, finished, result)
-  local box, dead, patience = self[1], self.policy.dead, math.min(self.patience, visibility / 3)
-  local request = { queue = self, asked = core.now(), visibility = visibility, dead = dead, patience = patience, taken = self.taken,
-    finished = finished }
-  timeout = timeout or core.patience(self.timeout)
-  if finished then
-    local op, value, number, fence, text = jobs.ack_args(finished, result)
-    return answered_or_canceled(request,
-      pcall(send_after, box, timeout, patience, op, value, number, fence, text, reserve_args(self, visibility)))
-  end
-  local beside = not self.has_dead and dead ~= "" and object.beside(self, dead)
-  return answered_or_canceled(request,
-    pcall(core.object_take, box, timeout, patience, beside, OP.reserve, nil, reserve_args(self, visibility, worker)))
-end
-
--- Ask the cluster for the next job: returns the job; nil and the shortest time to wait; or nil and the error. If the caller is
--- canceled, the job is given back.
-local function take_once(self, visibility, timeout, may_wait, worker)
-  if (self.has_dead or may_wait) and not self.closed then
-    local job, found = (may_wait and claim or ask)(self, visibility, timeout, worker)
-    if self.has_dead or type(found) ~= "table" or not UNUSUAL[found.code] then
-      return job, found
+    if is_unfit(node) and not queue.closed then
+      return nil, health.refusal(node)
     end
   end
-  return shield(function()
-    return ask_first(self, visibility, timeout, worker)
-  end, function(job, err)
-    undo(visibility, job, err)
-  end)
-end
-
--- The same by the options that are stored now. Without `visibility` that of the policy holds.
-local function take(self, visibility, timeout, may_wait, worker)
-  timeout = self.is_beginning and queue_options.await(self, timeout) or timeout
-  while true do
-    local job, found = take_once(self, visibility or self.policy.visibility, timeout, may_wait, worker)
-    if type(found) ~= "number" or found >= 0 then
-      return job, found
-    end
-    local figures, err = queue_options.learn(self)
-    if not figures then
-      return nil, err
-    end
+  local is_admitted, refusal = scope.admit(node)
+  if not is_admitted then
+    return nil, refusal
   end
-end
-
--- `take` also tells how long to wait, which is no error.
-local function without_pause(err)
-  return select(2, object.later(err, function(job, found)
-    return job, type(found) == "table" and without_pause(found) or nil
-  end))
-end
-
--- The jobs that the script has reserved by hand. A group has their queues, and `queue.leases` has { group, task, is_live } for each,
--- beside true for each worker that has a job.
-local function each_held(group, visit)
-  for queue in pairs(group.members) do
-    for job, taker in pairs(queue.leases) do
-      if taker ~= true and taker[1] == group and visit(job, taker[2], taker[3]) then
-        return true
-      end
-    end
+  local answer = send(queue, request, false)
+  if answer.outcome == "leased" then
+    return answer
   end
+  return nil, answer.err
 end
 
--- Such a job is work under way as long as the task that took it runs.
-local JOB = scope.kind({
-  name = "job",
-  is_weak = true,
-  work = function(group, visit)
-    return each_held(group, function(job, task, is_live)
-      return job:is_held() and is_live and is_live() and visit(task, "job %s of queue '%s'", job.id, job.queue.name)
-    end)
-  end,
-  close = function(group, reason)
-    local tasks = {}
-    each_held(group, function(job)
-      if not (reason == "reload" and scope.is_stashed(job)) then
-        tasks[#tasks + 1] = core.go_quiet(jobs.give_back, job, LEAVING)
-      end
-    end)
-    for _, task in ipairs(tasks) do
-      task:join()
+---Ask in the turns that the dispatcher gives. Returns nothing at the deadline, when the handle is closed, or when `is_over`.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@param deadline number
+---@param is_over? fun(): boolean Only workers have it. Other callers ask at once, and so hear at once what is wrong.
+---@return holt.ReserveAnswer|nil leased
+---@return holt.Error? err
+local function lease_in_turn(queue, request, deadline, is_over)
+  local is_eager = not is_over
+  repeat
+    local is_admitted, refusal = scope.admit(queue.node)
+    if not is_admitted then
+      return nil, refusal
     end
-  end,
-})
-
-local function hold(job, err)
-  if job then
-    local queue = job.queue
-    local group = scope.group(scope.current() or scope.process, JOB, queue.node)
-    group.members[queue], queue.leases[job] = true, { group, core.current(), (core.lifetime()) }
-    if queue.node.backend.readers and not queue.lease_watch then -- At a member `is_held` reads the state.
-      lease_watch.start(job)
-    end
-  elseif err then
-    return object.later(err, hold)
-  end
-  return job, err
-end
-
--- Whether a sick member has ended the reserve, and given its job back (runtime/cluster/requests/recall.c).
-local function is_recalled(self, found)
-  if type(found) ~= "table" or found.code ~= "busy" then
-    return false
-  end
-  local cluster = core.cluster_status(self.node)
-  return cluster ~= nil and cluster.health_reason ~= nil
-end
-
--- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.
-local function lease(self, visibility, timeout, deadline, is_over, worker)
-  local has_waited = false
-  local taker = worker and function(_, _, _, may_wait)
-    if not self.settings.stamp then
-      queue_options.learn(self)
-    end
-    return take(self, visibility, timeout, may_wait, worker)
-  end or take
-  while true do
-    if is_unfit(self.node) then -- it would not see its job before the lease is over
-      health.await_fit(self.node, math.max(deadline, core.now() + (timeout or core.patience(self.timeout))), is_over)
-      if is_over() then
-        return nil
-      elseif is_unfit(self.node) then
-        return nil, health.refusal(self.node)
-      end
-    end
-    local job, found = scope.admit(self.node)
-    local may_wait = deadline == math.huge or core.now() < deadline
-    if job then
-      job, found = self.job_line:attempt(taker, visibility, timeout, may_wait, has_waited, deadline, is_over)
-    end
-    if not job and may_wait and is_recalled(self, found) then
-      found = 0
-    end
-    if job or type(found) ~= "number" then
-      return job, found and without_pause(found)
-    elseif not may_wait or is_over() then
+    local turn <close> = queue.job_waits:wait(deadline, is_over, request.count or 1, is_eager)
+    if not turn then
       return nil
     end
-    self.job_line:wait(deadline, is_over)
-    has_waited = true
-    if is_over() then
-      return nil
+    is_eager = false
+    if scope.may_take(queue.node) then -- The script may have begun to end during the wait.
+      local answer = send(queue, request, true)
+      turn:report(answer.outcome, #answer, answer.retry_after)
+      if answer.outcome == "leased" then
+        return answer
+      elseif answer.outcome == "failed" and not is_ended_by_sickness(queue, answer.err) then
+        return nil, answer.err
+      end
     end
-  end
+  until now() >= deadline or (is_over and is_over())
+  return nil
 end
 
--- Acknowledge `finished` and lease the next job in one entry of the log, unless a worker would have to wait for that job.
-local function lease_after(self, visibility, finished, result)
-  local line = self.job_line
-  if not self.has_dead or self.is_beginning or not line:is_open() then
-    return nil
-  elseif is_unfit(self.node) then
+---The jobs for a call of the script; nothing if there is none within `request.wait`.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@return holt.ReserveAnswer|nil leased
+---@return holt.Error? err
+local function lease(queue, request)
+  if (request.wait or 0) > 0 and not queue.closed then
+    local leased, err = lease_in_turn(queue, request, now() + request.wait)
+    if leased or err or queue.closed then
+      return leased, err
+    end
+    if not is_unfit(queue.node) then
+      local may_have_job, problem = queue.job_waits:may_have_item(request.timeout)
+      if not may_have_job then
+        return nil, problem
+      end
+    end
+  end
+  return lease_now(queue, request)
+end
+
+---Acknowledge `finished` and lease the next job in one entry of the log. Does nothing if the worker would have to wait for that job.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@param finished holt.Job
+---@param result any
+---@return holt.ReserveAnswer|nil leased
+---@return holt.Error? err
+local function lease_after(queue, request, finished, result)
+  if not queue.has_dead or queue.is_beginning then
     return nil
   end
-  local job, found = line:attempt(function()
-    return claim(self, visibility or self.policy.visibility, nil, nil, finished, result)
-  end, visibility, nil, false, false)
-  return job, type(found) == "table" and without_pause(found) or nil
+  local turn <close> = queue.job_waits:try()
+  if not turn then
+    return nil
+  end
+  local answer = send(queue, request, true, finished, result)
+  turn:report(answer.outcome, #answer, answer.retry_after)
+  return answer[1] and answer, answer.err
 end
+
+--- Batches before version 5 -------------------------------------------------------------------------------------------
 
 -- How many of the first `most` ready jobs fit into one answer.
-local function count_ready(self, most)
-  local counts, ready = core.object_jobs(self[1], most)
+local function count_ready(queue, most)
+  local counts, ready = core.object_jobs(queue[1], most)
   local bytes = 0
   for i, job in ipairs(counts and ready or {}) do
     bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
-    if bytes > BATCH_BYTES then
+    if bytes > OLD_BATCH_BYTES then
       return math.min(i - 1, counts.available or i)
     end
   end
   return counts and math.min(#ready, counts.available or #ready) or 0
 end
 
--- Add up to `most` ready jobs to the list of a first one, in one entry of the log. After an error the list stays as it is.
-local function take_more(self, list, most, timeout, worker)
-  local visibility, count, ops = list[1].visibility, count_ready(self, most), {}
-  local args = { reserve_args(self, visibility, worker) }
-  for i = 1, 5 * count, 5 do
-    ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
-  end
-  if count > 0 then
-    local asked = core.now()
-    local ok, done, bytes = object.submit(self.node, asked + timeout, false, { self[1] }, {}, ops)
-    for i = 1, ok and count or 0 do
-      list[#list + 1] = done[i] and jobs.new(self, bytes[i], asked, visibility) or nil
+---A cluster with older members ignores the count of a reserve. Add to its one job with a command that has a reserve for each further job.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@param list holt.Job[]
+local function fill_batch(queue, request, list)
+  local if_canceled <close> = defer(function()
+    core.go_quiet(jobs.give_back, list[1])
+  end)
+  local repeats = count_ready(queue, request.count - 1)
+  if repeats > 0 then
+    local more = { repeats = repeats, visibility = list[1].visibility, timeout = request.timeout, worker = request.worker }
+    local answer = send(queue, more, false)
+    if answer.outcome == "failed" then
+      command.abandon(answer.err)
     end
+    table.move(answer, 1, #answer, 2, list)
   end
+  if_canceled:dismiss()
+end
+
+--- The methods --------------------------------------------------------------------------------------------------------
+
+---@param method string
+---@param opts? table
+---@return table
+local function check_options(method, opts)
+  opts = options.check(method, opts, RESERVE_RULES)
+  if opts.worker and (opts.worker == "" or #opts.worker > WORKER_MAX) then
+    error(("%s: option 'worker' has 1 to %d bytes"):format(method, WORKER_MAX), options.script_level())
+  end
+  return opts
+end
+
+-- The one job of a lease, also when it comes from `err:outcome`.
+local function only_job(leased, err)
+  if err then
+    return object.later(err, only_job)
+  end
+  return leased and leased[1]
+end
+
+-- The same for a job that the script holds by hand.
+local function held_job(leased, err)
+  if err then
+    return object.later(err, held_job)
+  elseif not leased then
+    return nil
+  end
+  held.add(leased[1].queue, leased)
+  return leased[1]
 end
 
 ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
 function M.reserve(self, opts)
-  opts = options.check("queue:reserve", opts, RESERVE_RULES)
-  if opts.worker and (opts.worker == "" or #opts.worker > WORKER_MAX) then
-    error(("queue:reserve: option 'worker' has 1 to %d bytes"):format(WORKER_MAX), options.script_level())
-  end
-  local wait = opts.wait or 0
-  if wait > 0 then
-    self.node.backend.follow(self)
-  end
-  return hold(lease(self, opts.visibility, opts.timeout, core.now() + wait, function()
-    return self.closed
-  end, opts.worker))
+  return held_job(lease(self, opts == nil and NO_OPTIONS or check_options("queue:reserve", opts)))
 end
 
----Lease up to `count` jobs: the first as `reserve` does, and with it those that are ready. Returns a list, which may be empty.
+---Lease up to `count` jobs in one entry of the log. It waits only for the first. Returns a list, which may be empty.
 function M.reserve_many(self, count, opts)
   if math.type(count) ~= "integer" or count < 1 then
     error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
   end
-  local first, err = self:reserve(options.check("queue:reserve_many", opts, RESERVE_RULES))
+  opts = check_options("queue:reserve_many", opts)
+  local request = { count = count, wait = opts.wait, visibility = opts.visibility, timeout = opts.timeout, worker = opts.worker }
+  local leased, err = lease(self, request)
   if err then
-    err.outcome = nil -- it would give a job, not a list
+    command.abandon(err)
     return nil, err
+  elseif not leased then
+    return {}
   end
-  local list, timeout = { first }, opts and opts.timeout or core.patience(self.timeout)
-  if first and count > 1 then
-    shield(function()
-      take_more(self, list, count - 1, timeout, opts and opts.worker)
-    end, function()
-      for _, job in ipairs(list) do
-        core.go_quiet(jobs.give_back, job)
-      end
-    end)
+  local list = table.move(leased, 1, #leased, 1, {})
+  local is_single = #list == 1 and not leased.undecodable
+  if count > 1 and is_single and not leased.has_refusal then
+    fill_batch(self, request, list)
   end
-  for i = 2, #list do
-    hold(list[i])
-  end
+  held.add(self, list)
   return list
 end
 
+---The job of a lease that `job:detach` has given.
 function M.attach(self, lease_text)
   if not self.settings.stamp then
     queue_options.learn(self)
@@ -372,23 +247,19 @@ function M.work(self, opts, f)
   end
   opts = options.check("queue:work", opts, WORK_RULES)
   arguments.expect("queue:work", f, "function", "a function that does a job")
-  self.node.backend.follow(self)
+  local request = { visibility = opts.visibility }
   local settings = { count = opts.workers or 1, timeout = opts.timeout }
   return workers.new(self, settings, f, function(is_over)
-    if self.job_line:wait(math.huge, is_over) and is_over() then
-      return nil
-    end
-    return lease(self, opts.visibility, nil, math.huge, is_over)
+    return only_job(lease_in_turn(self, request, math.huge, is_over))
   end, function(finished, result)
-    return lease_after(self, opts.visibility, finished, result)
+    return only_job(lease_after(self, request, finished, result))
   end)
 end
 
----Initialise the fields of a new handle that concern jobs.
+---Initialise the fields of a new handle that concern reserves.
 function M.begin(queue)
-  queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
-  queue.patience, queue.taken = PATIENCE, 0
-  queue.has_dead = queue.node.backend.least_version >= 2 and queue.policy.dead == "" or nil -- all members support jobs
+  queue.leases = setmetatable({}, { __mode = "k" }) -- The lease of a job that the script has dropped expires.
+  command.begin(queue)
 end
 
 return M

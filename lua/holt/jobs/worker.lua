@@ -419,7 +419,7 @@ end
 local function stop_taking(self)
   self.is_stopped = true
   self.closing:open()
-  self.queue.job_line:wake_all()
+  self.queue.job_waits:wake_all()
   if self.running == 0 then
     scope.remove(self)
   end
@@ -446,7 +446,7 @@ function Workers:pause(seconds)
     arguments.refuse("workers:pause", "expected a number of seconds, 0 or more, got %s", tostring(seconds))
   end
   self.resumes = math.max(self.resumes, core.now() + seconds)
-  self.queue.job_line:wake_all()
+  self.queue.job_waits:wake_all()
 end
 
 local WORKER = scope.kind({

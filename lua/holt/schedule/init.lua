@@ -594,7 +594,7 @@ function M.new(node, text, given, f, level)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end
   if self.queue then
-    self.queue.job_line.is_rarely_used = true
+    self.queue.job_waits.is_rarely_used = true
   end
   warn_of_slips(self, given, register(self), level)
   self.office = given.leader and offices.new(node, function()

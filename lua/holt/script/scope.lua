@@ -210,6 +210,18 @@ end
 ---Whether the running code may take something from a queue: work under way always may; other code only while its scope and its node are
 ---active.
 ---@param node holt.Node
+---@return boolean
+function M.may_take(node)
+  if M.is_settled(node) then
+    return true
+  end
+  local context = M.context()
+  local state = M.state(context and context.scope or M.process, node)
+  return state == "active" or state == "preparing" or (context and context.role == "work") or not node:is_open()
+end
+
+---`may_take`, once the run of the running code is active. A refusal comes after a short pause.
+---@param node holt.Node
 ---@return true|nil
 ---@return holt.Error? err closed
 function M.admit(node)
@@ -217,9 +229,7 @@ function M.admit(node)
     return true
   end
   M.await_active()
-  local context = M.context()
-  local state = M.state(context and context.scope or M.process, node)
-  if state == "active" or state == "preparing" or (context and context.role == "work") or not node:is_open() then
+  if M.may_take(node) then
     return true
   end
   core.sleep(REFUSAL_PAUSE)

@@ -280,16 +280,39 @@ function core.object_apply(box, op, timeout, value, ...) end
 ---@return any found
 function core.object_claim(box, op, timeout) end
 
----A reserve for a caller that waits for jobs, alone or behind an acknowledgement. Alone the leader may decline it.
+---A reserve, alone or behind an acknowledgement.
 ---@param box holt.Box
 ---@param timeout number
----@param patience number The loop gives back a job that has waited so many seconds while other Lua computes.
+---@param recall_after number|false The loop gives back jobs that have waited so many seconds while other Lua computes. With a number,
+---the leader may decline a reserve that is alone.
 ---@param dead? holt.Box The command creates this queue.
----@param ... nil|integer|string For each operation its number, the bytes of its value or nil, its numbers, then its texts.
----@return boolean|nil done Of the reserve.
----@return string|boolean|holt.Error bytes True: the job was given back.
----@return boolean? is_first_done
-function core.object_take(box, timeout, patience, dead, ...) end
+---@param count? integer The most jobs, from version 5 on.
+---@param repeats? integer How many such reserves the command has.
+---@param ... nil|integer|string Visibility, attempts, two back-offs, pace and text; then an acknowledgement's operation, value, arguments.
+---@return string|nil answer For `reserve_answer`.
+---@return holt.Error? err
+---@return boolean? is_recalled
+function core.queue_reserve(box, timeout, recall_after, dead, count, repeats, ...) end
+
+---The outcome of a reserve, and its jobs as tables of `class`.
+---@param box holt.Box
+---@param answer string
+---@param class table
+---@param queue holt.Queue
+---@param visibility number
+---@param ends number
+---@param has_ack boolean
+---@param is_recalled? boolean
+---@return holt.ReserveAnswer
+function core.reserve_answer(box, answer, class, queue, visibility, ends, has_ack, is_recalled) end
+
+---What this member has to give of a queue. It never waits.
+---@param box holt.Box
+---@param is_pop boolean
+---@return "open"|"stopped"|"conflict"|"unknown" state "stopped": by a pause or by bad health; "conflict": the box does not fit the object.
+---@return integer items
+---@return integer? rate Jobs in a thousand seconds, or 0; nil: the queue has no stored options.
+function core.queue_supply(box, is_pop) end
 
 ---The loop renews one lease at a time, also while Lua computes.
 ---@class holt.Renewal
@@ -321,10 +344,6 @@ function core.object_select(box, keys, prefix, after, limit) end
 ---The numbers in the result of an operation. This function and the next ones are in runtime/binding/objects/records.c.
 ---@type fun(op: integer, bytes: string): integer, integer, integer
 function core.result_of(op, bytes) end
-
----Number, fence, attempts, key, id, from, error, traceback, body and tenant in the result of a reserve.
----@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string, string?
-function core.job_of(bytes) end
 
 ---@type fun(value: string): string
 function core.holder_of(value) end

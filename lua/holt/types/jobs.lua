@@ -104,7 +104,7 @@ function Queue:put(item, options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve(options) end
 
----Lease up to `count` jobs. Waits for the first as `reserve` does, then adds up to 512 KiB of ready jobs.
+---Lease up to `count` ready jobs in one write: at most 10,000 jobs and 768 KiB. Waits for the first as `reserve` does.
 ---@param count integer
 ---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `get` shows the name `worker`.
 ---@return holt.Job[]|nil jobs Empty if there is none.

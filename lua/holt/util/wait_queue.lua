@@ -63,7 +63,7 @@ function Queue:wake(waiter, result, err)
   self:remove(waiter)
   waiter.result, waiter.err = result, err
   if waiter.gate then
-    waiter.gate:open()
+    core.gate_wake(waiter.gate) -- The gate stays shut, so that the waiter can join again.
   end
 end
 

@@ -58,7 +58,7 @@ void holt__object_calls_shut(struct lua_object *object) {
     if (call->object != object) continue;
     if (call->shape == SHAPE_REVISED) continue; /* The API writes through handles that a script may close. */
     if (call->is_open) holt_cluster_cancel(holt_node_cluster(node->node), &call->request);
-    on_answer(call, HOLT_ECLOSED, holt_buf(NULL, 0), 0);
+    on_answer(call, HOLT_ECLOSED, holt_buf(NULL, 0), call->request.number);
   }
 }
 
@@ -114,18 +114,6 @@ static int push_list(lua_State *L, struct holt_answer *answer) {
   return 4;
 }
 
-/* done and bytes of the last operation; whether the first one was done */
-static int push_job(lua_State *L, struct holt_answer *answer) {
-  struct holt_result first = {0};
-  holt_answer_next(answer, &first);
-  struct holt_result last = first;
-  for (struct holt_result next; holt_answer_next(answer, &next) == 0;) last = next;
-  lua_pushboolean(L, last.is_done);
-  push_bytes(L, &last);
-  lua_pushboolean(L, first.is_done);
-  return 3;
-}
-
 static int push_answer(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
                        struct holt_buf bytes) {
   if (shape == SHAPE_NOTHING) {
@@ -153,7 +141,10 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
     push_bytes(L, &result);
     return 2;
   }
-  if (shape == SHAPE_JOB) return push_job(L, &answer);
+  if (shape == SHAPE_JOB) {
+    lua_pushlstring(L, (const char *)bytes.data, bytes.len);
+    return 1;
+  }
   return shape == SHAPE_LIST ? push_list(L, &answer)
                              : push_write(L, blame->object, &answer, shape == SHAPE_IF);
 }
@@ -161,9 +152,9 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
 static int l_outcome(lua_State *L);
 
 /* nil, err, where err:outcome(timeout) asks again. Place 1 is what keeps object or node alive. */
-static int fail_unknown(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
-                        uint64_t number) {
-  int count = holt__call_fail(L, node, blame, HOLT_EUNKNOWN);
+static int fail_with_outcome(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
+                             uint64_t number, int code) {
+  int count = holt__call_fail(L, node, blame, code);
   lua_pushvalue(L, 1);
   lua_pushboolean(L, blame->object != NULL);
   lua_pushinteger(L, shape);
@@ -187,11 +178,10 @@ static struct holt_buf take_answer(lua_State *L, struct cluster_call *call) {
   return holt_buf(node->answer.data, node->answer.len);
 }
 
-/* In place of the results of push_job, which are on top. */
+/* The bytes of a reserve's answer are on top: add that its jobs were given back. */
 static int push_recalled(lua_State *L) {
-  lua_pushboolean(L, 0);
+  lua_pushnil(L);
   lua_pushboolean(L, 1);
-  lua_pushvalue(L, -3);
   return 3;
 }
 
@@ -219,9 +209,12 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
   }
   if (code == 0) {
     int count = push_answer(L, node, &blame, shape, answer);
-    return is_recalled && count == 3 && lua_toboolean(L, -3) ? push_recalled(L) : count;
+    return is_recalled && count == 1 ? push_recalled(L) : count;
   }
-  if (code == HOLT_EUNKNOWN && number != 0) return fail_unknown(L, node, &blame, shape, number);
+  if (code == HOLT_EUNKNOWN && number != 0)
+    return fail_with_outcome(L, node, &blame, shape, number, HOLT_EUNKNOWN);
+  if (code == HOLT_ECLOSED && shape == SHAPE_JOB && number != 0) /* Lua gives back what the reserve gets. */
+    return fail_with_outcome(L, node, &blame, shape, number, code);
   blame.words = answer;
   if (code == HOLT_ENOTFOUND && strcmp(blame.what, "outcome") == 0)
     blame.words = holt_buf_text("the outcome is not known any more; it may have been done");
@@ -240,7 +233,7 @@ static void call_abandon(lua_State *L, struct holt_wait *wait) {
   uint64_t number = call->request.number;
   enum shape shape = call->shape;
   call_free(call); /* the box at 1 keeps node and object */
-  fail_unknown(L, node, &blame, shape, number);
+  fail_with_outcome(L, node, &blame, shape, number, HOLT_EUNKNOWN);
 }
 
 struct cluster_call *holt__call_new(struct lua_node *node, struct lua_object *object, const char *what,
@@ -291,7 +284,7 @@ int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction re
   return holt__call_park(L, call);
 }
 
-/* outcome(err, timeout): upvalues as fail_unknown pushes them */
+/* outcome(err, timeout): upvalues as fail_with_outcome pushes them */
 static int l_outcome(lua_State *L) {
   uint64_t timeout_ms = lua_isnoneornil(L, 2) ? 5000 : holt_lua_check_seconds(L, 2);
   lua_settop(L, 0);

@@ -15,7 +15,7 @@ enum shape {
   SHAPE_IF,      /* true | false, found */
   SHAPE_REPLY,   /* bytes */
   SHAPE_BYTES,   /* done, bytes or false */
-  SHAPE_JOB,     /* as l_object_take says */
+  SHAPE_JOB,     /* as l_queue_reserve says */
   SHAPE_LIST     /* as l_command says */
 };
 
@@ -36,7 +36,7 @@ struct cluster_call {
   int read_count;           /* its arguments */
   struct holt_writer answer;
   struct holt_timer recall; /* of a reserve whose `lease_ms` is not 0 */
-  uint64_t lease_ms, patience_ms;
+  uint64_t lease_ms, recall_after_ms;
   uint64_t recall_ms; /* when its job goes back; 0: the job has not waited for Lua */
   bool is_recalled;
 };
@@ -65,6 +65,9 @@ int holt__call_refuse(lua_State *L, struct lua_node *node, const struct holt_err
 
 /* call_error.c. Push nil and the error `code`, with what is known of its cause. */
 int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code);
+
+/* reserve_answer.c. reserve_answer(box, bytes, class, queue, visibility, ends, has_ack, is_recalled) */
+int holt__l_reserve_answer(lua_State *L);
 
 /* write.c. The operation without a key whose number is at place `at`; raises if there is none. */
 const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object *object, int at);

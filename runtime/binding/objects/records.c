@@ -46,8 +46,7 @@ static void push_big_endian(lua_State *L, struct holt_reader *in) {
 
 /* --- Results ------------------------------------------------------------------------------------------- */
 
-/* result_of(op, bytes) -> the numbers of a result, as enum holt_op lists them; of a reserve, that of a
- * refusal */
+/* result_of(op, bytes) -> the numbers of a result, as enum holt_op lists them */
 static int l_result_of(lua_State *L) {
   lua_Integer op = luaL_checkinteger(L, 1);
   struct holt_reader in = check_reader(L, 2);
@@ -61,7 +60,6 @@ static int l_result_of(lua_State *L) {
     return finish(L, &in, 2);
   case HOLT_OP_PUT_BACK:
   case HOLT_OP_PUT_BACK_FOR:
-  case HOLT_OP_RESERVE:
   case HOLT_OP_RETRY:
     push_u64(L, &in);
     return finish(L, &in, 1);
@@ -82,30 +80,6 @@ static int l_result_of(lua_State *L) {
   default:
     return luaL_argerror(L, 1, "the result of this operation has no numbers");
   }
-}
-
-/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body, is_kept,
- * tenant: the result of a reserve (jobs/work.c). An empty text is nil. */
-static int l_job_of(lua_State *L) {
-  struct holt_reader in = check_reader(L, 1);
-  push_u64(L, &in);
-  push_u64(L, &in);
-  lua_pushinteger(L, holt_read_u32(&in));
-  uint8_t flags = holt_read_u8(&in);
-  if (flags < HOLT_JOB_FLAGS) flags = 0; /* a rank */
-  bool has_tenant = flags & HOLT_JOB_HAS_TENANT;
-  for (int i = 0; i < 5; i++) {
-    struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
-    if (text.len > 0)
-      push_bytes(L, text);
-    else
-      lua_pushnil(L);
-  }
-  struct holt_buf tenant = holt_read_bytes(&in, has_tenant ? holt_read_u16(&in) : 0);
-  push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
-  lua_pushboolean(L, flags & HOLT_JOB_IS_KEPT);
-  if (has_tenant) push_bytes(L, tenant);
-  return finish(L, &in, 10 + has_tenant);
 }
 
 /* holder_of(value) -> the name in an entry of a semaphore (semaphore.c) */
@@ -199,7 +173,7 @@ static int l_view_entry(lua_State *L) {
 
 void holt__binding_records(lua_State *L) {
   static const luaL_Reg functions[] = {{"result_of", l_result_of},
-                                       {"job_of", l_job_of},
+
                                        {"holder_of", l_holder_of},
                                        {"number_key", l_number_key},
                                        {"number_of_key", l_number_of_key},

@@ -1,19 +1,37 @@
-/* reserve.c - a reserve that gives its job back if other Lua keeps the caller from running. */
+/* reserve.c - the command that leases jobs, and what the dispatcher needs to know of a queue.
+ *
+ * - Write one command: an acknowledgement if there is one, then the reserve. Submit it, and park.
+ * - Applied: Lua gets the bytes of the answer, of which reserve_answer.c makes the jobs.
+ * - The jobs have waited too long while other Lua computes: the loop gives them back, and Lua is told so.
+ * - Anything else: as call.c says. */
 #include "binding/binding.h"
 #include "binding/objects/call.h"
+#include "jobs/jobs.h"
 
-enum { RECALL_LOOK_MS = 20, RECALL_VERSION = 4 };
+enum { RECALL_LOOK_MS = 20, JOBS_VERSION = 2, RECALL_VERSION = 4 };
 #define FOR_EVER_MS ((uint64_t)1 << 50)
 
 /* The reserve has its answer, and its task has not run. */
-static void give_back(struct cluster_call *call) {
-  struct holt_result job;
-  if (call->code != 0 || !holt__last_result(holt_buf(call->answer.data, call->answer.len), &job)) return;
-  if (!job.is_done || job.value.len < 16) return;
-  struct holt_op_args nack = {
-      .numbers = {holt_get_u64(job.value.data), holt_get_u64(job.value.data + 8), 0, HOLT_NACK_UNTRIED}};
-  holt__submit_op(call->object, NULL, HOLT_OP_NACK, &nack, call->lease_ms);
-  call->is_recalled = true;
+static void give_back(struct cluster_call *call, struct holt_cluster *cluster) {
+  struct holt_answer answer;
+  if (call->code != 0 || holt_answer_read(&answer, holt_buf(call->answer.data, call->answer.len)) != 0)
+    return;
+  if (answer.type != HOLT_ANSWER_DONE) return;
+  const struct lua_object *queue = call->object;
+  struct holt_writer bytes = {0}; /* Lua may be in the middle of the node's command. */
+  struct holt_command command;
+  holt_command_begin(&command, &bytes, false);
+  uint8_t number = holt_command_object(&command, queue->kind, queue->name, queue->options);
+  for (struct holt_result job; holt_answer_next(&answer, &job) == 0;) {
+    if (!job.is_done || job.value.len < 16) continue;
+    struct holt_op_args nack = {
+        .numbers = {holt_get_u64(job.value.data), holt_get_u64(job.value.data + 8), 0, HOLT_NACK_UNTRIED}};
+    holt_command_op_args(&command, number, HOLT_OP_NACK, &nack);
+    call->is_recalled = true;
+  }
+  holt_command_end(&command);
+  if (call->is_recalled) holt_cluster_submit(cluster, NULL, holt_buf(bytes.data, bytes.len), call->lease_ms);
+  holt_writer_free(&bytes);
 }
 
 /* The reserve is committed, and this member has yet to apply it. */
@@ -36,63 +54,149 @@ static void on_recall(void *arg) {
   const struct holt_raft_entry *entry =
       is_held && call->is_open ? holt_cluster_committed(cluster, &call->request) : NULL;
   bool is_behind_lua = entry != NULL || (is_held && !call->is_open);
-  if (is_behind_lua && call->recall_ms == 0) call->recall_ms = holt_env_now_ms(env) + call->patience_ms;
+  if (is_behind_lua && call->recall_ms == 0) call->recall_ms = holt_env_now_ms(env) + call->recall_after_ms;
   if (!is_behind_lua || holt_env_now_ms(env) < call->recall_ms)
     holt_timer_start(&call->recall, RECALL_LOOK_MS);
   else if (entry != NULL)
     recall(call, cluster, entry);
   else
-    give_back(call);
+    give_back(call, cluster);
 }
 
-/* object_take(box, timeout, patience, box of dead letters | nil, op, value, number, …, text, …, [op, …])
- * -> done and bytes of the reserve, whether the first operation was done | nil, err.
+/* The arguments of queue_reserve. */
+enum {
+  BOX = 1,
+  TIMEOUT,
+  RECALL_AFTER,
+  DEAD_BOX,
+  COUNT,
+  REPEATS,
+  NUMBERS,
+  TEXT = NUMBERS + 5,
+  ACK_OP,
+  ACK_VALUE,
+  ACK_ARGS
+};
+
+static uint64_t check_count(lua_State *L, int place) {
+  lua_Integer count = luaL_optinteger(L, place, 1);
+  luaL_argcheck(L, count > 0, place, "a number above 0");
+  return count < HOLT_RESERVE_COUNT_MAX ? (uint64_t)count : HOLT_RESERVE_COUNT_MAX;
+}
+
+static void check_reserve(lua_State *L, struct holt_op_args *args) {
+  for (int i = 0; i < TEXT - NUMBERS; i++) args->numbers[i] = (uint64_t)luaL_checkinteger(L, NUMBERS + i);
+  args->numbers[1] |= (check_count(L, COUNT) - 1) << HOLT_RESERVE_MORE_SHIFT;
+  args->texts[0].data = (const uint8_t *)luaL_checklstring(L, TEXT, &args->texts[0].len);
+  luaL_argcheck(L, args->texts[0].len <= HOLT_KEY_MAX, TEXT, "too long");
+}
+
+/* NULL: the command acknowledges nothing. */
+static const struct holt_op_shape *check_ack(lua_State *L, const struct lua_object *queue,
+                                             struct holt_op_args *args) {
+  if (lua_isnoneornil(L, ACK_OP)) return NULL;
+  const struct holt_op_shape *shape = holt__check_op(L, queue, ACK_OP);
+  if (shape->fields & HOLT_HAS_VALUE)
+    args->value.data = (const uint8_t *)luaL_checklstring(L, ACK_VALUE, &args->value.len);
+  holt__check_op_args(L, shape, ACK_ARGS, args);
+  return shape;
+}
+
+/* Whether the cluster has this version, and room for the objects. 0, or a code with a sentence. */
+static int admit(struct holt_cluster *cluster, const struct lua_object *queue, const struct lua_object *dead,
+                 uint8_t version, struct holt_err *err) {
+  int rc = holt__object_room(queue->node, queue, err);
+  if (rc == 0 && dead != NULL) rc = holt__object_room(queue->node, dead, err);
+  if (rc != 0) return rc;
+  rc = holt_cluster_knows(cluster, version, err);
+  if (rc != 0) holt_err_prefix(err, "queue '%s'", queue->name);
+  return rc;
+}
+
+/* queue_reserve(box, timeout, recall_after | false, box of dead letters | nil, count, repeats, visibility,
+ * attempts, backoff_min, backoff_max, pace, text, [op, value, number, …, text, …])
+ * -> the bytes of the answer, nil, is_recalled | nil, err.
  *
- * A reserve for a caller that waits for jobs, which may follow the acknowledgement of its last job. Alone it
- * is a claim. If the job has waited for `patience` seconds while other Lua computes, the loop gives it back:
- * done is false, and bytes true. */
-static int l_object_take(lua_State *L) {
-  struct lua_object *object = holt__check_object(L, 1);
-  uint64_t timeout_ms = holt_lua_check_seconds(L, 2), patience_ms = holt_lua_check_seconds(L, 3);
-  const struct lua_object *dead = lua_toboolean(L, 4) ? holt__check_object(L, 4) : NULL;
-  struct lua_node *node = object->node;
-  const struct holt_op_shape *shapes[2];
-  struct holt_op_args args[2] = {0};
-  int count = 0, at = 5;
-  do {
-    shapes[count] = holt__check_op(L, object, at);
-    if (shapes[count]->fields & HOLT_HAS_VALUE)
-      args[count].value.data = (const uint8_t *)luaL_checklstring(L, at + 1, &args[count].value.len);
-    at = holt__check_op_args(L, shapes[count], at + 2, &args[count]);
-  } while (++count < 2 && at <= lua_gettop(L));
+ * A caller that names `recall_after` will ask again. So its reserve is a claim, if the command does nothing
+ * else. */
+static int l_queue_reserve(lua_State *L) {
+  struct lua_object *queue = holt__check_object(L, BOX);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, TIMEOUT), repeats = check_count(L, REPEATS);
+  bool asks_again = lua_toboolean(L, RECALL_AFTER);
+  uint64_t recall_after_ms = asks_again ? holt_lua_check_seconds(L, RECALL_AFTER) : 0;
+  const struct lua_object *dead = lua_toboolean(L, DEAD_BOX) ? holt__check_object(L, DEAD_BOX) : NULL;
+  struct holt_op_args reserve = {0}, ack_args = {0};
+  check_reserve(L, &reserve);
+  const struct holt_op_shape *ack = check_ack(L, queue, &ack_args);
   holt_wait_check(L);
+
+  struct lua_node *node = queue->node;
   struct holt_err err;
-  bool is_claim = false;
+  bool may_claim = false;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
-  if (cluster == NULL || (count == 1 && dead == NULL && holt__may_claim(object, &is_claim, &err) != 0) ||
-      holt__object_room(node, object, &err) != 0 ||
-      (dead != NULL && holt__object_room(node, dead, &err) != 0))
+  if (cluster == NULL || (ack == NULL && holt__may_claim(queue, &may_claim, &err) != 0))
     return holt__call_refuse(L, node, &err);
+  if (admit(cluster, queue, dead, ack != NULL ? ack->version : JOBS_VERSION, &err) != 0)
+    return holt__call_refuse(L, node, &err);
+  reserve.numbers[5] = holt_cluster_self(cluster);
+
   struct holt_command command;
   node->command.len = 0;
   holt_command_begin(&command, &node->command, false);
-  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
+  uint8_t number = holt_command_object(&command, queue->kind, queue->name, queue->options);
   if (dead != NULL) holt_command_object(&command, dead->kind, dead->name, dead->options);
-  for (int i = 0; i < count; i++) {
-    if (holt_cluster_knows(cluster, shapes[i]->version, &err) != 0) return holt__call_refuse(L, node, &err);
-    holt_command_op_args(&command, number, shapes[i]->op, &args[i]);
-  }
+  if (ack != NULL) holt_command_op_args(&command, number, ack->op, &ack_args);
+  for (uint64_t i = 0; i < repeats; i++) holt_command_op_args(&command, number, HOLT_OP_RESERVE, &reserve);
   holt_command_end(&command);
-  struct cluster_call *call = holt__call_begin(L, node, object, timeout_ms, SHAPE_JOB, is_claim, &err);
+
+  bool is_claim = asks_again && may_claim && dead == NULL;
+  struct cluster_call *call = holt__call_begin(L, node, queue, timeout_ms, SHAPE_JOB, is_claim, &err);
   if (call == NULL) return holt__call_refuse(L, node, &err);
-  call->lease_ms = args[count - 1].numbers[0];
-  holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
-  call->patience_ms = patience_ms;
-  if (call->lease_ms != 0) holt_timer_start(&call->recall, RECALL_LOOK_MS);
+  if (asks_again && reserve.numbers[0] != 0) {
+    call->lease_ms = reserve.numbers[0];
+    call->recall_after_ms = recall_after_ms;
+    holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
+    holt_timer_start(&call->recall, RECALL_LOOK_MS);
+  }
   return holt__call_park(L, call);
 }
 
+static int push_supply(lua_State *L, const char *state, uint64_t items) {
+  lua_pushstring(L, state);
+  lua_pushinteger(L, (lua_Integer)items);
+  return 2;
+}
+
+/* queue_supply(box, is_pop) -> state, items, the stored rate: see lua/holt/types/core_cluster.lua */
+static int l_queue_supply(lua_State *L) {
+  struct lua_object *handle = holt__check_object(L, 1);
+  luaL_argcheck(L, handle->kind == HOLT_KIND_QUEUE, 1, "not a queue");
+  struct holt_cluster *cluster = holt__open_cluster(handle->node, NULL);
+  if (cluster != NULL && holt_cluster_health(cluster).health >= HOLT_STALLED)
+    return push_supply(L, "stopped", 0);
+  struct holt_object *queue;
+  struct holt_err err;
+  int rc = holt__object_find(handle, &queue, &err);
+  if (rc == HOLT_EWRONGKIND || rc == HOLT_EOPTIONS) return push_supply(L, "conflict", 0);
+  if (rc != 0) return push_supply(L, "unknown", 0);
+  if (queue == NULL) return push_supply(L, "open", 0);
+  if (lua_toboolean(L, 2)) return push_supply(L, "open", queue->tree.count);
+  uint64_t jobs = holt_queue_available(queue);
+  if (jobs == 0) return push_supply(L, "open", 0);
+  if (queue->numbers[HOLT_QUEUE_PAUSED] != 0) return push_supply(L, "stopped", 0);
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  push_supply(L, "open", jobs);
+  if (stored.stamp == 0) return 2;
+  uint64_t rate = stored.numbers[HOLT_OPTION_RATE];
+  lua_pushinteger(L, rate == HOLT_JOB_NONE ? 0 : (lua_Integer)rate);
+  return 3;
+}
+
 void holt__binding_reserves(lua_State *L) {
-  static const luaL_Reg functions[] = {{"object_take", l_object_take}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"queue_reserve", l_queue_reserve},
+                                       {"queue_supply", l_queue_supply},
+                                       {"reserve_answer", holt__l_reserve_answer},
+                                       {NULL, NULL}};
   holt__object_functions(L, functions);
 }

@@ -6,7 +6,7 @@ local errors = require("holt.errors")
 
 local M = {}
 
-local PATIENCE = 3600 -- seconds until a question that the member holds is asked anew
+local ASK_AGAIN = 3600 -- seconds until a question that the member holds is asked anew
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
 
@@ -51,7 +51,7 @@ end
 ---@param name string
 ---@return any ...
 function M.wait(node, limit, name, ...)
-  return M.poll(node, math.min(PATIENCE, limit), limit, name, ...)
+  return M.poll(node, math.min(ASK_AGAIN, limit), limit, name, ...)
 end
 
 ---The same without waiting, for what the present member keeps for this client. It is dropped while no member serves.

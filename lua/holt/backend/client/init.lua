@@ -10,7 +10,6 @@ local targets = require("holt.backend.client.target")
 
 ---@type holt.Backend
 return {
-  least_version = 3,
   may_lead = false,
   has_one_link = true,
   words = {
@@ -42,7 +41,7 @@ return {
     return errors.fail("unsupported", ("%s needs a member, and '%s' is a client; run it where a member runs"):format(what, node.name))
   end,
 
-  line = require("holt.backend.client.wait_queue").new,
+  queue_waits = require("holt.backend.client.wait_queue").new,
   idle_workers = function() end,
   results = require("holt.backend.client.results"),
   place = require("holt.backend.client.lock").place,

@@ -1,4 +1,4 @@
---- One request of a client for a lock, in the line of its member: see holt.backend.server.locks. Closing it gives up its place.
+--- One request of a client for a lock, in the wait queue of its member: see holt.backend.server.locks. Closing it gives up its place.
 -- @module holt.backend.client.lock
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
@@ -45,7 +45,7 @@ function Place:await_turn(request, deadline)
   self.asking:cancel()
 end
 
----Open `gate` when the ticket has left the log's line.
+---Open `gate` when the ticket has left the log's wait queue.
 ---@param gate holt.Gate
 ---@param ticket integer
 function Place:follow(gate, ticket)

@@ -1,68 +1,92 @@
---- The tasks of a client's handle that wait for items of its queue: holt.jobs.dispatcher without the queue's changes.
+--- How the tasks of a client's handle wait for items of its queue: the dispatcher of its member (holt.jobs.dispatcher) gives them turns.
 --
 -- - One question to the member stands for all waiting tasks. Its reply is a grant of turns, for those that have waited longest.
 -- - The number of waiting tasks has changed: the question is asked anew within RECOUNT, because the member counts idle workers by it.
 -- - The last turn of a grant has ended: the member is told, and gives what is left to other clients.
--- - The last claim got an item: the next task claims without a turn.
--- - A job came while Lua computed: the line asks for one turn at a time, and for one more with each job.
+-- - The last claim got an item, and the queue has no rate: the next task claims without a grant.
+-- - A job came while Lua computed: the handle asks for one turn at a time, and for one more with each job.
 -- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
 -- @module holt.backend.client.wait_queue
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local health = require("holt.cluster.health")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
 local RECOUNT = 1 -- seconds
 local PAUSE = 0.2 -- seconds after a refusal
-local AHEAD = 0.1 -- seconds of a rate that one grant may have
+local DELAY_MAX = 0.1 -- seconds from a grant to its last turn
+local POP = -1 -- in place of a rate: the tasks call `pop`
 
 local serial = 0
 
----@class holt.ClientLine
+---@class holt.ClientWaits
 ---@field is_rarely_used boolean The client opens its session with its first claim, and not when it begins to wait.
 ---@field package queue holt.Queue
 ---@field package rate integer
----@field package next_slot number When the rate allows the next claim.
 ---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
----@field package width number The most turns of one grant.
+---@field package window number The most turns of one grant.
 ---@field package asking? holt.Asking The open question.
----@field package offer? holt.Grant Of the task that has just left `wait`.
-local Line = {}
-Line.__index = Line
+local Waits = {}
+Waits.__index = Waits
 
 ---@alias holt.Asking { task: holt.Task, id?: integer, count?: integer, recount?: holt.Task }
 
----Closing it ends one of its turns.
 ---@class holt.Grant
----@field package line holt.ClientLine
 ---@field package id integer
----@field package left integer
----@field package held_back? number 0 until a claim says more; nil: it has got an item.
-local Grant = {}
+---@field package left integer The turns that have not ended.
+---@field package retry_after? number 0 until a claim says more; nil: it has got an item.
 
----@param self holt.ClientLine
----@param id integer
----@param held_back? number
-local function tell_finished(self, id, held_back)
-  ask.notify(self.queue.node, "queues.finish", self.queue.name, self.rate, id, held_back)
+---The permission to ask the cluster once. Closing it ends the turn.
+---@class holt.ClientTurn
+---@field package waits holt.ClientWaits
+---@field package grant? holt.Grant
+---@field package delay? number Seconds from the grant to this turn.
+local Turn = {}
+Turn.__index = Turn
+
+---@param self holt.ClientWaits
+---@return boolean
+local function has_rate(self)
+  return self.rate ~= POP and self.queue.policy.interval > 0
 end
 
----@param grant? holt.Grant
-local function end_turn(grant)
+---@param self holt.ClientWaits
+---@param id integer
+---@param retry_after? number
+local function tell_finished(self, id, retry_after)
+  ask.notify(self.queue.node, "queues.finish", self.queue.name, self.rate, id, retry_after)
+end
+
+---@param outcome holt.ReserveOutcome
+---@param retry_after? number
+function Turn:report(outcome, _, retry_after)
+  local waits = self.waits
+  waits.is_busy = outcome == "leased" and not has_rate(waits)
+  if outcome == "leased" then
+    waits.window = waits.window + 1
+  elseif outcome == "recalled" then
+    waits.window = 1
+  end
+  if self.grant and (outcome == "leased" or outcome == "throttled") then
+    self.grant.retry_after = retry_after
+  end
+end
+
+function Turn:__close()
+  local grant = self.grant
   if grant then
     grant.left = grant.left - 1
     if grant.left == 0 then
-      tell_finished(grant.line, grant.id, grant.held_back)
+      tell_finished(self.waits, grant.id, grant.retry_after)
     end
   end
 end
 
-Grant.__close = end_turn
-
----@param self holt.ClientLine
+---@param self holt.ClientWaits
 ---@param asking holt.Asking
 local function ask_for_turns(self, asking)
   local node = self.queue.node
@@ -72,15 +96,19 @@ local function ask_for_turns(self, asking)
   while self.asking == asking and self.waiters.first do
     serial = serial + 1
     asking.id, asking.count = serial, self.waiters.count
-    local wanted = math.min(self.waiters.count, self.width)
-    local count, err = ask.wait(node, math.huge, "queues.wait", self.queue.name, self.rate, asking.id, wanted, asking.count)
+    local wanted = math.min(self.waiters.count, self.window)
+    local count, err, interval = ask.wait(node, math.huge, "queues.wait", self.queue.name, self.rate, asking.id, wanted, asking.count)
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
       count = self.waiters.count
     end
-    local grant = setmetatable({ line = self, id = asking.id, left = math.min(count or 0, self.waiters.count), held_back = 0 }, Grant)
-    for _ = 1, grant.left do
-      self.waiters:wake(self.waiters.first, grant)
+    if not interval then -- An older member names none.
+      interval = has_rate(self) and self.queue.policy.interval or 0
+    end
+    local grant = { id = asking.id, left = math.min(count or 0, self.waiters.count), retry_after = 0 }
+    for i = 0, grant.left - 1 do
+      local turn = { waits = self, grant = grant, delay = math.min(i * interval, DELAY_MAX) }
+      self.waiters:wake(self.waiters.first, setmetatable(turn, Turn))
     end
   end
   if self.asking == asking then
@@ -88,136 +116,131 @@ local function ask_for_turns(self, asking)
   end
 end
 
----@param line holt.ClientLine
-local function begin_asking(line)
-  line.asking = {}
-  line.asking.task = core.go_quiet(ask_for_turns, line, line.asking)
+---@param self holt.ClientWaits
+local function begin_asking(self)
+  self.asking = {}
+  self.asking.task = core.go_quiet(ask_for_turns, self, self.asking)
 end
 
----@param line holt.ClientLine
+---@param self holt.ClientWaits
 ---@param asking holt.Asking
-local function withdraw(line, asking)
-  line.asking = nil
+local function withdraw(self, asking)
+  self.asking = nil
   asking.task:cancel()
   if asking.recount then
     asking.recount:cancel()
   end
   if asking.id then -- a grant may be on its way
-    tell_finished(line, asking.id, 0)
+    tell_finished(self, asking.id, 0)
   end
 end
 
----@param line holt.ClientLine
+---@param self holt.ClientWaits
 ---@param asking holt.Asking
-local function recount(line, asking)
+local function recount(self, asking)
   core.sleep(RECOUNT)
   asking.recount = nil
-  if line.asking == asking and asking.count ~= line.waiters.count then
-    withdraw(line, asking)
-    begin_asking(line)
+  if self.asking == asking and asking.count ~= self.waiters.count then
+    withdraw(self, asking)
+    begin_asking(self)
   end
 end
 
 -- A task begins or ends to wait beside others.
----@param line holt.ClientLine
+---@param self holt.ClientWaits
 ---@param asking holt.Asking
-local function recount_soon(line, asking)
-  if asking.count and not asking.recount and line.rate >= 0 then
-    asking.recount = core.go_quiet(recount, line, asking)
+local function recount_soon(self, asking)
+  if asking.count and not asking.recount and self.rate ~= POP then
+    asking.recount = core.go_quiet(recount, self, asking)
   end
 end
 
 -- Withdraw the question once no task waits.
----@param line holt.ClientLine
-local function leave(line)
-  if line.asking then
-    (line.waiters.first and recount_soon or withdraw)(line, line.asking)
+---@param self holt.ClientWaits
+local function leave(self)
+  if self.asking then
+    (self.waiters.first and recount_soon or withdraw)(self, self.asking)
   end
 end
 
----The member watches the queue, so changes that listeners hear wake no task.
-function Line.wake() end
-
----Whether a task would claim without a wait.
----@return boolean
-function Line:is_open()
-  return self.is_busy
-end
-
----The process could not begin a job that it had taken.
-function Line:narrow()
-  self.width = 1
+---A turn, if the task need not wait for it.
+---@return holt.ClientTurn|nil
+function Waits:try()
+  if self.is_busy and not health.is_unfit(self.queue.node) then
+    return setmetatable({ waits = self }, Turn)
+  end
 end
 
 ---Wake the tasks whose wait is over.
-function Line:wake_all()
+function Waits:wake_all()
   self.waiters:wake_all(nil, nil, function(waiter)
     return self.queue.closed or waiter.is_over and waiter.is_over()
   end)
 end
 
----Wait until there may be an item for this task, until `deadline`, or until `is_over`.
+---@param self holt.ClientWaits
 ---@param deadline number
 ---@param is_over? fun(): boolean
----@return boolean has_waited
-function Line:wait(deadline, is_over)
-  if self.is_busy then
-    return false
-  elseif self.queue.closed or is_over and is_over() then
-    return true
-  end
+---@return holt.ClientTurn|nil
+local function await_grant(self, deadline, is_over)
   local _ <close> = defer(leave, self)
   if self.asking then
     recount_soon(self, self.asking)
   else
     begin_asking(self)
   end
-  local grant = self.waiters:wait(deadline, { is_over = is_over })
-  if grant and not self.queue.closed and not (is_over and is_over()) and core.now() < deadline then
-    grant, self.offer = self.offer, grant
-  end
-  end_turn(grant) -- one that no task takes
-  return true
+  return (self.waiters:wait(deadline, { is_over = is_over }))
 end
 
----Run `take` in a turn. The member holds turns back for a pause or a rate. A wait that ends at an empty queue adds nothing to the log.
----@type fun(self, take: holt.Take, visibility?: number, timeout?: number, may_wait: boolean, has_waited: boolean, ...: any): any, any
-function Line:attempt(take, visibility, timeout, may_wait, has_waited)
-  local queue, turn <close> = self.queue, self.offer
-  self.offer = nil
-  if has_waited and not may_wait then
-    local ok, err = core.cluster_wait(queue.node, "barrier", timeout or core.patience(queue.timeout))
-    if not ok then
-      return nil, err
-    end
-    local size, _, _, available = core.object_size(queue[1])
-    if (self.rate >= 0 and available or size) == 0 then
-      return false, 0
-    end
+---Wait for a turn. There is none at the deadline, once the handle is closed, or when `is_over`.
+---@param deadline number
+---@param is_over? fun(): boolean
+---@param is_eager? boolean The task asks the cluster before it asks its member, unless the queue has a rate.
+---@return holt.ClientTurn|nil
+function Waits:wait(deadline, is_over, _, is_eager)
+  local queue = self.queue
+  if queue.closed then
+    return nil
   end
-  local interval = self.rate >= 0 and queue.policy.interval or 0
-  if turn and interval > 0 and interval < AHEAD then -- the cluster would refuse most of a grant's claims if they came at once
-    local wait = math.min(math.max(0, self.next_slot - core.now()), AHEAD)
-    self.next_slot = core.now() + wait + interval
-    core.sleep(wait)
+  local needs_no_grant = self.is_busy or (is_eager and not has_rate(self))
+  if needs_no_grant and not health.is_unfit(queue.node) then
+    return setmetatable({ waits = self }, Turn)
   end
-  local item, found = take(queue, visibility, timeout, may_wait)
-  self.is_busy = item and (self.rate < 0 or queue.policy.interval == 0) or false
-  self.width = item and self.width + 1 or self.width
-  if turn and item then
-    turn.held_back = nil
-  elseif turn and type(found) == "number" and found > 0 then
-    turn.held_back = found
+  local turn = await_grant(self, deadline, is_over)
+  if not turn then
+    return nil
   end
-  return item, found
+  local if_unused <close> = defer(Turn.__close, turn)
+  if turn.delay > 0 then
+    core.sleep(turn.delay)
+  end
+  if queue.closed or (is_over and is_over()) then
+    return nil
+  end
+  if_unused:dismiss()
+  return turn
+end
+
+---Whether a task whose wait is over should ask a last time. So a wait that ends at an empty queue adds nothing to the log.
+---@param timeout? number
+---@return boolean|nil
+---@return holt.Error? err
+function Waits:may_have_item(timeout)
+  local queue = self.queue
+  local ok, err = core.cluster_wait(queue.node, "barrier", timeout or core.patience(queue.timeout))
+  if not ok then
+    return nil, err
+  end
+  local size, _, _, available = core.object_size(queue[1])
+  return (self.rate ~= POP and available or size) ~= 0
 end
 
 ---@param queue holt.Queue
----@param rate integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; -1: the line is for `pop`.
----@return holt.ClientLine
+---@param rate? integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; nil: the tasks call `pop`.
+---@return holt.ClientWaits
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, width = math.huge,
-    is_rarely_used = false, next_slot = 0 }, Line)
+  return setmetatable({ queue = queue, rate = rate or POP, waiters = wait_queue.new(), is_busy = false, window = math.huge,
+    is_rarely_used = false }, Waits)
 end
 
 return M

@@ -1,7 +1,7 @@
 --- What a client needs to know of an emitter: its subscriptions with the names of their nodes, which only members have.
 -- @module holt.backend.server.emitters
 local core = require("holt.core")
-local desks = require("holt.backend.server.wait_queue")
+local wait_queues = require("holt.backend.server.wait_queue")
 local must = require("holt.util.must")
 local subscriptions = require("holt.objects.emitter.subscriptions")
 
@@ -9,13 +9,13 @@ local M = { later = {} }
 
 local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
 
----@type holt.DeskRules
+---@type holt.WaitRules
 local RULES = {
   kind = "emitter",
-  room = function(desk)
-    local _, revision = core.object_size(desk.box, true)
+  room = function(waits)
+    local _, revision = core.object_size(waits.box, true)
     if revision == 0 then
-      desk:dismiss()
+      waits:dismiss()
     end
     return 0
   end,
@@ -28,7 +28,7 @@ local RULES = {
 ---@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
 ---@return any[]
 function M.later.list(asker, name, agreement, only)
-  local next_entry, _, _, view = must(core.object_pairs(desks.box(asker, RULES, name, agreement)))
+  local next_entry, _, _, view = must(core.object_pairs(wait_queues.box(asker, RULES, name, agreement)))
   local list, _ <close> = {}, view
   for event, id, meta in next_entry do
     if event == (only.event or event) and id == (only.id or id) then
@@ -65,7 +65,7 @@ end
 ---@param name string
 ---@return true
 function M.later.await_end(asker, name)
-  desks.open(asker, RULES, name, ""):wait(asker, "", 1)
+  wait_queues.open(asker, RULES, name, ""):wait(asker, "", 1)
   return true
 end
 

@@ -1,15 +1,15 @@
---- Clients wait at their member for a lock. Only the head of that line takes a ticket in the log, where it waits among the members
--- and the heads of their lines. The other side is holt.backend.client.lock.
+--- Clients wait at their member for a lock. Only the first of them takes a ticket in the log, where it waits among the members
+-- and their first clients. The other side is holt.backend.client.lock.
 -- @module holt.backend.server.locks
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local desks = require("holt.backend.server.wait_queue")
+local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { now = {}, later = {} }
 
-local AHEAD_MAX = 16 -- tickets of one line that wait in the log
+local AHEAD_MAX = 16 -- tickets of one member that wait in the log
 
--- Whether a ticket has left the log's line. Tickets leave it in their order, so a later holder proves that.
+-- Whether a ticket has left the log's wait queue. Tickets leave it in their order, so a later holder proves that.
 ---@param box holt.Box
 ---@param ticket integer
 ---@return boolean
@@ -19,18 +19,18 @@ local function has_come(box, ticket)
   return next_holder ~= nil and next_holder() ~= nil
 end
 
----`about` of a desk has the newest `limit`, and the `tickets` that wait in the log, by the gate of their question.
----@type holt.DeskRules
+---`about` of a wait queue has the newest `limit`, and the `tickets` that wait in the log, by the gate of their question.
+---@type holt.WaitRules
 local RULES = {
   kind = "semaphore",
-  room = function(desk)
-    local holders, err, in_line = core.object_size(desk.box, true)
+  room = function(waits)
+    local holders, err, waiting = core.object_size(waits.box, true)
     if not holders and err.code ~= "wrong_kind" then
       return 0, true
     end
-    local limit, ahead = desk.about.limit, 0
-    for gate, ticket in pairs(desk.about.tickets) do
-      if not holders or in_line == 0 or has_come(desk.box, ticket) then
+    local limit, ahead = waits.about.limit, 0
+    for gate, ticket in pairs(waits.about.tickets) do
+      if not holders or waiting == 0 or has_come(waits.box, ticket) then
         gate:open()
       else
         ahead = ahead + 1
@@ -43,12 +43,12 @@ local RULES = {
 ---@param asker holt.Asker
 ---@param name string
 ---@param limit integer
----@return holt.Desk
+---@return holt.ServerWaits
 local function open(asker, name, limit)
-  desks.check_count(limit, 1)
-  local desk = desks.open(asker, RULES, name, "", { tickets = {} })
-  desk.about.limit = math.min(limit, math.maxinteger // 2)
-  return desk
+  wait_queues.check_count(limit, 1)
+  local waits = wait_queues.open(asker, RULES, name, "", { tickets = {} })
+  waits.about.limit = math.min(limit, math.maxinteger // 2)
+  return waits
 end
 
 ---Wait until the client may take a ticket.
@@ -66,13 +66,13 @@ end
 ---@param name string
 ---@param id integer
 function M.now.finish(asker, name, id)
-  local desk = desks.find(asker, RULES, name, "")
-  if desk then
-    desk:finish(asker, id)
+  local waits = wait_queues.find(asker, RULES, name, "")
+  if waits then
+    waits:finish(asker, id)
   end
 end
 
----The client has taken a ticket in its turn: wait until that has left the log's line.
+---The client has taken a ticket in its turn: wait until that has left the log's wait queue.
 ---@param asker holt.Asker
 ---@param name string
 ---@param limit integer
@@ -80,14 +80,14 @@ end
 ---@param ticket integer
 ---@return true
 function M.later.follow(asker, name, limit, id, ticket)
-  desks.check_count(ticket, 1)
-  local desk, gate = open(asker, name, limit), core.gate()
-  desk.about.tickets[gate], desk.users = ticket, desk.users + 1
+  wait_queues.check_count(ticket, 1)
+  local waits, gate = open(asker, name, limit), core.gate()
+  waits.about.tickets[gate], waits.users = ticket, waits.users + 1
   local _ <close> = defer(function()
-    desk.about.tickets[gate], desk.users = nil, desk.users - 1
-    desk:stir()
+    waits.about.tickets[gate], waits.users = nil, waits.users - 1
+    waits:recheck()
   end)
-  desk:finish(asker, id)
+  waits:finish(asker, id)
   gate:wait()
   return true
 end
@@ -98,7 +98,7 @@ end
 ---@return string[]|nil
 ---@return holt.Error? err
 function M.later.holders(asker, name)
-  return asker.node.backend.holders(desks.box(asker, RULES, name))
+  return asker.node.backend.holders(wait_queues.box(asker, RULES, name))
 end
 
 return M

@@ -3,25 +3,25 @@
 -- @module holt.backend.server.schedules
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
-local desks = require("holt.backend.server.wait_queue")
+local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { later = {} }
 
 local MAP = "holt.schedules"
 
----`about` of a desk has the `id` of a schedule, and the `due`, `plan` and `last` that its waiters have read.
----@type holt.DeskRules
+---`about` of a wait queue has the `id` of a schedule, and the `due`, `plan` and `last` that its waiters have read.
+---@type holt.WaitRules
 local RULES = {
   kind = "map",
   codec = codecs.msgpack,
-  room = function(desk)
-    local seen = desk.about
-    local entry, err = core.object_get(desk.box, seen.id)
+  room = function(waits)
+    local seen = waits.about
+    local entry, err = core.object_get(waits.box, seen.id)
     entry = type(entry) == "table" and entry or {}
     local has_changed = entry.due ~= seen.due or entry.plan ~= seen.plan
     local has_moved = seen.last ~= nil and seen.last ~= (entry.last or false)
     if err or has_changed or has_moved then
-      desk:dismiss()
+      waits:dismiss()
     end
     return 1
   end,
@@ -36,8 +36,8 @@ local RULES = {
 ---@return boolean
 function M.later.wait(asker, id, due, plan, last)
   local key = table.concat({ id, due or "", plan or "", last or "" }, "\0")
-  local desk = desks.open(asker, RULES, MAP, key, { id = id, due = due, plan = plan, last = last })
-  return desk:wait(asker, id, 1) > 0
+  local waits = wait_queues.open(asker, RULES, MAP, key, { id = id, due = due, plan = plan, last = last })
+  return waits:wait(asker, id, 1) > 0
 end
 
 return M

@@ -189,25 +189,30 @@ end
 -- Every lease, of `reserve` and of `work`, passes through holt.jobs.job.
 local function watch_leases()
   local jobs = require("holt.jobs.job")
-  local new, class = jobs.new, nil
+  local of_answer, class = jobs.of_answer, nil
   watch_job_methods(jobs)
   watch_shared_acks(jobs)
   watch_renewals()
   watch_replies()
-  function jobs.new(queue, bytes, asked, visibility)
-    local job, err = new(queue, bytes, asked, visibility)
-    if job and not class then
+  local function leased(queue, job, asked)
+    if not class then
       class = getmetatable(job)
       watch_job_methods(class)
     end
-    if job and names[queue] then
+    if names[queue] then
       tell("job", names[queue], "leased", core.now(), { number = job.number, fence = job.fence, body = job.body, asked = asked,
         ends = job.ends, is_letter = job.from ~= nil, is_last = queue.policy.attempts > 0 and job.attempts >= queue.policy.attempts })
     end
-    if job and histories[job.from] then
+    if histories[job.from] then
       tell("job", job.from, "buried_one", job.number, job.body)
     end
-    return job, err
+  end
+  function jobs.of_answer(queue, bytes, asked, ...)
+    local answer = of_answer(queue, bytes, asked, ...)
+    for _, job in ipairs(answer) do
+      leased(queue, job, asked)
+    end
+    return answer
   end
 end
 

@@ -1,0 +1,136 @@
+--- How the tasks of a member's handle wait for items of its queue: at holt.jobs.dispatcher. holt.backend.client.wait_queue has the same
+-- methods for a client.
+-- @module holt.backend.member_waits
+local dispatchers = require("holt.jobs.dispatcher")
+local defer = require("holt.util.defer")
+
+local M = {}
+
+---The permission to ask the cluster once. Closing it ends the turn.
+---@class holt.Turn
+---@field package [1] holt.Dispatcher
+---@field package [2] integer The items that it covers.
+---@field package [3] holt.ReserveOutcome|"unused"
+---@field package [4] integer
+---@field package [5] number?
+local Turn = {}
+Turn.__index = Turn
+
+---@param outcome holt.ReserveOutcome
+---@param taken integer How many items the task has got.
+---@param retry_after? number
+function Turn:report(outcome, taken, retry_after)
+  self[3], self[4], self[5] = outcome, taken, retry_after
+end
+
+function Turn:__close()
+  self[1]:end_turn(self[2], self[3], self[4], self[5])
+end
+
+---@param dispatcher holt.Dispatcher
+---@param covered integer?
+---@return holt.Turn
+local function new_turn(dispatcher, covered)
+  return setmetatable({ dispatcher, covered, "unused", 0, 0 }, Turn)
+end
+
+---@class holt.MemberWaits
+---@field dispatcher? holt.Dispatcher From the first wait on, until the handle is closed.
+---@field is_rarely_used? boolean It matters only at a client.
+---@field package queue holt.Queue
+---@field package rate integer
+---@field package is_pop boolean
+---@field package spare? table The waiter that was woken last, to be used again.
+---@field package leaving holt.Guard Closing it counts one waiting task less.
+local Waits = {}
+Waits.__index = Waits
+
+---@param self holt.MemberWaits
+---@return holt.Dispatcher
+local function open(self)
+  local dispatcher = dispatchers.open(self.queue.node, self.queue.name, self.is_pop)
+  self.dispatcher = dispatcher
+  self.leaving = defer(function()
+    dispatcher.idle = dispatcher.idle - 1
+  end)
+  return dispatcher
+end
+
+---A turn, if the task need not wait for it.
+---@return holt.Turn|nil
+function Waits:try()
+  local dispatcher = self.dispatcher
+  if not dispatcher then
+    return nil
+  end
+  local verdict, covered = dispatcher:try(self.queue[1], self.rate, 1)
+  return verdict == "turn" and new_turn(dispatcher, covered) or nil
+end
+
+---Wait for a turn. There is none at the deadline, once the handle is closed, or when `is_over`.
+---@param deadline number
+---@param is_over? fun(): boolean
+---@param wanted integer The most items that the task takes.
+---@param is_eager? boolean The task does not wait for an item to be seen.
+---@return holt.Turn|nil
+function Waits:wait(deadline, is_over, wanted, is_eager)
+  local queue = self.queue
+  if queue.closed then
+    return nil
+  end
+  local dispatcher = self.dispatcher or open(self)
+  local verdict, covered = dispatcher:try(queue[1], self.rate, wanted, is_eager)
+  if verdict == "turn" then
+    return new_turn(dispatcher, covered)
+  end
+
+  local waiter <close> = dispatcher.waiters:push(self.spare or { party = "own", rate = self.rate, handle = queue })
+  waiter.wanted, waiter.is_over, waiter.result, self.spare = wanted, is_over, nil, nil
+  dispatcher.idle = dispatcher.idle + 1
+  local _ <close> = self.leaving
+  if verdict == "queued" then
+    dispatcher:dispatch()
+  end
+  covered = waiter:wait(deadline < math.huge and deadline or nil)
+  if not covered then
+    return nil
+  elseif queue.closed or (is_over and is_over()) then
+    dispatcher:end_turn(covered, "unused", 0)
+    return nil
+  end
+  self.spare = waiter
+  return new_turn(dispatcher, covered)
+end
+
+---Whether a task whose wait is over should ask a last time. At a member only the log can tell.
+---@type fun(self: holt.MemberWaits, timeout?: number): boolean|nil, holt.Error?
+function Waits.may_have_item()
+  return true
+end
+
+---Wake the tasks whose wait is over, by `is_over` or because the handle is closed.
+function Waits:wake_all()
+  local dispatcher, queue = self.dispatcher, self.queue
+  if not dispatcher then
+    return
+  end
+  dispatcher.waiters:wake_all(nil, nil, function(waiter)
+    if waiter.handle ~= queue then
+      return false
+    end
+    return queue.closed or (waiter.is_over and waiter.is_over())
+  end)
+  if queue.closed then
+    self.dispatcher = nil
+    dispatcher:release()
+  end
+end
+
+---@param queue holt.Queue
+---@param rate? integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; nil: the tasks call `pop`.
+---@return holt.MemberWaits
+function M.new(queue, rate)
+  return setmetatable({ queue = queue, rate = rate or 0, is_pop = rate == nil }, Waits)
+end
+
+return M

@@ -1,0 +1,61 @@
+--- The jobs that a script has reserved by hand. They are work under way, and go back to their queues when their scope closes.
+--
+-- A scope's group has the queues. `queue.leases` has a holder for each such job, beside `true` for each worker that has a job.
+-- @module holt.jobs.held
+local core = require("holt.core")
+local jobs = require("holt.jobs.job")
+local lease_watch = require("holt.jobs.lease_watch")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
+
+local function each_held(group, visit)
+  for queue in pairs(group.members) do
+    for job, holder in pairs(queue.leases) do
+      if holder ~= true and holder[1] == group and visit(job, holder[2], holder[3]) then
+        return true
+      end
+    end
+  end
+end
+
+-- Such a job is work under way as long as the task that took it runs.
+local JOB = scope.kind({
+  name = "job",
+  is_weak = true,
+  work = function(group, visit)
+    return each_held(group, function(job, task, is_live)
+      return job:is_held() and is_live and is_live() and visit(task, "job %s of queue '%s'", job.id, job.queue.name)
+    end)
+  end,
+  close = function(group, reason)
+    local tasks = {}
+    each_held(group, function(job)
+      if not (reason == "reload" and scope.is_stashed(job)) then
+        tasks[#tasks + 1] = core.go_quiet(jobs.give_back, job, LEAVING)
+      end
+    end)
+    for _, task in ipairs(tasks) do
+      task:join()
+    end
+  end,
+})
+
+---The running task holds these jobs.
+---@param queue holt.Queue
+---@param list holt.Job[]
+function M.add(queue, list)
+  local group = scope.group(scope.current() or scope.process, JOB, queue.node)
+  local holder, leases = { group, core.current(), (core.lifetime()) }, queue.leases
+  group.members[queue] = true
+  for i = 1, #list do
+    leases[list[i]] = holder
+  end
+  if queue.node.backend.readers and not queue.lease_watch then -- At a member `is_held` reads the state.
+    lease_watch.start(list[1])
+  end
+end
+
+return M

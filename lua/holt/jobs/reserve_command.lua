@@ -1,0 +1,206 @@
+--- One reserve as a command to the cluster, and what its answer means. holt.jobs.reserve decides when to send it.
+--
+-- - The caller is canceled, or its handle is closed: the jobs that the command gets are given back, and spend no attempt.
+-- - The answer does not come in time: `err:outcome` gives the list of jobs, or nil.
+-- @module holt.jobs.reserve_command
+local core = require("holt.core")
+local errors = require("holt.errors")
+local jobs = require("holt.jobs.job")
+local object = require("holt.objects.object")
+local queue_options = require("holt.jobs.options")
+
+local M = {}
+
+local RECALL_AFTER = 0.2 -- seconds for which a job may wait behind Lua that computes
+local VERSION_POLL = 0.02 -- seconds between two checks whether the members have agreed on a version
+local LATE_ANSWER = 3600 -- the most seconds to wait for the answer to a reserve that has no caller
+
+local now = core.now
+
+---@alias holt.ReserveOutcome
+---| "leased" The caller has one job or more.
+---| "empty" No job is ready.
+---| "throttled" A pause or a rate holds the ready jobs back.
+---| "recalled" The jobs came while other Lua computed, and the loop has given them back.
+---| "outdated" The stored options have changed. `send` reads them and asks again.
+---| "failed"
+
+---The jobs that a reserve has leased, as a list, and its outcome.
+---@class holt.ReserveAnswer
+---@field [integer] holt.Job
+---@field outcome holt.ReserveOutcome
+---@field retry_after? number With "throttled": seconds.
+---@field err? holt.Error With "failed".
+---@field is_acknowledged? boolean The acknowledgement before the reserve was accepted.
+---@field has_refusal? boolean The cluster has said that no further job follows those in the list.
+---@field undecodable? { job: holt.Job, err: holt.Error }[] Leased jobs whose bodies the codec has refused.
+
+---@class holt.ReserveRequest
+---@field count? integer The most jobs. Default 1.
+---@field repeats? integer How many reserves the command has. Default 1.
+---@field wait? number
+---@field visibility? number By default that of the handle's policy.
+---@field timeout? number
+---@field worker? string
+
+---@param err holt.Error
+---@return holt.ReserveAnswer
+local function failed(err)
+  return { outcome = "failed", err = err }
+end
+
+---Give back the jobs of a reserve that nobody waits for, once its outcome is known.
+---@param err holt.Error It loses its `outcome`.
+function M.abandon(err)
+  local outcome = err.outcome
+  err.outcome = nil
+  if outcome then
+    core.go_quiet(function()
+      for _, job in ipairs(outcome(err, LATE_ANSWER) or {}) do
+        core.go_quiet(jobs.give_back, job)
+      end
+    end)
+  end
+end
+
+---The attempt of a job whose body cannot be decoded has failed. The reserve fails only if it has no other job.
+---@param answer holt.ReserveAnswer
+---@return holt.ReserveAnswer
+local function reject_undecodable(answer)
+  local nack
+  for _, bad in ipairs(answer.undecodable) do
+    nack = core.go_quiet(bad.job.nack, bad.job, { error = bad.err.message })
+  end
+  if answer[1] then
+    return answer
+  end
+  nack:join()
+  return failed(answer.undecodable[1].err)
+end
+
+---The answer in the results of core.queue_reserve, which was called at `asked`.
+---@param queue holt.Queue
+---@param asked number
+---@param visibility number
+---@param finished? holt.Job
+---@param bytes string|nil
+---@param err any
+---@param is_recalled? boolean
+---@return holt.ReserveAnswer
+local function read(queue, asked, visibility, finished, bytes, err, is_recalled)
+  if not bytes then
+    object.later(err, function(...)
+      local late = read(queue, asked, visibility, finished, ...)
+      return late[1] and late, late.err
+    end)
+    return failed(err)
+  end
+  local answer = jobs.of_answer(queue, bytes, asked, visibility, finished ~= nil, is_recalled)
+  if finished then
+    jobs.finished(finished, answer.is_acknowledged == true)
+  end
+  if answer.undecodable then
+    return reject_undecodable(answer)
+  end
+  return answer
+end
+
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@param timeout number
+---@param is_claim boolean
+---@param finished? holt.Job
+---@param result any
+---@return holt.ReserveAnswer
+local function send_once(queue, request, timeout, is_claim, finished, result)
+  local policy = queue.policy
+  local visibility, visibility_ms = policy.visibility, policy.visibility_ms
+  if request.visibility then
+    visibility, visibility_ms = request.visibility, jobs.ms(request.visibility)
+  end
+  local text = policy.dead
+  if request.worker and queue.settings.stamp then -- Members before version 4 know no names of workers.
+    text = text .. "\0" .. request.worker
+  end
+  local dead_box
+  if not queue.has_dead and policy.dead ~= "" then -- The command creates the dead letter queue, with the codec of this one.
+    dead_box = object.beside(queue, policy.dead)
+  end
+  local ack_op, value, number, fence, problem
+  if finished then
+    ack_op, value, number, fence, problem = jobs.ack_args(finished, result)
+  end
+  local recall_after = is_claim and math.min(queue.recall_after, visibility / 3)
+
+  local asked, taken = now(), queue.taken
+  local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, queue[1], timeout, recall_after, dead_box, request.count,
+    request.repeats, visibility_ms, policy.attempts, policy.min, policy.max, policy.rate, text, ack_op, value, number, fence, problem)
+  if not has_returned then
+    local raised = bytes --[[@as any]]
+    if type(raised) == "table" and raised.cause then
+      M.abandon(read(queue, asked, visibility, finished, nil, raised.cause).err)
+      raised.cause = nil
+    end
+    error(raised, 0)
+  end
+
+  if bytes and policy.dead == queue.policy.dead then
+    queue.has_dead = true
+  elseif dead_box and err and (err.code == "wrong_kind" or err.code == "option_conflict") then
+    err.message = ("queue '%s', or '%s' for its dead letters: %s"):format(queue.name, policy.dead, err.message)
+  end
+  local answer = read(queue, asked, visibility, finished, bytes, err, is_recalled)
+  if answer[1] then
+    queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1
+  elseif answer.outcome == "recalled" and taken == queue.taken then
+    queue.recall_after = 2 * recall_after -- So a process that always computes still gets jobs.
+  elseif err and err.code == "closed" then
+    M.abandon(err)
+  end
+  return answer
+end
+
+---Ask the cluster for jobs.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@param is_claim boolean The caller will ask again. So the leader may decline without an entry of the log, and the loop may recall.
+---@param finished? holt.Job The same entry of the log acknowledges this job, with `result`.
+---@param result? any
+---@return holt.ReserveAnswer
+function M.send(queue, request, is_claim, finished, result)
+  local timeout = request.timeout or core.patience(queue.timeout)
+  if queue.is_beginning then
+    timeout = queue_options.await(queue, timeout)
+  end
+  if request.worker and not queue.settings.stamp then
+    queue_options.learn(queue)
+  end
+  while true do
+    local answer = send_once(queue, request, timeout, is_claim, finished, result)
+    if answer[1] or finished then
+      return answer
+    elseif answer.outcome == "outdated" then
+      local figures, err = queue_options.learn(queue)
+      if not figures then
+        return failed(err)
+      end
+    elseif answer.outcome == "failed" and answer.err.code == "again" then -- The members are about to agree on a version with jobs.
+      if timeout == 0 then
+        return failed(errors.new("no_quorum", answer.err.message .. "; see holt status"))
+      end
+      local deadline = now() + timeout
+      core.sleep(VERSION_POLL)
+      timeout = math.max(0, deadline - now())
+    else
+      return answer
+    end
+  end
+end
+
+---Initialise the fields of a new handle.
+---@param queue holt.Queue
+function M.begin(queue)
+  queue.recall_after, queue.taken = RECALL_AFTER, 0
+end
+
+return M

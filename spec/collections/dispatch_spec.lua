@@ -1,0 +1,135 @@
+-- The dispatcher of a member, and batches of reserves, on the virtual clock.
+local test = require("holt.test")
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { members = %d } }
+  queue, done = node:queue("q"), 0
+  function count() done = done + 1 end
+  function fill(jobs, body)
+    for i = 1, jobs do assert(queue:put(body or i)) end
+  end
+  function fields(jobs, name)
+    local list = {}
+    for i, job in ipairs(jobs) do list[i] = job[name] end
+    return list
+  end
+]]
+
+local function nodes(members, clients)
+  return { script = test.write(("dispatch-%d.lua"):format(members), SCRIPT:format(members)), nodes = members, clients = clients, seeds = 1 }
+end
+
+local function applied(s)
+  return s:eval("n1", "assert(node:barrier(5)) return node:status().cluster.applied")
+end
+
+local function follower(s)
+  return s:eval("n1", "return node:leader()") == "n2" and "n3" or "n2"
+end
+
+describe("the dispatcher", function()
+  test.sim("serves the tasks of its member and its clients in the order in which they came", nodes(1, 2), function(s)
+    s:ready()
+    local order = { "c1", "n1", "c2", "n1" }
+    for i, name in ipairs(order) do
+      s:eval(name, ("holt.go(function() got%d = queue:reserve({ wait = 60 }).body end)"):format(i))
+      s:run(0.3)
+    end
+    for i, name in ipairs(order) do
+      s:eval("n1", ("fill(1, %d)"):format(i))
+      s:run(0.2)
+      assert.equal(i, s:eval(name, "return got" .. i))
+    end
+  end)
+
+  test.sim("shares a rate evenly, and the cluster has to refuse few reserves", nodes(1, 2), function(s)
+    s:ready()
+    s:eval("n1", "assert(queue:configure({ rate = 6 }))")
+    s:each("queue:work(count)")
+    s:eval("n1", "fill(100)")
+    local before = applied(s)
+    s:run(10)
+    for _, done in pairs(s:each("return done")) do
+      assert.near(6 * 10 / 3, done, 3)
+    end
+    assert.is_true(applied(s) - before <= 6 * 10 * 2.5)
+  end)
+
+  test.sim("lets the workers of its member pass clients that are frozen", nodes(1, 8), function(s)
+    s:ready()
+    for i = 1, 8 do
+      s:eval("c" .. i, "queue:work(count)")
+    end
+    s:run(0.5)
+    for i = 1, 8 do
+      s:pause("c" .. i, 3)
+    end
+    s:eval("n1", "queue:work(count) fill(1)")
+    s:run(0.4)
+    assert.equal(1, s:eval("n1", "return done"))
+  end)
+
+  test.sim("wakes only one of the tasks that could each take all ready jobs", nodes(1), function(s)
+    s:ready()
+    s:eval("n1", "for _ = 1, 5 do holt.go(function() done = #queue:reserve_many(10, { wait = 60 }) end) end")
+    s:run(0.2)
+    local before = applied(s)
+    s:eval("n1", "assert(queue:push(1, 2, 3, 4, 5))")
+    s:run(0.05)
+    assert.same({ 5, 2 }, { s:eval("n1", "return done"), applied(s) - before })
+  end)
+
+  test.sim("forgets a queue that nobody waits for", nodes(1, 1), function(s)
+    s:ready()
+    s:each("queue:reserve({ wait = 0.2 }) queue:close()")
+    s:run(1)
+    assert.same({}, s:eval("n1", "return node.backend.idle_workers(node)"))
+  end)
+end)
+
+describe("a batch of reserves", function()
+  for _, name in ipairs({ "n2", "c1" }) do
+    test.sim("is one entry of the log at " .. name, nodes(3, 1), function(s)
+      s:ready()
+      s:eval(name, "fill(5)")
+      local before = applied(s)
+      assert.same({ 1, 2, 3, 4 }, s:eval(name, "return fields(queue:reserve_many(4), 'body')"))
+      assert.same({ 5 }, s:eval(name, "return fields(queue:reserve_many(math.maxinteger, { wait = 1 }), 'body')"))
+      assert.equal(2, applied(s) - before)
+    end)
+  end
+
+  test.sim("has as many large jobs as fit into 768 KiB", nodes(1), function(s)
+    s:ready()
+    assert.same({ 3, 2 }, { s:eval("n1", "fill(5, ('x'):rep(200 << 10)) return #queue:reserve_many(9), #queue:reserve_many(9)") })
+  end)
+
+  test.sim("leaves out a job that its codec refuses, whose attempt fails", nodes(1), function(s)
+    s:ready()
+    s:eval("n1", [[
+      queue = node:queue("picky", { attempts = 1, codec = { encode = tostring, decode = function(bytes)
+        return assert(bytes ~= "1") and bytes
+      end } })
+      fill(3)]])
+    assert.same({ "2", "3" }, s:eval("n1", "return fields(queue:reserve_many(3), 'body')"))
+    s:run(0.2)
+    assert.equal(1, s:eval("n1", "return queue:counts().dead"))
+  end)
+
+  for how, code in pairs({
+    ["its task is canceled"] = "local task = holt.go(queue.reserve_many, queue, 3) holt.sleep(0.02) task:cancel()",
+    ["its handle is closed"] = "holt.go(function() queue:reserve_many(3) end) holt.sleep(0.02) queue:close()",
+    ["its answer comes too late"] = "assert(select(2, queue:reserve_many(3, { timeout = 0.02 })).code == 'unknown')",
+  }) do
+    test.sim("spends no attempt if " .. how, nodes(3), function(s)
+      s:ready()
+      local name = follower(s)
+      s:eval(name, "fill(3)")
+      s:delay(0.04, name)
+      s:eval(name, code)
+      s:run(1)
+      assert.same({ 1, 1, 1 }, s:eval("n1", "return fields(queue:reserve_many(3), 'attempts')"))
+    end)
+  end
+end)
