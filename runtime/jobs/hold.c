@@ -88,7 +88,7 @@ void holt__hold_unreserve(struct holt__run *run, struct holt_object *queue, uint
     struct holt__hold hold;
     if (holt__hold_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), &hold) && hold.revision == revision) {
       holt__hold_end(run, queue, ref);
-      return;
+      holt_cursor_seek(&cursor, &queue->due, holt_buf(from, sizeof from)); /* A batch may have more. */
     }
   }
 }

@@ -11,6 +11,9 @@ local M = {}
 
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 
+-- The last holder of each task, which serves again for its next jobs. A holder is { group, task, whether that task still runs }.
+local holders = setmetatable({}, { __mode = "v" })
+
 local function each_held(group, visit)
   for queue in pairs(group.members) do
     for job, holder in pairs(queue.leases) do
@@ -48,7 +51,14 @@ local JOB = scope.kind({
 ---@param list holt.Job[]
 function M.add(queue, list)
   local group = scope.group(scope.current() or scope.process, JOB, queue.node)
-  local holder, leases = { group, core.current(), (core.lifetime()) }, queue.leases
+  local task = core.current()
+  local holder, leases = holders[task], queue.leases
+  if not (holder and holder[1] == group and holder[3]()) then
+    holder = { group, task, (core.lifetime()) }
+    if task then
+      holders[task] = holder
+    end
+  end
   group.members[queue] = true
   for i = 1, #list do
     leases[list[i]] = holder

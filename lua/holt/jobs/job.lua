@@ -237,7 +237,12 @@ function Job:ack(opts)
     return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
   end
   local queue = self.queue
-  return object.applied(acknowledged, self, core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence))
+  local done, err = core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence)
+  if done then
+    self.is_over, self.is_acknowledged, queue.leases[self] = true, true, nil
+    return true
+  end
+  return object.applied(acknowledged, self, done, err)
 end
 
 ---The operation that acknowledges a job, for a command that does more. `M.finished` takes its result.

@@ -105,9 +105,14 @@ end
 
 ---Put a job into the queue: true and its number; or false and the number of the earlier job with the same `id`.
 function M.put(self, item, opts)
-  object.check_value(self, "put", item, "item")
-  if self.has_put and opts == nil and not self.closed then
-    return object.applied(numbered, self, core.object_apply(self[1], OP.put, core.patience(self.timeout), item, 0, 0, 0, "", ""))
+  if item == nil then
+    object.check_value(self, "put", item, "item")
+  elseif self.has_put and opts == nil and not self.closed then
+    local done, found = core.object_apply(self[1], OP.put, core.patience(self.timeout), item, 0, 0, 0, "", "")
+    if done then
+      return true, (core.result_of(OP.put, found --[[@as string]]))
+    end
+    return object.applied(numbered, self, done, found)
   end
   local function shape(done, bytes)
     return numbered(self, done, bytes)

@@ -205,7 +205,10 @@ end
 
 ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
 function M.reserve(self, opts)
-  return held_job(lease(self, opts == nil and NO_OPTIONS or check_options("queue:reserve", opts)))
+  if opts == nil then
+    return held_job(lease_now(self, NO_OPTIONS))
+  end
+  return held_job(lease(self, check_options("queue:reserve", opts)))
 end
 
 ---Lease up to `count` jobs in one entry of the log. It waits only for the first. Returns a list, which may be empty.

@@ -66,8 +66,8 @@ int holt__call_refuse(lua_State *L, struct lua_node *node, const struct holt_err
 /* call_error.c. Push nil and the error `code`, with what is known of its cause. */
 int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code);
 
-/* reserve_answer.c. reserve_answer(box, bytes, class, queue, visibility, ends, has_ack, is_recalled) */
-int holt__l_reserve_answer(lua_State *L);
+/* reserve_answer.c. Add its function, as holt__object_functions does. */
+void holt__binding_reserve_answers(lua_State *L);
 
 /* write.c. The operation without a key whose number is at place `at`; raises if there is none. */
 const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object *object, int at);

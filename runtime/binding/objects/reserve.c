@@ -196,7 +196,8 @@ static int l_queue_supply(lua_State *L) {
 void holt__binding_reserves(lua_State *L) {
   static const luaL_Reg functions[] = {{"queue_reserve", l_queue_reserve},
                                        {"queue_supply", l_queue_supply},
-                                       {"reserve_answer", holt__l_reserve_answer},
+
                                        {NULL, NULL}};
   holt__object_functions(L, functions);
+  holt__binding_reserve_answers(L);
 }

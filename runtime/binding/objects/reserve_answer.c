@@ -9,22 +9,54 @@
 enum { BOX = 1, BYTES, CLASS, QUEUE, VISIBILITY, ENDS, HAS_ACK, IS_RECALLED, ANSWER };
 enum { JOB_FIELDS = 16 }; /* The table has room for the fields that a job gets later. */
 
-static const char *const TEXTS[] = {"key", "id", "from", "error", "traceback", "tenant"};
-enum { TEXT_ID = 1, TEXT_TENANT = 5 };
+/* The names of the fields are upvalues, behind the metatable of boxes: Lua need not look them up for each
+ * job. The texts of a job come first, in their order in the answer. */
+enum name {
+  KEY,
+  ID,
+  FROM,
+  ERROR,
+  TRACEBACK,
+  TENANT,
+  NUMBER,
+  FENCE,
+  ATTEMPTS,
+  IS_KEPT,
+  BODY,
+  OF_QUEUE,
+  OF_VISIBILITY,
+  OF_ENDS,
+  OUTCOME,
+  IS_ACKNOWLEDGED,
+  HAS_REFUSAL,
+  NAME_COUNT
+};
+static const char *const NAMES[NAME_COUNT] = {
+    "key",        "id",    "from",     "error",           "traceback",  "tenant",
+    "number",     "fence", "attempts", "is_kept",         "body",       "queue",
+    "visibility", "ends",  "outcome",  "is_acknowledged", "has_refusal"};
 
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
+static void push_name(lua_State *L, int name) {
+  lua_pushvalue(L, lua_upvalueindex(2 + name));
+}
+
+static void set_integer(lua_State *L, enum name name, uint64_t value) {
+  push_name(L, (int)name);
   lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
+  lua_rawset(L, -3);
 }
 
-static void set_boolean(lua_State *L, const char *name, bool value) {
-  lua_pushboolean(L, value);
-  lua_setfield(L, -2, name);
+static void set_if_true(lua_State *L, enum name name, bool value) {
+  if (!value) return;
+  push_name(L, (int)name);
+  lua_pushboolean(L, true);
+  lua_rawset(L, -3);
 }
 
-static void set_argument(lua_State *L, const char *name, int place) {
+static void set_argument(lua_State *L, enum name name, int place) {
+  push_name(L, (int)name);
   lua_pushvalue(L, place);
-  lua_setfield(L, -2, name);
+  lua_rawset(L, -3);
 }
 
 /* snprintf would cost as much as half of the job's other fields. */
@@ -44,29 +76,31 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
   struct holt_reader in = holt_reader(bytes);
   uint64_t number = holt_read_u64(&in);
   lua_createtable(L, 0, JOB_FIELDS);
-  set_integer(L, "number", number);
-  set_integer(L, "fence", holt_read_u64(&in));
-  set_integer(L, "attempts", holt_read_u32(&in));
+  set_integer(L, NUMBER, number);
+  set_integer(L, FENCE, holt_read_u64(&in));
+  set_integer(L, ATTEMPTS, holt_read_u32(&in));
   uint8_t flags = holt_read_u8(&in);
   if (flags < HOLT_JOB_FLAGS) flags = 0; /* The byte is a rank. */
-  set_boolean(L, "is_kept", flags & HOLT_JOB_IS_KEPT);
-  int text_count = flags & HOLT_JOB_HAS_TENANT ? TEXT_TENANT + 1 : TEXT_TENANT;
+  set_if_true(L, IS_KEPT, flags & HOLT_JOB_IS_KEPT);
+  int text_count = flags & HOLT_JOB_HAS_TENANT ? TENANT + 1 : TENANT;
   for (int i = 0; i < text_count; i++) {
     struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
+    if (text.len == 0 && i != ID) continue;
+    push_name(L, i);
     if (text.len > 0)
       lua_pushlstring(L, (const char *)text.data, text.len);
-    else if (i == TEXT_ID)
-      push_digits(L, number);
     else
-      continue;
-    lua_setfield(L, -2, TEXTS[i]);
+      push_digits(L, number);
+    lua_rawset(L, -3);
   }
   luaL_argcheck(L, !in.failed, BYTES, "a job is cut short");
-  set_argument(L, "queue", QUEUE);
-  set_argument(L, "visibility", VISIBILITY);
-  set_argument(L, "ends", ENDS);
+  set_argument(L, OF_QUEUE, QUEUE);
+  set_argument(L, OF_VISIBILITY, VISIBILITY);
+  set_argument(L, OF_ENDS, ENDS);
+  push_name(L, BODY);
   int rc = holt__value_push(L, queue, holt_read_bytes(&in, holt_reader_left(&in)), err);
-  if (rc == 0) lua_setfield(L, -2, "body");
+  if (rc != 0) lua_pushnil(L);
+  lua_rawset(L, -3);
   lua_pushvalue(L, CLASS);
   lua_setmetatable(L, -2);
   return rc;
@@ -77,7 +111,8 @@ static void add_undecodable(lua_State *L, const struct holt_err *err) {
   int job = lua_gettop(L);
   luaL_getsubtable(L, ANSWER, "undecodable");
   lua_createtable(L, 0, 2);
-  set_argument(L, "job", job);
+  lua_pushvalue(L, job);
+  lua_setfield(L, -2, "job");
   holt_lua_push_err(L, err);
   lua_setfield(L, -2, "err");
   lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
@@ -94,7 +129,8 @@ static const char *read_refusal(lua_State *L, struct holt_buf bytes) {
   return "throttled";
 }
 
-int holt__l_reserve_answer(lua_State *L) {
+/* reserve_answer(box, bytes, class, queue, visibility, ends, has_ack, is_recalled) -> holt.ReserveAnswer */
+static int l_reserve_answer(lua_State *L) {
   const struct lua_object *queue = holt__check_object(L, BOX);
   struct holt_buf bytes;
   bytes.data = (const uint8_t *)luaL_checklstring(L, BYTES, &bytes.len);
@@ -104,10 +140,10 @@ int holt__l_reserve_answer(lua_State *L) {
   luaL_argcheck(L, is_done && answer.count <= bytes.len, BYTES, "not the answer to a reserve");
   lua_settop(L, IS_RECALLED);
   bool has_ack = lua_toboolean(L, HAS_ACK), is_recalled = lua_toboolean(L, IS_RECALLED);
-  lua_createtable(L, (int)answer.count, 2);
+  lua_createtable(L, (int)answer.count, 1 + has_ack);
 
   struct holt_result result;
-  if (has_ack && holt_answer_next(&answer, &result) == 0) set_boolean(L, "is_acknowledged", result.is_done);
+  if (has_ack && holt_answer_next(&answer, &result) == 0) set_if_true(L, IS_ACKNOWLEDGED, result.is_done);
   const char *outcome = NULL;
   lua_Integer count = 0;
   while (holt_answer_next(&answer, &result) == 0) {
@@ -115,7 +151,7 @@ int holt__l_reserve_answer(lua_State *L) {
       if (outcome == NULL)
         outcome = read_refusal(L, result.value);
       else
-        set_boolean(L, "has_refusal", true);
+        set_if_true(L, HAS_REFUSAL, true);
       continue;
     }
     outcome = is_recalled ? "recalled" : "leased";
@@ -126,7 +162,16 @@ int holt__l_reserve_answer(lua_State *L) {
     else
       add_undecodable(L, &err);
   }
+  push_name(L, OUTCOME);
   lua_pushstring(L, outcome != NULL ? outcome : "empty");
-  lua_setfield(L, ANSWER, "outcome");
+  lua_rawset(L, ANSWER);
   return 1;
+}
+
+void holt__binding_reserve_answers(lua_State *L) {
+  luaL_checkstack(L, 1 + NAME_COUNT, NULL);
+  lua_pushvalue(L, -1);
+  for (int i = 0; i < NAME_COUNT; i++) lua_pushstring(L, NAMES[i]);
+  lua_pushcclosure(L, l_reserve_answer, 1 + NAME_COUNT);
+  lua_setfield(L, -3, "reserve_answer");
 }

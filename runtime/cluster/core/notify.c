@@ -23,10 +23,10 @@ const char *holt__role_name(const struct holt_cluster *c, enum holt_raft_role ro
 }
 
 void holt_cluster_set_leader(struct holt_cluster *c, uint64_t leader) {
+  const char *name = leader ? holt_cluster_member_name(c, leader) : "";
+  if (leader == c->leader && strcmp(name, c->leader_name) == 0) return;
   char old[HOLT_NAME_MAX + 1];
   snprintf(old, sizeof old, "%s", c->leader_name);
-  const char *name = leader ? holt_cluster_member_name(c, leader) : "";
-  if (leader == c->leader && strcmp(name, old) == 0) return;
   c->leader = leader;
   snprintf(c->leader_name, sizeof c->leader_name, "%s", name);
   if (strcmp(c->leader_name, old) != 0)

@@ -268,6 +268,15 @@ function M.finish(class, kind, mark, checked)
           end
           return method(self, ...)
         end
+      elseif count == 1 then -- Such as `job:ack` and `queue:reserve`, which are called most.
+        class[name] = function(self, a, b)
+          if type(self) ~= "table" or not self[mark] or kind ~= (self.kind or kind) then
+            refuse(name)
+          elseif b then
+            options.surplus(what, b)
+          end
+          return method(self, a)
+        end
       else -- the same check in half the time
         class[name] = function(self, a, b, c, d, e)
           if type(self) ~= "table" or not self[mark] or kind ~= (self.kind or kind) then
