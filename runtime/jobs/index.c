@@ -7,11 +7,13 @@
  *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
  *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
+ *   BY_JOB      a hash, number          -> nothing: a dead letter, by its origin with its id or number there
  *   BLOCKING    a number, big-endian    -> 1, 0 u64: a leased job with a key or a tenant
  *   LAST_ERROR                          -> number u64, u16 + id, the error
  *   BY_TIME, BY_LIMIT: see alarm.c */
 #include <string.h>
 
+#include "base/rand.h"
 #include "jobs/tenant.h"
 
 enum { FAILING = HOLT_JOB_STATES, FAILURES }; /* places in tallies, after those of the states */
@@ -67,11 +69,47 @@ static struct holt_buf tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], struct holt
                           holt_buf(from.data, from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX));
 }
 
+/* `origin` is as in struct holt__job, and counts only if `id` is empty. */
+static struct holt_buf job_key(uint8_t out[17], struct holt_buf from, struct holt_buf id, uint64_t origin,
+                               uint64_t number) {
+  uint64_t seed = id.len > 0 ? holt_hash_bytes(0, id.data, id.len) : holt_hash_u64(origin);
+  out[0] = HOLT__BY_JOB;
+  holt_put_u64(out + 1, holt_hash_bytes(seed, from.data, from.len));
+  holt__position_key(out + 9, number);
+  return holt_buf(out, 17);
+}
+
+static void list_by_job(struct holt_object *queue, const struct holt__job *letter, struct holt_buf id,
+                        int step) {
+  uint8_t room[17];
+  struct holt_buf key = job_key(room, letter->from, id, letter->origin, letter->number);
+  holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))
+                          : holt_tree_remove(&queue->index, key));
+}
+
+uint64_t holt_queue_letter_of(const struct holt_object *queue, struct holt_buf from, struct holt_buf id,
+                              uint64_t number) {
+  uint8_t room[17];
+  for (uint64_t next = 0;; next++) { /* Another letter may have the same hash. */
+    const struct holt_item *item = holt__index_seek(queue, job_key(room, from, id, number + 1, next), 9);
+    if (!item) return HOLT_JOB_NONE;
+    next = holt__position_of(item->bytes + 9);
+    struct holt__job letter;
+    holt__job_load(queue, next, &letter);
+    bool is_named = id.len > 0 ? holt__is_same(letter.id, id) : letter.origin == number + 1;
+    bool is_found = is_named && holt__is_same(letter.from, from);
+    holt__job_close(&letter);
+    if (is_found) return next;
+  }
+}
+
 static void count_letter(struct holt_object *queue, const struct holt__job *letter, int step) {
   uint8_t origin[HOLT__TENANT_KEY_MAX];
   count(queue, origin_key(origin, letter->from), step, 0);
   if (letter->tenant.len > 0) count(queue, tenant_key(origin, letter->tenant, letter->from), step, 0);
+  if (letter->origin != 0) list_by_job(queue, letter, holt_buf(NULL, 0), step);
   if (letter->id.len == 0) return;
+  list_by_job(queue, letter, letter->id, step);
   struct holt_writer room = {0};
   struct holt_buf key = letter_key(&room, letter->id, letter->number);
   holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))

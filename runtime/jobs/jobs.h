@@ -45,6 +45,10 @@ struct holt_job_info {
  * id. `id` may be empty, `number` HOLT_JOB_NONE. False: there is no such job. */
 bool holt_queue_find(const struct holt_object *queue, struct holt_buf id, uint64_t number, uint64_t now_ms,
                      struct holt_job_info *out);
+/* The number in `queue` of the oldest dead letter from the queue `from` whose job had this id, or if `id` is
+ * empty this number. HOLT_JOB_NONE: there is none. */
+uint64_t holt_queue_letter_of(const struct holt_object *queue, struct holt_buf from, struct holt_buf id,
+                              uint64_t number);
 /* The job of a ready item of the queue's tree, without its age. False: the item is no job. */
 bool holt_queue_job(const struct holt_object *queue, const struct holt_item *item, struct holt_job_info *out);
 /* The number of the first job of a key, which blocks the others; HOLT_JOB_NONE: the key has no job. */

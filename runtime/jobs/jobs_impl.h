@@ -199,6 +199,7 @@ enum {
   HOLT__BY_TENANT = 'g',
   HOLT__BLOCKING = 'h',
   HOLT__BY_ID = 'i',
+  HOLT__BY_JOB = 'j',
   HOLT__BY_LIMIT = 'l',
   HOLT__BY_TIME = 't'
 };
@@ -324,7 +325,7 @@ struct holt_job_result holt__result_trim(const struct holt_collections *c, struc
 /* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result);
-/* Tell the watchers that a job has left. */
+/* Tell the watchers that a job has left; with HOLT_JOB_NONE, that all have. */
 void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number);
 void holt__result_forget(struct holt__run *run, struct holt_object *queue, uint64_t number);
 /* The number of the result under an id; HOLT_JOB_NONE: none. `disown`: the id names another job now. */

@@ -25,6 +25,7 @@ static void clear(struct holt__run *run, struct holt_object *queue, const struct
   struct holt_tree records = holt_tree_share(&queue->sides[HOLT__JOBS]);
   struct holt_tree more = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__options_clear_rest(run, queue, op);
+  if (run->is_silent) holt__result_tell(run, queue, HOLT_JOB_NONE); /* Nobody has heard of the clear. */
   holt__holds_keep(run, queue, &more);
   hold_leases(run, queue, &index, &records);
   holt_tree_bury(&index, &run->c->grave);

@@ -47,6 +47,17 @@ describe("holt import", function()
     assert.matches("warning: .* is empty", (select(2, must(import(a, {})))))
   end)
 
+  it("keeps the numbers and ids of jobs and dead letters in a used queue, and sends no reply for them", function()
+    local a = start("a")
+    a:eval([[
+      q = node:queue("q", { attempts = 1 })
+      assert(q:put("kept", { reply = "r", priority = -1 }) and q:put("dead") and q:reserve():nack())
+    ]])
+    must(import(a, { (must(on(a, "export", "q", "q.dead"))) }, "--strict"))
+    assert.equal(0, nodes.holt("queue", "retry", "q", "1", "--control=" .. a.control):wait())
+    assert.same({ "1", "0", 0 }, a:eval("{ q:reserve().id, q:reserve().id, (node:queue('r'):size()) }"))
+  end)
+
   it("takes back an export of objects whose names are not UTF-8", function()
     local a, b = start("a"), start("b")
     a:eval([[assert(node:map("m\xff\\x41"):set("k", 1) and node:queue("q\xfe"):push(2) and node:counter("plain"):set(3))]])

@@ -144,6 +144,29 @@ local function revision_of(node, name)
   return found and found.kind == "queue" and found.revision or nil
 end
 
+-- As lookup.locate. In a dead letter queue that several queues share, `from` chooses among the letters with the same id.
+---@param node holt.Node
+---@param name string
+---@param id string|integer
+---@param from table<string, true>|nil
+---@return holt.StoredJob|nil
+---@return string? holder
+local function locate_from(node, name, id, from)
+  local oldest
+  if from and type(id) == "string" then
+    for origin in pairs(from) do
+      local letter = lookup.letter_in(node, name, origin, id)
+      if letter and (not oldest or letter.number < oldest.number) then
+        oldest = letter
+      end
+    end
+  end
+  if oldest then
+    return oldest
+  end
+  return lookup.locate(node, name, id)
+end
+
 -- The dead letter with this id, if a retry can move it.
 ---@param node holt.Node
 ---@param name string
@@ -153,9 +176,9 @@ end
 ---@return any holder The name of the queue that has it.
 ---@return any revision Of that queue, no later than the letter was read.
 local function find_movable(node, name, id, from)
-  local holder = select(2, lookup.locate(node, name, id)) or name
+  local holder = select(2, locate_from(node, name, id, from)) or name
   local revision = revision_of(node, holder)
-  local letter, found_in = lookup.locate(node, name, id)
+  local letter, found_in = locate_from(node, name, id, from)
   if not (revision and letter and letter.from) then
     return nil
   end

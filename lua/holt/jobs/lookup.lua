@@ -55,18 +55,34 @@ local function scan_letters(node, holder, name, id)
   until not page
 end
 
--- The dead letter of the queue `name` that has this id, and the queue that holds it. Letters have numbers of that queue.
+---The dead letter in the queue `holder` of the job with this id or number in the queue `name`.
+---@param node holt.Node
+---@param holder string
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+function M.letter_in(node, holder, name, id)
+  -- An older member ignores the last argument, and so may give another job.
+  if type(id) ~= "string" then
+    local letter = must(core.queue_job(node, holder, id, "", name))
+    return letter and letter.origin_number and letter
+  end
+  local letter = must(core.queue_job(node, holder, NO_NUMBER, id, name))
+  if letter and letter.from ~= name then
+    return scan_letters(node, holder, name, id)
+  end
+  return letter
+end
+
+-- The dead letter of the job with this id or number in the queue `name`, and the queue that holds it.
 ---@param node holt.Node
 ---@param name string
 ---@param id string|integer
 ---@return holt.StoredJob|nil
 ---@return string? holder
 function M.find_letter(node, name, id)
-  for _, holder in ipairs(type(id) == "string" and core.queue_figures(node, ALL, name) or {}) do
-    local letter = must(core.queue_job(node, holder.name, NO_NUMBER, id --[[@as string]]))
-    if letter and letter.from ~= name then
-      letter = scan_letters(node, holder.name, name, id)
-    end
+  for _, holder in ipairs(core.queue_figures(node, ALL, name)) do
+    local letter = M.letter_in(node, holder.name, name, id)
     if letter then
       return letter, holder.name
     end

@@ -15,6 +15,7 @@ local queue_options = require("holt.jobs.options")
 local M = {}
 
 local ANSWER_BYTES = 1 << 20 -- of the results in one answer; the result that passes it is the last
+local ALIAS = "^holt%.job%." -- Such an id can change while its job waits.
 local IDS_MAX = 1000
 local RULES = { wait = { "seconds" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local UNKNOWN, PENDING = { state = "unknown" }, { state = "pending" }
@@ -39,12 +40,12 @@ local function open_all(gates)
   end
 end
 
----Any other change (a clear, a snapshot, changes that were missed) may concern every job.
+---Any other change (a clear, an import, a snapshot, changes that were missed) may concern every job.
 ---@param board holt.ResultBoard
 ---@param change string
 ---@param number string
 local function hear(board, change, _, number)
-  if change == "finish" then
+  if change == "finish" and core.number_of_key(number) ~= core.constants.job.none then
     return open_all(board.gates[core.number_of_key(number)])
   end
   for _, gates in pairs(board.gates) do
@@ -87,12 +88,17 @@ end
 ---@param node holt.Node
 ---@param name string
 ---@param ids (string|integer)[]
+---@param given_ids? table<integer, string> By place: the id that the job must have, since an import can bring another job with its number.
 ---@return holt.StoredResult[] results
 ---@return table<string, integer> counts By state.
-local function look(node, name, ids)
+local function look(node, name, ids, given_ids)
   local list, counts, bytes = {}, { pending = 0, unknown = 0, done = 0, failed = 0 }, 0
   for i, id in ipairs(ids) do
     local found = bytes > ANSWER_BYTES and PENDING or must(core.queue_result(node, name, backlog.address(id))) or UNKNOWN
+    local given_id = given_ids and given_ids[i]
+    if given_id and found.number and found.id ~= given_id then
+      found = UNKNOWN
+    end
     list[i], counts[found.state], bytes = found, counts[found.state] + 1, bytes + #(found.bytes or "") + #(found.error or "")
   end
   return list, counts
@@ -125,16 +131,19 @@ function M.await(node, name, ids, wait, timeout, queue)
   if #ids == 0 or counts.pending < #ids or core.now() >= deadline then
     return list
   end
-  local numbers, gate = {}, core.gate()
+  local numbers, given_ids, gate = {}, {}, core.gate()
   for i, found in ipairs(list) do
     numbers[i] = found.number
+    if found.id and not found.id:find(ALIAS) then
+      given_ids[i] = found.id
+    end
   end
   local _ <close> = enlist(node, name, numbers, gate)
   local _ <close> = queue and M.tie(queue, gate)
   while counts.pending == #ids and core.now() < deadline and not (queue and queue.closed) do
     gate:wait(math.max(0, deadline - core.now()))
     gate:shut()
-    list, counts = look(node, name, numbers)
+    list, counts = look(node, name, numbers, given_ids)
   end
   return list
 end

@@ -413,7 +413,7 @@ for _, method in ipairs({ "cancel", "promote" }) do
       receipt.is_done = done
     end)
     if letter and holder then
-      operation(self, origin, "remember", false, false, { 0, 0, letter.id })
+      operation(self, origin, "remember", false, false, { 0, 0, require("holt.jobs.lookup").given_id(letter) or "" })
     end
     return receipt
   end

@@ -425,6 +425,8 @@ function core.object_past(box, since, prefix) end
 ---@field from? string
 ---@field error? string
 ---@field traceback? string
+---@field origin_number? integer
+---@field worker_id? string
 ---@field delay_ms? integer
 ---@field at_ms? integer
 ---@field limit_ms? integer The longest time that it still waits for `at_ms`.
@@ -486,9 +488,10 @@ function core.queue_view(node, name, state) end
 ---@param name string
 ---@param number integer -1: none.
 ---@param id string "": none.
+---@param from? string Find the dead letter of that job of the queue `from`.
 ---@return holt.StoredJob|nil job
 ---@return holt.Error? err
-function core.queue_job(node, name, number, id) end
+function core.queue_job(node, name, number, id, from) end
 
 ---The outcome of that job, at a member; nil: there is neither the job nor its result.
 ---@type fun(node: holt.Node, name: string, number: integer, id: string): holt.StoredResult|nil, holt.Error?

@@ -96,6 +96,8 @@ function Job:detach() end
 ---@field error string|nil Why the last attempt failed.
 ---@field traceback string|nil Where it failed.
 ---@field from string|nil A dead letter's original queue.
+---@field origin_number integer|nil A dead letter's number in its original queue.
+---@field worker_id string|nil The id that its workers see, if that differs from `id`.
 ---@field age number|nil Seconds since it was first ready.
 ---@field delay number|nil Seconds that are left of its delay or back-off.
 ---@field at number|nil The time of day that it waits for.

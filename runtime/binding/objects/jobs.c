@@ -263,10 +263,13 @@ static int find_queue(lua_State *L, const struct holt_object **queue, uint64_t *
   return 0;
 }
 
-/* queue_job(node, name, number, id) -> job | nil | nil, err; see holt_queue_find */
+/* queue_job(node, name, number, id, from) -> job | nil | nil, err; see holt_queue_find and _letter_of */
 static int l_queue_job(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
-  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_job", 4);
+  lua_settop(L, 5);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_job", 5);
+  struct holt_buf from;
+  from.data = (const uint8_t *)luaL_optlstring(L, 5, "", &from.len);
   uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
   struct holt_buf id;
   id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
@@ -274,6 +277,10 @@ static int l_queue_job(lua_State *L) {
   struct holt_job_info job;
   struct holt_err err;
   if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (queue != NULL && from.len > 0) {
+    number = holt_queue_letter_of(queue, from, id, number);
+    id.len = 0;
+  }
   if (queue != NULL && holt_queue_find(queue, id, number, now_ms, &job))
     push_job(L, &job);
   else

@@ -27,6 +27,8 @@ local JOB = schema.object({
   delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
   lease = { type = "number", description = "Seconds until its lease ends." },
   tenant = schema.bytes(""), reply = schema.bytes("The queue that its end is reported to."),
+  origin_number = schema.integer("For a dead letter: its number in its original queue."),
+  worker_id = schema.bytes("The id that its workers see, if that differs from `id`."),
   holder = schema.bytes("The node that has its lease; after a slash the worker, if that gave a name."),
   history = schema.list("Its last five attempts, the oldest first, with the attempt under way.", schema.object({
     node = schema.bytes(""), worker = schema.bytes(""), started = { type = "number", description = "Seconds since 1970." },
@@ -68,7 +70,8 @@ local function find_job(call, request)
   local queue, id = call:find(request, QUEUE), request.job
   id = type(id) == "number" and math.tointeger(id) or id
   local job = must(queue:get(id, tables.merged(call:reading(request), { or_bytes = true })))
-  if type(id) == "string" and (not job or job.state == "dead") then
+  local is_unknown_id = not job and type(id) == "string"
+  if is_unknown_id or job and job.state == "dead" then
     reach_letters(call, queue.name)
   end
   if job then
@@ -103,12 +106,15 @@ end
 local function promote(call, request)
   local job, queue = find_job(call, request)
   local first = job.state == "waiting" and must(queue:first_of(job.key))
-  local blocker = first and must(queue:get(first, { or_bytes = true }))
+  local blocker = first and first ~= job.number and must(queue:get(first, { or_bytes = true }))
   if job.state ~= "dead" and must(queue:promote(job.number, { timeout = call.timeout })) then
     return tables.merged(job, { behind = blocker and blocker.id or nil })
   elseif blocker then
     fail("not_found", "job '%s' of queue '%s' has no delay; it waits behind job '%s' of key '%s', which is %s: %s", job.id, request.name,
       blocker.id, job.key, blocker.state, blocker.state == "delayed" and "promote or cancel that job" or "let that job end, or cancel it")
+  elseif first then
+    fail("not_found", "job '%s' of queue '%s' has no delay; a job of key '%s' was removed while it ran: wait until its worker has stopped, "
+      .. "or its lease is over", job.id, request.name, job.key)
   end
   return fail("not_found", "job '%s' of queue '%s' has no delay; it was %s", job.id, request.name, job.state)
 end

@@ -39,8 +39,8 @@ for name in ("item peek size number ttl ends marks old_keys"):gmatch("%S+") do
   end
 end
 for _, name in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers", "queue_tenant" }) do
-  READERS[name] = function(asker, _, target, a, b)
-    return core[name](asker.node, target.name, a, b)
+  READERS[name] = function(asker, _, target, a, b, c)
+    return core[name](asker.node, target.name, a, b, c)
   end
 end
 
