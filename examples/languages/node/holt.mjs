@@ -10,6 +10,7 @@ import http from "node:http";
 import https from "node:https";
 import { hostname } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { urlToHttpOptions } from "node:url";
 import { inspect } from "node:util";
 import threads from "node:worker_threads";
 
@@ -23,6 +24,7 @@ const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
 const ECHO = 0.5; // a signal that comes again so soon is the same one, sent to the process and to its group
 const BATCH_MAX = 1000;
 const BATCH_BYTES = 512 * 1024;
+const DEPTH_MAX = 100;
 
 const now = () => performance.now() / 1000;
 
@@ -49,25 +51,40 @@ function checkOptions(options, names) {
   if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
 }
 
-/** JSON text. It throws for the values that JSON.stringify would change in silence. @param {unknown} whole */
-const encode = (whole) => JSON.stringify(whole, (_, value) => {
+/** Whether a value has only texts, finite numbers, plain objects and their like. @param {any} value @returns {boolean} */
+function isPlain(value, depth = 0) {
+  if (typeof value === "number") return Number.isFinite(value);
+  if (typeof value !== "object" || value === null) return !value?.toJSON;
+  if (depth > DEPTH_MAX || value.toJSON) return false;
+  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  return true;
+}
+
+/** @param {string} _ @param {unknown} value */
+function refuseLossy(_, value) {
   if (typeof value === "number" ? !Number.isFinite(value) : value instanceof Map || value instanceof Set) {
     throw new HoltError("invalid", `JSON cannot say ${inspect(value)}; use finite numbers, plain objects and arrays`);
   }
   return value;
-});
+}
+
+/** JSON text. It throws for the values that JSON.stringify would change in silence. A replacer is slow. @param {unknown} value */
+const encode = (value) => JSON.stringify(value, isPlain(value) ? undefined : refuseLossy);
 
 // --- Requests --------------------------------------------------------------------------------------------------------
 
-/** @typedef {{ url: string, transport: typeof http | typeof https, agent: http.Agent }} Member */
+/** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
 /** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 
 /** @param {string} url @param {string} [ca] @returns {Member} */
 function memberAt(url, ca) {
   url = url.trim().replace(/\/+$/, "");
   if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
-  if (new URL(url).protocol === "http:") return { url, transport: http, agent: new http.Agent({ keepAlive: true }) };
-  return { url, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
+  const root = urlToHttpOptions(new URL(`${url}/v1`));
+  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
+  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
 }
 
 /** @param {number} status @param {any} answer */
@@ -92,22 +109,28 @@ function breakdown({ code = "", message }, isSent) {
 const isTransient = (error) => error instanceof HoltError
   && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
 
+/** @type {WeakMap<object, string>} The text of an answer with jobs. It passes between threads faster than its objects. */
+const textOfJobs = new WeakMap();
+
 /**
  * @param {Member} member
  * @param {{ method: string, path: string, headers: Record<string, string>, body?: string }} request
  * @param {number} seconds
  * @returns {Promise<any>}
  */
-function exchange({ url, transport, agent }, { method, path, headers, body }, seconds) {
+function exchange({ url, root, transport, agent }, { method, path, headers, body }, seconds) {
   return new Promise((resolve, reject) => {
     let isSent = false;
-    const request = transport.request(`${url}/v1${path}`, { method, headers, agent }, (response) => {
+    const { hostname: host, port, auth } = root;
+    const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
+    const request = transport.request({ host, port, auth, path: target, method, headers, agent }, (response) => {
       let text = "";
       response.setEncoding("utf8").on("data", (piece) => (text += piece)).on("error", fail).on("end", () => {
         let answer;
         try {
           answer = JSON.parse(text);
         } catch { /* refused below */ }
+        if (answer?.jobs) textOfJobs.set(answer, text);
         if (response.statusCode === 200 && answer) resolve(answer);
         else reject(refusal(response.statusCode ?? 0, answer));
       });
@@ -473,9 +496,9 @@ export class Workflow {
  *   error?: string }} Reserved
  * @typedef {{ client: [string[], ClientOptions], queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string }} Settings
- * @typedef {{ jobs?: Reserved[], hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
- *   end?: { error?: [string, string, number] } }} FromKeeper
- * @typedef {{ begun?: string, ended?: [string, Step][], stop?: true }} ToKeeper
+ * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
+ *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
+ * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
  */
 
 /** @param {string} verb @param {unknown} why @returns {Step} */
@@ -583,9 +606,9 @@ export class Worker {
   }
 
   /** @param {FromKeeper} message */
-  #receive({ jobs, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
+  #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
     if (warning) this.#warn(warning);
-    if (jobs) this.#begin(jobs, hasResult, isTimed);
+    if (reserved) this.#begin(JSON.parse(reserved).jobs, hasResult, isTimed);
     this.#jobs.get(canceled)?._cancel(warning);
   }
 
@@ -612,7 +635,9 @@ export class Worker {
   async #run(lease, job, hasResult) {
     const outcome = this.#isStopping || job._isCanceled ? GIVE_BACK : await this.#call(job, hasResult);
     this.#jobs.delete(lease);
-    if (this.#outcomes.push([lease, outcome]) === 1) process.nextTick(() => this.#tell({ ended: this.#outcomes.splice(0) }));
+    if (this.#outcomes.push([lease, outcome]) === 1) {
+      process.nextTick(() => this.#tell({ ended: JSON.stringify(this.#outcomes.splice(0)) }));
+    }
   }
 
   /** @param {Job} job @param {boolean} hasResult @returns {Promise<Step>} */
@@ -682,11 +707,11 @@ class Keeper {
   }
 
   /** @param {ToKeeper} message */
-  #receive({ begun = "", ended = [], stop }) {
+  #receive({ begun = "", ended = "[]", stop }) {
     const timed = this.#held.get(begun);
     if (timed?.timeout) timed.due = now() + timed.timeout;
     if (stop) this.#stop();
-    for (const [text, outcome] of ended) {
+    for (const [text, outcome] of JSON.parse(ended)) {
       const lease = this.#held.get(text);
       this.#running--;
       if (lease) this.#end(lease, outcome);
@@ -733,9 +758,10 @@ class Keeper {
   };
 
   /** @param {{ jobs: Reserved[], visibility: number, timeout?: number, keeps_results?: boolean }} answer */
-  #admit({ jobs, visibility, timeout, keeps_results: hasResult }) {
+  #admit(answer) {
+    const { jobs, visibility, keeps_results: hasResult } = answer;
     const [renewed, isStopping] = [now(), this.#cutAt < Infinity];
-    timeout = this.#settings.timeout ?? timeout;
+    const timeout = this.#settings.timeout ?? answer.timeout;
     for (const { lease: text, id } of jobs) {
       const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false };
       this.#held.set(text, lease);
@@ -743,7 +769,7 @@ class Keeper {
     }
     if (isStopping) return;
     this.#running += jobs.length;
-    this.#tell({ jobs, hasResult, isTimed: timeout !== undefined });
+    this.#tell({ reserved: textOfJobs.get(answer), hasResult, isTimed: timeout !== undefined });
   }
 
   /** @param {Lease} lease */
