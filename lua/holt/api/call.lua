@@ -211,14 +211,35 @@ function Call:find(request, opts)
   return one.handle
 end
 
+---The handle that other calls are using, if `find` would come to the same one.
+---@param self holt.api.Call
+---@param kind string
+---@param name string
+---@return any handle
+local function join_shared(self, kind, name)
+  local one = shared[self.node] and shared[self.node][kind .. "\0" .. name]
+  if not one or not self:is_at_member() then
+    return nil
+  end
+  local size, revision = core.object_size(one.handle[1], true)
+  if not size or revision == 0 then -- The object does not exist, or has another kind or codec now.
+    return nil
+  end
+  one.users, self.used[1] = one.users + 1, one
+  return one.handle
+end
+
 ---The same for an object of one kind, which the first write creates.
 ---@param kind "map"|"queue"|"counter"
 ---@param request { name: string, stale?: boolean }
 ---@return any handle
 function Call:open(kind, request)
-  local own = not self.used[1] and registry.first_of_script(self:cluster(), kind, request.name)
-  if own then
-    return for_others(own)
+  if not self.used[1] then
+    local own = registry.first_of_script(self:cluster(), kind, request.name)
+    local handle = own and for_others(own) or join_shared(self, kind, request.name)
+    if handle then
+      return handle
+    end
   end
   return self:find(request, { kinds = { kind }, default = kind })
 end
