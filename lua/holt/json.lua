@@ -7,8 +7,6 @@ local reader = require("holt.util.json_reader")
 
 local M = {}
 
-local encode = core.json_encode
-
 M.null = core.null
 
 ---Say that a table is an array, so that it is written as [] even while it is empty.
@@ -44,7 +42,7 @@ end
 ---@return string|nil text
 ---@return holt.Error? err `codec`: NaN, infinity, a cycle, a function and their like have no JSON form.
 function M.encode(value)
-  local text, problem = encode(value, 1)
+  local text, problem = core.json_encode(value, 1)
   if not text then
     return errors.fail("codec", "json: " .. problem:gsub("^argument 1[:,] ", "", 1))
   end
@@ -69,7 +67,7 @@ end
 function M.encode_values(...)
   local parts = {}
   for i = 1, select("#", ...) do
-    local text, problem = encode((select(i, ...)), i)
+    local text, problem = core.json_encode((select(i, ...)), i)
     if not text then
       return errors.fail("codec", "json: " .. problem)
     end

@@ -74,24 +74,31 @@ local function order_keys(host)
   end
 end
 
--- cjson writes fields in the order of Lua's own `next`.
-local function in_order(cjson)
-  local encode, new = cjson.encode, cjson.new
-  function cjson.encode(value)
-    local text, parts = encode(value), {}
-    if type(value) ~= "table" or not text:find("{", 1, true) then
+-- An encoder of JSON writes fields in the order of Lua's own `next`. The returned one follows the seed.
+local function ordered_encoder(encode)
+  local function ordered(value, ...)
+    local text, problem = encode(value, ...)
+    if not text then
+      return nil, problem
+    elseif type(value) ~= "table" or not text:find("{", 1, true) then
       return text
     end
-    local is_list, length = text:sub(1, 1) == "[", 0
+    local is_list, length, parts = text:sub(1, 1) == "[", 0, {}
     for key, item in next, value do
       local place = is_list and key or length + 1
-      parts[place], length = (is_list and "" or encode(tostring(key)) .. ":") .. cjson.encode(item), math.max(length, place)
+      parts[place], length = (is_list and "" or encode(tostring(key)) .. ":") .. ordered(item, ...), math.max(length, place)
     end
     for i = 1, length do
       parts[i] = parts[i] or "null"
     end
     return text:sub(1, 1) .. table.concat(parts, ",") .. text:sub(-1)
   end
+  return ordered
+end
+
+local function in_order(cjson)
+  local new = cjson.new
+  cjson.encode = ordered_encoder(cjson.encode)
   function cjson.new()
     return in_order(new())
   end
@@ -99,6 +106,7 @@ local function in_order(cjson)
 end
 
 local function order_json()
+  core.json_encode = ordered_encoder(core.json_encode)
   local loadlib = package.loadlib
   function package.preload.cjson()
     return in_order(assert(loadlib(assert(package.searchpath("cjson", package.cpath)), "luaopen_cjson"))())
