@@ -99,7 +99,7 @@ uint64_t holt_collections_hash(const struct holt_collections *c) {
 /* --- Changing ------------------------------------------------------------------------------------------ */
 
 void holt__position_key(uint8_t out[8], uint64_t position) {
-  for (int i = 0; i < 8; i++) out[i] = (uint8_t)(position >> (56 - 8 * i));
+  holt_put_u64(out, __builtin_bswap64(position));
 }
 
 void holt__run_tell(struct holt__run *run, struct holt_object *object, enum holt_change_type type,

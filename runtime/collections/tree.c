@@ -45,6 +45,7 @@ void holt_item_drop(struct holt_item *item) {
 /* --- Keys ---------------------------------------------------------------------------------------------- */
 
 static uint64_t prefix_of(struct holt_buf key) {
+  if (key.len >= 8) return __builtin_bswap64(holt_get_u64(key.data));
   uint64_t prefix = 0;
   for (size_t i = 0; i < 8; i++) prefix = prefix << 8 | (i < key.len ? key.data[i] : 0);
   return prefix;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "collections/kind.h"
+#include "jobs/jobs.h"
 
 enum { LEASE_BYTES = 16, RESULT_BYTES = 1 + LEASE_BYTES };
 
@@ -43,6 +44,14 @@ static void begin_nacks(struct holt_command *nacks, struct holt_writer *out,
   holt_command_object(nacks, queue->kind, name, queue->options);
 }
 
+/* How many results the answer may have. Only the last operation may be a batch. */
+static size_t results_max(struct holt__command_view view) {
+  struct holt__op op = {0};
+  holt__ops_begin(&view);
+  for (uint32_t i = 0; i < view.op_count; i++) holt__op_next(&view, &op);
+  return view.op_count + (size_t)(op.op == HOLT_OP_RESERVE ? op.numbers[1] >> HOLT_RESERVE_MORE_SHIFT : 0);
+}
+
 int holt_reserve_give_back(struct holt_buf reserve, struct holt_buf digest, struct holt_give_back *out) {
   struct holt__command_view view;
   struct holt_command nacks;
@@ -51,7 +60,8 @@ int holt_reserve_give_back(struct holt_buf reserve, struct holt_buf digest, stru
   if (holt_reserve_lease_ms(reserve) == 0 || holt__command_view(&view, reserve) != 0) return HOLT_EPROTOCOL;
   if (digest.len == 0) return 0;
   size_t count = digest.len / RESULT_BYTES;
-  if (digest.len % RESULT_BYTES != 0 || count < view.op_count) return HOLT_EPROTOCOL;
+  if (digest.len % RESULT_BYTES != 0 || count < view.op_count || count > results_max(view))
+    return HOLT_EPROTOCOL;
   begin_nacks(&nacks, &out->command, &view.objects[0]);
   holt_write_u8(&out->answer, HOLT_ANSWER_DONE);
   holt_write_u32(&out->answer, (uint32_t)count);

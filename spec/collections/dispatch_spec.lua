@@ -1,4 +1,5 @@
--- The dispatcher of a member, and batches of reserves, on the virtual clock.
+-- The dispatcher of a member, and batches of reserves.
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -130,6 +131,22 @@ describe("a batch of reserves", function()
       s:eval(name, code)
       s:run(1)
       assert.same({ 1, 1, 1 }, s:eval("n1", "return fields(queue:reserve_many(3), 'attempts')"))
+    end)
+  end
+end)
+
+describe("beside an earlier release", function()
+  for _, older in ipairs({ "member", "client" }) do
+    releases.each("a client gets batches, waits for jobs and follows a rate, with an older " .. older, function(old, new)
+      local member = test.start({ name = "m", script = SCRIPT:format(1), program = older == "member" and old or new })
+      local client = test.start({ name = "c", script = SCRIPT:gsub("members = %%d", "client = true"), listen = false, connect = { member },
+        program = older == "client" and old or new })
+      member:eval("assert(node:ready(60)) fill(5)")
+      assert.same({ 1, 2, 3, 4 }, client:eval("assert(node:ready(60)) return fields(queue:reserve_many(4), 'body')"))
+      assert.same({ 5 }, client:eval("return fields(queue:reserve_many(4, { wait = 9 }), 'body')"))
+      client:eval("queue:work({ workers = 4 }, count) node:queue('slow', { rate = 50 }):work({ workers = 4 }, count)")
+      member:eval("fill(20) queue = node:queue('slow') fill(20)")
+      client:wait_for("done == 40")
     end)
   end
 end)

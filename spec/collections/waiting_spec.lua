@@ -20,7 +20,7 @@ local function waits_during(f)
   return count
 end
 
--- Through clients, each wait of a task comes with waits of its question and its desk.
+-- Through clients, each wait of a task comes with waits of its question and of the wait queue at its member.
 local function most_waits(count)
   return cluster.is_through_clients and 3 * count or count
 end

@@ -53,6 +53,20 @@ for _, role in ipairs { "member", "client" } do
       assert.equal(0, (busy:stop()))
       assert.equal(1, select(2, busy:output():gsub("begun", "")))
     end)
+
+    it("gives back all jobs of a batch that it cannot begin, untried", function()
+      other:eval("queue, taken = node:queue('q'), 0 queue:on('remove', function() taken = taken + 1 end)")
+      busy:eval([[
+        local queue = node:queue("q")
+        assert(queue:push(1, 2, 3))
+        holt.after(0.1, function()
+          holt.go(function() queue:reserve_many(3, { wait = 600, visibility = 600 }) end)
+          holt.go(compute_until, "go")
+        end)]])
+      other:wait_for("taken == 3 and queue:size() == 3")
+      assert.same({ 1, 1, 1 }, other:eval("local j = queue:reserve_many(3) return { j[1].attempts, j[2].attempts, j[3].attempts }"))
+      test.write("go", "")
+    end)
   end)
 end
 

@@ -323,10 +323,10 @@ describe("a worker", function()
       queue:put("first")
       queue:work(function(body) print(body) end)
       function stall_once()
-        local reserve, no_job = core.queue_reserve, nil
+        local reserve = core.queue_reserve
         function core.queue_reserve(box, ...)
           core.queue_reserve = reserve
-          no_job = reserve(node:queue("empty")[1], ...)
+          local no_job = reserve(node:queue("empty")[1], ...)
           return nil, holt.errors.new("unknown", "no answer", { outcome = function() return no_job end })
         end
         return queue:put("second")

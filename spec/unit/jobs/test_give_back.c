@@ -10,6 +10,7 @@
 #include "base/rand.h"
 #include "collections/collections.h"
 #include "jobs/give_back.h"
+#include "jobs/jobs.h"
 
 static struct holt_buf bytes_of(const struct holt_writer *writer) {
   return holt_buf(writer->data, writer->len);
@@ -68,10 +69,35 @@ static void a_random_digest_is_refused_or_leaves_the_caller_no_job(void **state)
   holt_writer_free(&reserve);
 }
 
+static void each_job_of_a_batch_is_given_back(void **state) {
+  (void)state;
+  enum { RESULT_BYTES = 17, NACK_BYTES = 2 + 4 * 8 + 2 * 2 };
+  struct holt_writer reserve = {0};
+  struct holt_command command;
+  struct holt_op_args three = {.numbers = {700, UINT64_C(2) << HOLT_RESERVE_MORE_SHIFT}};
+  holt_command_begin(&command, &reserve, false);
+  holt_command_object(&command, HOLT_KIND_QUEUE, "mail", holt_buf(NULL, 0));
+  holt_command_end(&command);
+  size_t head_bytes = reserve.len;
+  holt_command_op_args(&command, 0, HOLT_OP_RESERVE, &three);
+  uint8_t digest[4 * RESULT_BYTES] = {0};
+  for (size_t count = 1; count <= 4; count++) {
+    struct holt_give_back back;
+    digest[(count - 1) * RESULT_BYTES] = 1;
+    int rc = holt_reserve_give_back(bytes_of(&reserve), holt_buf(digest, count * RESULT_BYTES), &back);
+    assert_int_equal(rc, count <= 3 ? 0 : HOLT_EPROTOCOL);
+    if (rc == 0) assert_int_equal(back.command.len, head_bytes + count * NACK_BYTES);
+    holt_writer_free(&back.command);
+    holt_writer_free(&back.answer);
+  }
+  holt_writer_free(&reserve);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(only_a_reserve_with_at_most_an_ack_is_given_back),
       cmocka_unit_test(a_random_digest_is_refused_or_leaves_the_caller_no_job),
+      cmocka_unit_test(each_job_of_a_batch_is_given_back),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
