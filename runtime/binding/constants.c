@@ -33,7 +33,6 @@ static const struct {
     {"nack", "backoff", HOLT_NACK_BACKOFF},
     {"nack", "untried", HOLT_NACK_UNTRIED},
     {"place", "count", 1}, /* for object_number */
-    {"place", "paused", HOLT_QUEUE_PAUSED + 1},
     {"queue_option", "visibility", HOLT_OPTION_VISIBILITY},
     {"queue_option", "timeout", HOLT_OPTION_TIMEOUT},
     {"queue_option", "attempts", HOLT_OPTION_ATTEMPTS},

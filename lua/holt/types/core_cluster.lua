@@ -280,11 +280,10 @@ function core.object_apply(box, op, timeout, value, ...) end
 ---@return any found
 function core.object_claim(box, op, timeout) end
 
----A reserve, alone or behind an acknowledgement.
+---A reserve, alone or behind an acknowledgement. With `recall_after` the leader may decline one that is alone.
 ---@param box holt.Box
 ---@param timeout number
----@param recall_after number|false The loop gives back jobs that have waited so many seconds while other Lua computes. With a number,
----the leader may decline a reserve that is alone.
+---@param recall_after number|false The loop gives back jobs that have waited so many seconds while other Lua computes.
 ---@param dead? holt.Box The command creates this queue.
 ---@param count? integer The most jobs, from version 5 on.
 ---@param repeats? integer How many such reserves the command has.
