@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "collections/catalog.h"
 #include "collections/kind.h"
 
 /* --- Life ---------------------------------------------------------------------------------------------- */
@@ -14,6 +15,8 @@
 struct holt_collections *holt_collections_new(void) {
   struct holt_collections *c = holt_alloc(sizeof *c);
   c->version = 1;
+  holt_list_init(&c->busy);
+  holt_list_init(&c->idle);
   c->past_from = c->version_3_at = UINT64_MAX;
   return c;
 }
@@ -21,7 +24,9 @@ struct holt_collections *holt_collections_new(void) {
 void holt_collections_set_version(struct holt_collections *c, uint8_t version) {
   HOLT_ASSERT(version >= c->version);
   bool is_third = c->version < 3 && version >= 3;
+  bool is_fifth = c->version < 5 && version >= 5;
   c->version = version;
+  if (is_fifth) holt__quota_recount(c);
   if (!is_third) return;
   c->version_3_at = c->fences.last = c->revision;
   for (size_t i = 0; i < c->count; i++)
@@ -43,10 +48,12 @@ bool holt_collections_free_some(struct holt_collections *c) {
   holt_tree_bury(&c->due, &c->grave);
   holt_tree_bury(&c->alarms, &c->grave);
   holt_tree_bury(&c->limits, &c->grave);
+  holt_tree_bury(&c->watches, &c->grave);
+  holt_tree_bury(&c->catalog, &c->grave);
+  holt_tree_bury(&c->origins, &c->grave);
   if (c->grave.count > 0) return true;
   holt__fences_free(&c->fences);
   free(c->objects);
-  free(c->watches);
   holt_map_free(&c->by_name);
   holt_grave_free(&c->grave);
   holt_writer_free(&c->due_key);
@@ -176,9 +183,11 @@ void holt_collections_member_left(struct holt_collections *c, uint64_t revision,
   struct holt__run run = {.c = c, .revision = revision};
   uint8_t id[8];
   holt__position_key(id, member);
-  for (size_t i = 0; i < c->count; i++) {
-    const struct holt__kind *kind = c->objects[i] ? holt__kind(c->objects[i]->kind) : NULL;
-    if (kind && kind->member_left) kind->member_left(&run, c->objects[i], id);
+  for (uint8_t number = 0; number < UINT8_MAX; number++) {
+    const struct holt__kind *kind = holt__kind(number);
+    if (!kind || !kind->member_left) continue;
+    struct holt_object *object = NULL;
+    while ((object = holt_catalog_next(c, number, "", object)) != NULL) kind->member_left(&run, object, id);
   }
 }
 

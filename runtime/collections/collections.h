@@ -13,6 +13,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/list.h"
 #include "collections/tree.h"
 
 struct holt_collections;
@@ -66,6 +67,10 @@ struct holt_object {
   size_t leases;                 /* how many of the fences that are held are its own: fence.c */
   size_t place;                  /* in the machine's list */
   struct holt_object *same_hash; /* the next object whose name has the same hash */
+
+  struct holt_list activity; /* in the list of busy or of idle objects: catalog.h */
+  bool is_busy;
+  uint64_t listed_bytes; /* the memory of that part of `index` which is the same at all members */
 };
 
 struct holt_collections *holt_collections_new(void);

@@ -35,7 +35,22 @@ void holt__fence_hold(struct holt_collections *c, struct holt_object *object, ui
   if (is_held) object->leases++;
 }
 
+static void drop_fences_of_side(struct holt_collections *c, struct holt_object *object, int side) {
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, side < 0 ? &object->tree : &object->sides[side], holt_buf(NULL, 0));
+  for (const struct holt_item *item; object->leases > 0 && (item = holt_cursor_next(&cursor)) != NULL;) {
+    uint64_t fence = holt__kind(object->kind)->weigh(side, item).fence;
+    if (holt_map_get(&c->fences.held, fence) == object) holt__fence_hold(c, object, fence, false);
+  }
+}
+
+/* It searches the object's items or the leases of all objects, whichever are fewer. */
 void holt__fences_drop(struct holt_collections *c, struct holt_object *object) {
+  if (object->leases == 0) return;
+  size_t items = object->tree.count;
+  for (int side = 0; side < HOLT_SIDES; side++) items += object->sides[side].count;
+  if (items < c->fences.held.cap)
+    for (int side = -1; side < HOLT_SIDES; side++) drop_fences_of_side(c, object, side);
   if (object->leases == 0) return;
   uint64_t *own = holt_alloc(object->leases * sizeof *own), fence;
   size_t count = 0, cursor = 0;

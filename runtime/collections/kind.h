@@ -47,6 +47,7 @@ struct holt__kind {
   bool has_past;     /* its last changes are retained: past.c */
   bool has_initial;  /* sides[HOLT_SIDE_INITIAL] outlasts `clear` */
   bool is_transient; /* from version 3 on, an object ends when its tree and its sides are empty */
+  bool is_cataloged; /* holt_catalog_next finds its objects; needed for `member_left` */
   const struct holt__op_type *ops[HOLT_OPS];
   bool records_work[HOLT_OPS]; /* see holt_command_records_work */
   bool has_indexed_side;       /* The quota counts one item of the index for each item of sides[0]. */
@@ -67,6 +68,8 @@ struct holt__kind {
                    const struct holt_item *item);
   /* The weight of an item of a side (-1: of the tree). It may come from a damaged snapshot. NULL: none. */
   struct holt__weight (*weigh)(int side, const struct holt_item *item);
+  /* Whether the object counts as busy in the catalog. It needs `weigh`. NULL: it is neither busy nor idle. */
+  bool (*has_work)(const struct holt_object *object);
   /* Set the fields of a new object that do not begin at 0. NULL: none. */
   void (*begin)(struct holt__run *run, struct holt_object *object);
   /* All items are about to be removed: remove what the machine has derived from them. NULL: nothing. */

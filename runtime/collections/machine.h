@@ -9,12 +9,6 @@
 
 enum { DIG_NODES = 256, DIG_OBJECTS = 64 }; /* one piece of freeing */
 
-/* Who waits for an object that does not exist yet. */
-struct holt__watch {
-  char name[256];
-  uint32_t count;
-};
-
 /* A retained change: past.c. */
 struct holt__past {
   uint64_t revision;
@@ -67,8 +61,10 @@ struct holt_collections {
   struct holt_quota quota;
   struct holt_grave grave;
   struct holt__batch *batches; /* owned; the oldest first */
-  struct holt__watch *watches;
-  size_t watch_count;
+  struct holt_tree watches;    /* name of an absent object -> the number of its watchers u32 */
+  struct holt_tree catalog;    /* this and the next two: catalog.c */
+  struct holt_list busy, idle;
+  struct holt_tree origins; /* which queues hold the dead letters of which: jobs/origins.c */
   holt_change_cb on_change;
   void *arg;
   const char *(*name_of)(void *arg, uint64_t id); /* see holt_collections_name_by */
@@ -117,7 +113,7 @@ void holt__position_key(uint8_t out[8], uint64_t position);
 bool holt__fence_admits(const struct holt_collections *c, const struct holt_object *object, uint64_t fence);
 /* A lease of the object with this fence has begun, or ended. */
 void holt__fence_hold(struct holt_collections *c, struct holt_object *object, uint64_t fence, bool is_held);
-/* All leases of the object end. */
+/* All leases of the object end. It must still have its items. */
 void holt__fences_drop(struct holt_collections *c, struct holt_object *object);
 /* Remember the newest holder of a lock or job; beyond GRANTS_MAX the oldest grant is forgotten. */
 void holt__grants_add(struct holt__grants *grants, struct holt__grant grant);
@@ -169,6 +165,8 @@ const struct holt__op_type *holt__op_next(struct holt__command_view *view, struc
 
 /* The object's trees have changed: count its bytes again. */
 void holt__quota_count(struct holt_collections *c, struct holt_object *object);
+/* The rules of counting have changed with the version: count all objects again. */
+void holt__quota_recount(struct holt_collections *c);
 /* Whether the quota admits the operations of a command whose conditions are read. */
 struct holt__run;
 bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view);

@@ -8,47 +8,38 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
+#include "collections/catalog.h"
 #include "collections/kind.h"
 
 /* --- Watching ------------------------------------------------------------------------------------------ */
 
-/* The record of somebody who waits for an object of this name to come to be; or where a new one goes. */
-static struct holt__watch *find_watch(struct holt_collections *c, const char *name) {
-  for (size_t i = 0; i < c->watch_count; i++)
-    if (strcmp(c->watches[i].name, name) == 0) return &c->watches[i];
-  return NULL;
-}
-
-static uint32_t take_watch(struct holt_collections *c, const char *name) {
-  struct holt__watch *watch = find_watch(c, name);
-  if (!watch) return 0;
-  uint32_t count = watch->count;
-  *watch = c->watches[--c->watch_count];
+/* Remove the watchers of a name that no object has, and return their number. */
+static uint32_t take_watchers(struct holt_collections *c, const char *name) {
+  struct holt_item *item = holt_tree_remove(&c->watches, holt_buf_text(name));
+  uint32_t count = item ? holt_get_u32(holt_item_value(item).data) : 0;
+  holt_item_drop(item);
   return count;
 }
 
-static struct holt__watch *add_watch(struct holt_collections *c, const char *name) {
-  c->watches = holt_realloc(c->watches, (c->watch_count + 1) * sizeof *c->watches);
-  struct holt__watch *watch = &c->watches[c->watch_count++];
-  memcpy(watch->name, name, strlen(name) + 1);
-  watch->count = 0;
-  return watch;
+static void keep_watchers(struct holt_collections *c, const char *name, uint32_t count) {
+  if (count == 0) return;
+  uint8_t value[4];
+  holt_put_u32(value, count);
+  struct holt_item *item = holt_item_new(holt_buf_text(name), holt_buf(value, sizeof value), 0);
+  holt_item_drop(holt_tree_put(&c->watches, item));
 }
 
 void holt_collections_watch(struct holt_collections *c, const char *name, bool is_wanted) {
-  HOLT_ASSERT(strlen(name) < sizeof c->watches->name);
   struct holt_object *object = holt_collections_find(c, name);
-  struct holt__watch *watch = object ? NULL : find_watch(c, name);
-  if (!object && !watch) {
-    if (!is_wanted) return;
-    watch = add_watch(c, name);
-  }
-  uint32_t *count = object ? &object->watchers : &watch->count;
+  uint32_t count = object ? object->watchers : take_watchers(c, name);
   if (is_wanted)
-    ++*count;
-  else if (*count > 0)
-    --*count;
-  if (watch && watch->count == 0) take_watch(c, name);
+    count++;
+  else if (count > 0)
+    count--;
+  if (object)
+    object->watchers = count;
+  else
+    keep_watchers(c, name, count);
 }
 
 /* --- The list ------------------------------------------------------------------------------------------- */
@@ -124,7 +115,8 @@ struct holt_object *holt__object_new(struct holt_collections *c, uint8_t kind, c
   object->place = c->count;
   c->objects[c->count++] = object;
   object->same_hash = holt_map_set(&c->by_name, name_hash(name), object);
-  object->watchers = take_watch(c, name);
+  object->watchers = take_watchers(c, name);
+  holt__catalog_add(c, object);
   c->hash += holt__object_hash(object);
   holt__quota_count(c, object);
   return object;
@@ -146,11 +138,13 @@ static void object_free(struct holt_object *object) {
 
 void holt__object_empty(struct holt_collections *c, struct holt_object *object) {
   if (holt__kind(object->kind)->emptying) holt__kind(object->kind)->emptying(c, object);
+  holt__fences_drop(c, object);
   bury_trees(object, &c->grave);
   object->items_hash = object->to_finalize_hash = 0;
   object->size_beside = 0;
   memset(object->tallies, 0, sizeof object->tallies);
-  holt__fences_drop(c, object);
+  object->listed_bytes = 0;
+  holt__catalog_update(c, object, false);
   holt__due_refresh(c, object);
 }
 
@@ -160,7 +154,8 @@ void holt__object_end(struct holt_collections *c, struct holt_object *object) {
   holt__object_empty(c, object);
   c->bytes -= object->counted_bytes;
   forget_name(c, object);
-  if (object->watchers > 0) add_watch(c, object->name)->count = object->watchers;
+  holt__catalog_remove(c, object);
+  keep_watchers(c, object->name, object->watchers);
   c->objects[object->place] = NULL;
   c->holes++;
   for (; c->count > 0 && !c->objects[c->count - 1]; c->count--) c->holes--;
@@ -183,6 +178,7 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
   const struct holt__kind *kind = holt__kind(object->kind);
   holt__quota_count(c, object);
   if (!kind->weigh) return;
+  if (kind->has_work) holt__catalog_update(c, object, kind->has_work(object));
   struct holt__weight weight = kind->weigh(side, item);
   object->size_beside += (int64_t)sign * weight.size;
   if (weight.fence != 0) holt__fence_hold(c, object, weight.fence, sign > 0);

@@ -17,7 +17,7 @@
 enum {
   OBJECT_BYTES = 1280, /* its struct, its place in the lists, and its head in the frozen snapshot */
   ROOT_BYTES = 512,    /* the first node of a tree */
-  OP_BYTES_MAX = 14 * HOLT__ITEM_BYTES + 2048, /* what one operation adds beside its keys, values and texts */
+  OP_BYTES_MAX = 18 * HOLT__ITEM_BYTES + 3072, /* what one operation adds beside its keys, values and texts */
   COPIES_MAX = 3,                              /* of one of these in the state */
   RESERVE_SHARE = 8,
 };
@@ -28,15 +28,24 @@ uint64_t holt__quota_tree_bytes(const struct holt_tree *tree) {
   return tree->count == 0 ? 0 : ROOT_BYTES + tree->bytes + tree->count * (uint64_t)HOLT__ITEM_BYTES;
 }
 
-/* An index differs between members, so its own size cannot count. */
+/* An index differs between members, so only its `listed_bytes` count exactly. */
 void holt__quota_count(struct holt_collections *c, struct holt_object *object) {
   uint64_t bytes = OBJECT_BYTES + object->options.len + holt__quota_tree_bytes(&object->tree) +
                    holt__quota_tree_bytes(&object->due);
   for (int side = 0; side < HOLT_SIDES; side++) bytes += holt__quota_tree_bytes(&object->sides[side]);
   if (holt__kind(object->kind)->has_indexed_side)
     bytes += object->sides[0].count * (uint64_t)HOLT__ITEM_BYTES;
+  if (c->version >= 5) bytes += object->listed_bytes;
   c->bytes += bytes - object->counted_bytes;
   object->counted_bytes = bytes;
+}
+
+/* A state that exceeds its quota by the new count keeps its reserve, so that workers can go on. */
+void holt__quota_recount(struct holt_collections *c) {
+  uint64_t before = c->bytes;
+  for (size_t i = 0; i < c->count; i++)
+    if (c->objects[i]) holt__quota_count(c, c->objects[i]);
+  if (c->bytes > before && holt__quota_is_exceeded(c)) c->quota.found_bytes = c->bytes;
 }
 
 uint64_t holt_collections_bytes(const struct holt_collections *c) {

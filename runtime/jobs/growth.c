@@ -10,7 +10,16 @@ enum {
   RECORD_BYTES = 96,     /* of a job, with its key and without its texts */
   ERROR_BYTES_MAX = 200, /* of a failed job, while the state is over its quota */
   FAILURE_BYTES = 4 * HOLT__ITEM_BYTES + RECORD_BYTES + ERROR_BYTES_MAX, /* the most that a failure adds */
+  LISTED_BYTES = HOLT__ITEM_BYTES + 10, /* of a job in a list, without the names of its tenant and origin */
 };
+
+/* What a new job with a record adds to the lists of its queue, at most. */
+static uint64_t listed_bytes(const struct holt__op *op, bool is_back) {
+  struct holt_buf tenant = op->texts[is_back ? 5 : 2];
+  uint64_t lists = is_back ? 2 : 1; /* An imported job can also be failing or dead. */
+  uint64_t bytes = lists * LISTED_BYTES + (is_back ? op->texts[4].len : 0);
+  return tenant.len > 0 ? 2 * bytes + lists * tenant.len : bytes;
+}
 
 static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
   struct holt_buf key = op->texts[0], id = op->texts[1];
@@ -22,6 +31,7 @@ static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, c
   for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
   bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
   if (!is_plain) bytes += 2 * HOLT__ITEM_BYTES + RECORD_BYTES + text_bytes;
+  if (!is_plain && e->version >= 5) bytes += listed_bytes(op, is_back);
   if (key.len > 0) bytes += HOLT__ITEM_BYTES + key.len + 9;
   if (id.len > 0) bytes += 2 * (HOLT__ITEM_BYTES + id.len + 16);
   return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], HOLT__ITEM_BYTES);
@@ -97,5 +107,8 @@ void holt__growth_trim_failure(const struct holt_collections *c, struct holt__jo
 /* A job that has failed keeps a record. In a backlog of small jobs these would use up the reserve, and no
  * worker could finish one. Later failures do not count: they would raise the reserve without end. */
 void holt__growth_note_first_failure(struct holt_collections *c) {
-  holt__quota_raise_reserve(c, FAILURE_BYTES + (c->version >= 4 ? HOLT__REQUEUED_BYTES : 0));
+  uint64_t bytes = FAILURE_BYTES;
+  if (c->version >= 4) bytes += HOLT__REQUEUED_BYTES;
+  if (c->version >= 5) bytes += (uint64_t)2 * LISTED_BYTES;
+  holt__quota_raise_reserve(c, bytes);
 }

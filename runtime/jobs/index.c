@@ -1,7 +1,7 @@
 /* index.c - what is derived from the jobs of a queue, so that no figure needs a pass over them.
  *
- * It is in the queue's `tallies` and `index`, which are in no snapshot and no hash. The index is never
- * shared, so its counts change in place. Its items, by the first byte of their key:
+ * It is in the queue's `tallies` and `index`, which are in no snapshot and no hash. Views read only
+ * the lists in it (lists.c), so its counts change in place. Its items, by the first byte of their key:
  *
  *   BY_AGE      a second, big-endian    -> how many jobs were first ready in it u64, the first such time u64
  *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
@@ -14,6 +14,8 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "jobs/lists.h"
+#include "jobs/origins.h"
 #include "jobs/tenant.h"
 
 enum { FAILING = HOLT_JOB_STATES, FAILURES }; /* places in tallies, after those of the states */
@@ -150,6 +152,24 @@ void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_
     origin(arg, holt_buf(item->bytes + 1, item->key_len - 1));
 }
 
+bool holt_queue_has_one_origin(const struct holt_object *queue) {
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BY_ORIGIN}, 1));
+  const struct holt_item *first = holt_cursor_next(&cursor);
+  if (!first || first->bytes[0] != HOLT__BY_ORIGIN) return false;
+  const struct holt_item *second = holt_cursor_next(&cursor);
+  return !second || second->bytes[0] != HOLT__BY_ORIGIN;
+}
+
+void holt__index_emptying(struct holt_collections *c, const struct holt_object *queue) {
+  holt__alarm_clear(c, queue);
+  struct holt_cursor cursor;
+  const struct holt_item *item;
+  holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BY_ORIGIN}, 1));
+  while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN)
+    holt__origins_note(c, queue, holt_buf(item->bytes + 1, item->key_len - 1), false);
+}
+
 /* --- Records ------------------------------------------------------------------------------------------- */
 
 bool holt__job_is_failing(const struct holt__job *job) {
@@ -166,10 +186,14 @@ static void list_blocking(struct holt_object *queue, uint64_t number, int step) 
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                         int step) {
   queue->tallies[job->state] += (uint64_t)step;
-  if (job->from.len > 0)
+  bool is_failing = holt__job_is_failing(job);
+  holt__lists_note(queue, job, is_failing, step);
+  if (is_failing) queue->tallies[FAILING] += (uint64_t)step;
+  if (job->from.len > 0) {
     count_letter(queue, job, step);
-  else if (holt__job_is_failing(job))
-    queue->tallies[FAILING] += (uint64_t)step;
+    uint64_t letters = holt_queue_letters(queue, job->from);
+    if (letters <= 1) holt__origins_note(c, queue, job->from, letters == 1);
+  }
   if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
   if (holt__job_blocks_others(job)) list_blocking(queue, job->number, step);
 }
@@ -200,6 +224,7 @@ void holt__index_restored(struct holt_collections *c, struct holt_object *queue,
     holt__index_age(queue, job.since_ms, 1);
   if (side != HOLT__JOBS || !holt__job_read(item, &job)) return;
   holt__index_record(c, queue, &job, 1);
+  holt__quota_count(c, queue);
   if (job.state != HOLT_JOB_READY) holt__index_age(queue, job.since_ms, 1);
   if (job.error.len > 0) holt__index_error(queue, &job, item->revision);
 }

@@ -155,6 +155,8 @@ void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, stru
  * in this one; nothing is held meanwhile. */
 void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_STATES],
                       void (*origin)(void *arg, struct holt_buf from), void *arg);
+/* Whether the queue holds dead letters, and all are from one queue. */
+bool holt_queue_has_one_origin(const struct holt_object *queue);
 /* How many dead letters of the queue `from` are in `queue`. */
 uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from);
 
@@ -220,10 +222,26 @@ struct holt_job_id {
 
 enum holt_view_step { HOLT_VIEW_END, HOLT_VIEW_FOUND, HOLT_VIEW_SKIPPED };
 
+enum { HOLT_JOB_POSITION_MAX = 40 }; /* bytes of the position of a job in a view */
+
+/* Which jobs a view has. Zero-initialised is all. At most one of the first three fields is set. */
+struct holt_job_filter {
+  int state;
+  bool is_failing;
+  struct holt_buf from; /* the dead letters of this queue */
+  struct holt_buf tenant;
+  struct holt_buf after; /* a position from a view with the same filter, also of another member */
+};
+
 /* A view of the jobs in `state`, or with 0 in all states. Jobs come in the order of their numbers; for
  * HOLT_JOB_READY in the order in which `pop` takes them. It shares the queue's trees. Returned: the caller's.
  */
 struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int state, uint64_t now_ms);
+/* The same with a filter, which is borrowed. Jobs that it leaves out cost nothing. */
+struct holt_queue_view *holt_queue_view_select(const struct holt_object *queue,
+                                               const struct holt_job_filter *filter, uint64_t now_ms);
+/* The position of the job that the view has found last; borrowed until the next step. */
+struct holt_buf holt_queue_view_position(const struct holt_queue_view *view);
 void holt_queue_view_free(struct holt_queue_view *view); /* NULL is nothing */
 /* Each step looks at one job, or at one id; it finds the ids that are remembered for a time. */
 enum holt_view_step holt_queue_view_job(struct holt_queue_view *view, struct holt_job_info *out);

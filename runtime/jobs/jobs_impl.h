@@ -3,7 +3,8 @@
  * A file calls only files that stand before it here:
  *
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
- *   structures  alarm.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c, result.c, store.c, name.c
+ *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
+ *               result.c, store.c, name.c
  *   life cycle  state.c, hold.c, reply.c, options.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
@@ -218,6 +219,8 @@ void holt__index_failure(const struct holt_collections *c, struct holt_object *q
                          const struct holt__job *job, uint64_t revision);
 /* The number of the first dead letter in `queue` with this id; HOLT_JOB_NONE: none. */
 uint64_t holt__index_letter(const struct holt_object *queue, struct holt_buf id);
+/* All jobs of the queue are about to be removed: remove it from the indexes of the machine. */
+void holt__index_emptying(struct holt_collections *c, const struct holt_object *queue);
 /* An item of the queue was loaded from a snapshot: `side` as in struct holt__kind. */
 void holt__index_restored(struct holt_collections *c, struct holt_object *queue, int side,
                           const struct holt_item *item);

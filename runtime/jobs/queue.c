@@ -105,6 +105,10 @@ static const struct holt__op_type PUSH = {
     {.name = "push", .op = HOLT_OP_PUSH, .fields = HOLT_HAS_VALUE, .version = 1}, push};
 static const struct holt__op_type POP = {{.name = "pop", .op = HOLT_OP_POP, .version = 1}, pop};
 
+static bool has_work(const struct holt_object *queue) {
+  return queue->tree.count > 0 || queue->sides[HOLT__JOBS].count > 0;
+}
+
 const struct holt__kind holt__queue = {
     .name = "queue",
     .form = HOLT_FORM_ITEMS,
@@ -161,6 +165,8 @@ const struct holt__kind holt__queue = {
     .is_fitting = is_fitting,
     .due = holt__queue_due,
     .restored = restored,
-    .emptying = holt__alarm_clear,
+    .emptying = holt__index_emptying,
+    .is_cataloged = true,
+    .has_work = has_work,
     .weigh = weigh,
 };

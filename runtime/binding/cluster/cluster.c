@@ -245,7 +245,21 @@ static int l_self(lua_State *L) {
   return 1;
 }
 
-/* cluster_objects(node, name?, is_needed?) -> { { name, kind, size }, … } */
+/* Put the description of an object into the list on top. */
+static void add_object(lua_State *L, const struct holt_object *object, lua_Integer place) {
+  lua_createtable(L, 0, 4);
+  set_text(L, "name", object->name);
+  set_text(L, "kind", holt_kind_name(object->kind));
+  set_integer(L, "size", holt_object_size(object));
+  set_integer(L, "bytes", holt_object_bytes(object));
+  set_integer(L, "state_bytes", object->counted_bytes);
+  set_integer(L, "revision", object->revision);
+  lua_pushlstring(L, (const char *)object->options.data, object->options.len);
+  lua_setfield(L, -2, "options");
+  lua_rawseti(L, -2, place);
+}
+
+/* cluster_objects(node, name?, is_needed?) -> { { name, kind, size }, … }: all, or the one of that name */
 static int l_objects(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);
   if (holt__has_readers(node)) return holt__hand_over(L, node, "cluster_objects", 3);
@@ -253,20 +267,15 @@ static int l_objects(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), &err);
   if (cluster == NULL) return holt_lua_fail(L, &err);
   struct holt_collections *collections = holt_cluster_collections(cluster);
+  const char *name = luaL_optstring(L, 2, NULL);
   lua_newtable(L);
-  for (size_t i = 0; i < holt_collections_count(collections); i++) {
-    const struct holt_object *object = holt_collections_at(collections, i);
-    lua_createtable(L, 0, 4);
-    set_text(L, "name", object->name);
-    set_text(L, "kind", holt_kind_name(object->kind));
-    set_integer(L, "size", holt_object_size(object));
-    set_integer(L, "bytes", holt_object_bytes(object));
-    set_integer(L, "state_bytes", object->counted_bytes);
-    set_integer(L, "revision", object->revision);
-    lua_pushlstring(L, (const char *)object->options.data, object->options.len);
-    lua_setfield(L, -2, "options");
-    lua_rawseti(L, -2, (lua_Integer)i + 1);
+  if (name != NULL) {
+    const struct holt_object *object = holt_collections_find(collections, name);
+    if (object != NULL) add_object(L, object, 1);
+    return 1;
   }
+  for (size_t i = 0; i < holt_collections_count(collections); i++)
+    add_object(L, holt_collections_at(collections, i), (lua_Integer)i + 1);
   return 1;
 }
 

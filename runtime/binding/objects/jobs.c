@@ -4,7 +4,9 @@
  * tenant, reply, from, error, traceback, delay_ms, at_ms, limit_ms, age_ms, lease_ms, holder, history. */
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
+#include "collections/catalog.h"
 #include "jobs/declared.h"
+#include "jobs/origins.h"
 
 #define VIEW "holt.queue_view"
 
@@ -147,13 +149,15 @@ static void set_pauses(lua_State *L, const struct holt_object *queue, uint64_t n
 enum { NAMED_PAUSES_MAX = 20 }; /* paused tenants in the figures of a queue */
 
 /* { ready, available, waiting, delayed, leased, failing, failures, age_ms, is_paused,
- * letters = { origin = n }, failed = { number, id, error } }, and the fields of set_flow */
-static void push_figures(lua_State *L, const struct holt_object *queue, struct holt_cluster *cluster) {
+ * letters = { origin = n }, failed = { number, id, error } }, and the fields of set_flow. `letters` stays
+ * empty unless `with_letters`. */
+static void push_figures(lua_State *L, const struct holt_object *queue, struct holt_cluster *cluster,
+                         bool with_letters) {
   uint64_t counts[HOLT_JOB_STATES], now_ms = holt_cluster_clock_ms(cluster);
   lua_createtable(L, 0, 16);
   set_flow(L, queue, holt_queue_unattended_ms(holt_cluster_collections(cluster), queue, now_ms));
   lua_newtable(L);
-  holt_queue_count(queue, counts, set_letters, &(struct origins){L, queue});
+  holt_queue_count(queue, counts, with_letters ? set_letters : NULL, &(struct origins){L, queue});
   lua_setfield(L, -2, "letters");
   for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], counts[state]);
   struct holt_queue_summary summary;
@@ -178,23 +182,24 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   lua_setfield(L, -2, "failed");
 }
 
-/* object_jobs(box, count) -> the figures of the queue, its first `count` ready jobs | nil, err */
+/* object_jobs(box, count, omits_letters) -> the figures of the queue, its first `count` ready jobs | nil, err
+ */
 static int l_object_jobs(lua_State *L) {
   static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 2, 0);
   luaL_argcheck(L, object->kind == HOLT_KIND_QUEUE, 1, "a queue is needed");
-  lua_settop(L, 2);
+  lua_settop(L, 3);
   struct holt_object *there;
   struct holt_err err;
   int rc = holt__object_find(object, &there, &err);
   if (rc == HOLT_EAGAIN && holt__has_readers(object->node))
-    return holt__hand_over(L, object->node, "object_jobs", 2);
+    return holt__hand_over(L, object->node, "object_jobs", 3);
   if (rc != 0)
-    return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 2) : holt_lua_fail(L, &err);
+    return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 3) : holt_lua_fail(L, &err);
   const struct holt_object *queue = there != NULL ? there : &nothing;
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
-  push_figures(L, queue, cluster);
+  push_figures(L, queue, cluster, !lua_toboolean(L, 3));
   if (holt_collections_version(holt_cluster_collections(cluster)) >= 4) set_settings(L, queue);
   lua_newtable(L);
   struct holt_cursor cursor;
@@ -220,31 +225,60 @@ static void set_times(lua_State *L, const char *name, const struct holt_job_time
   lua_setfield(L, -2, name);
 }
 
-static bool has_failed(const struct holt_object *queue) {
-  struct holt_queue_summary summary;
-  holt_queue_summarize(queue, 0, &summary);
-  return summary.has_failed;
+/* The list that queue_figures fills; it is on top of the stack. */
+struct figures_list {
+  lua_State *L;
+  struct holt_cluster *cluster;
+  struct holt_buf from;
+  lua_Integer count;
+};
+
+static void add_figures(void *arg, const struct holt_object *queue) {
+  struct figures_list *list = arg;
+  push_figures(list->L, queue, list->cluster, true);
+  set_text(list->L, "name", holt_buf_text(queue->name));
+  lua_rawseti(list->L, -2, ++list->count);
 }
 
-/* queue_figures(node, most, from) -> the figures of queues, each with its name: the first `most`, and as many
- * more that had a failure; with `from` only those that have dead letters of that queue */
+/* { name, letters = { [from] = n }, failed = { error } }; `failed` only if it cannot be of another origin */
+static void add_holder(void *arg, const struct holt_object *holder) {
+  struct figures_list *list = arg;
+  lua_State *L = list->L;
+  lua_createtable(L, 0, 3);
+  set_text(L, "name", holt_buf_text(holder->name));
+  lua_createtable(L, 0, 1);
+  set_letters(&(struct origins){L, holder}, list->from);
+  lua_setfield(L, -2, "letters");
+  struct holt_queue_summary summary;
+  holt_queue_summarize(holder, 0, &summary);
+  if (summary.has_failed && holt_queue_has_one_origin(holder)) {
+    lua_createtable(L, 0, 1);
+    set_text(L, "error", summary.error);
+    lua_setfield(L, -2, "failed");
+  }
+  lua_rawseti(L, -2, ++list->count);
+}
+
+/* queue_figures(node, idle_max, from, prefix) -> the figures of queues, each with its name: see
+ * holt_queues_monitored. With `from` the holders of its dead letters; with `prefix` the queues so named. */
 static int l_queue_figures(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
-  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_figures", 3);
-  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
-  lua_Integer most = luaL_checkinteger(L, 2), count = 0;
-  struct holt_buf from;
-  from.data = (const uint8_t *)luaL_optlstring(L, 3, NULL, &from.len);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_figures", 4);
+  struct figures_list list = {.L = L, .cluster = holt__open_cluster(holt__node_of(L, 1), NULL)};
+  uint64_t idle_max = (uint64_t)luaL_checkinteger(L, 2);
+  list.from.data = (const uint8_t *)luaL_optlstring(L, 3, NULL, &list.from.len);
+  const char *prefix = luaL_optstring(L, 4, NULL);
   lua_newtable(L);
-  if (cluster == NULL) return 1;
-  struct holt_collections *all = holt_cluster_collections(cluster);
-  const struct holt_object *queue;
-  for (size_t i = 0; count / 2 < most && (queue = holt_collections_at(all, i)) != NULL; i++) {
-    if (queue->kind != HOLT_KIND_QUEUE || (count >= most && !has_failed(queue))) continue;
-    if (from.data != NULL && holt_queue_letters(queue, from) == 0) continue;
-    push_figures(L, queue, cluster);
-    set_text(L, "name", holt_buf_text(queue->name));
-    lua_rawseti(L, -2, ++count);
+  if (list.cluster == NULL) return 1;
+  struct holt_collections *all = holt_cluster_collections(list.cluster);
+  if (list.from.data != NULL) {
+    holt_queues_holding(all, list.from, add_holder, &list);
+  } else if (prefix != NULL) {
+    const struct holt_object *queue = NULL;
+    while ((queue = holt_catalog_next(all, HOLT_KIND_QUEUE, prefix, queue)) != NULL)
+      add_figures(&list, queue);
+  } else {
+    holt_queues_monitored(all, idle_max, add_figures, &list);
   }
   return 1;
 }
@@ -374,6 +408,16 @@ static int l_queue_times(lua_State *L) {
   return 2;
 }
 
+struct tenant_letters {
+  struct holt_buf from, tenant;
+  uint64_t count;
+};
+
+static void add_tenant_letters(void *arg, const struct holt_object *holder) {
+  struct tenant_letters *letters = arg;
+  letters->count += holt_queue_tenant_letters(holder, letters->from, letters->tenant);
+}
+
 /* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused,
  * pause_ms } | nil, err */
 static int l_queue_tenant(lua_State *L) {
@@ -384,17 +428,17 @@ static int l_queue_tenant(lua_State *L) {
   tenant.data = (const uint8_t *)luaL_checklstring(L, 3, &tenant.len);
   luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "not the name of a tenant");
   const struct holt_object *queue;
-  uint64_t now_ms = 0, dead = 0;
+  uint64_t now_ms = 0;
   struct holt_err err;
   if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
   struct holt_tenant_summary summary;
   holt_queue_tenant(queue != NULL ? queue : &nothing, tenant, now_ms, &summary);
   struct holt_collections *all = holt_cluster_collections(holt__open_cluster(holt__node_of(L, 1), NULL));
-  for (size_t i = 0; (queue = holt_collections_at(all, i)) != NULL; i++)
-    if (queue->kind == HOLT_KIND_QUEUE) dead += holt_queue_tenant_letters(queue, name, tenant);
+  struct tenant_letters letters = {.from = name, .tenant = tenant};
+  holt_queues_holding(all, name, add_tenant_letters, &letters);
   lua_createtable(L, 0, 7);
   for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], summary.counts[state]);
-  set_integer(L, "dead", dead);
+  set_integer(L, "dead", letters.count);
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   set_integer(L, "failing", summary.failing);
   lua_pushboolean(L, summary.is_paused);
@@ -402,13 +446,34 @@ static int l_queue_tenant(lua_State *L) {
   return 1;
 }
 
-/* queue_view(node, name, state) -> view, { kind, options, is_paused, paused_tenants, next, size } | nil |
- * nil, err */
+/* A text of the table at `at`, or an empty one. It stays on the stack. */
+static struct holt_buf check_text_field(lua_State *L, int at, const char *name, size_t len_max) {
+  struct holt_buf text = {0};
+  if (lua_getfield(L, at, name) == LUA_TNIL) return text;
+  text.data = (const uint8_t *)lua_tolstring(L, -1, &text.len);
+  luaL_argcheck(L, text.data != NULL && text.len <= len_max, at, "not a filter of jobs");
+  return text;
+}
+
+/* { tenant, from, after, is_failing } */
+static void check_filter(lua_State *L, int at, struct holt_job_filter *filter) {
+  luaL_checktype(L, at, LUA_TTABLE);
+  filter->tenant = check_text_field(L, at, "tenant", HOLT_JOB_TENANT_MAX);
+  filter->from = check_text_field(L, at, "from", UINT8_MAX);
+  filter->after = check_text_field(L, at, "after", HOLT_JOB_POSITION_MAX);
+  lua_getfield(L, at, "is_failing");
+  filter->is_failing = lua_toboolean(L, -1);
+}
+
+/* queue_view(node, name, state, filter) -> view, { kind, options, is_paused, paused_tenants, next, size } |
+ * nil | nil, err. With a filter the second result is { is_filtered }. */
 static int l_queue_view(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
-  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_view", 3);
-  int state = luaL_checkoption(L, 3, STATES[0], STATES);
-  lua_settop(L, 3);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_view", 4);
+  struct holt_job_filter filter = {.state = luaL_checkoption(L, 3, STATES[0], STATES)};
+  lua_settop(L, 4);
+  bool is_filtered = !lua_isnil(L, 4);
+  if (is_filtered) check_filter(L, 4, &filter);
   struct holt_queue_view **view = lua_newuserdatauv(L, sizeof(void *), 0);
   *view = NULL;
   luaL_setmetatable(L, VIEW);
@@ -420,7 +485,13 @@ static int l_queue_view(lua_State *L) {
     lua_pushnil(L);
     return 1;
   }
-  *view = holt_queue_view_new(queue, state, now_ms);
+  *view = holt_queue_view_select(queue, &filter, now_ms);
+  if (is_filtered) {
+    lua_createtable(L, 0, 1);
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, "is_filtered");
+    return 2;
+  }
   struct holt_queue_summary summary;
   holt_queue_summarize(queue, now_ms, &summary);
   holt_queue_count(queue, counts, NULL, NULL);
@@ -448,6 +519,7 @@ static enum holt_view_step step_job(lua_State *L, struct holt_queue_view *view, 
   enum holt_view_step step = holt_queue_view_job(view, &job);
   if (step != HOLT_VIEW_FOUND) return step;
   push_job(L, &job);
+  set_text(L, "position", holt_queue_view_position(view));
   *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len +
             job.tenant.len + job.history.len + job.reply.len;
   return step;

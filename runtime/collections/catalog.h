@@ -1,0 +1,24 @@
+/* catalog.h - finding some objects without a pass over all: by kind and name, and by whether they have work.
+ *
+ * It covers the kinds with `is_cataloged`, and those with `has_work`. It is derived from the objects, so it
+ * is in no snapshot and no hash. Objects are borrowed until the next entry. */
+#ifndef HOLT_COLLECTIONS_CATALOG_H
+#define HOLT_COLLECTIONS_CATALOG_H
+
+#include "collections/collections.h"
+
+/* The next object of a kind whose name begins with `prefix`, in the order of the names. `previous` is NULL
+ * for the first one. Returns NULL after the last. */
+struct holt_object *holt_catalog_next(struct holt_collections *c, uint8_t kind, const char *prefix,
+                                      const struct holt_object *previous);
+/* The same for the objects that have work, and for those that have none. The object that has last got its
+ * work, or finished it, comes first. */
+struct holt_object *holt_catalog_next_busy(struct holt_collections *c, const struct holt_object *previous);
+struct holt_object *holt_catalog_next_idle(struct holt_collections *c, const struct holt_object *previous);
+
+/* The machine calls these when an object begins, when its items have changed, and when it ends. */
+void holt__catalog_add(struct holt_collections *c, struct holt_object *object);
+void holt__catalog_update(struct holt_collections *c, struct holt_object *object, bool has_work);
+void holt__catalog_remove(struct holt_collections *c, struct holt_object *object);
+
+#endif /* HOLT_COLLECTIONS_CATALOG_H */
