@@ -111,11 +111,11 @@ describe("holt queue", function()
     assert.same({ 1, 1, 1, 1, 1, "no such street" },
       { counts.ready, counts.leased, counts.delayed, counts.waiting, counts.dead, counts.last_error })
     assert.matches("^ready    1\n.*\nerror    no such street$", select(2, queue("counts", "mail", at)))
-    assert.matches('^m2  leased for %d+ s  attempts 1  key k  {"to":2}\nm3  waiting  attempts 0  key k  {"to":3}\n'
+    assert.matches('^m2  leased by %S+, %d+ s left  attempts 1  key k  {"to":2}\nm3  waiting  attempts 0  key k  {"to":3}\n'
       .. '3  delayed for %d+ s  attempts 0  "late"\n4  ready  attempts 0  "plain"$', select(2, queue("jobs", "mail", at)))
     assert.same({ 0, 'm1  dead in mail.dead  attempts 1  key k  {"to":1}  from mail  no such street', "" },
       { queue("jobs", "mail", "--state=dead", at) })
-    assert.equal("holt: these are the first 2 jobs; --count N prints more", select(3, queue("jobs", "mail", "--count=2", at)))
+    assert.matches("^holt: there are more jobs; for the next page add: %-%-after %S+$", select(3, queue("jobs", "mail", "--count=2", at)))
     assert.equal(2, (queue("jobs", "mail", "--state=late", at)))
     assert.matches('^id        m3\nnumber    2\nstate     waiting\n.*\nbody      {"to":3}$', select(2, queue("get", "mail", "m3", at)))
     assert.same({ 0, "", "" }, { queue("promote", "mail", "3", at) })

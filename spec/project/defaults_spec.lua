@@ -15,6 +15,7 @@ local DEFAULTS = {
   { "QueueOptions.backoff", ["jobs/option_values"] = { min = "M.BACKOFF_MIN", max = "M.BACKOFF_MAX" } },
   { "PutOptions", ["jobs/put"] = { "priority" } },
   { "WorkOptions", ["jobs/reserve"] = { "workers" } },
+  { "JobPageOptions", ["jobs/listing"] = { limit = "PAGE_JOBS" } },
   { "ResultOptions", ["jobs/results"] = { "wait" } },
   { "LockOptions", ["objects/lock"] = { "wait", ttl = "TTL" } },
   { "RedisOptions", ["redis/init"] = { "database", timeout = "TIMEOUT", port = "PORTS.redis" } },

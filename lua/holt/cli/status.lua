@@ -1,6 +1,7 @@
 --- holt status: lists the nodes that run on this machine, or shows one in detail.
 local asking = require("holt.cli.lib.ask")
 local clock = require("holt.cluster.clock")
+local backlog = require("holt.jobs.counts")
 local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
@@ -140,12 +141,12 @@ local function print_cluster(status)
   end
 end
 
--- A line for each of the first queues that have jobs or idle workers, or are paused.
+-- A line for each of the first queues that have jobs or idle workers, or are paused; and for each that fails or has no worker.
 local function print_queues(queues)
   local count = 0
   for _, queue in ipairs(queues) do
     local words = {}
-    for _, state in ipairs(require("holt.jobs.counts").STATES) do
+    for _, state in ipairs(backlog.STATES) do
       words[#words + 1] = queue[state] > 0 and ("%d %s"):format(queue[state], state) or nil
     end
     words[#words + 1] = queue.oldest >= 1 and "oldest " .. jobs.span(queue.oldest) or nil
@@ -154,7 +155,8 @@ local function print_queues(queues)
     words = lists.joined(words, jobs.notes(queue))
     local is_failing = queue.failing + queue.dead > 0
     count = count + (#words > 0 and 1 or 0)
-    if #words > 0 and (count <= QUEUES_MAX or is_failing) then
+    local is_troubled = is_failing or backlog.lacks_worker(queue)
+    if #words > 0 and (count <= QUEUES_MAX or is_troubled) then
       local why = is_failing and queue.last_error and "; last error: " .. jobs.text(queue.last_error) or ""
       term.print(("queue    %s: %s%s"):format(queue.name, table.concat(words, ", "), why))
     end
@@ -164,12 +166,12 @@ local function print_queues(queues)
   end
 end
 
--- A line for each of the first workflows, and for each that has stuck or failing runs.
+-- A line for each of the first workflows, and for each that has stuck or failing runs, or no worker.
 ---@param list holt.ShownWorkflow[]
 local function print_workflows(list)
   for i, workflow in ipairs(list) do
     local trouble = workflow.stuck > 0 and "stuck" or workflow.failing > 0 and "failing" or nil
-    if i <= QUEUES_MAX or trouble then
+    if i <= QUEUES_MAX or trouble or backlog.lacks_worker(workflow.jobs) then
       local counts = ("%d running, %d waiting, %d stuck"):format(workflow.running, workflow.waiting, workflow.stuck)
       local words = lists.joined({ counts }, jobs.notes(assert(workflow.jobs)))
       term.print(("workflow %s: %s%s"):format(workflow.name, table.concat(words, ", "),

@@ -221,7 +221,7 @@ end
 function M.extend(Queue)
   Queue.get, Queue.first_of, Queue.remembers = lookup.get, lookup.first_of, lookup.remembers
   Queue.counts = counts.counts
-  Queue.jobs = listing.jobs
+  Queue.jobs, Queue.page = listing.jobs, listing.page
   for _, method in ipairs({ "cancel", "promote" }) do
     Queue[method] = function(self, id, opts)
       lookup.check_id("queue:" .. method, id)

@@ -1,7 +1,9 @@
 --- The counts of jobs: of one queue or tenant, of all queues, and of those that the monitor shows.
 -- @module holt.jobs.counts
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
@@ -10,7 +12,8 @@ local tenants = require("holt.jobs.tenants")
 
 local M = {}
 
-local BRIEF_QUEUES, BRIEF_CHARACTERS = 1000, 200
+local IDLE_MAX = 1000 -- queues without work that the monitor shows
+local ERROR_CHARACTERS = 200 -- of the last error, in the monitor
 local ALL = math.maxinteger
 
 ---The states of a job. A dead job is a dead letter in another queue.
@@ -33,7 +36,7 @@ local function counts_of(figures)
     leased = figures.leased,
     delayed = figures.delayed,
     waiting = figures.waiting,
-    dead = 0,
+    dead = figures.outside_letters or 0,
     failing = figures.failing,
     failures = figures.failures,
     finished = figures.finished,
@@ -69,10 +72,11 @@ end
 
 ---The counts of the queues, each with its `name`, in the order of the names.
 ---@param node holt.Node
----@param most integer Take the first so many queues, and as many more of those that had a failure.
+---@param idle_max integer How many queues without jobs and dead letters to take.
+---@param prefix? string
 ---@return holt.JobCounts[]
-local function overview(node, most)
-  local found, list, by_name = core.queue_figures(node, most), {}, {}
+local function overview(node, idle_max, prefix)
+  local found, list, by_name = core.queue_figures(node, idle_max, nil, prefix), {}, {}
   local idle = found[1] and node.backend.idle_workers(node)
   for i, figures in ipairs(found) do
     list[i] = counts_of(figures)
@@ -86,28 +90,88 @@ local function overview(node, most)
       end
     end
   end
+  if prefix then -- A member of release 0.3 gives all queues.
+    list = lists.filter(list, function(counts)
+      return counts.name:sub(1, #prefix) == prefix
+    end)
+  end
   return tables.sort_by(list, "name")
 end
 
 ---@param node holt.Node
+---@param prefix? string Only the queues whose names begin so.
 ---@return holt.JobCounts[]|nil
 ---@return holt.Error? err
-function M.queues(node)
-  return lookup.try(overview, node, ALL)
+function M.queues(node, prefix)
+  return lookup.try(overview, node, ALL, prefix)
 end
 
----The overview for `node:status` and the monitor: it has a bound, and its errors are short and UTF-8. A client holds no queues.
+---@param text string
+---@return string
+local function shortened(text)
+  text = show.utf8(text)
+  local past = utf8.offset(text, ERROR_CHARACTERS + 1)
+  if past and past <= #text then
+    return text:sub(1, past - 1) .. "…"
+  end
+  return text
+end
+
+---The overview for `node:status` and the monitor: every queue that has jobs or dead letters, and the idle queues that had jobs last.
+---Its errors are short and UTF-8. A client holds no queues.
 ---@param node holt.Node
 ---@return holt.JobCounts[]
 function M.brief(node)
-  local list = node.backend.holds_state(node) and overview(node, BRIEF_QUEUES) or {}
+  local list = node.backend.holds_state(node) and overview(node, IDLE_MAX) or {}
   for _, counts in ipairs(list) do
-    local text = counts.last_error and show.utf8(counts.last_error)
-    local past = text and utf8.offset(text, BRIEF_CHARACTERS + 1)
     counts.letters, counts.paused_tenants = nil, nil
-    counts.last_error = text and past and past <= #text and text:sub(1, past - 1) .. "…" or text
+    counts.last_error = counts.last_error and shortened(counts.last_error)
   end
   return list
+end
+
+---The queues that hold dead letters of the queue `name`, each with `name` and `letters`. Raises the error of a reader.
+---@param node holt.Node
+---@param name string
+---@return holt.QueueFigures[]
+function M.holders(node, name)
+  return core.queue_figures(node, ALL, name)
+end
+
+---The number of dead letters in a queue, by their original queue. Raises the error of a reader.
+---@param queue holt.Queue
+---@return table<string, integer>
+function M.letters(queue)
+  return must(core.object_jobs(queue[1])).letters
+end
+
+---@param queue holt.Queue
+---@param figures holt.QueueFigures
+---@return holt.JobCounts
+local function of_queue(queue, figures)
+  local counts = counts_of(figures)
+  for _, holder in ipairs(M.holders(queue.node, queue.name)) do
+    add_letters(counts, queue.name, holder)
+  end
+  return counts
+end
+
+---@param queue holt.Queue
+---@param figures holt.QueueFigures
+---@param tenant string
+---@return holt.JobCounts|nil
+---@return holt.Error? err
+local function of_tenant(queue, figures, tenant)
+  if not figures.stamp then
+    return object.fail(queue, "wrong_version", "a member runs an older holt, which has no tenants; update that member")
+  end
+  local counts, err = core.queue_tenant(queue.node, queue.name, tenant)
+  if not counts then
+    return nil, err
+  end
+  counts.resumes_in, counts.pause_ms = lookup.seconds(counts.pause_ms), nil
+  counts.is_queue_paused = figures.is_paused or nil
+  return counts
 end
 
 ---@param self holt.Queue
@@ -122,24 +186,10 @@ function M.counts(self, opts)
   local figures, err = lookup.prepare(self, "counts", opts)
   if not figures then
     return nil, err
-  elseif opts.tenant and not figures.stamp then
-    return object.fail(self, "wrong_version", "a member runs an older holt, which has no tenants; update that member")
   elseif opts.tenant then
-    local own, failure = core.queue_tenant(self.node, self.name, opts.tenant)
-    if not own then
-      return nil, failure
-    end
-    own.resumes_in, own.pause_ms, own.is_queue_paused = lookup.seconds(own.pause_ms), nil, figures.is_paused or nil
-    return own
+    return of_tenant(self, figures, opts.tenant)
   end
-  local counts, holders, problem = counts_of(figures), lookup.try(core.queue_figures, self.node, ALL, self.name)
-  if not holders then
-    return nil, problem
-  end
-  for _, holder in ipairs(holders) do
-    add_letters(counts, self.name, holder)
-  end
-  return counts
+  return lookup.try(of_queue, self, figures)
 end
 
 return M

@@ -1,75 +1,182 @@
---- Lists of the jobs of a queue.
+--- Lists of the jobs of a queue, by state and tenant: the loop `queue:jobs`, and `queue:page`.
+--
+-- Both read views of the member, which has an index for each filter. Dead letters have one view for each queue that holds some.
+-- A member of release 0.3 filters only by the state of a job, and has no cursors; its client applies the rest of the filter.
 -- @module holt.jobs.listing
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
+local counts = require("holt.jobs.counts")
+local cursors = require("holt.jobs.cursor")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
+local tenants = require("holt.jobs.tenants")
 
 local M = {}
 
-local PAGE_BYTES = 16 * 1024
-local ALL = math.maxinteger
+local READ_BYTES = 16 * 1024 -- of one read from a view
+local PAGE_JOBS = 100
 
 ---What a list of jobs can be limited to: a state, or the failing jobs, which can be in several states.
-M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
+M.FILTERS = lists.joined(counts.STATES, { "failing" })
 
-local JOBS_RULES = tables.merged(lookup.GET_RULES, { state = { "string", values = M.FILTERS } })
+local JOBS_RULES = tables.merged(lookup.GET_RULES, { state = { "string", values = M.FILTERS }, tenant = { "string" } })
+local PAGE_RULES = tables.merged(JOBS_RULES, { after = { "string" }, limit = { "integer", min = 1 } })
+local NO_CURSOR = "'after' is not the cursor of a page with this state; give the `cursor` of the previous page, and the same state"
+local NO_PAGES = "this client's member runs an older holt, which cannot list jobs in pages; update that member"
 
--- As `failing` of the counts.
----@param job holt.StoredJob
----@return boolean
-local function is_failing(job)
-  return not job.from and (job.error ~= nil or job.attempts > (job.state == "leased" and 1 or 0))
-end
+--- Reading views ------------------------------------------------------------------------------------------------------
 
-local Views = {}
+---@class holt.JobSource
+---@field view holt.QueueView
+---@field filter holt.ViewFilter
+---@field is_filtered? boolean Whether the member has applied the filter.
+---@field holder? string The queue of the view, if the list is one of dead letters.
 
----@param views { view: holt.QueueView, holder?: string }[]
-function Views.__close(views)
-  for _, source in ipairs(views) do
+---A snapshot of the jobs of one list.
+---@class holt.JobReader
+---@field queue holt.Queue
+---@field opts holt.JobListOptions
+---@field sources holt.JobSource[] Those that are not read to their end.
+---@field batch holt.StoredJob[] The last read from the first source.
+---@field at integer How many jobs of the batch were looked at.
+local Reader = {}
+Reader.__index = Reader
+
+function Reader:__close()
+  for _, source in ipairs(self.sources) do
     source.view:close()
   end
 end
 
----The jobs in a state, or those that are in the queue, as they are now.
----@param node holt.Node
 ---@param name string
----@param state? string
----@return fun(): holt.JobInfo|nil, string|nil next_job Gives a job and its encoded body.
----@return table views A value to be closed.
-local function walk(node, name, state)
-  local views = setmetatable({}, Views)
-  if state == "dead" then
-    for _, holder in ipairs(core.queue_figures(node, ALL, name)) do
-      local view = must(core.queue_view(node, holder.name))
-      views[#views + 1] = view and { view = view, holder = holder.name }
-    end
-  else
-    local view = must(core.queue_view(node, name, state ~= "failing" and state or nil))
-    views[1] = view and { view = view }
+---@param state string|nil
+---@param filter holt.ViewFilter
+function Reader:add_source(name, state, filter)
+  local view, about = must(core.queue_view(self.queue.node, name, state, filter))
+  if not view then
+    return
   end
-  local place, page, at = 1, {}, 0
-  return function()
-    while views[place] do
-      local source, job = views[place], page[at + 1]
-      at = at + 1
-      if not job then
-        local more = source.view:jobs(PAGE_BYTES)
-        if not more then
-          source.view:close()
-          place = place + 1
-        end
-        page, at = more or {}, 0
-      elseif (not source.holder or job.from == name) and (state ~= "failing" or is_failing(job)) then
-        return lookup.info_of(job, name, source.holder, clock.now(node)), job.bytes
-      end
-    end
-    return nil
-  end, views
+  table.insert(self.sources, { view = view, filter = filter, is_filtered = about.is_filtered, holder = filter.from and name })
+  if filter.after and not about.is_filtered then
+    error(errors.new("wrong_version", NO_PAGES), 0)
+  end
 end
+
+---@param after? holt.JobPosition
+function Reader:open_dead_letters(after)
+  local queue = self.queue
+  for _, holder in ipairs(tables.sort_by(counts.holders(queue.node, queue.name), "name")) do
+    local filter = { from = queue.name, tenant = self.opts.tenant }
+    if after and holder.name == after.holder then
+      filter.after = after.bytes
+    end
+    if not after or holder.name >= after.holder then
+      self:add_source(holder.name, nil, filter)
+    end
+  end
+end
+
+---@param after? holt.JobPosition
+function Reader:open(after)
+  local state = self.opts.state
+  local filter = { tenant = self.opts.tenant, after = after and after.bytes, is_failing = state == "failing" }
+  if state == "dead" then
+    self:open_dead_letters(after)
+  elseif state == "failing" then
+    self:add_source(self.queue.name, nil, filter)
+  else
+    self:add_source(self.queue.name, state, filter)
+  end
+end
+
+---@param job holt.StoredJob
+---@return boolean
+local function is_failing(job)
+  local running = job.state == "leased" and 1 or 0
+  return not job.from and (job.error ~= nil or job.attempts > running)
+end
+
+---@param job holt.StoredJob
+---@param filter holt.ViewFilter
+---@return boolean
+local function matches(job, filter)
+  if filter.tenant and job.tenant ~= filter.tenant then
+    return false
+  elseif filter.from then
+    return job.from == filter.from
+  end
+  return not filter.is_failing or is_failing(job)
+end
+
+---@return holt.StoredJob|nil
+---@return string? holder
+function Reader:next()
+  while self.sources[1] do
+    self.at = self.at + 1
+    local source, job = self.sources[1], self.batch[self.at]
+    if not job then
+      local batch = source.view:jobs(READ_BYTES)
+      if not batch then
+        table.remove(self.sources, 1).view:close()
+      end
+      self.batch, self.at = batch or {}, 0
+    elseif source.is_filtered or matches(job, source.filter) then
+      return job, source.holder
+    end
+  end
+  return nil
+end
+
+---@param job holt.StoredJob|nil
+---@param holder? string
+---@return holt.JobInfo|nil
+function Reader:describe(job, holder)
+  if not job then
+    return nil
+  end
+  local queue = self.queue
+  return lookup.with_body(queue, self.opts, lookup.info_of(job, queue.name, holder, clock.now(queue.node)), job.bytes)
+end
+
+---@param queue holt.Queue
+---@param method string
+---@param opts holt.JobListOptions
+---@return holt.JobReader
+local function new_reader(queue, method, opts)
+  must(lookup.prepare(queue, method, opts))
+  return setmetatable({ queue = queue, opts = opts, sources = {}, batch = {}, at = 0 }, Reader)
+end
+
+---Read one page, or raise an error table. A page from a member of release 0.3 has no cursor.
+---@param queue holt.Queue
+---@param opts holt.JobPageOptions
+---@param is_last? fun(job: holt.JobInfo): boolean It sees each job of the page, and can end the page before its limit.
+---@return holt.JobPage
+function M.read_page(queue, opts, is_last)
+  local after = opts.after and cursors.decode(opts.state, opts.after)
+  if opts.after and not after then
+    error(errors.new("invalid", NO_CURSOR), 0)
+  end
+  local reader <close> = new_reader(queue, "page", opts)
+  reader:open(after)
+  local jobs, limit = {}, opts.limit or PAGE_JOBS
+  for job, holder in reader.next, reader do
+    jobs[#jobs + 1] = reader:describe(job, holder)
+    after = job.position and { bytes = job.position, holder = holder }
+    local is_full = is_last and is_last(jobs[#jobs])
+    if is_full or #jobs >= limit then
+      break
+    end
+  end
+  return { jobs = jobs, has_more = reader:next() ~= nil, cursor = after and cursors.encode(opts.state, after) }
+end
+
+--- Methods ------------------------------------------------------------------------------------------------------------
 
 ---@param self holt.Queue
 ---@param opts? holt.JobListOptions
@@ -78,11 +185,32 @@ end
 ---@return table control
 function M.jobs(self, opts)
   opts = options.check("queue:jobs", opts, JOBS_RULES)
-  must(lookup.prepare(self, "jobs", opts))
-  local next_job, views = walk(self.node, self.name, opts.state)
+  if opts.tenant then
+    tenants.check("queue:jobs", opts.tenant)
+  end
+  local reader = new_reader(self, "jobs", opts)
+  reader:open()
   return loop.over(function()
-    return lookup.with_body(self, opts, next_job())
-  end, views)
+    return reader:describe(reader:next())
+  end, reader)
+end
+
+---@param self holt.Queue
+---@param opts? holt.JobPageOptions
+---@return holt.JobPage|nil
+---@return holt.Error? err
+function M.page(self, opts)
+  opts = options.check("queue:page", opts, PAGE_RULES)
+  if opts.tenant then
+    tenants.check("queue:page", opts.tenant)
+  end
+  local page, err = lookup.try(M.read_page, self, opts)
+  if not page then
+    return nil, err
+  elseif page.has_more and not page.cursor then
+    return errors.fail("wrong_version", NO_PAGES)
+  end
+  return page
 end
 
 return M

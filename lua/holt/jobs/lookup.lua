@@ -168,7 +168,7 @@ end
 ---@return any err
 function M.prepare(queue, method, opts)
   local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
-  return object.read(queue, method, reading, core.object_jobs, queue[1])
+  return object.read(queue, method, reading, core.object_jobs, queue[1], 0, true)
 end
 
 -- Give a job its body. Raises the error of the codec, unless the caller takes the bytes instead.

@@ -3,10 +3,10 @@
 -- Tasks wait at a member, those of clients too. A *board* has the waiters of one queue by the numbers of their jobs, and hears of each
 -- job that leaves the queue. So a job wakes only its own waiters, and waiting adds nothing to the log.
 -- @module holt.jobs.results
-local backlog = require("holt.jobs.admin")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -94,7 +94,7 @@ end
 local function look(node, name, ids, given_ids)
   local list, counts, bytes = {}, { pending = 0, unknown = 0, done = 0, failed = 0 }, 0
   for i, id in ipairs(ids) do
-    local found = bytes > ANSWER_BYTES and PENDING or must(core.queue_result(node, name, backlog.address(id))) or UNKNOWN
+    local found = bytes > ANSWER_BYTES and PENDING or must(core.queue_result(node, name, lookup.address(id))) or UNKNOWN
     local given_id = given_ids and given_ids[i]
     if given_id and found.number and found.id ~= given_id then
       found = UNKNOWN
@@ -213,7 +213,7 @@ function M.extend(Queue)
       error(("queue:results: expected a list of 1 to %d ids or numbers of jobs"):format(IDS_MAX), 2)
     end
     for i = 1, #ids do
-      backlog.check_id("queue:results", ids[i])
+      lookup.check_id("queue:results", ids[i])
     end
     return read(self, "results", table.move(ids, 1, #ids, 1, {}), options.check("queue:results", opts, RULES))
   end
@@ -224,7 +224,7 @@ function M.extend(Queue)
   ---@return any value
   ---@return string? lost
   function Queue:result(id, opts)
-    backlog.check_id("queue:result", id)
+    lookup.check_id("queue:result", id)
     opts = options.check("queue:result", opts, RULES)
     local list, err = read(self, "result", { id }, opts)
     local found = list and list[1]

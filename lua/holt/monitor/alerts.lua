@@ -15,7 +15,7 @@ local workflows = require("holt.monitor.workflows")
 
 local RECENT = 300 -- seconds for which something that has happened stays an alert
 local SOON = 30 * 24 * 3600
-local ALERTS_MAX = 50
+local ALERTS_MAX = 50 -- of one code; a further alert counts the rest
 local ADVICE = { -- of alerts that are no error codes
   site_expiry = "Clients refuse an expired certificate. Find out why its renewal failed; the server takes new files within ten seconds.",
   unserved = "The client tries all members that it knows. Start one, or correct its addresses, its keys or the name of its cluster.",
@@ -120,11 +120,19 @@ end
 ---@return { level: "error"|"warning", code: string, message: string, explain?: string }[]
 return function(node, status, seen, rules)
   local list, told, now = {}, {}, core.now()
+  local counts, last_places = {}, {} -- by code
   local function add(level, code, format, ...)
     local message = show.utf8(format:format(...))
-    if #list < ALERTS_MAX and not told[message] then
-      local advice = WAY_OUT[code] or ADVICE[code]
-      list[#list + 1], told[message] = { level = level, code = code, message = message, explain = advice }, true
+    if told[message] then
+      return
+    end
+    told[message], counts[code] = true, (counts[code] or 0) + 1
+    local omitted = counts[code] - ALERTS_MAX
+    if omitted <= 1 then
+      list[#list + 1] = { level = level, code = code, message = message, explain = WAY_OUT[code] or ADVICE[code] }
+      last_places[code] = #list
+    else
+      list[last_places[code]].message = ("%d more alerts of this kind; `holt status` and /metrics have them all"):format(omitted)
     end
   end
   local function has_risen(name, count)

@@ -89,7 +89,13 @@ local function distinct_peers(status)
   return list
 end
 
--- The queues that need attention come first, then those with old jobs.
+---@param queue holt.JobCounts
+---@return boolean
+local function has_jobs(queue)
+  return queue.ready + queue.leased + queue.delayed + queue.waiting > 0
+end
+
+-- The queues that need attention come first, then those with old jobs, then those with any.
 local function queues_of(status)
   local all, list = status.queues, json.array()
   for _, queue in ipairs(all) do
@@ -101,6 +107,8 @@ local function queues_of(status)
       return a_fails
     elseif (a.oldest >= OLD) ~= (b.oldest >= OLD) then
       return a.oldest >= OLD
+    elseif has_jobs(a) ~= has_jobs(b) then
+      return has_jobs(a)
     end
     return a.name < b.name
   end)
@@ -126,17 +134,22 @@ local function asked_workflows(node, kept)
   return kept.workflows
 end
 
--- The workflows that need attention come first.
+-- The workflows that need attention come first, then those with open runs.
 ---@param all holt.ShownWorkflow[]
 ---@return { list: table[], count: integer }
 local function workflows_of(all)
-  local troubled, others = {}, {}
+  local troubled, busy, idle = {}, {}, {}
   for _, workflow in ipairs(all) do
-    table.insert(workflow.stuck + workflow.failing > 0 and troubled or others, { name = workflow.name, running = workflow.running,
+    local group = workflow.running + workflow.waiting > 0 and busy or idle
+    local lacks_worker = workflow.jobs and backlog.lacks_worker(workflow.jobs)
+    if lacks_worker or workflow.stuck + workflow.failing > 0 then
+      group = troubled
+    end
+    table.insert(group, { name = workflow.name, running = workflow.running,
       waiting = workflow.waiting, failing = workflow.failing, stuck = workflow.stuck,
       is_paused = workflow.jobs and workflow.jobs.is_paused })
   end
-  return { list = table.move(lists.joined(troubled, others), 1, QUEUES_MAX, 1, json.array()), count = #all }
+  return { list = table.move(lists.joined(lists.joined(troubled, busy), idle), 1, QUEUES_MAX, 1, json.array()), count = #all }
 end
 
 local function state(node, kept, rules)

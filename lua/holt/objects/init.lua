@@ -12,9 +12,10 @@ local check_member = cluster.check_member
 local Node = {}
 
 -- A member that has just started waits for the state.
-local function await_state(self, method, opts)
+local function await_state(self, method, opts, rules)
   check_member(self, method, 3)
-  local timeout = options.check("node:" .. method, opts, { timeout = { "seconds" } }).timeout or self.cluster_settings.request_timeout
+  local timeout = options.check("node:" .. method, opts, rules or { timeout = { "seconds" } }).timeout
+    or self.cluster_settings.request_timeout
   if core.cluster_has_state(self) then
     return true
   end
@@ -48,6 +49,7 @@ end
 
 --- Shared objects ----------------------------------------------------------------------------------------------------
 
+local QUEUES_RULES = { prefix = { "string" }, timeout = { "seconds" } }
 local BACKOFF_RULES = { min = { "any" }, max = { "any" } }
 
 -- How deep the tables of an option are compared by their content. Others, such as a `store`, must be the same table.
@@ -136,11 +138,11 @@ end
 
 ---The counts of all queues, in the order of their names.
 function Node:queues(opts)
-  local ok, err = await_state(self, "queues", opts)
+  local ok, err = await_state(self, "queues", opts, QUEUES_RULES)
   if not ok then
     return nil, err
   end
-  return require("holt.jobs.counts").queues(self)
+  return require("holt.jobs.counts").queues(self, opts and opts.prefix)
 end
 
 local function check_lock(self, method, name)

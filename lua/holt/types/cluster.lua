@@ -133,7 +133,7 @@ function Node:set_quota(bytes, options) end
 function Node:objects(options) end
 
 ---The counts of all queues, in the order of their names, as far as this member knows.
----@param options? { timeout?: number }
+---@param options? { prefix?: string, timeout?: number } With `prefix`, only the queues whose names begin with it.
 ---@return holt.JobCounts[]|nil queues
 ---@return holt.Error? err no_quorum, timeout, closed
 function Node:queues(options) end

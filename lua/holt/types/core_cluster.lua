@@ -412,6 +412,7 @@ function core.object_past(box, since, prefix) end
 
 ---A job as the state machine has it. Times are milliseconds.
 ---@class holt.StoredJob
+---@field position? string In the view that gave it.
 ---@field bytes string Its body, encoded.
 ---@field number integer
 ---@field state "ready"|"waiting"|"delayed"|"leased"
@@ -466,7 +467,14 @@ function core.object_past(box, since, prefix) end
 ---@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`, and from version 4 on.
 ---@field settings? holt.QueueValues Those options.
 ---@field letters table<string, integer> The dead letters in it, by their original queue.
+---@field outside_letters? integer With a prefix: its dead letters in queues that lack the prefix.
 ---@field failed? { number: integer, id?: string, error?: string }
+
+---@class holt.ViewFilter
+---@field tenant? string
+---@field from? string Only the dead letters of this queue.
+---@field is_failing? boolean
+---@field after? string The `position` of a job.
 
 ---The jobs and remembered ids of a queue at one moment. Each read gives about so many bytes, maybe an empty list; nil at the end.
 ---@class holt.QueueView
@@ -478,9 +486,10 @@ function core.object_past(box, since, prefix) end
 ---@param node holt.Node
 ---@param name string
 ---@param state? string Without it all jobs, in the order of their numbers.
+---@param filter? holt.ViewFilter With it `about` is { is_filtered }.
 ---@return holt.QueueView|nil view
 ---@return table|holt.Error|nil about kind, options, is_paused, paused_tenants, next, size.
-function core.queue_view(node, name, state) end
+function core.queue_view(node, name, state, filter) end
 
 ---The job with this id, else the one with this number.
 ---@param node holt.Node
@@ -525,13 +534,15 @@ function core.queue_times(node, name) end
 function core.queue_tenant(node, name, tenant) end
 
 ---@param node holt.Node
----@param most integer The first so many queues, and as many more that had a failure.
----@param from? string Only the queues that have dead letters of this one.
+---@param most integer How many queues without jobs and dead letters to take.
+---@param from? string Only the queues that have dead letters of this one, with `name`, `letters` and `failed`.
+---@param prefix? string Only the queues whose names begin so.
 ---@return holt.QueueFigures[]
-function core.queue_figures(node, most, from) end
+function core.queue_figures(node, most, from, prefix) end
 
 ---@param box holt.Box
 ---@param count? integer
+---@param omits_letters? boolean
 ---@return holt.QueueFigures|nil figures
 ---@return holt.StoredJob[]|holt.Error jobs The first `count` ready ones.
-function core.object_jobs(box, count) end
+function core.object_jobs(box, count, omits_letters) end

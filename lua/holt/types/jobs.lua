@@ -175,6 +175,16 @@ function Queue:retry(options) end
 
 ---@class holt.JobListOptions: holt.JobReadOptions
 ---@field state? holt.JobState|"failing"
+---@field tenant? string Only the jobs of this tenant.
+
+---@class holt.JobPageOptions: holt.JobListOptions
+---@field after? string The `cursor` of the previous page.
+---@field limit? integer At most this many jobs. Default 100.
+
+---@class holt.JobPage
+---@field jobs holt.JobInfo[]
+---@field has_more boolean
+---@field cursor? string The position after the last job. It holds at every node, also after that job has left.
 
 ---@class holt.CountOptions: holt.ReadOptions
 ---@field tenant? string Count only the jobs of this tenant.
@@ -203,6 +213,12 @@ function Queue:get(id, options) end
 ---@param options? holt.JobListOptions
 ---@return fun(): holt.JobInfo|nil
 function Queue:jobs(options) end
+
+---One page of the list that `jobs` gives. Its cost does not depend on earlier pages, or on the jobs of other states and tenants.
+---@param options? holt.JobPageOptions
+---@return holt.JobPage|nil page
+---@return holt.Error? err invalid, codec, wrong_version, no_quorum, timeout, closed
+function Queue:page(options) end
 
 ---How many jobs are in each state, the age of the oldest, and the last error. Its cost does not depend on the number of jobs.
 ---@param options? holt.CountOptions

@@ -339,7 +339,8 @@ end
 ---@return holt.RunCounts[]|nil
 ---@return holt.Error? err
 function M.all(node, opts)
-  local queues, err = node:queues(options.check("node:workflows", opts, WAIT_RULES))
+  opts = options.check("node:workflows", opts, WAIT_RULES)
+  local queues, err = node:queues({ prefix = store.PREFIX, timeout = opts.timeout })
   local list = queues and {}
   for _, counts in ipairs(queues or {}) do
     local name, role = store.workflow_of(counts.name)

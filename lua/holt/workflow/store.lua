@@ -19,6 +19,9 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+---What the names of the shared objects of all workflows begin with.
+M.PREFIX = "workflow."
+
 M.RECORDS_MAX, M.VALUE_MAX, M.RUN_MAX = 1000, 64 << 10, 1 << 20
 M.RECEIPT_TTL = 300 -- seconds
 
@@ -83,7 +86,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@param name string
 ---@return { runs: string, jobs: string, dead: string, replies: string }
 function M.names(name)
-  local base = "workflow." .. name
+  local base = M.PREFIX .. name
   return { runs = base .. ".runs", jobs = base .. ".jobs", dead = base .. ".jobs.dead", replies = base .. ".replies" }
 end
 

@@ -3,6 +3,8 @@
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local producer = require("holt.workflow.producer")
@@ -36,6 +38,27 @@ local function info_of(self, id, head)
     parent = head.parent and { workflow = head.parent.workflow, id = head.parent.id }, steps = store.unpack(head.steps) }
 end
 
+-- It reads the dead letters of the workflow or the jobs of the children, whichever are fewer.
+---@param node holt.Node
+---@param name string
+---@param children table<string, holt.StepInfo> By id.
+local function mark_stuck_children(node, name, children)
+  local queue, ids = store.open(node, name).jobs, lists.keys(children)
+  if must(queue:counts()).dead <= #ids then
+    for job in queue:jobs({ state = "dead" }) do
+      local step = children[job.id] or {}
+      step.is_stuck = true
+    end
+    return
+  end
+  for _, id in ipairs(ids) do
+    local job = must(queue:get(id))
+    if job and job.state == "dead" then
+      children[id].is_stuck = true
+    end
+  end
+end
+
 -- Mark the open children that are stuck, as far as this node may read their workflows.
 ---@param node holt.Node
 ---@param steps holt.StepInfo[]
@@ -48,12 +71,7 @@ local function mark_stuck(node, steps)
     end
   end
   for name, children in pairs(open) do
-    object.caught(pcall(function()
-      for job in store.open(node, name).jobs:jobs({ state = "dead" }) do
-        local step = children[job.id] or {}
-        step.is_stuck = true
-      end
-    end))
+    object.caught(pcall(mark_stuck_children, node, name, children))
   end
 end
 

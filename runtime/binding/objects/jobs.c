@@ -2,6 +2,8 @@
  *
  * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
  * tenant, reply, from, error, traceback, delay_ms, at_ms, limit_ms, age_ms, lease_ms, holder, history. */
+#include <string.h>
+
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
 #include "collections/catalog.h"
@@ -259,6 +261,31 @@ static void add_holder(void *arg, const struct holt_object *holder) {
   lua_rawseti(L, -2, ++list->count);
 }
 
+struct outside_letters {
+  const char *prefix;
+  const struct holt_object *origin;
+  uint64_t count;
+};
+
+static void add_outside_letters(void *arg, const struct holt_object *holder) {
+  struct outside_letters *letters = arg;
+  if (strncmp(holder->name, letters->prefix, strlen(letters->prefix)) != 0)
+    letters->count += holt_queue_letters(holder, holt_buf_text(letters->origin->name));
+}
+
+/* Add the queues whose names have a prefix. `outside_letters` counts their dead letters in other queues. */
+static void add_named(struct figures_list *list, struct holt_collections *all, const char *prefix) {
+  const struct holt_object *queue = NULL;
+  while ((queue = holt_catalog_next(all, HOLT_KIND_QUEUE, prefix, queue)) != NULL) {
+    struct outside_letters letters = {.prefix = prefix, .origin = queue};
+    holt_queues_holding(all, holt_buf_text(queue->name), add_outside_letters, &letters);
+    add_figures(list, queue);
+    lua_rawgeti(list->L, -1, list->count);
+    set_integer(list->L, "outside_letters", letters.count);
+    lua_pop(list->L, 1);
+  }
+}
+
 /* queue_figures(node, idle_max, from, prefix) -> the figures of queues, each with its name: see
  * holt_queues_monitored. With `from` the holders of its dead letters; with `prefix` the queues so named. */
 static int l_queue_figures(lua_State *L) {
@@ -274,9 +301,7 @@ static int l_queue_figures(lua_State *L) {
   if (list.from.data != NULL) {
     holt_queues_holding(all, list.from, add_holder, &list);
   } else if (prefix != NULL) {
-    const struct holt_object *queue = NULL;
-    while ((queue = holt_catalog_next(all, HOLT_KIND_QUEUE, prefix, queue)) != NULL)
-      add_figures(&list, queue);
+    add_named(&list, all, prefix);
   } else {
     holt_queues_monitored(all, idle_max, add_figures, &list);
   }

@@ -4,11 +4,13 @@
 local backlog = require("holt.jobs.counts")
 local calls = require("holt.api.call")
 local json = require("holt.json")
-local listing = require("holt.jobs.listing")
 local jsonable = require("holt.util.jsonable")
+local listing = require("holt.jobs.listing")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
+local tenants = require("holt.jobs.tenants")
 
 local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the jobs in one list; the job that passes it is the last
@@ -40,26 +42,29 @@ local JOB = schema.object({
 ---@param call holt.api.Call
 ---@param name string The queue whose dead letters are searched.
 local function reach_letters(call, name)
-  for _, holder in ipairs(call.caller.may and must(call.node:queues()) or {}) do
-    call:reach("searched_letters", holder.letters[name] and holder.name)
+  for _, holder in ipairs(call.caller.may and backlog.holders(call.node, name) or {}) do
+    call:reach("searched_letters", holder.name)
   end
 end
 
----The first jobs in a state.
 ---@param call holt.api.Call
 ---@param request table
----@param most_bytes number
----@return { jobs: holt.JobInfo[], has_more: boolean }
-local function list_jobs(call, request, most_bytes)
-  local list, bytes = {}, 0
-  for job in call:find(request, QUEUE):jobs(tables.merged(call:reading(request), { state = request.state, or_bytes = true })) do
-    call:reach("searched_letters", job.state == "dead" and job.queue or nil)
-    if #list >= request.count or bytes > most_bytes then
-      return { jobs = list, has_more = true }
+---@param room_bytes number The job that exceeds it is the last of the page.
+---@return holt.JobPage
+local function list_jobs(call, request, room_bytes)
+  local queue = call:find(request, QUEUE)
+  local selection = { state = request.state, tenant = request.tenant, after = request.after, limit = request.count, or_bytes = true }
+  local page = listing.read_page(queue, tables.merged(call:reading(request), selection), function(job)
+    if job.state == "dead" then
+      call:reach("searched_letters", job.queue)
     end
-    list[#list + 1], bytes = job, bytes + #must(jsonable.encode(jsonable.value(job)))
+    room_bytes = room_bytes - #must(jsonable.encode(jsonable.value(job)))
+    return room_bytes < 0
+  end)
+  if request.state == "dead" then
+    reach_letters(call, queue.name)
   end
-  return { jobs = list, has_more = false }
+  return page
 end
 
 ---@param call holt.api.Call
@@ -142,7 +147,31 @@ local function list_queues(call, request)
   if not request.stale then
     must(call:cluster():barrier(call.timeout))
   end
-  return (must(call:cluster():queues({ timeout = call.timeout })))
+  local list = json.array({})
+  for _, counts in ipairs(must(call:cluster():queues({ timeout = call.timeout }))) do
+    counts.letters = nil
+    if call:may("listed", counts.name) then
+      list[#list + 1] = counts
+    end
+  end
+  return list
+end
+
+---The entry of one queue in that list.
+---@param call holt.api.Call
+---@param request table
+---@return holt.JobCounts
+local function count_queue(call, request)
+  local is_found, found = pcall(call.find, call, request, QUEUE)
+  if not is_found and (found.code == "not_found" or found.code == "wrong_kind") then
+    fail("not_found", "there is no queue '%s'", request.name)
+  elseif not is_found then
+    error(found, 0)
+  end
+  local counts = must(found:counts(call:reading(request)))
+  local idle = call.node.backend.idle_workers(call.node)
+  counts.name, counts.idle_workers = found.name, idle and (idle[found.name] or 0)
+  return counts
 end
 
 ---All rights are checked before the first letter moves. A letter of another origin that arrives meanwhile stays.
@@ -150,16 +179,18 @@ end
 ---@param request table
 ---@return table answer
 local function retry_all(call, request)
-  local moves, count = {}, 0
-  list_jobs(call, { name = request.name, state = "dead", count = 0 }, 0) -- a client's list of queues lacks those that it may not read
-  for _, holder in ipairs(list_queues(call, request)) do
-    for origin in pairs(holder.letters) do
-      if holder.name == request.name or origin == request.name then
-        call:reach("dead_letters", holder.name)
-        call:reach("origin", origin)
-        moves[holder.name] = moves[holder.name] or {}
-        table.insert(moves[holder.name], origin)
-      end
+  local queue, count = call:find(request, QUEUE), 0
+  list_jobs(call, { name = request.name, state = "dead", count = 1 }, 0) -- This checks the rights to read, and waits for a barrier.
+  local moves = {} ---@type table<string, string[]> The origins, by the queue that holds their letters.
+  for _, holder in ipairs(backlog.holders(call.node, queue.name)) do
+    moves[holder.name] = { queue.name }
+  end
+  local origins = lists.keys(backlog.letters(queue))
+  moves[queue.name] = origins[1] and origins
+  for name, from in pairs(moves) do
+    call:reach("dead_letters", name)
+    for _, origin in ipairs(from) do
+      call:reach("origin", origin)
     end
   end
   for name, from in pairs(moves) do
@@ -182,12 +213,15 @@ return {
   },
   job_list = {
     route = "GET /v1/queues/{name}/jobs", method = "queue_jobs", verb = "queue jobs QUEUE", rights = READS, errors = { "not_found" },
-    summary = "List the first 100 or `count` jobs of a queue, or of its jobs in one state. Gives `jobs` and `has_more`.",
+    summary = "List a page of 100 or `count` jobs of a queue, by state and tenant. Gives `jobs`, `has_more` and `cursor`.",
     request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE,
+      tenant = schema.text("Only the jobs of this tenant.", tenants.NAME_MAX),
+      after = schema.text("The `cursor` of the previous page.", 1024),
       state = { type = "string", enum = listing.FILTERS, description = "Only jobs in this state." } }, "name"),
-    answer = schema.object({ jobs = schema.list("", JOB), has_more = schema.boolean("") }, "jobs", "has_more"),
+    answer = schema.object({ jobs = schema.list("", JOB), has_more = schema.boolean(""),
+      cursor = schema.text("The position after the last job; give it as `after` for the next page.") }, "jobs", "has_more"),
     run = function(call, request)
-      return list_jobs(call, tables.merged({ count = 100 }, request), ANSWER_BYTES)
+      return list_jobs(call, request, ANSWER_BYTES)
     end,
   },
   job_cancel = {
@@ -219,17 +253,7 @@ return {
     summary = "The jobs of each queue, or of one: `name`, and what `queue:counts` gives.",
     request = schema.object({ name = NAME, stale = schema.STALE }), answer = {},
     run = function(call, request)
-      local list = json.array({})
-      for _, counts in ipairs(list_queues(call, request)) do
-        local is_wanted = (request.name or counts.name) == counts.name and call:may("listed", counts.name)
-        counts.letters, list[#list + 1] = nil, is_wanted and counts or nil
-      end
-      if request.name and #list == 0 then
-        local _, err = pcall(call.find, call, request, QUEUE)
-        must(nil, err.code == "denied" and err or nil)
-        fail("not_found", "there is no queue '%s'", request.name)
-      end
-      return list
+      return request.name and { count_queue(call, request) } or list_queues(call, request)
     end,
   },
   object_queue_peek = {

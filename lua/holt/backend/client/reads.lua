@@ -135,9 +135,10 @@ end
 ---@param node holt.Node
 ---@param most integer
 ---@param from? string
+---@param prefix? string
 ---@return holt.QueueFigures[]
-function M.queue_figures(node, most, from)
-  local list, err = read(targets.all(node), "queue_figures", most, from)
+function M.queue_figures(node, most, from, prefix)
+  local list, err = read(targets.all(node), "queue_figures", most, from, prefix)
   return list or error(err, 0)
 end
 
@@ -172,9 +173,10 @@ end
 ---@param node holt.Node
 ---@param name string
 ---@param state? string
+---@param filter? holt.ViewFilter
 ---@return any ...
-function M.queue_view(node, name, state)
-  return open(targets.named(node, "queue", name), "queue_view", state)
+function M.queue_view(node, name, state, filter)
+  return open(targets.named(node, "queue", name), "queue_view", state, filter)
 end
 
 ---@param box holt.Box
@@ -284,7 +286,8 @@ function M.with_contents(handle, f)
   if kind == "counter" then
     reads[2] = read_of(target, "object_number", core.constants.place.count)
   elseif kind == "queue" then
-    reads[2], reads[3] = read_of(target, "object_ends"), read_of(assert(targets.named(handle.node, kind, handle.name)), "queue_view", nil)
+    reads[2] = read_of(target, "object_ends")
+    reads[3] = read_of(assert(targets.named(handle.node, kind, handle.name)), "queue_view", nil, nil)
   elseif kind == "map" or kind == "record" then
     reads[2] = read_of(assert(targets.named(handle.node, "object", handle.name)), "object_view", true)
   end

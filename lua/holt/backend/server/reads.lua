@@ -28,8 +28,8 @@ local READERS = {
   object_past = function(_, _, target, since, prefix)
     return watches.past(target, since, prefix)
   end,
-  object_jobs = function(_, _, target, count)
-    return core.object_jobs(target.box, math.min(count or 0, JOBS_MAX))
+  object_jobs = function(_, _, target, count, omits_letters)
+    return core.object_jobs(target.box, math.min(count or 0, JOBS_MAX), omits_letters)
   end,
 }
 for name in ("item peek size number ttl ends marks old_keys"):gmatch("%S+") do
@@ -51,7 +51,7 @@ local LISTS = {
     if name and is_needed then
       must(asker:may_read(name))
     end
-    return lists.filter(must(core.cluster_objects(asker.node)), function(found)
+    return lists.filter(must(core.cluster_objects(asker.node, name)), function(found)
       return (not name or found.name == name) and asker:may_read(found.name, true)
     end)
   end,

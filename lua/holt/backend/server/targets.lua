@@ -53,13 +53,14 @@ end
 ---@param asker holt.Asker
 ---@param most integer
 ---@param from? string
+---@param prefix? string
 ---@return table[]
-function M.figures(asker, most, from)
+function M.figures(asker, most, from, prefix)
   if from then
     must(asker:may_read(from))
   end
   local list, hidden = {}, {}
-  for _, queue in ipairs(core.queue_figures(asker.node, most, from)) do
+  for _, queue in ipairs(core.queue_figures(asker.node, most, from, prefix)) do
     if asker:may_read(queue.name, true) then
       list[#list + 1] = queue
     elseif from then

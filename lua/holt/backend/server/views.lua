@@ -98,8 +98,8 @@ local OPEN = {
   object_view = function(node, target, with_initial)
     return must(core.object_view(node, target.name, with_initial))
   end,
-  queue_view = function(node, target, state)
-    return must(core.queue_view(node, target.name, state))
+  queue_view = function(node, target, state, filter)
+    return must(core.queue_view(node, target.name, state, filter))
   end,
 }
 

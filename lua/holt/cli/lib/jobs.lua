@@ -37,17 +37,19 @@ end
 
 ---The state of a job in words, with the time that belongs to it.
 ---@param job holt.JobInfo
+---@param holder? string To be named if the job is leased.
 ---@return string
-function M.state(job)
+function M.state(job, holder)
   if job.state == "dead" then
     return "dead in " .. M.text(job.queue)
+  elseif job.lease then
+    return ("%s%s, %s left"):format(job.state, holder and " by " .. M.text(holder) or "", M.span(job.lease))
   elseif job.at == contents.NEVER then
     return job.state .. " until it is promoted"
   elseif job.at then
     return job.state .. os.date("! until %Y-%m-%dT%H:%M:%SZ", math.ceil(job.at))
   end
-  local left = job.delay or job.lease
-  return left and ("%s for %s"):format(job.state, M.span(left)) or job.state
+  return job.delay and ("%s for %s"):format(job.state, M.span(job.delay)) or job.state
 end
 
 ---A job on one line: id, the state if given, attempts, tenant, key, body, origin, error.

@@ -18,14 +18,20 @@ local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "
 
 local TENANT = { "tenant", value = "NAME", help = "only the jobs of this tenant" }
 
+---@param values table
+---@return string|nil
+local function tenant_problem(_, values)
+  local is_wrong = values.tenant and (values.tenant == "" or #values.tenant > tenants.NAME_MAX)
+  return is_wrong and ("--tenant takes a name of 1 to %d bytes"):format(tenants.NAME_MAX) or nil
+end
+
 -- A tenant has methods of its own: an older node would ignore the field, and act on the whole queue.
 ---@param method string
 ---@return fun(request: table, values: table): string|nil
 local function for_tenant(method)
   return function(request, values)
     request.method, request.tenant = values.tenant and method or request.method, values.tenant
-    local is_wrong = values.tenant and (values.tenant == "" or #values.tenant > tenants.NAME_MAX)
-    return is_wrong and ("--tenant takes a name of 1 to %d bytes"):format(tenants.NAME_MAX) or nil
+    return tenant_problem(request, values)
   end
 end
 
@@ -118,29 +124,54 @@ M.peek = {
   end,
 }
 
+-- Why a list of jobs is empty.
+---@param name string
+---@param values table
+local function say_no_job(name, values)
+  local what = values.state and values.state .. " job" or "job"
+  if values.tenant then
+    what = ("%s of tenant '%s'"):format(what, harmless(values.tenant))
+  end
+  if values.after then
+    what = "further " .. what
+  elseif not values.state then
+    what = what .. "; its dead letters are in another queue, and --state dead prints them"
+  end
+  term.say("queue '%s' has no %s", name, what)
+end
+
 M.jobs = {
   summary = "Print the jobs of a queue in the order in which they were put. Exit code 1 when there is none.",
   examples = {
     { "holt queue jobs mail --state delayed --node n1", "jobs that wait for their time or their next attempt" },
     { "holt queue jobs mail --state failing --node n1", "jobs whose last attempt failed, and that get another attempt" },
+    { "holt queue jobs mail --tenant acme --state leased --node n1", "the running jobs of one tenant, each with its holder" },
     { "holt queue jobs mail --state dead --json --node n1 | jq -r .error", "for programs: one object a job" },
   },
   flags = {
     { "state", value = "STATE", values = listing.FILTERS, help = "only jobs in this state" },
+    TENANT,
+    { "after", value = "CURSOR", help = "continue a list; a full page names its cursor on standard error" },
     { "count", value = "N", help = "the most jobs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job" },
   },
+  prepare = tenant_problem,
   show = function(answer, values, request)
+    local is_from_old_node = answer.jobs[1] and not answer.cursor
+    if is_from_old_node and (values.tenant or values.after) then
+      term.say("the node or its member runs an older holt, which lacks --tenant and --after; update it")
+      return 1
+    end
     for _, job in ipairs(answer.jobs) do
-      term.print(values.json and assert(json.encode(job)) or jobs.line(job, jobs.state(job), true))
+      term.print(values.json and assert(json.encode(job)) or jobs.line(job, jobs.state(job, job.holder), true))
     end
     if #answer.jobs == 0 then
-      term.say("queue '%s' has no %s", request.name, values.state and values.state .. " job"
-        or "job; its dead letters are in another queue, and --state dead prints them")
+      say_no_job(request.name, values)
       return 1
+    elseif answer.has_more and answer.cursor then
+      term.say("there are more jobs; for the next page add: --after %s", answer.cursor)
     elseif answer.has_more then
-      local way = #answer.jobs < (values.count or 0) and "one answer holds no more; holt export writes all" or "--count N prints more"
-      term.say("these are the first %d jobs; %s", #answer.jobs, way)
+      term.say("these are the first %d jobs; holt export writes all", #answer.jobs)
     end
   end,
 }
