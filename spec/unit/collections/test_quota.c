@@ -52,7 +52,7 @@ static void the_count_follows_what_the_allocator_gives(void **state) {
       {"counters", HOLT_KIND_COUNTER, HOLT_OP_COUNT_ADD, 5000, .number = 1, .has_own_object = true},
   };
   for (size_t i = 0; i < sizeof SHAPES / sizeof SHAPES[0]; i++) {
-    struct replica b = replica_new(3);
+    struct replica b = replica_new(HOLT_COLLECTIONS_VERSION);
     write_shape(&b, &SHAPES[i]);
     size_t before = allocated_bytes();
     struct holt_collections *copy = replica_copy(b.c);
