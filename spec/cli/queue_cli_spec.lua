@@ -37,6 +37,16 @@ describe("holt queue", function()
     assert.matches("paused   for %d", (select(2, queue("counts", "mail", at))))
   end)
 
+  it("lists the jobs of one tenant in pages", function()
+    local at = "--control=" .. node.control
+    node:eval("for i = 1, 2 do assert(mail:put(i, { id = 'a' .. i, tenant = 'acme' })) end return true")
+    local _, first, advice = queue("jobs", "mail", "--tenant=acme", "--count=1", at)
+    assert.equal("a1  ready  attempts 0  tenant acme  1", first)
+    assert.same({ 0, "a2  ready  attempts 0  tenant acme  2", "" },
+      { queue("jobs", "mail", "--tenant=acme", "--after", advice:match("%S+$"), at) })
+    assert.same({ 1, 2 }, { queue("jobs", "mail", "--tenant=none", at), (queue("jobs", "mail", "--tenant=", at)) })
+  end)
+
   it("pauses, counts and resumes one tenant", function()
     local at = "--control=" .. node.control
     node:eval("return assert(mail:put('x', { tenant = 'acme', id = 'x', priority = 1 }))")

@@ -54,6 +54,20 @@ for _, place in ipairs { "member", "client" } do
       assert(queue:put("a job", { id = id }) and queue:reserve():nack { error = "declined" })
     end
 
+    it("lists the jobs of a tenant in pages, and dead letters only with the right to their queue", function()
+      bury("mail", "dead")
+      for i, tenant in ipairs { "a b", "c", "a b" } do
+        assert(node:queue("mail"):put(i, { tenant = tenant }))
+      end
+      local first = ok("GET", "/queues/mail/jobs?tenant=a%20b&count=1", nil, nil, "support")
+      local second = ok("GET", "/queues/mail/jobs?tenant=a%20b&count=1&after=" .. first.cursor, nil, nil, "support")
+      assert.same({ 1, true, 3, false }, { first.jobs[1].body, first.has_more, second.jobs[1].body, second.has_more })
+      assert.same({ 400, "invalid" }, (refusal("GET", "/queues/mail/jobs?after=2")))
+      assert.same({ 400, "invalid" }, (refusal("GET", "/queues/mail/jobs?tenant=")))
+      assert.same({ 400, "invalid" }, (refusal("GET", "/queues/mail/jobs?tenant=" .. ("%C3%A4"):rep(200))))
+      assert.same({ 403, "denied" }, (refusal("GET", "/queues/mail/jobs?state=dead&tenant=c", nil, nil, "support")))
+    end)
+
     it("shows who holds a job, waits for its result, and buries it only with the right to the dead letters", function()
       assert(node:queue("mail"):configure { keep = 600 })
       ok("POST", "/queues/mail/jobs", { jobs = { { body = 1, id = "a" }, { body = 2, id = "b" }, { body = 3, id = "c" } } })

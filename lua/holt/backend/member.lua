@@ -113,10 +113,10 @@ function M.queue_waits(queue, rate)
   return require("holt.backend.member_waits").new(queue, rate)
 end
 
----How many tasks of this node and of its clients wait for a job, by the name of the queue. A client gives nil.
----@type fun(node: holt.Node): table<string, integer>|nil
-function M.idle_workers(node)
-  return require("holt.jobs.dispatcher").idle_workers(node)
+---How many tasks of this node and of its clients wait for a job of a queue. A client gives nil.
+---@type fun(node: holt.Node, name: string): integer|nil
+function M.idle_workers(node, name)
+  return require("holt.jobs.dispatcher").idle_workers(node, name)
 end
 
 ---The results of jobs, once one of them is not pending or `wait` seconds are over.

@@ -23,7 +23,8 @@ end
 -- The chosen objects, in order of their names.
 local function choose(carrier, names)
   local by_name, chosen = {}, {}
-  for _, found in ipairs(carrier:ask("list", {})) do
+  local is_one = #names == 1 and utf8.len(names[1])
+  for _, found in ipairs(carrier:ask("list", { name = is_one and names[1] or nil })) do
     found.name = name_of(found)
     by_name[found.name] = found
   end

@@ -77,11 +77,10 @@ end
 ---@return holt.JobCounts[]
 local function overview(node, idle_max, prefix)
   local found, list, by_name = core.queue_figures(node, idle_max, nil, prefix), {}, {}
-  local idle = found[1] and node.backend.idle_workers(node)
   for i, figures in ipairs(found) do
     list[i] = counts_of(figures)
     list[i].name, list[i].letters, by_name[figures.name] = figures.name, figures.letters, list[i]
-    list[i].idle_workers = idle and (idle[figures.name] or 0)
+    list[i].idle_workers = node.backend.idle_workers(node, figures.name)
   end
   for _, holder in ipairs(found) do
     for name in pairs(holder.letters) do

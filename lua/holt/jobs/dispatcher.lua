@@ -303,15 +303,13 @@ function M.open(node, name, is_pop)
   return self
 end
 
----How many tasks of this member and of its clients wait for a job or ask for one, by the name of the queue.
+---How many tasks of this member and of its clients wait for a job of a queue, or ask for one.
 ---@param node holt.Node
----@return table<string, integer>
-function M.idle_workers(node)
-  local counts = {}
-  for name, self in pairs(dispatchers[node] and dispatchers[node][false] or {}) do
-    counts[name] = self.idle + self.turns
-  end
-  return counts
+---@param name string
+---@return integer
+function M.idle_workers(node, name)
+  local self = dispatchers[node] and dispatchers[node][false][name]
+  return self and self.idle + self.turns or 0
 end
 
 return M

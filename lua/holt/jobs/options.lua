@@ -82,7 +82,7 @@ function M.read(queue)
   if not queue.closed and node.backend.only_produces(node, queue.name, "read") then
     return require("holt.backend.client.producer").describe(node, queue.name)
   end
-  return core.object_jobs(queue[1])
+  return core.object_jobs(queue[1], 0, true)
 end
 
 ---Read the stored options, and bring the handle's policy up to date. At a client that asks the member.

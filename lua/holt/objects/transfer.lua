@@ -61,15 +61,17 @@ end
 local actions = {}
 
 ---The list of objects, confirmed by the other members unless `is_local`. It fails at a client that may not read the object `name`.
+---If that object exists, the list has no other.
 function actions.list(node, request)
   if not request.is_local then
     must(node:barrier(request.timeout))
   end
-  if request.name then
-    must(core.cluster_objects(node, request.name, true))
+  local list = request.name and must(core.cluster_objects(node, request.name, true)) or {}
+  if not list[1] then -- This also waits until a member has its state.
+    list = must(node:objects())
   end
-  local list = must(node:objects())
   for _, found in ipairs(list) do
+    found.options = nil
     found.name64 = not utf8.len(found.name) and core.to_base64(found.name) or nil
   end
   return list

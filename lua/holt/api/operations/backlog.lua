@@ -55,7 +55,7 @@ local function list_jobs(call, request, room_bytes)
   local queue = call:find(request, QUEUE)
   local selection = { state = request.state, tenant = request.tenant, after = request.after, limit = request.count, or_bytes = true }
   local page = listing.read_page(queue, tables.merged(call:reading(request), selection), function(job)
-    if job.state == "dead" then
+    if job.state == "dead" then -- At a client its queue may be no holder any more when the page has been read.
       call:reach("searched_letters", job.queue)
     end
     room_bytes = room_bytes - #must(jsonable.encode(jsonable.value(job)))
@@ -169,8 +169,7 @@ local function count_queue(call, request)
     error(found, 0)
   end
   local counts = must(found:counts(call:reading(request)))
-  local idle = call.node.backend.idle_workers(call.node)
-  counts.name, counts.idle_workers = found.name, idle and (idle[found.name] or 0)
+  counts.name, counts.idle_workers = found.name, call.node.backend.idle_workers(call.node, found.name)
   return counts
 end
 

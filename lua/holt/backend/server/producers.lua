@@ -29,7 +29,7 @@ function M.now.describe(asker, name)
   must(asker:may_produce(name))
   local _ <close>, about = core.object_view(asker.node, name)
   local box = core.object_new(asker.node, kinds.KINDS.queue.number, name, about and about.options or "", RAW, RAW)
-  local figures = core.object_jobs(box) or {}
+  local figures = core.object_jobs(box, 0, true) or {}
   core.object_close(box)
   return { about = about and { kind = about.kind, options = about.options }, stamp = figures.stamp, settings = figures.settings }
 end

@@ -1,0 +1,113 @@
+-- Lookups and the monitor beside many queues. The cost of a call is the memory that it takes in Lua.
+local test = require("holt.test")
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { members = 1 }, handler_warning = 0 }
+  local api, ALL = require "holt.api", require("holt.monitor.privacy").ALL
+  function make(prefix, count, is_idle)
+    for first = 0, count - 1, 100 do
+      assert(node:txn(function(t)
+        for i = first + 1, first + 100 do
+          local queue = node:queue(prefix .. i)
+          if is_idle then
+            t:push(queue, 1)
+            t:pop(queue)
+          else
+            t:put(queue, 1)
+          end
+        end
+      end))
+    end
+  end
+  function fail(name, id)
+    local queue = node:queue(name, { attempts = 1, dead = "failed" })
+    assert(queue:put(1, { id = id, tenant = "a" }) and queue:reserve():nack { error = "declined" })
+  end
+  function ask(name, request)
+    return api.run(node, api.by_name[name], request, { is_shell = true, timeout = 10 })
+  end
+  function cost(code)
+    local f = assert(load(code))
+    collectgarbage("stop")
+    local before = collectgarbage("count")
+    f()
+    local kib = collectgarbage("count") - before
+    collectgarbage("restart")
+    return kib
+  end
+  function count_series(pattern)
+    require("holt.core").probe_start(node, false)
+    return select(2, require("holt.monitor.prometheus")(node, ALL):gsub(pattern, ""))
+  end
+  function alerts(code)
+    local list = {}
+    for _, alert in ipairs(require("holt.monitor.alerts")(node, node:status(), {}, ALL)) do
+      list[#list + 1] = alert.code == code and alert.message or nil
+    end
+    return list
+  end
+]]
+
+local CALLS = {
+  "node:queue('mail'):counts()",
+  "node:queue('mail'):counts { tenant = 'a' }",
+  "node:queue('mail'):get('absent')",
+  "node:queue('mail'):cancel('absent')",
+  "node:queue('mail'):retry { id = 'absent' }",
+  "node:queue('mail'):page { state = 'dead' }",
+  "node:queue('failed'):counts()",
+  "node:destroy('absent')",
+  "node:workflows()",
+  "node:workflow('order'):get('o-1')",
+  "ask('object_queues', { name = 'mail' })",
+  "ask('job_retry_all', { name = 'workflow.order.jobs' })",
+}
+
+local function sim(name, f)
+  test.sim(name, { script = test.write("many.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }, function(s)
+    s:ready()
+    f(s)
+  end)
+end
+
+describe("beside many queues", function()
+  sim("a lookup costs no more, also if they share its dead letter queue", function(s)
+    local function costs()
+      local found = {}
+      for _, node in ipairs({ "n1", "c1" }) do
+        for _, code in ipairs(CALLS) do
+          s:eval(node, code)
+          found[node .. ": " .. code] = s:eval(node, "return cost(...)", code)
+        end
+      end
+      return found
+    end
+    s:eval("n1", "fail('mail', 'm') assert(node:workflow('order'):start('o-1'))")
+    local alone = costs()
+    s:eval("n1", "for i = 1, 300 do fail('customer-' .. i, 'm') end")
+    for call, kib in pairs(costs()) do
+      assert(kib < alone[call] + 6, ("%s took %.1f KiB, and alone %.1f"):format(call, kib, alone[call]))
+    end
+  end)
+
+  sim("the monitor has each queue and workflow with work, and a bounded number of idle ones #slow", function(s)
+    s:eval("n1", [[
+      fail("zip", "z")
+      make("idle-", 1200, true)
+      make("busy-", 1100)
+      assert(node:workflow("order"):start("o-1"))
+      assert(node:queue("idle-1"):push(1) and node:queue("idle-1"):pop())]])
+    s:run(20)
+    local function count_series(pattern)
+      return s:eval("n1", "return count_series(...)", pattern)
+    end
+    assert.equal(1100, count_series('holt_queue_jobs{queue="busy%-%d+",state="ready"} 1'))
+    assert.equal(1, count_series('holt_workflow_runs{workflow="order",state="running"} 1'))
+    assert.equal(1, count_series('holt_queue_finished_jobs_total{queue="idle%-1"} 2'))
+    assert.equal(1000 + 1100 + 3, s:eval("n1", "return #node:status().queues"))
+    assert.matches("'zip'", s:eval("n1", "return alerts('dead_letters')")[1])
+    local without_worker = s:eval("n1", "return alerts('no_worker')")
+    assert.equal(1101, #without_worker - 1 + tonumber(without_worker[#without_worker]:match("^%d+")))
+  end)
+end)
