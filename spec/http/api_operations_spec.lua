@@ -85,6 +85,23 @@ for _, place in ipairs { "member", "client" } do
         select(2, assert(poll:join())).results)
     end)
 
+    it("frees the keys of canceled jobs when their worker reports, but not when it extends", function()
+      local queue = node:queue("keyed")
+      for _, id in ipairs { "a1", "b1", "a2", "b2" } do
+        assert(queue:put(id, { id = id, key = id:sub(1, 1) }))
+      end
+      local function reserve()
+        return ok("POST", "/queues/keyed/reserve", { count = 4, visibility = 600 }).jobs
+      end
+      local taken = reserve()
+      local report = { leases = { taken[1].lease, taken[2].lease } }
+      assert(queue:cancel("a1") and queue:cancel("b1"))
+      assert.same({ 409, "fenced" }, (refusal("POST", "/queues/keyed/extend", report)))
+      assert.same({}, reserve())
+      assert.same({ 409, "fenced" }, (refusal("POST", "/queues/keyed/ack", report, { ["Idempotency-Key"] = "k" })))
+      assert.equal(2, #reserve())
+    end)
+
     it("cancels the job of a number, though a later job has its digits as an id", function()
       local number = ok("POST", "/queues/q/jobs", { jobs = { { body = "first" } } }).numbers[1]
       ok("POST", "/queues/q/jobs", { jobs = { { body = "second", id = tostring(number) } } })

@@ -76,15 +76,30 @@ local function reserve(call, request)
   return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
 end
 
+---@param job holt.Job
+---@param has_stopped boolean The worker is done with the job. If it was canceled, this frees its key.
+---@return boolean
+local function is_lost(job, has_stopped)
+  if job:confirm() ~= false then
+    return false
+  elseif has_stopped then
+    jobs.let_go(job)
+  end
+  return true
+end
+
 ---A transaction names only its first lease that has ended. Ask about all, at once, and take out those that have ended.
 ---@param held table<integer, holt.Job>
-local function sift(held)
+---@param has_stopped boolean
+local function sift(held, has_stopped)
   local questions = {}
   for i, job in pairs(held) do
-    questions[i] = core.go_quiet(job.confirm, job)
+    questions[i] = core.go_quiet(is_lost, job, has_stopped)
   end
   for i, question in pairs(questions) do
-    held[i] = select(2, question:join()) ~= false and held[i] or nil
+    if select(2, question:join()) == true then
+      held[i] = nil
+    end
   end
 end
 
@@ -114,7 +129,7 @@ local function finish(call, request, step, argument)
     if committed or not (err and err.is_lost) then
       return must(committed, err) and answer
     end
-    sift(held)
+    sift(held, step ~= "extend")
   end
   return fail("fenced", "queue '%s': the lease has ended: it has expired, or the job was finished or canceled. Another worker may have "
     .. "the job", queue.name)
