@@ -19,6 +19,7 @@ static const struct {
     {"condition", "fence", HOLT_IF_FENCE},
     {"condition", "leased", HOLT_IF_LEASED},
     {"condition", "fits", HOLT_IF_FITS},
+    {"condition", "range", HOLT_IF_RANGE},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"job", "rate_slack_ms", HOLT_RATE_SLACK_MS},
     {"job", "remember_ms", HOLT_REMEMBER_USUAL_MS},

@@ -9,6 +9,7 @@
 #include "base/rand.h"
 #include "collections/catalog.h"
 #include "collections/kind.h"
+#include "collections/range_read.h"
 
 /* --- Life ---------------------------------------------------------------------------------------------- */
 
@@ -292,6 +293,8 @@ static bool holds(const struct holt__run *run, const struct holt__condition *con
   if (condition->type == HOLT_IF_FENCE)
     return !object || holt__fence_admits(run->c, object, condition->revision);
   if (condition->type == HOLT_IF_LEASED) return is_leased(object, condition);
+  if (condition->type == HOLT_IF_RANGE)
+    return holt_range_read_holds(object ? &object->tree : &(struct holt_tree){0}, condition->value);
   int64_t sum;
   if (condition->type == HOLT_IF_FITS)
     return !object ||

@@ -233,6 +233,7 @@ enum holt_condition {
   HOLT_IF_FENCE,      /* revision: this fencing token is not stale, see fence.c; from version 2 on */
   HOLT_IF_LEASED,     /* key: a job u64; revision: the fence of its present lease; from version 3 on */
   HOLT_IF_FITS,       /* revision: this signed number can be added to the counter; from version 4 on */
+  HOLT_IF_RANGE,      /* value: a range of keys is as it was read, see range_read.h; from version 5 on */
   HOLT_CONDITIONS
 };
 

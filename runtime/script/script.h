@@ -86,6 +86,7 @@ void holt_wait_check(lua_State *L);
 bool holt_wait_is_possible(lua_State *L);
 /* From now on nothing may wait; each call with true needs one with false, on every way out. */
 void holt_wait_forbid(struct holt_script *script, bool is_forbidden);
+bool holt_wait_is_forbidden(const struct holt_script *script);
 /* Whether holt_wait_check would raise `canceled`: for calls that wait only now and then. */
 bool holt_wait_is_canceled(lua_State *L);
 void holt_wait_init(struct holt_wait *wait, lua_State *L, int (*finish)(lua_State *, struct holt_wait *),

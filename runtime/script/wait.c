@@ -53,6 +53,10 @@ void holt_wait_forbid(struct holt_script *script, bool is_forbidden) {
     script->no_block--;
 }
 
+bool holt_wait_is_forbidden(const struct holt_script *script) {
+  return script->no_block > 0;
+}
+
 bool holt_wait_is_canceled(lua_State *L) {
   const struct holt_script *script = holt_script_of(L);
   return script->current != NULL && script->current->is_cancel_pending && has_way(L, script);

@@ -30,10 +30,10 @@ local M = {
 ---@type fun(name: string, seconds: number)
 function M.limit_read() end
 
----Run `f(...)` once, on one state; it must not wait. Gives its packed results, or why its reads have failed.
----@type fun(series: holt.Series, f: function, ...: any): table|nil, holt.Error?
-function M.attempt(_, f, ...)
-  return table.pack(core.unblockable(f, ...))
+---Run `f(...)` once, on one state; it must not wait. Gives its one result, or nil and why its reads have failed.
+---@type fun(series: holt.Series, f: function, ...: any): any, holt.Error?
+function M.attempt(_, ...)
+  return core.unblockable(...)
 end
 
 ---Run `f(map, keys)`, which gets these keys, on one state.

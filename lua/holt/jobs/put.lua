@@ -62,45 +62,97 @@ local function replies_of(queue, method, given)
   return { box, kind = "queue", name = name, node = node }
 end
 
----The operation `put`, `put_at` or `put_for`, with its arguments. With `reply` the command names that queue, and `also` follows the put.
+---@param method string
+---@param name string
+---@param text string
+local function check_text(method, name, text)
+  if #text > TEXT_MAX or text == "" or text:find("\0", 1, true) then
+    error(("%s: option '%s' has 1 to %d bytes and no zero byte"):format(method, name, TEXT_MAX), options.script_level())
+  end
+end
+
+---Check the options of a put.
 ---@param queue holt.Queue
 ---@param method string For messages.
----@param level integer How many functions lie between this one and the script.
----@param has_old_members? boolean They know no times of day: `at` becomes a delay.
----@return table
-function M.put_args(queue, method, item, opts, level, has_old_members)
-  opts = options.check(method, opts, PUT_RULES)
-  for _, name in ipairs({ "key", "id" }) do
-    local text = opts[name]
-    if text and (#text > TEXT_MAX or text == "" or text:find("\0", 1, true)) then
-      error(("%s: option '%s' has 1 to %d bytes and no zero byte"):format(method, name, TEXT_MAX), level + 2)
-    end
+---@param opts any
+---@return table|nil replies The queue of the option `reply`. The command must name it, and `reply_to` must follow the put.
+function M.check(queue, method, opts)
+  options.check(method, opts, PUT_RULES)
+  if opts.key then
+    check_text(method, "key", opts.key)
+  end
+  if opts.id then
+    check_text(method, "id", opts.id)
   end
   if opts.at then
     doubt_time(queue, method, opts)
   end
-  local delay, is_timed = opts.delay or 0, false
-  if opts.at and not opts.delay then
-    delay = math.max(0, opts.at - clock.now(queue.node))
-    local may_be_ahead = delay > 0 or clock.state(queue.node) == "unknown"
-    is_timed = may_be_ahead and not has_old_members
+  if opts.tenant then
+    tenants.check(method, opts.tenant)
   end
-  local args = {
-    op = is_timed and "put_at" or "put",
-    value = item,
-    numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, queue_options.remember_ms(queue, opts.remember) },
-    texts = { opts.key or "", opts.id or "" },
-  }
-  if opts.reply then
-    args.reply = replies_of(queue, method, opts.reply)
-    args.also = { OP.reply_to, { args.reply.name } }
+  return opts.reply and replies_of(queue, method, opts.reply)
+end
+
+---@param queue holt.Queue
+---@param opts table
+---@param has_old_members? boolean
+---@return integer delay_ms
+---@return integer? at_ms A time of day, in place of the delay.
+local function start_of(queue, opts, has_old_members)
+  if opts.delay then
+    return ms(opts.delay)
+  elseif not opts.at then
+    return 0
   end
-  return opts.tenant and tenants.put_args(method, args, opts.tenant) or args
+  local delay = math.max(0, opts.at - clock.now(queue.node))
+  local may_be_ahead = delay > 0 or clock.state(queue.node) == "unknown"
+  if may_be_ahead and not has_old_members then
+    return 0, ms(opts.at)
+  end
+  return ms(delay)
+end
+
+---The operation `put`, `put_at` or `put_for` for options that are checked.
+---@param queue holt.Queue
+---@param opts table
+---@param has_old_members? boolean They know no times of day: `at` becomes a delay.
+---@return integer op
+---@return any ... Its numbers, then its texts.
+function M.operation(queue, opts, has_old_members)
+  local delay_ms, at_ms = start_of(queue, opts, has_old_members)
+  local priority, remember_ms = opts.priority or 0, queue_options.remember_ms(queue, opts.remember)
+  local key, id = opts.key or "", opts.id or ""
+  if opts.tenant then
+    return OP.put_for, delay_ms, priority, remember_ms, at_ms or 0, key, id, opts.tenant
+  elseif at_ms then
+    return OP.put_at, at_ms, priority, remember_ms, key, id
+  end
+  return OP.put, delay_ms, priority, remember_ms, key, id
 end
 
 local function numbered(self, done, bytes)
   self.has_put = true -- so all members support it
   return done, (core.result_of(OP.put, bytes))
+end
+
+---@param self any
+---@param item any
+---@param replies table|nil
+---@param timeout number|nil
+---@param fence integer|nil
+---@param op integer
+---@return boolean|nil done
+---@return any number_or_err
+local function send(self, item, replies, timeout, fence, op, ...)
+  local is_supported = op == OP.put and self.has_put
+  local is_alone = not replies and not fence
+  if is_supported and is_alone and not self.closed then
+    return object.applied(numbered, self, core.object_apply(self[1], op, timeout or core.patience(self.timeout), item, ...))
+  end
+  local args = { value = item, numbers = { ... }, reply = replies, also = replies and { OP.reply_to, { replies.name } } }
+  return object.change(self, "put", op, { timeout = timeout, fence = fence }, args, function(done, bytes)
+    return numbered(self, done, bytes)
+  end)
 end
 
 ---Put a job into the queue: true and its number; or false and the number of the earlier job with the same `id`.
@@ -114,20 +166,19 @@ function M.put(self, item, opts)
     end
     return object.applied(numbered, self, done, found)
   end
-  local function shape(done, bytes)
-    return numbered(self, done, bytes)
+  if opts == nil then
+    opts = {}
   end
-  local args, write_options = M.put_args(self, "queue:put", item, opts, 1), opts and object.write_options(opts)
-  if opts and opts.at and clock.state(self.node) == "unknown" then
-    write_options = { timeout = clock.await(self.node, opts.timeout or core.patience(self.timeout)), fence = opts.fence }
-    args = M.put_args(self, "queue:put", item, opts, 1)
+  local replies, timeout = M.check(self, "queue:put", opts), opts.timeout
+  if opts.at and clock.state(self.node) == "unknown" then
+    timeout = clock.await(self.node, timeout or core.patience(self.timeout))
   end
   if self.is_beginning then
-    write_options = { timeout = queue_options.await(self, write_options and write_options.timeout), fence = opts and opts.fence }
+    timeout = queue_options.await(self, timeout)
   end
-  local done, found = object.change(self, "put", OP[args.op], write_options, args, shape)
-  if done == nil and found.code == "wrong_version" and args.op == "put_at" then
-    return object.change(self, "put", OP.put, write_options, M.put_args(self, "queue:put", item, opts, 1, true), shape)
+  local done, found = send(self, item, replies, timeout, opts.fence, M.operation(self, opts))
+  if done == nil and found.code == "wrong_version" and opts.at then
+    return send(self, item, replies, timeout, opts.fence, M.operation(self, opts, true))
   end
   return done, found
 end

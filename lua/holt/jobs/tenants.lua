@@ -1,4 +1,4 @@
---- The tenants of a queue: their names, their puts, and their pauses. runtime/jobs/tenant.c has the limits.
+--- The tenants of a queue: their names and their pauses. runtime/jobs/tenant.c has the limits.
 -- @module holt.jobs.tenants
 local core = require("holt.core")
 local job = require("holt.jobs.job")
@@ -19,22 +19,6 @@ function M.check(call, tenant)
   if tenant == "" or #tenant > M.NAME_MAX then
     error(("%s: option 'tenant' has 1 to %d bytes"):format(call, M.NAME_MAX), options.script_level())
   end
-end
-
----Turn the operation `put` or `put_at` into `put_for`.
----@param call string For the message.
----@param args { op: string, numbers: integer[], texts: string[] }
----@param tenant string
----@return table args
-function M.put_args(call, args, tenant)
-  M.check(call, tenant)
-  local numbers = args.numbers
-  numbers[4] = 0
-  if args.op == "put_at" then
-    numbers[1], numbers[4] = 0, numbers[1]
-  end
-  args.op, args.texts[3] = "put_for", tenant
-  return args
 end
 
 ---@param queue holt.Queue

@@ -23,6 +23,7 @@ local object = require("holt.objects.object")
 local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
 local scope = require("holt.script.scope")
+local txn_warnings = require("holt.objects.txn.warnings")
 
 local M = {}
 
@@ -242,6 +243,8 @@ local function attempt(self, worker, job)
     return "failed", why
   elseif result == false and not job.is_over then
     warn_of_false(self, why)
+  elseif job.failed_txn and not job.is_over then
+    txn_warnings.acknowledged(job)
   end
   return "done", result
 end

@@ -85,6 +85,7 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 function Client:publish(topic, payload, given)
+  core.note_send("mqtt:publish")
   check_topic("mqtt:publish", topic, false)
   refuse_if("mqtt:publish", type(payload) ~= "string" and "the payload must be a string; holt.json.encode makes one")
   local opts, out = options.check("mqtt:publish", given, PUBLISH_RULES), self.link.publisher

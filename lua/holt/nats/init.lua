@@ -91,6 +91,7 @@ local function publish(self, subject, payload, opts)
 end
 
 function Client:publish(subject, payload, opts)
+  core.note_send("nats:publish")
   local line = self.connection
   if opts == nil and type(subject) == "string" and type(payload) == "string" and line.bytes < line.config.buffer_bytes
     and #payload <= line.max_bytes and not self.is_closed and line:put(subject, payload) then

@@ -191,10 +191,13 @@ function Node:holders(name)
   return require("holt.objects.lock").holders(self, name)
 end
 
+local transactions -- The module is loaded by the first transaction.
+
 ---Run `body(t)` with reads and writes of several objects that happen at one moment, or not at all.
 function Node:txn(body, opts)
   check_member(self, "txn", 2)
-  return require("holt.objects.txn").run(self, body, opts)
+  transactions = transactions or require("holt.objects.txn")
+  return transactions.run(self, body, opts)
 end
 
 ---A function that outlasts crashes, deploys and days of waiting.

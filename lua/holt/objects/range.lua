@@ -29,18 +29,15 @@ function M.new(handle, what, opts)
   return { prefix = opts.prefix, after = after ~= nil and must(core.object_encode(handle[1], after, true)) or nil, limit = opts.limit }
 end
 
----The entries that lie in a range, in its order.
+---The keys that lie in a range, in its order.
 ---@param handle table
 ---@param range holt.KeyRange
----@param entries any[][] Each begins with the bytes of its key.
----@return any[][]
-function M.select(handle, range, entries)
-  local keys, wanted = {}, {}
-  for i, entry in ipairs(entries) do
-    keys[i] = entry[1]
-  end
+---@param keys string[] As bytes.
+---@return string[]
+function M.select(handle, range, keys)
+  local wanted = {}
   for i, place in ipairs(core.object_select(handle[1], keys, range.prefix, range.after, range.limit)) do
-    wanted[i] = entries[place]
+    wanted[i] = keys[place]
   end
   return wanted
 end

@@ -227,7 +227,7 @@ function core.object_size(box, is_now) end
 function core.object_ends(box) end
 
 ---@param box holt.Box
----@param is_raw? boolean Keys as bytes.
+---@param is_raw? boolean|"ordered" Keys as bytes. With `true` a range has their order, too.
 ---@param prefix? string Leave out other keys, if their codec is msgpack or raw.
 ---@param after? string A key as bytes.
 ---@param limit? integer

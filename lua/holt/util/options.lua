@@ -161,9 +161,16 @@ function M.problem(name, value, rule)
   return nil
 end
 
+local PLAIN = { string = "string", boolean = "boolean", table = "table", ["function"] = "function" } -- Their check is that of the type.
+
 local function are_fitting(options, rules)
   for name, value in pairs(options) do
-    if not rules[name] or M.problem(name, value, rules[name]) then
+    local rule = rules[name]
+    if not rule then
+      return false
+    end
+    local is_plain = PLAIN[rule[1]] == type(value) and not rule.values
+    if not is_plain and M.problem(name, value, rule) then
       return false
     end
   end
@@ -214,6 +221,13 @@ function M.script_level()
   end
 end
 
+---Whether a function is a part of holt.
+---@param f function
+---@return boolean
+function M.is_own(f)
+  return debug.getinfo(f, "S").source:sub(1, #OWN) == OWN
+end
+
 local function passed(ok, ...)
   if ok then
     return ...
@@ -255,6 +269,34 @@ function M.surplus(what, value)
   end
 end
 
+-- Wrappers for the usual numbers of parameters, which cost a third of one with `...`.
+local COUNTED = {
+  [3] = function(what, method)
+    return function(a, b, c, surplus)
+      if surplus ~= nil then
+        M.surplus(what, surplus)
+      end
+      return method(a, b, c)
+    end
+  end,
+  [4] = function(what, method)
+    return function(a, b, c, d, surplus)
+      if surplus ~= nil then
+        M.surplus(what, surplus)
+      end
+      return method(a, b, c, d)
+    end
+  end,
+  [5] = function(what, method)
+    return function(a, b, c, d, e, surplus)
+      if surplus ~= nil then
+        M.surplus(what, surplus)
+      end
+      return method(a, b, c, d, e)
+    end
+  end,
+}
+
 ---Make these functions warn of an argument behind those that they declare.
 ---@param class table Of methods.
 ---@param word string What messages call an object.
@@ -263,7 +305,7 @@ function M.count_arguments(class, word)
     local of = type(method) == "function" and name:sub(1, 2) ~= "__" and debug.getinfo(method, "u")
     if of and not of.isvararg then
       local what, count = word .. ":" .. name, of.nparams
-      class[name] = function(...)
+      class[name] = COUNTED[count] and COUNTED[count](what, method) or function(...)
         if select("#", ...) > count then
           M.surplus(what, (select(count + 1, ...)))
         end

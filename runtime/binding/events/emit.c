@@ -151,6 +151,33 @@ static int end_emit(lua_State *L, struct lua_node *node, int status, size_t len,
   return take_breath(L, status, err);
 }
 
+/* The body of a transaction may run again, and would repeat what it sends. Waits are forbidden there, so only
+ * then is Lua asked whether to warn. */
+#define ON_SEND "holt.on_unblockable_send"
+
+static void report_send(lua_State *L, const char *call) {
+  if (lua_getfield(L, LUA_REGISTRYINDEX, ON_SEND) != LUA_TFUNCTION) {
+    lua_pop(L, 1);
+    return;
+  }
+  lua_pushstring(L, call);
+  lua_call(L, 1, 0);
+}
+
+/* on_unblockable_send(f): f(call) runs for each send while waits are forbidden */
+int holt__l_on_unblockable_send(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  lua_setfield(L, LUA_REGISTRYINDEX, ON_SEND);
+  return 0;
+}
+
+/* note_send(call): for functions of Lua that send without waiting */
+int holt__l_note_send(lua_State *L) {
+  if (holt_wait_is_forbidden(holt_script_of(L))) report_send(L, luaL_checkstring(L, 1));
+  return 0;
+}
+
 static inline int emit_with(lua_State *L, send_cb send) {
   struct lua_node *node = holt__find_node(L, 1);
   struct holt_buf subject = {0}, payload = {0};
@@ -163,6 +190,7 @@ static inline int emit_with(lua_State *L, send_cb send) {
   uint8_t codec;
   if (holt__subject_codec(node, subject, &codec, &err) != 0)
     return luaL_error(L, "node:emit: %s", err.message);
+  if (holt_wait_is_forbidden(node->script)) report_send(L, "node:emit");
   if (holt_wait_is_canceled(L)) holt_wait_check(L); /* else a task that only emits could never be canceled */
   if (node->node == NULL) {
     holt_err_set(&err, HOLT_ECLOSED, "the node is closed; nothing was sent");

@@ -676,6 +676,8 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_codec", l_node_codec},
                                        {"node_use_codec", l_node_use_codec},
                                        {"node_emit", holt__l_emit},
+                                       {"on_unblockable_send", holt__l_on_unblockable_send},
+                                       {"note_send", holt__l_note_send},
                                        {"node_import", holt__l_import},
                                        {"node_backlog", holt__l_backlog},
                                        {"node_on", holt__l_on},

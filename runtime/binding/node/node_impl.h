@@ -217,6 +217,8 @@ int holt__l_is_handler(lua_State *L);
 
 /* emit.c */
 int holt__l_emit(lua_State *L);
+int holt__l_on_unblockable_send(lua_State *L);
+int holt__l_note_send(lua_State *L);
 void holt__emits_close(struct lua_node *node);
 
 /* change.c */

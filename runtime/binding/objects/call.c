@@ -114,6 +114,18 @@ static int push_list(lua_State *L, struct holt_answer *answer) {
   return 4;
 }
 
+/* true, and the revision of the command; nil if the answer has none */
+static int push_commit(lua_State *L, struct holt_answer *answer) {
+  for (struct holt_result result; holt_answer_next(answer, &result) == 0;) continue;
+  uint64_t revision = holt_answer_revision(answer);
+  lua_pushboolean(L, 1);
+  if (revision == 0)
+    lua_pushnil(L);
+  else
+    lua_pushinteger(L, (lua_Integer)revision);
+  return 2;
+}
+
 static int push_answer(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
                        struct holt_buf bytes) {
   if (shape == SHAPE_NOTHING) {
@@ -134,6 +146,12 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
     return 2;
   }
   if (shape == SHAPE_REVISED) return push_revised(L, blame->object, &answer);
+  if (shape == SHAPE_COMMIT) return push_commit(L, &answer);
+  if (shape == SHAPE_ANSWER) {
+    push_commit(L, &answer);
+    lua_pushlstring(L, (const char *)bytes.data, bytes.len);
+    return 3;
+  }
   if (shape == SHAPE_BYTES) {
     struct holt_result result;
     if (holt_answer_next(&answer, &result) != 0) return holt__call_fail(L, node, blame, HOLT_EPROTOCOL);

@@ -16,6 +16,8 @@ enum shape {
   SHAPE_REPLY,   /* bytes */
   SHAPE_BYTES,   /* done, bytes or false */
   SHAPE_JOB,     /* as l_queue_reserve says */
+  SHAPE_COMMIT,  /* true, revision */
+  SHAPE_ANSWER,  /* true, revision, the bytes of the answer */
   SHAPE_LIST     /* as l_command says */
 };
 

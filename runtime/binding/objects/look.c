@@ -6,8 +6,8 @@
 #include <limits.h>
 #include <string.h>
 
-#include "binding/objects/key_range.h"
 #include "binding/objects/object_impl.h"
+#include "collections/range_read.h"
 
 static int find_item(lua_State *L, struct lua_object *object, struct holt_item **out, struct holt_err *err) {
   struct holt_object *there;
@@ -384,7 +384,7 @@ static int l_object_page(lua_State *L) {
 /* object_pairs(box, is_raw, prefix, after, limit) -> next, nil, nil, view, revision | nil, err; raw: keys as
  * bytes, in the order of those. Otherwise each of the last three gives the order of key_range.h; `after` is a
  * key as bytes. The view is for a to-be-closed variable or for holt.util.loop, never for a `for` statement.
- */
+ * With "ordered" for `is_raw`, keys are bytes and have the order of key_range.h. */
 static int l_object_pairs(lua_State *L) {
   lua_settop(L, 5);
   struct lua_object *object = holt__check_object(L, 1);
@@ -407,8 +407,10 @@ static int l_object_pairs(lua_State *L) {
   object->refs++;
   if (there != NULL) view->tree = holt_tree_share(&there->tree);
   view->limit = limit;
+  bool is_stored_order = view->is_raw && lua_isboolean(L, 2);
   if (is_range)
-    view->range = holt_key_range_new(&view->tree, &filter, after.data != NULL ? &after : NULL, view->is_raw);
+    view->range =
+        holt_key_range_new(&view->tree, &filter, after.data != NULL ? &after : NULL, is_stored_order);
   else
     holt_cursor_seek(&view->cursor, &view->tree, holt_buf(NULL, 0));
   int at = lua_gettop(L);
@@ -451,6 +453,44 @@ static int l_object_select(lua_State *L) {
   return 1;
 }
 
+/* The box, prefix, after and limit at 1 to 4. */
+static struct holt_range_query check_query(lua_State *L) {
+  struct holt_range_query query = {.filter = check_filter(L, holt__check_object(L, 1), 2)};
+  query.after.data = (const uint8_t *)luaL_optlstring(L, 3, NULL, &query.after.len);
+  query.has_after = query.after.data != NULL;
+  query.limit = (uint64_t)luaL_optinteger(L, 4, LUA_MAXINTEGER);
+  return query;
+}
+
+static int push_range_read(lua_State *L, const struct holt_range_query *query,
+                           const struct holt_range_summary *summary) {
+  struct holt_writer *out = &holt__check_object(L, 1)->node->parts[1];
+  out->len = 0;
+  holt_range_read_write(out, query, summary);
+  lua_pushlstring(L, (const char *)out->data, out->len);
+  return 1;
+}
+
+/* range_read(box, prefix, after, limit, count, highest revision, last key) -> the value of HOLT_IF_RANGE */
+static int l_range_read(lua_State *L) {
+  struct holt_range_query query = check_query(L);
+  struct holt_range_summary summary = {.count = (uint64_t)luaL_checkinteger(L, 5),
+                                       .revision = (uint64_t)luaL_checkinteger(L, 6)};
+  summary.last_key.data = (const uint8_t *)luaL_optlstring(L, 7, "", &summary.last_key.len);
+  return push_range_read(L, &query, &summary);
+}
+
+/* range_now(box, prefix, after, limit) -> the same for the state of this member | nil, err */
+static int l_range_now(lua_State *L) {
+  struct holt_range_query query = check_query(L);
+  struct holt_range_summary summary = {0};
+  struct holt_object *there;
+  struct holt_err err;
+  if (holt__object_find(holt__check_object(L, 1), &there, &err) != 0) return holt_lua_fail(L, &err);
+  if (there != NULL) summary = holt_range_summarize(&there->tree, &query);
+  return push_range_read(L, &query, &summary);
+}
+
 void holt__binding_look(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_get", l_object_get},
                                        {"object_item", l_object_item},
@@ -466,6 +506,8 @@ void holt__binding_look(lua_State *L) {
                                        {"object_marks", l_object_marks},
                                        {"object_old_keys", l_object_old_keys},
                                        {"object_select", l_object_select},
+                                       {"range_read", l_range_read},
+                                       {"range_now", l_range_now},
                                        {NULL, NULL}};
   luaL_newmetatable(L, LOOP);
   lua_pushcfunction(L, l_view_close);

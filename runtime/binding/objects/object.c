@@ -373,6 +373,7 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_writes(L);
   holt__binding_reserves(L);
   holt__binding_commands(L);
+  holt__binding_txn(L);
   holt__binding_cluster_waits(L);
   holt__binding_jobs(L);
   holt__binding_renewals(L);

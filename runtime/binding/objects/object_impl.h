@@ -80,6 +80,7 @@ void holt__binding_look(lua_State *L);
 void holt__binding_writes(lua_State *L);
 void holt__binding_reserves(lua_State *L);
 void holt__binding_commands(lua_State *L);
+void holt__binding_txn(lua_State *L);
 void holt__binding_cluster_waits(lua_State *L);
 void holt__binding_jobs(lua_State *L);
 void holt__binding_renewals(lua_State *L);

@@ -6,6 +6,7 @@ local emitters = require("holt.backend.client.emitter")
 local errors = require("holt.errors")
 local producer = require("holt.backend.client.producer")
 local reads = require("holt.backend.client.reads")
+local snapshots = require("holt.backend.client.snapshot")
 local targets = require("holt.backend.client.target")
 
 ---@type holt.Backend
@@ -20,8 +21,11 @@ return {
   },
 
   readers = reads,
-  limit_read = require("holt.backend.client.snapshot").limit,
-  attempt = require("holt.backend.client.snapshot").attempt,
+  limit_read = snapshots.limit,
+  attempt = function(...)
+    local results, err = snapshots.attempt(...)
+    return results and results[1], err
+  end,
   with_keys = reads.with_keys,
   with_contents = reads.with_contents,
   check = reads.check,
@@ -57,7 +61,7 @@ return {
   follow = function() end, -- the member follows the object, and answers the question of the task
   emitter_opened = function() end, -- a client that only publishes needs no right to serve
   subscribed = emitters.subscribed,
-  listens_as = function(node, id) -- for a moment a client can be subscribed under its former id, too: see `subscribed`
+  listens_as = function(node, id) -- a client can briefly be subscribed under its former id, too: see `subscribed`
     return node.emitter_id == id
   end,
 }

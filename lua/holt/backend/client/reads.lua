@@ -180,14 +180,14 @@ function M.queue_view(node, name, state, filter)
 end
 
 ---@param box holt.Box
----@param is_raw? boolean
+---@param is_raw? boolean|"ordered"
 ---@param prefix? string
 ---@param after? string
 ---@param limit? integer
 ---@return any ...
 function M.object_pairs(box, is_raw, prefix, after, limit)
   local target = targets.of(box)
-  local view, revision, page = open(target, "object_pairs", is_raw or false, target.has_prefixes and prefix or nil, after, limit)
+  local view, revision, page = open(target, "object_pairs", is_raw == true, target.has_prefixes and prefix or nil, after, limit)
   if not view or not page then
     return nil, revision
   end

@@ -107,18 +107,23 @@ end
 ---@param is_alone boolean The only read of its question. For many, checking the earlier stamps is cheaper than the retained changes.
 ---@param reader any
 ---@param text any
----@param key any
+---@param key any For a loop: whether it has the order of the bytes.
+---@param ... any For a loop: prefix, after and limit.
 ---@return string|false stamp
 ---@return boolean is_old The read would have had the same result at revision `at`.
-local function stamp(asker, at, present, is_alone, _, reader, text, key)
+local function stamp(asker, at, present, is_alone, _, reader, text, key, ...)
   if LISTS[reader] then
     return false, at == present
   end
   local target = targets.of(asker, text)
+  local is_ordered_loop = reader == "object_pairs" and not key
   key = reader == "object_item" and key
   local revision = revision_of(target, key)
   local is_old = at == present or (revision > 0 and revision <= at)
   is_old = is_old or (revision == 0 and is_alone and key and was_absent(target, key, at, present))
+  if is_ordered_loop and next({ ... }) then -- An older member ignores the range, and compares the object's revision.
+    return must(encode(text, key, revision, must(core.range_now(target.ordered, ...)), ...)), is_old
+  end
   return must(encode(text, key, revision)), is_old
 end
 
@@ -127,8 +132,13 @@ end
 ---@return boolean
 local function hold(asker, stamps)
   for _, bytes in ipairs(stamps) do
-    local _, text, key, revision = must(decode(bytes))
-    if revision_of(targets.of(asker, text), key) ~= revision then
+    local _, text, key, revision, range, prefix, after, limit = must(decode(bytes))
+    local target = targets.of(asker, text)
+    local holds = revision_of(target, key) == revision
+    if not holds and range then
+      holds = core.range_now(target.ordered, prefix, after, limit) == range
+    end
+    if not holds then
       return false
     end
   end
@@ -145,7 +155,7 @@ function M.now.one(asker, id, read)
   return run(asker, id, must(decode(read)))
 end
 
----Reads that fit the earlier ones of a moment.
+---Reads that fit the earlier ones of a snapshot read.
 ---@param asker holt.Asker
 ---@param id integer The first of one id for each read.
 ---@param reads string[]

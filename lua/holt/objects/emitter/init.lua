@@ -485,6 +485,7 @@ end
 ---those that did not answer, and why not, by name.
 function Emitter:publish(event, ...)
   check_event("publish", event)
+  core.note_send("emitter:publish")
   local bytes, members, names = prepare(self, "publish", event, ...)
   if not bytes then
     return nil, members
@@ -524,6 +525,7 @@ end
 ---The same without waiting for handlers: whether anybody listens. It waits for room for the event, as `emit` does.
 function Emitter:notify(event, ...)
   check_event("notify", event)
+  core.note_send("emitter:notify")
   local bytes, members, names = prepare(self, "notify", event, ...)
   if not bytes then
     return nil, members

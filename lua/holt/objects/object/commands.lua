@@ -99,17 +99,33 @@ local RAISING = 0.02 -- seconds between two checks whether the members have agre
 
 local FIRST_NEW_OP = kinds.ops("queue").configure -- of version 4; later operations have higher numbers
 
--- A client does not know the cluster's version, and its members call an operation that they do not have invalid.
----@param node holt.Node
 ---@param ops table
 ---@return boolean
-local function is_too_new(node, ops)
-  for i = 2, node.backend.holds_state(node) and 0 or #ops, 5 do
+local function has_new_op(ops)
+  for i = 2, #ops, 5 do
     if ops[i] >= FIRST_NEW_OP then
       return true
     end
   end
   return false
+end
+
+---The error for the caller of a command that has failed. Nil, after a pause: send it again, for the members are about to agree on a
+---version. A client does not know the cluster's version, and its members call an operation that they do not have invalid.
+---@param node holt.Node
+---@param deadline number
+---@param err any
+---@param is_new boolean The command needs version 4 or later.
+---@return holt.Error|nil
+function M.final_error(node, deadline, err, is_new)
+  if err.code == "invalid" and is_new and not node.backend.holds_state(node) then
+    return errors.new("wrong_version", "a member runs an older holt that does not know this operation; update that member")
+  elseif err.code ~= "again" then
+    return err
+  elseif core.now() >= deadline then
+    return errors.new("no_quorum", err.message .. "; see holt status")
+  end
+  core.sleep(RAISING)
 end
 
 ---core.command with a deadline; waits while the members are about to agree on a version that has the operations.
@@ -122,14 +138,13 @@ end
 function M.submit(node, deadline, is_silent, boxes, conditions, ops)
   while true do
     local ok, done, bytes, revision = core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops)
-    if ok == nil and done.code == "invalid" and is_too_new(node, ops) then
-      return errors.fail("wrong_version", "a member runs an older holt that does not know this operation; update that member")
-    elseif ok ~= nil or done.code ~= "again" then
+    if ok ~= nil then
       return ok, done, bytes, revision
-    elseif core.now() >= deadline then
-      return errors.fail("no_quorum", done.message .. "; see holt status")
     end
-    core.sleep(RAISING)
+    local err = M.final_error(node, deadline, done, has_new_op(ops))
+    if err then
+      return nil, err
+    end
   end
 end
 

@@ -175,14 +175,14 @@ local function watch_renewals()
 end
 
 local function watch_replies()
-  local jobs = require("holt.jobs.put")
-  local put_args = jobs.put_args
-  function jobs.put_args(queue, method, item, options, level, ...)
-    local args = put_args(queue, method, item, options, level + 1, ...)
-    if args.reply and histories[args.reply.name] then
-      tell("job", args.reply.name, "replied")
+  local puts = require("holt.jobs.put")
+  local check = puts.check
+  function puts.check(...)
+    local replies = check(...)
+    if replies and histories[replies.name] then
+      tell("job", replies.name, "replied")
     end
-    return args
+    return replies
   end
 end
 

@@ -2,8 +2,8 @@
  *
  * Raw keys, and those of a script's codec, are in the order of their bytes. MessagePack keys: integers by
  * value, then strings byte by byte, then all others in the order of their encoding. Pure. */
-#ifndef HOLT_BINDING_KEY_RANGE_H
-#define HOLT_BINDING_KEY_RANGE_H
+#ifndef HOLT_COLLECTIONS_KEY_RANGE_H
+#define HOLT_COLLECTIONS_KEY_RANGE_H
 
 #include "collections/tree.h"
 
@@ -29,4 +29,4 @@ struct holt_key_range *holt_key_range_new(const struct holt_tree *tree, const st
 const struct holt_item *holt_key_range_next(struct holt_key_range *range);
 void holt_key_range_free(struct holt_key_range *range); /* NULL is nothing */
 
-#endif /* HOLT_BINDING_KEY_RANGE_H */
+#endif /* HOLT_COLLECTIONS_KEY_RANGE_H */

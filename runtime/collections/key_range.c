@@ -3,7 +3,7 @@
  * MessagePack writes the length of a string before it, so the tree has strings by length first. A lane is a
  * run of keys that the tree has in the right order: the strings of one header, or the integers of one type.
  * Each lane seeks its first wanted key, and a heap gives the lane whose key is the least. */
-#include "binding/objects/key_range.h"
+#include "collections/key_range.h"
 
 #include <stdlib.h>
 #include <string.h>

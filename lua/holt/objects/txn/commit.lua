@@ -1,0 +1,172 @@
+--- The end of one run of a transaction: its draft goes to the cluster, and the answer fills receipts, ends jobs, or becomes an error.
+-- @module holt.objects.txn.commit
+local core = require("holt.core")
+local counters = require("holt.objects.txn.counters")
+local entries = require("holt.objects.txn.entries")
+local errors = require("holt.errors")
+local jobs = require("holt.jobs.job")
+local lists = require("holt.util.lists")
+local object = require("holt.objects.object")
+local warnings = require("holt.objects.txn.warnings")
+
+local M = {}
+
+local IF = object.IF
+local NONE = {}
+
+---With "again", what the body read has changed. "failed" and "unknown" come with an error.
+---@alias holt.TxnOutcome "committed"|"again"|"failed"|"unknown"
+
+---@param series holt.TxnSeries
+---@return number seconds
+function M.time_left(series)
+  local left = series.deadline - core.now()
+  return left > 0 and left or 0
+end
+
+---The transaction has not committed, as far as is known: a worker must not acknowledge its jobs as done.
+---@param t holt.TxnRun|nil
+---@param err any
+---@return nil
+---@return any err
+function M.fail(t, err)
+  for _, job in ipairs(t and t.ended or NONE) do
+    job.txn_error = err
+  end
+  return nil, err
+end
+
+---@param handle table
+---@param key any
+---@param revision integer|nil
+---@return holt.Error
+local function unexpected(handle, key, revision)
+  local text = revision and ("does not have revision %d"):format(revision) or "exists"
+  return errors.new("contended", ("node:txn: %s '%s': the entry '%s' %s"):format(handle.kind, handle.name, tostring(key), text))
+end
+
+---Without writes no entry of the log checks the expectations, so this reads them.
+---@param t holt.TxnRun
+---@param draft holt.Draft
+---@return holt.Error|nil
+function M.unmet_expectation(t, draft)
+  for number = 1, t.has_expectations and math.maxinteger or 0 do
+    local type, handle, revision, key = draft:condition(number)
+    if not type then
+      return nil
+    elseif key ~= nil then
+      local expected = type == IF.revision and revision or nil
+      local found, err = core.object_item(entries.box_for(handle, key), key)
+      if not found and err then
+        return err
+      elseif found ~= expected then
+        return unexpected(handle, key, expected)
+      end
+    end
+  end
+end
+
+---@param t holt.TxnRun
+---@param job holt.Job
+---@return holt.Error|nil
+local function lose_lease(t, job)
+  local _, lost = jobs.finished(job, false)
+  if lists.find(t.ended or NONE, job) then
+    jobs.abandon(job)
+  end
+  return lost
+end
+
+---The outcome if the condition with this number does not hold.
+---@param t holt.TxnRun
+---@param draft holt.Draft
+---@param number integer
+---@return holt.TxnOutcome
+---@return holt.Error? err
+local function refused(t, draft, number)
+  local type, handle, revision, note = draft:condition(number)
+  if type == IF.leased then
+    return "failed", lose_lease(t, note)
+  elseif type == IF.fits then
+    return "failed", counters.too_large(handle)
+  elseif type == IF.fence then
+    return "failed", errors.new("fenced", "node:txn: " .. object.FENCED:format(revision))
+  elseif note ~= nil then
+    return "failed", unexpected(handle, note, type == IF.revision and revision or nil)
+  end
+  return "again"
+end
+
+---The outcome for the results of `draft:submit`, which may also come late, from `err:outcome`.
+---@param t holt.TxnRun
+---@param draft holt.Draft
+---@param ok boolean|nil
+---@param detail any
+---@param answer? string
+---@return holt.TxnOutcome
+---@return holt.Error? err
+local function conclude(t, draft, ok, detail, answer)
+  if ok then
+    t.revision = detail
+    if answer then
+      draft:settle(answer)
+    end
+    local ended = t.ended
+    if ended then
+      local finished, is_nacked = jobs.finished, t.is_nacked or NONE
+      for i = 1, #ended do
+        finished(ended[i], true, is_nacked[ended[i]])
+      end
+    end
+    return "committed"
+  elseif ok == false then
+    return refused(t, draft, detail)
+  elseif not detail.outcome then
+    return "failed", detail
+  end
+  object.later(detail, function(is_done, late_detail, late_answer)
+    local outcome, err = conclude(t, draft, is_done, late_detail, late_answer)
+    if outcome == "committed" then
+      return true, table.unpack(t.results, 1, t.results.n)
+    elseif outcome == "again" then
+      return false, late_detail
+    end
+    return M.fail(t, err)
+  end)
+  return "unknown", detail
+end
+
+---Send the draft as one entry, if it needs one.
+---@param t holt.TxnRun
+---@param draft holt.Draft
+---@param state string How the body has ended: "writes", "checks", "reads" or "aborted".
+---@param body function
+---@param fence? integer
+---@return holt.TxnOutcome
+---@return any err
+function M.run(t, draft, state, body, fence)
+  if state == "aborted" then
+    return "failed", t.abortion
+  elseif state == "reads" then
+    return "committed"
+  elseif state == "writes" and t.results.n > 1 then
+    warnings.check_commit(body, t.results)
+  end
+  if t.counters then
+    counters.require_room(t, draft)
+  end
+  if fence then
+    draft:fence(nil, fence)
+  end
+  while true do
+    local ok, detail, answer = draft:submit(t.node, M.time_left(t.series))
+    if ok == nil then
+      detail = object.final_error(t.node, t.series.deadline, detail, draft:version() >= 4)
+    end
+    if ok or detail then
+      return conclude(t, draft, ok, detail, answer)
+    end
+  end
+end
+
+return M

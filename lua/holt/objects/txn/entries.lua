@@ -1,0 +1,176 @@
+--- Single entries of maps and records in a transaction. lua/holt/types/cluster.lua describes the methods.
+-- @module holt.objects.txn.entries
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local counters = require("holt.objects.txn.counters")
+local jobs = require("holt.jobs.job")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local objects = require("holt.objects.txn.objects")
+local options = require("holt.util.options")
+
+local Txn = {}
+local M = { methods = Txn }
+
+local IF, KEYED, enter, is_counter = object.IF, objects.KEYED, objects.enter, counters.is_counter
+local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
+local COPY_SIZE = 256 -- entries, doubled with each run that was overtaken
+
+---Each field of a record may have its own codec.
+---@param handle table
+---@param key any
+---@return holt.Box
+local function box_for(handle, key)
+  local views = handle.views
+  return views and views[key] or handle[1]
+end
+M.box_for = box_for
+
+---@param t holt.TxnRun
+---@param handle any
+---@param method string
+---@param key any
+---@return holt.Draft draft
+---@return integer place
+---@return holt.Box box
+local function enter_key(t, handle, method, key)
+  local draft, place, first = enter(t, handle, method, KEYED)
+  if key == nil or key ~= key then
+    objects.misuse(method, "the key is %s", key == nil and "nil" or "not a number (NaN)")
+  end
+  return draft, place, box_for(first, key)
+end
+
+---A client whose reads are overtaken again and again, since it reads other keys in each run, takes them from a copy of the object:
+---the larger the object, the later.
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@return table<string, { revision: integer, bytes: string }>|false
+local function copy_of(t, place, handle)
+  t.copies = t.copies or {}
+  if t.copies[place] == nil then
+    local copy = must(core.object_size(handle[1])) <= COPY_SIZE * 2 ^ t.series.overtaken and {}
+    if copy then
+      local next_entry, _, _, view = must(core.object_pairs(object.view(handle, codecs.raw, codecs.raw), true))
+      local _ <close> = view
+      for key, bytes, revision in next_entry do
+        copy[key] = { revision = revision, bytes = bytes }
+      end
+    end
+    t.copies[place] = copy
+  end
+  return t.copies[place]
+end
+
+---What is under a key, the draft's own writes included.
+---@param t holt.TxnRun
+---@param handle any
+---@param method string
+---@param key any
+---@return any value
+---@return integer|nil revision Of a stored value.
+---@return integer place
+---@return string key_bytes
+local function read(t, handle, method, key)
+  local draft, place, box = enter_key(t, handle, method, key)
+  local bytes, is_written, value = draft:find(place, box, key)
+  if is_written then
+    return value, nil, place, bytes
+  end
+  local revision
+  local copy = (t.series.overtaken or 0) >= 2 and copy_of(t, place, handle)
+  if not copy then
+    revision, value = core.object_item(box, key)
+  elseif copy[bytes] then
+    revision, value = copy[bytes].revision, object.decoded(box, copy[bytes].bytes)
+  end
+  if not revision and value then
+    error(value, 0)
+  end
+  draft:read(place, bytes, revision)
+  return value, revision, place, bytes
+end
+
+---@param handle table
+---@param call string For messages.
+---@param opts any
+---@return integer|nil
+local function ttl_ms(handle, call, opts)
+  local ttl = opts ~= nil and options.tolerate(call, opts, SET_RULES[handle.kind]).ttl or handle.ttl
+  if ttl and ttl > 0 then
+    return jobs.ms(ttl)
+  end
+end
+
+---@param t holt.TxnRun
+function Txn.get(t, handle, key)
+  if is_counter(handle) then
+    options.surplus("t:get", key)
+    return counters.get(t, handle)
+  end
+  return (read(t, handle, "get", key))
+end
+
+---@param t holt.TxnRun
+function Txn.entry(t, handle, key)
+  local value, revision = read(t, handle, "entry", key)
+  return value ~= nil and { key = key, value = value, revision = revision } or nil
+end
+
+---@param t holt.TxnRun
+function Txn.expect(t, handle, key, revision)
+  local draft, place, box = enter_key(t, handle, "expect", key)
+  local bytes = must(core.object_encode(box, key, true))
+  if revision ~= false and (math.type(revision) ~= "integer" or revision < 0) then
+    objects.misuse("expect", "expected a revision, or false for no entry, got %s", tostring(revision))
+  end
+  draft:require(place, revision and IF.revision or IF.absent, bytes, revision or 0, key)
+  t.has_expectations = true
+end
+
+---@param t holt.TxnRun
+function Txn.set(t, handle, key, value, opts)
+  if is_counter(handle) then
+    counters.set(t, handle, key)
+    options.surplus("t:set", value or opts)
+    return
+  end
+  local draft, place, box = enter_key(t, handle, "set", key)
+  if value == nil then
+    objects.refuse_nil("set")
+  end
+  draft:set(place, box, key, value, ttl_ms(handle, "t:set", opts))
+end
+
+---@param t holt.TxnRun
+function Txn.insert(t, handle, key, value, opts)
+  local draft, place, box = enter_key(t, handle, "insert", key)
+  if value == nil then
+    objects.refuse_nil("insert")
+  end
+  local ttl, found = ttl_ms(handle, "t:insert", opts), read(t, handle, "insert", key)
+  if found ~= nil then
+    return false, found
+  end
+  draft:set(place, box, key, value, ttl)
+  return true
+end
+
+---@param t holt.TxnRun
+function Txn.remove(t, handle, key)
+  local found, _, place, bytes = read(t, handle, "remove", key)
+  if found == nil then
+    return false
+  end
+  t.draft:remove(place, bytes)
+  return true, found
+end
+
+---@param t holt.TxnRun
+function Txn.discard(t, handle, key)
+  local draft, place, box = enter_key(t, handle, "discard", key)
+  draft:remove(place, must(core.object_encode(box, key, true)))
+end
+
+return M

@@ -1,0 +1,212 @@
+--- Transactions: `node:txn(function(t) … end)` over several objects. The body reads one applied state and writes into a
+-- draft, which is in C. What it read becomes the conditions of one command, and what it wrote the operations. When a condition does not
+-- hold any more, the body runs again, until the deadline. This file has that loop; methods.lua has `t`, and commit.lua sends the draft.
+--
+-- The body runs behind a barrier, so a transaction that only reads needs no entry. An optimistic one leaves the barrier out, since the
+-- conditions of its entry find a stale read; if it makes no entry, it runs again behind a barrier.
+-- @module holt.objects.txn
+local Txn = require("holt.objects.txn.methods")
+local arguments = require("holt.util.arguments")
+local commit = require("holt.objects.txn.commit")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local jobs = require("holt.jobs.job")
+local options = require("holt.util.options")
+local warnings = require("holt.objects.txn.warnings")
+
+local M = {}
+
+local pack, pcall, select, setmetatable, type, unpack = table.pack, pcall, select, setmetatable, type, table.unpack
+
+local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, optimistic = { "boolean" } }
+local UNSUPPORTED = { wrong_version = true, invalid = true } -- A client hears the latter.
+local NO_OPTIONS, NO_RESULTS = {}, { n = 0 }
+local POOL_MAX = 128
+
+---What all runs of one body share.
+---@class holt.TxnSeries : holt.Series
+---@field deadline number
+---@field version? integer The highest cluster version that the members may support, once they have refused one.
+---@field awaited? table<table, true> The handles whose option `initial` it has waited for.
+---@field overtaken? integer Number of runs in a row in which a client's reads did not see one state. Nil in the first run.
+
+--- Drafts -------------------------------------------------------------------------------------------------------------
+
+local pool = {} ---@type holt.Draft[] Empty drafts. A draft whose body raises is left to the collector.
+
+---@return holt.Draft
+local function take_draft()
+  local draft = pool[#pool]
+  if not draft then
+    return core.draft_new()
+  end
+  pool[#pool] = nil
+  return draft
+end
+
+---@param draft holt.Draft
+local function release(draft)
+  if draft:reset() and #pool < POOL_MAX then
+    pool[#pool + 1] = draft
+  end
+end
+
+--- One run ------------------------------------------------------------------------------------------------------------
+
+---@param has_returned boolean
+---@return table|nil results
+---@return any raised
+local function packed(has_returned, ...)
+  if not has_returned then
+    return nil, ...
+  end
+  return select("#", ...) == 0 and NO_RESULTS or pack(...)
+end
+
+---@param t holt.TxnRun
+---@param draft holt.Draft
+---@param body function
+---@param is_optimistic? boolean
+---@return "writes"|"checks"|"reads"|"aborted"|"unready"|"unconfirmed" state With "unconfirmed" it must run again behind a barrier.
+local function run_body(t, draft, body, is_optimistic)
+  local _ <close> = t
+  local results, raised = packed(pcall(body, t))
+  local effect = draft:effect()
+  t.results = results
+  if t.unready then
+    return "unready"
+  elseif results and effect and not t.abortion then
+    return effect
+  end
+  local is_canceled = errors.is(raised) and raised.code == "canceled"
+  if is_optimistic and not is_canceled then
+    return "unconfirmed"
+  elseif not results and not t.abortion then
+    error(raised, 0)
+  end
+  t.abortion = t.abortion or commit.unmet_expectation(t, draft)
+  return t.abortion and "aborted" or "reads"
+end
+
+warnings.watch_sends(run_body)
+
+---@param series holt.TxnSeries
+---@param t holt.TxnRun
+---@return true|nil ok
+---@return holt.Error? err
+local function await_initial(series, t)
+  series.awaited = series.awaited or {}
+  series.awaited[t.unready] = true
+  return t.unready:ready(commit.time_left(series))
+end
+
+---Whether a client's read has failed because of other writers. A time-out counts as that after the first run.
+---@param series holt.TxnSeries
+---@param err any
+---@return boolean
+local function is_overtaken(series, err)
+  return err.code == "contended" or (err.code == "timeout" and series.overtaken ~= nil)
+end
+
+---Prepare the next run for older members, if they have refused something that the body can do without.
+---@param t holt.TxnRun
+---@param err any
+---@return boolean may_run_again
+local function lower_version(t, err)
+  if t.abortion or not t.wanted or not UNSUPPORTED[err.code] then
+    return false
+  end
+  t.series.version = t.wanted - 1
+  return true
+end
+
+--- All runs -----------------------------------------------------------------------------------------------------------
+
+---A body that is cut short cannot name the job that it would acknowledge, so the job of its worker gets the error.
+---@param job any
+---@param t holt.TxnRun|nil
+---@param err any
+---@return nil
+---@return any err
+local function cut_short(job, t, err)
+  if job then
+    job.barrier_error = err
+  end
+  return commit.fail(t, err)
+end
+
+---@param series holt.TxnSeries
+---@param body function
+---@param opts { fence?: integer, optimistic?: boolean }
+---@param job any The job of the worker that calls, or nil.
+---@return table|nil results
+---@return any err
+local function run_series(series, body, opts, job)
+  local node = series.node
+  local is_optimistic = opts.optimistic and core.cluster_has_state(node)
+  local state, t = not is_optimistic and "unconfirmed" or nil, nil ---@type string|nil, any
+  repeat
+    local ok, err = true, nil ---@type boolean|nil, any
+    if state == "unconfirmed" then
+      is_optimistic = false
+      ok, err = core.cluster_wait(node, "barrier", commit.time_left(series))
+    elseif state == "unready" then
+      ok, err = await_initial(series, t)
+    end
+    if not ok then
+      return cut_short(job, t, err)
+    elseif not node:is_open() then
+      return errors.fail("closed", "node:txn: the node is closed")
+    end
+    local draft = take_draft()
+    t = setmetatable({ node = node, series = series, draft = draft, results = nil, revision = nil }, Txn)
+    state, err = node.backend.attempt(series, run_body, t, draft, body, is_optimistic)
+    local outcome = "again"
+    if state and state ~= "unready" and state ~= "unconfirmed" then
+      outcome, err = commit.run(t, draft, state, body, opts.fence)
+    end
+    if outcome ~= "unknown" then -- Otherwise `err:outcome` needs the draft.
+      release(draft)
+    end
+    if outcome == "committed" then
+      return t.results
+    elseif not state and not is_overtaken(series, err) then
+      return cut_short(job, t, err)
+    elseif outcome ~= "again" and not lower_version(t, err) then
+      return commit.fail(t, err)
+    end
+    series.overtaken = state and 0 or (series.overtaken or 0) + 1
+  until core.now() >= series.deadline
+  local contended = errors.new("contended", "node:txn: others changed what it had read each time before the deadline")
+  return cut_short(not state and job, t, contended)
+end
+
+---Run `body(t)`: its reads and writes happen atomically, or not at all. Returns true and what the body returned.
+---@param node holt.Node
+---@param body fun(t: holt.Txn): ...
+---@param opts? { timeout?: number, fence?: integer, optimistic?: boolean }
+---@return true|nil ok
+---@return any ...
+function M.run(node, body, opts)
+  if type(body) ~= "function" then
+    arguments.expect("node:txn", body, "function")
+  end
+  opts = opts == nil and NO_OPTIONS or options.check("node:txn", opts, RULES)
+  local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
+  local job = jobs.by_task[core.current() or false] ---@type any
+  if job and job.barrier_error then
+    job.barrier_error = nil
+  end
+  local results, err = run_series({ node = node, deadline = deadline }, body, opts, job)
+  if job then
+    warnings.note_result(job, body, results)
+  end
+  if results == NO_RESULTS then
+    return true
+  elseif results then
+    return true, unpack(results, 1, results.n)
+  end
+  return nil, err
+end
+
+return M

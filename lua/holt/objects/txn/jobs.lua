@@ -1,0 +1,218 @@
+--- Jobs in a transaction: puts, and reports on leases. `peek`, `pop` and `pairs` of the same body do not see their effects.
+-- lua/holt/types/cluster.lua describes the methods.
+-- @module holt.objects.txn.jobs
+local core = require("holt.core")
+local jobs = require("holt.jobs.job")
+local lists = require("holt.util.lists")
+local lookup = require("holt.jobs.lookup")
+local object = require("holt.objects.object")
+local objects = require("holt.objects.txn.objects")
+local options = require("holt.util.options")
+local puts = require("holt.jobs.put")
+
+local Txn = {}
+
+local OP, QUEUE, enter, is_job = object.ops("queue"), objects.QUEUE, objects.enter, jobs.is_job
+local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
+local ACK_RULES = { result = { "any" } }
+local PUT_AT_VERSION, RESULT_VERSION = 3, 4
+
+--- Jobs that wait -----------------------------------------------------------------------------------------------------
+
+---@param t holt.TxnRun
+---@param op integer
+---@return integer op
+---@return any ...
+local function wanting(t, op, ...)
+  if op == OP.put_at then
+    objects.want(t, PUT_AT_VERSION)
+  end
+  return op, ...
+end
+
+---@param t holt.TxnRun
+function Txn.put(t, handle, item, opts)
+  local draft, place = enter(t, handle, "put", QUEUE)
+  if item == nil then
+    objects.refuse_nil("put")
+  elseif opts == nil then
+    return draft:put(place, handle[1], item, OP.put)
+  end
+  local replies = puts.check(handle, "t:put", opts)
+  if opts.timeout or opts.fence then
+    options.warn("t:put: the options 'timeout' and 'fence' are ignored here; give them to node:txn")
+  end
+  if replies then
+    enter(t, replies, "put", QUEUE)
+  end
+  local has_old_members = opts.at and objects.version(t) < PUT_AT_VERSION
+  local receipt = draft:put(place, handle[1], item, wanting(t, puts.operation(handle, opts, has_old_members)))
+  if replies then
+    draft:operate(place, OP.reply_to, nil, nil, replies.name)
+  end
+  return receipt
+end
+
+---Enter the queue `name`, which has dead letters of the handle's queue.
+---@param t holt.TxnRun
+---@param handle table
+---@param name string
+---@param method string
+---@return holt.Draft draft
+---@return integer place
+---@return table handle
+local function enter_letters(t, handle, name, method)
+  return enter(t, { object.beside(handle, name), kind = "queue", name = name, node = t.node }, method, QUEUE)
+end
+
+---@param draft holt.Draft
+---@param place integer
+---@param op integer
+---@param id string|integer
+---@return table receipt It has `is_done` after the commit.
+local function steer(draft, place, op, id)
+  local receipt = {}
+  draft:operate(place, op, function(is_done) receipt.is_done = is_done end, nil, lookup.address(id))
+  return receipt
+end
+
+---@param t holt.TxnRun
+function Txn.promote(t, handle, id)
+  local draft, place = enter(t, handle, "promote", QUEUE)
+  lookup.check_id("t:promote", id)
+  return steer(draft, place, OP.promote, id)
+end
+
+---@param t holt.TxnRun
+function Txn.cancel(t, handle, id)
+  local draft, place = enter(t, handle, "cancel", QUEUE)
+  lookup.check_id("t:cancel", id)
+  local letter, holder = lookup.locate(t.node, handle.name, id) ---@type any, any
+  if not (letter and holder) then
+    return steer(draft, place, OP.cancel, id)
+  end
+  local _, letters_place, letters = enter_letters(t, handle, holder, "cancel")
+  objects.read_all(t, letters_place, letters)
+  local receipt = steer(draft, letters_place, OP.cancel, letter.number)
+  draft:operate(place, OP.remember, nil, nil, 0, 0, lookup.given_id(letter) or "")
+  return receipt
+end
+
+--- Leased jobs --------------------------------------------------------------------------------------------------------
+
+---Require that the lease of a job holds.
+---@param t holt.TxnRun
+---@param method string
+---@param job any
+---@param op? integer An operation that takes nothing but the lease.
+---@return holt.Draft draft
+---@return integer place
+local function require_lease(t, method, job, op)
+  if not is_job(job) then
+    objects.misuse(method, "expected a job of queue:reserve or queue:work, got %s", type(job))
+  end
+  local draft, place = enter(t, job.queue, method, QUEUE)
+  draft:lease(place, job, job.number, job.fence, op)
+  return draft, place
+end
+
+---The commit ends the lease of this job.
+---@param t holt.TxnRun
+---@param job any
+local function note_end(t, job)
+  local ended = t.ended
+  if ended then
+    ended[#ended + 1] = job
+  else
+    t.ended = { job }
+  end
+end
+
+---End a lease with an operation that is no acknowledgement.
+---@param t holt.TxnRun
+---@param place integer
+---@param job any
+---@param name string
+---@param numbers integer[]
+---@param texts string[]
+local function release(t, place, job, name, numbers, texts)
+  t.draft:operate(place, OP[name], nil, nil, table.unpack(lists.joined(numbers, texts)))
+  note_end(t, job)
+  t.is_nacked = t.is_nacked or {}
+  t.is_nacked[job] = true
+end
+
+---@param t holt.TxnRun
+function Txn.ack(t, job, opts)
+  if opts == nil then
+    require_lease(t, "ack", job, OP.ack)
+    return note_end(t, job)
+  end
+  local draft, place = require_lease(t, "ack", job)
+  local result = options.check("t:ack", opts, ACK_RULES).result
+  if objects.version(t) < RESULT_VERSION then
+    result = nil
+  end
+  local name, value, args = jobs.ack_op(job, result)
+  if name == "finish" then
+    objects.want(t, RESULT_VERSION)
+  end
+  draft:operate(place, OP[name], nil, value or nil, table.unpack(args))
+  note_end(t, job)
+end
+
+---@param t holt.TxnRun
+function Txn.nack(t, job, opts)
+  opts = options.check("t:nack", opts, NACK_RULES)
+  local _, place = require_lease(t, "nack", job)
+  release(t, place, job, "nack", jobs.nack_args(job, opts))
+end
+
+---@param t holt.TxnRun
+function Txn.snooze(t, job, time)
+  local _, place = require_lease(t, "snooze", job)
+  local name, numbers, texts = jobs.snooze_op(job, "t:snooze", time, objects.version(t))
+  objects.want(t, jobs.SNOOZE_VERSIONS[name] or 0)
+  release(t, place, job, name, numbers, texts)
+end
+
+---@param t holt.TxnRun
+function Txn.fail(t, job, why)
+  local _, place = require_lease(t, "fail", job)
+  enter_letters(t, job.queue, jobs.letters_of(job.queue), "fail")
+  release(t, place, job, "fail", jobs.fail_args(job, why))
+end
+
+---@param t holt.TxnRun
+function Txn.extend(t, job, seconds)
+  local is_positive = type(seconds) == "number" and seconds > 0
+  if seconds ~= nil and not is_positive then
+    objects.misuse("extend", "expected a number of seconds above 0, got %s", tostring(seconds))
+  end
+  local draft, place = require_lease(t, "extend", job)
+  seconds = seconds or job.visibility
+  local ends = core.now() + seconds
+  job.ends = math.min(job.ends, ends) -- A shorter time may count though its answer is lost.
+  local function on_result(is_done)
+    if is_done then
+      job.ends = ends
+    end
+  end
+  draft:operate(place, OP.extend, on_result, nil, job.number, job.fence, jobs.ms(seconds))
+end
+
+---@param t holt.TxnRun
+function Txn.progress(t, job)
+  local draft, place = require_lease(t, "progress", job)
+  if job.attempts == 1 and not job.error then
+    return
+  end
+  local function on_result(is_done)
+    if is_done then
+      job.attempts, job.error, job.traceback = 1, nil, nil
+    end
+  end
+  draft:operate(place, OP.progress, on_result, nil, job.number, job.fence)
+end
+
+return { methods = Txn }

@@ -1,0 +1,109 @@
+--- The class of `t`: the methods of the files beside this one, and those that take objects of several kinds.
+-- lua/holt/types/cluster.lua describes them.
+-- @module holt.objects.txn.methods
+local core = require("holt.core")
+local counters = require("holt.objects.txn.counters")
+local entries = require("holt.objects.txn.entries")
+local items = require("holt.objects.txn.items")
+local jobs = require("holt.objects.txn.jobs")
+local object = require("holt.objects.object")
+local objects = require("holt.objects.txn.objects")
+local options = require("holt.util.options")
+local ranges = require("holt.objects.range")
+local scans = require("holt.objects.txn.scans")
+local tables = require("holt.util.tables")
+
+local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
+
+local Txn = tables.merged(entries.methods, items.methods, jobs.methods, { add = counters.add })
+Txn.__index = Txn
+
+---The body has ended.
+---@param t holt.TxnRun
+function Txn.__close(t)
+  t.draft = false
+  if t.queues then
+    items.close_views(t)
+  end
+end
+
+---@param t holt.TxnRun
+function Txn.pairs(t, handle, opts)
+  local _, place, first = objects.enter(t, handle, "pairs", objects.COLLECTION)
+  local given = options.tolerate("t:pairs", opts, RANGE_NAMES)
+  if handle.kind ~= "queue" then
+    return scans.pairs(t, place, first, next(given) and ranges.new(handle, "t:pairs", options.check("t:pairs", given, ranges.RULES)))
+  elseif next(given) and not handle.has_warned_of_range then
+    handle.has_warned_of_range = true
+    core.log("warn", ("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name))
+  end
+  return items.pairs(t, handle)
+end
+
+---@param t holt.TxnRun
+function Txn.size(t, handle)
+  local _, place, first = objects.enter(t, handle, "size", objects.COLLECTION)
+  if handle.kind == "queue" then
+    return items.size(t, handle)
+  end
+  return scans.size(t, place, first)
+end
+
+---@param t holt.TxnRun
+function Txn.clear(t, handle)
+  local draft, place = objects.enter(t, handle, "clear", objects.COLLECTION)
+  draft:operate(place, object.ops(handle.kind).clear)
+  if handle.kind == "queue" then
+    items.forget(t, handle)
+  end
+end
+
+---@param t holt.TxnRun
+function Txn.fence(t, handle, fence)
+  if math.type(fence) ~= "integer" or fence < 1 then
+    objects.misuse("fence", "expected the fence of a lock or a job, got %s", tostring(fence))
+  elseif counters.is_counter(handle) then
+    local counter = counters.enter(t, handle, "fence", 0)
+    t.draft:fence(counter.place, fence)
+  else
+    local draft, place = objects.enter(t, handle, "fence", objects.COLLECTION)
+    draft:fence(place, fence)
+  end
+end
+
+---The functions with which a workflow adds its reads and writes.
+---@param t holt.TxnRun
+---@param method string
+---@param workflow any
+---@return table
+local function internals_of(t, method, workflow)
+  objects.check_open(t, method)
+  if type(workflow) ~= "table" or workflow.kind ~= "workflow" then
+    objects.misuse(method, "expected what node:workflow returns, got %s", type(workflow))
+  end
+  return workflow.internal
+end
+
+---@param t holt.TxnRun
+function Txn.start(t, workflow, id, input, opts)
+  return internals_of(t, "start", workflow).start(workflow, t, id, input, opts)
+end
+
+---@param t holt.TxnRun
+function Txn.signal(t, workflow, id, name, value, opts)
+  return internals_of(t, "signal", workflow).signal(workflow, t, id, name, value, opts)
+end
+
+---@param t holt.TxnRun
+function Txn.abort(t, err)
+  objects.check_open(t, "abort")
+  if not err then
+    objects.misuse("abort", "expected the error that node:txn is to return, such as 'sold out'")
+  end
+  t.abortion = t.abortion or err
+  error(err, 0)
+end
+
+options.count_arguments(Txn, "t")
+
+return Txn

@@ -1,0 +1,158 @@
+--- The objects of a transaction: the checks before one enters the draft, and what all kinds have in common.
+-- @module holt.objects.txn.objects
+local core = require("holt.core")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+
+local M = {}
+
+local OBJECTS_MAX = core.constants.limit.command_objects
+local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "pairs", "size" })
+
+---The `t` of one run of a body. Optional fields are made when they are needed.
+---@class holt.TxnRun
+---@field node holt.Node
+---@field series holt.TxnSeries
+---@field draft any Its holt.Draft; false once the body has ended.
+---@field results any What the body has returned, packed.
+---@field revision? integer
+---@field abortion? any The error of `t:abort`.
+---@field unready? any A handle whose option `initial` must take effect first.
+---@field wanted? integer The highest cluster version that it uses and could do without.
+---@field has_expectations? boolean
+---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.
+---@field ranges? table<string, true> The ranges that have a condition.
+---@field copies? table<integer, table|false> By place, a client's copies of maps.
+---@field counters? table<integer, holt.TxnCounter> By place.
+---@field queues? table<integer, holt.TxnQueue> By place.
+---@field ended? any[] The jobs whose leases the commit ends.
+---@field is_nacked? table<any, true> Those of them that it does not acknowledge.
+
+local names_of = {} ---@type table<integer, table<string, true>>
+
+---@param names string[]
+---@return integer kinds A bit for each kind.
+local function kinds_of(names)
+  local kinds = 0
+  for _, name in ipairs(names) do
+    kinds = kinds | 1 << object.number(name)
+  end
+  names_of[kinds] = lists.set(names)
+  return kinds
+end
+
+M.KEYED, M.QUEUE, M.COUNTER = kinds_of(object.kinds_of("entries")), kinds_of(object.kinds_of("items")), kinds_of({ "counter" })
+M.COLLECTION = kinds_of(lists.joined(object.kinds_of("entries"), object.kinds_of("items")))
+
+---Raise at the script's line.
+---@param method string
+---@param format string
+---@param ... any
+function M.misuse(method, format, ...)
+  error(("t:%s: %s"):format(method, format:format(...)), options.script_level())
+end
+
+---@param method string
+function M.refuse_nil(method)
+  M.misuse(method, "the value is nil; to store an empty value, pass holt.null")
+end
+
+---@param t holt.TxnRun
+---@param method string
+function M.check_open(t, method)
+  if t.draft == false then
+    M.misuse(method, "this transaction is over; its t lives only while the body runs")
+  end
+end
+
+---The option `initial` of a counter or queue takes effect first: the body runs again after that.
+---@param t holt.TxnRun
+---@param handle table
+---@param method string
+function M.check_ready(t, handle, method)
+  local is_awaited = t.series.awaited and t.series.awaited[handle]
+  if handle.initial and handle.is_beginning and not is_awaited then
+    t.unready = handle
+    error(errors.new("again", ("t:%s: %s '%s' is not ready; the body runs again"):format(method, handle.kind, handle.name)), 0)
+  end
+end
+
+---Raise if the transaction cannot use this handle. At a client that may ask the member.
+---@param t holt.TxnRun
+---@param handle any
+---@param method string
+---@param kinds integer
+local function check(t, handle, method, kinds)
+  M.check_open(t, method)
+  local kind = type(handle) == "table" and handle.kind
+  if not names_of[kinds][kind] then
+    M.misuse(method, "expected %s, got %s", object.a(table.concat(lists.keys(names_of[kinds]), " or ")), object.a(kind or type(handle)))
+  elseif handle.node ~= t.node then
+    local text = "%s '%s' is a handle of node '%s', but this transaction belongs to '%s'"
+    M.misuse(method, text, kind, handle.name, handle.node.name, t.node.name)
+  elseif not READING[method] then -- A read finds an object of another kind by itself.
+    t.node.backend.check(handle[1])
+  end
+  if kind == "queue" then
+    M.check_ready(t, handle, method)
+  end
+end
+
+---Make an object a part of the transaction.
+---@param t holt.TxnRun
+---@param handle any
+---@param method string For messages.
+---@param kinds integer Those that the method takes.
+---@return holt.Draft draft
+---@return integer place
+---@return table handle The first one that the body has used for this object. The command names its codecs.
+function M.enter(t, handle, method, kinds)
+  local draft, place, first = t.draft, nil, nil
+  if draft then
+    place, first = draft:enter(handle, kinds, t.node)
+  end
+  if not place then
+    check(t, handle, method, kinds)
+    place, first = draft:enter(handle, kinds, t.node, true)
+  end
+  if not place then
+    M.misuse(method, "a transaction takes at most %d objects; split it into several", OBJECTS_MAX)
+  end
+  return draft, place, first
+end
+
+---Require that nothing of the object changes.
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@return integer size As it is stored.
+function M.read_all(t, place, handle)
+  t.sizes = t.sizes or {}
+  if not t.sizes[place] then
+    local size, revision = must(core.object_size(handle[1]))
+    t.sizes[place] = size
+    t.draft:require(place, object.IF.unchanged, nil, revision)
+  end
+  return t.sizes[place]
+end
+
+---The highest cluster version that this run may use.
+---@param t holt.TxnRun
+---@return number
+function M.version(t)
+  return t.series.version or math.huge
+end
+
+---This run uses a cluster version. If the members refuse it, the body runs again with a lower one.
+---@param t holt.TxnRun
+---@param version integer
+function M.want(t, version)
+  if version > (t.wanted or 0) then
+    t.wanted = version
+  end
+end
+
+return M

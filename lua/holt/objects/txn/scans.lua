@@ -1,0 +1,140 @@
+--- Loops over a map or record in a transaction: the stored entries merged with the draft's writes. A loop over a range requires
+-- that this range stays as it is (runtime/collections/range_read.h); any other loop requires that of the object.
+-- @module holt.objects.txn.scans
+local core = require("holt.core")
+local entries = require("holt.objects.txn.entries")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local objects = require("holt.objects.txn.objects")
+local ranges = require("holt.objects.range")
+
+local M = {}
+
+local RANGE_VERSION = 5
+local NONE = {}
+
+---@param t holt.TxnRun
+---@param place integer
+---@param read string From core.range_read.
+local function require_range(t, place, read)
+  local id = string.char(place) .. read
+  t.ranges = t.ranges or {}
+  if not t.ranges[id] then
+    t.ranges[id] = true
+    t.draft:require(place, object.IF.range, read)
+    objects.want(t, RANGE_VERSION)
+  end
+end
+
+---How many stored entries a loop may need: each written key may hide one.
+---@param limit number|nil
+---@param written table<string, true>
+---@return integer|nil
+local function stored_limit(limit, written)
+  local most = limit and math.tointeger(math.min(limit, math.maxinteger // 2))
+  for _ in pairs(most and written or NONE) do
+    most = most + 1
+  end
+  return most
+end
+
+---Read the stored entries that the draft has not written, and add them to `values`.
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@param range holt.KeyRange|nil
+---@param written table<string, true>
+---@param values table<string, any>
+---@return string[] keys
+local function read_stored(t, place, handle, range, written, values)
+  local is_narrow = range and objects.version(t) >= RANGE_VERSION
+  if not is_narrow then
+    objects.read_all(t, place, handle)
+  end
+  range = range or NONE
+  local box, limit, has_fields = handle.watched, range.limit, handle.views ~= nil
+  local next_entry, _, _, view = must(core.object_pairs(box, "ordered", range.prefix, range.after, stored_limit(limit, written)))
+  local _ <close> = view
+  local keys, visible, count, newest, last = {}, 0, 0, 0, nil
+  while visible ~= limit do
+    local key, value, revision = next_entry()
+    if not key then
+      break
+    elseif not written[key] then
+      if has_fields then
+        value = object.decoded(entries.box_for(handle, key), value)
+      end
+      keys[#keys + 1], values[key] = key, value
+    end
+    if values[key] ~= nil then
+      visible = visible + 1
+    end
+    if revision > newest then
+      newest = revision
+    end
+    count, last = count + 1, key
+  end
+  if is_narrow then
+    require_range(t, place, core.range_read(box, range.prefix, range.after, visible == limit and count or nil, count, newest, last))
+  end
+  return keys
+end
+
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@param range? holt.KeyRange
+---@return string[] keys As bytes, in the order of the range; without one in the order of the bytes.
+---@return table<string, any> values
+local function scan(t, place, handle, range)
+  local is_cleared, written, own = t.draft:writes(place)
+  local values = own or {}
+  local keys = is_cleared and {} or read_stored(t, place, handle, range, written or NONE, values)
+  if not written then
+    return keys, values
+  end
+  for key in pairs(written) do
+    if values[key] ~= nil then
+      keys[#keys + 1] = key
+    end
+  end
+  if range then
+    return ranges.select(handle, range, keys), values
+  end
+  table.sort(keys)
+  return keys, values
+end
+
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@param range? holt.KeyRange
+---@return function
+function M.pairs(t, place, handle, range)
+  local i, keys, values = 0, scan(t, place, handle, range)
+  return function()
+    i = i + 1
+    local bytes = keys[i]
+    if bytes then
+      local ok, key = core.object_decode(handle[1], bytes, true)
+      if not ok then
+        error(key, 0)
+      end
+      return key, values[bytes]
+    end
+  end
+end
+
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@return integer
+function M.size(t, place, handle)
+  local is_cleared, written = t.draft:writes(place)
+  if is_cleared or written then
+    return #scan(t, place, handle)
+  end
+  return objects.read_all(t, place, handle)
+end
+
+return M

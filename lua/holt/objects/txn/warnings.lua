@@ -1,0 +1,67 @@
+--- Warnings about transactions that probably do not do what the script means. Each is logged once for a line.
+-- @module holt.objects.txn.warnings
+local core = require("holt.core")
+local options = require("holt.util.options")
+
+local M = {}
+
+---@param body function
+---@return string
+local function place_of(body)
+  local where = debug.getinfo(body, "S")
+  return ("%s:%d"):format(where.short_src, where.linedefined)
+end
+
+---@param results table
+---@return boolean
+local function is_failure(results)
+  return results[1] == nil and results[2] ~= nil
+end
+
+---The writes of a body that has returned `results` are about to be committed.
+---@param body function
+---@param results table
+function M.check_commit(body, results)
+  if is_failure(results) then
+    local text = "node:txn: the body returned nil and an error, and its writes are committed; call t:abort(err) to write nothing"
+    options.warn(text, place_of(body))
+  end
+end
+
+---Remember whether the last transaction of a worker's function has failed. Those that holt runs for a call do not count.
+---@param job any
+---@param body function
+---@param results table|nil What the body has returned; nil if the transaction has not committed.
+function M.note_result(job, body, results)
+  local has_failed = not results or is_failure(results)
+  if (has_failed or job.failed_txn) and not options.is_own(body) then
+    job.failed_txn = has_failed and body or nil
+  end
+end
+
+---A worker acknowledges a job that has `failed_txn`.
+---@param job any
+function M.acknowledged(job)
+  local text = "node:txn: a job is acknowledged although its transaction returned nil and an error; it is job %s of queue '%s'. "
+    .. "To try it again, call t:abort(err) and return the results of node:txn. If it is done, call job:ack()"
+  options.warn(text:format(job.id, job.queue.name), place_of(job.failed_txn))
+end
+
+---Warn of what is sent while `run_body` is on the stack.
+---@param run_body function
+function M.watch_sends(run_body)
+  core.on_unblockable_send(function(call)
+    for level = 2, math.maxinteger do
+      local frame = debug.getinfo(level, "f")
+      if not frame then
+        return
+      elseif frame.func == run_body then
+        options.warn(call .. ": this is no part of the transaction, so it is sent each time the body runs, also if nothing is committed; "
+          .. "send it after node:txn has returned, or use t:put")
+        return
+      end
+    end
+  end)
+end
+
+return M

@@ -1,0 +1,153 @@
+---@meta
+-- luacheck: ignore 241
+-- The C side of holt, continued: transactions.
+
+---@class holt.core
+local core = {}
+
+---@return holt.Draft
+function core.draft_new() end
+
+---The value of the condition that a range still has the entries which were read.
+---@param box holt.Box
+---@param prefix string|nil
+---@param after string|nil A key as bytes.
+---@param limit integer|nil
+---@param count integer
+---@param revision integer The highest among the entries.
+---@param last string|nil The key of the last one, as bytes.
+---@return string
+function core.range_read(box, prefix, after, limit, count, revision, last) end
+
+---The same for the entries that the range has at this member now.
+---@param box holt.Box
+---@param prefix? string
+---@param after? string
+---@param limit? integer
+---@return string|nil
+---@return holt.Error? err
+function core.range_now(box, prefix, after, limit) end
+
+---Call `f` for each emit and each `note_send` while waits are forbidden.
+---@param f fun(call: string)
+function core.on_unblockable_send(f) end
+
+---A function sends something that no transaction can take back.
+---@param call string Its name, for a warning.
+function core.note_send(call) end
+
+---What one run of a transaction's body has read and will write. A *place* is the number of an object in it.
+---@class holt.Draft
+local Draft = {}
+
+---Empty it.
+---@return boolean is_small It holds little memory, and may be kept for another transaction.
+function Draft:reset() end
+
+---Find an object, or add it. Gives nothing for a wrong handle, for one that C cannot check, and for one too many.
+---@param handle any
+---@param kinds integer A bit for each kind that it may have.
+---@param node holt.Node
+---@param is_checked? boolean The caller has checked the handle.
+---@return integer|nil place
+---@return table handle The one with which the object was added.
+function Draft:enter(handle, kinds, node, is_checked) end
+
+---Add a condition.
+---@param place integer
+---@param type integer
+---@param bytes? string Its key or value.
+---@param revision? integer
+---@param note? any For `condition`.
+function Draft:require(place, type, bytes, revision, note) end
+
+---Require that an entry keeps its revision, or stays absent, unless the key has been read before.
+---@param place integer
+---@param key string
+---@param revision? integer
+function Draft:read(place, key, revision) end
+
+---Require that a lease holds.
+---@param place integer
+---@param job holt.Job The note of the condition.
+---@param number integer
+---@param fence integer
+---@param op? integer An operation to add with this number and fence.
+function Draft:lease(place, job, number, fence, op) end
+
+---@param place integer|nil Nil guards every object that is written.
+---@param fence integer
+function Draft:fence(place, fence) end
+
+---@param number integer From 1.
+---@return integer|nil type
+---@return table handle
+---@return integer revision
+---@return any note
+function Draft:condition(number) end
+
+---Look a key up among the writes. This, `set` and `put` raise the error of a codec.
+---@param place integer
+---@param box holt.Box
+---@param key any
+---@return string key_bytes
+---@return boolean is_written
+---@return any value Nil if it was removed.
+function Draft:find(place, box, key) end
+
+---@param place integer
+---@return boolean is_cleared
+---@return table<string, true>|nil keys Those that were set or removed, as bytes.
+---@return table<string, any>|nil values
+function Draft:writes(place) end
+
+---@param place integer
+---@param box holt.Box
+---@param key any
+---@param value any
+---@param ttl_ms? integer
+function Draft:set(place, box, key, value, ttl_ms) end
+
+---@param place integer
+---@param key string
+function Draft:remove(place, key) end
+
+---Add an operation without a key.
+---@param place integer
+---@param op integer
+---@param on_result? fun(is_done: boolean) For `settle`.
+---@param value? string
+---@param ... any Its numbers, then its texts. Missing ones are 0 and empty.
+---@return integer id
+function Draft:operate(place, op, on_result, value, ...) end
+
+---Replace the first number of an operation.
+---@param id integer
+---@param number integer
+function Draft:amend(id, number) end
+
+---@param place integer
+---@param box holt.Box
+---@param item any
+---@param op integer
+---@param ... any As for `operate`.
+---@return table receipt Filled by `settle`.
+function Draft:put(place, box, item, op, ...) end
+
+---Why it needs an entry of the log: it has operations, or it checks leases.
+---@return "writes"|"checks"|nil
+function Draft:effect() end
+
+---@return integer version The first cluster version that supports it.
+function Draft:version() end
+
+---@param node holt.Node
+---@param timeout number
+---@return boolean|nil ok False: a condition does not hold.
+---@return any detail The revision, the number of that condition, or the error.
+---@return string? answer For `settle`, if that has anything to do.
+function Draft:submit(node, timeout) end
+
+---Fill the receipts, and call the functions of `operate`.
+---@param answer string
+function Draft:settle(answer) end

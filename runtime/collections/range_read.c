@@ -1,0 +1,71 @@
+/* range_read.c - the value of HOLT_IF_RANGE: flags u8; limit, count and revision, u64 each; prefix, after and
+ * the last key, u32 + bytes each. */
+#include "collections/range_read.h"
+
+enum { IS_MSGPACK = 1, HAS_PREFIX = 2, HAS_AFTER = 4, ALL_FLAGS = 7 };
+
+struct holt_range_summary holt_range_summarize(const struct holt_tree *tree,
+                                               const struct holt_range_query *query) {
+  struct holt_range_summary summary = {0};
+  struct holt_key_range *range =
+      holt_key_range_new(tree, &query->filter, query->has_after ? &query->after : NULL, false);
+  for (; summary.count < query->limit; summary.count++) {
+    const struct holt_item *item = holt_key_range_next(range);
+    if (item == NULL) break;
+    if (item->revision > summary.revision) summary.revision = item->revision;
+    summary.last_key = holt_item_key(item);
+  }
+  holt_key_range_free(range);
+  return summary;
+}
+
+static void write_text(struct holt_writer *out, struct holt_buf text) {
+  holt_write_u32(out, (uint32_t)text.len);
+  holt_write_bytes(out, text.data, text.len);
+}
+
+static struct holt_buf read_text(struct holt_reader *in) {
+  return holt_read_bytes(in, holt_read_u32(in));
+}
+
+void holt_range_read_write(struct holt_writer *out, const struct holt_range_query *query,
+                           const struct holt_range_summary *summary) {
+  uint8_t flags = 0;
+  if (query->filter.form == HOLT_KEYS_MSGPACK) flags |= IS_MSGPACK;
+  if (query->filter.has_prefix) flags |= HAS_PREFIX;
+  if (query->has_after) flags |= HAS_AFTER;
+  holt_write_u8(out, flags);
+  holt_write_u64(out, query->limit);
+  holt_write_u64(out, summary->count);
+  holt_write_u64(out, summary->revision);
+  write_text(out, query->filter.prefix);
+  write_text(out, query->after);
+  write_text(out, summary->last_key);
+}
+
+static bool parse(struct holt_buf value, struct holt_range_query *query, struct holt_range_summary *summary) {
+  struct holt_reader in = holt_reader(value);
+  uint8_t flags = holt_read_u8(&in);
+  query->filter.form = flags & IS_MSGPACK ? HOLT_KEYS_MSGPACK : HOLT_KEYS_RAW;
+  query->filter.has_prefix = flags & HAS_PREFIX;
+  query->has_after = flags & HAS_AFTER;
+  query->limit = holt_read_u64(&in);
+  summary->count = holt_read_u64(&in);
+  summary->revision = holt_read_u64(&in);
+  query->filter.prefix = read_text(&in);
+  query->after = read_text(&in);
+  summary->last_key = read_text(&in);
+  if (!query->filter.has_prefix) query->filter.prefix.len = 0;
+  return !in.failed && holt_reader_left(&in) == 0 && flags <= ALL_FLAGS;
+}
+
+bool holt_range_read_holds(const struct holt_tree *tree, struct holt_buf value) {
+  struct holt_range_query query;
+  struct holt_range_summary read;
+  if (!parse(value, &query, &read)) return false;
+  if (read.count < query.limit) query.limit = read.count + 1;
+  struct holt_range_summary now = holt_range_summarize(tree, &query);
+  if (now.count != read.count || now.revision != read.revision) return false;
+  if (now.last_key.len != read.last_key.len) return false;
+  return now.last_key.len == 0 || memcmp(now.last_key.data, read.last_key.data, now.last_key.len) == 0;
+}
