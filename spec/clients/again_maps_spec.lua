@@ -5,4 +5,6 @@ again(_ENV, "maps", { ["whose cluster is away in the middle"] = "it pauses membe
 again(_ENV, "names")
 again(_ENV, "revisions")
 again(_ENV, "transactions")
+again(_ENV, "txn_ranges")
+again(_ENV, "txn_bodies")
 again(_ENV, "arguments", { ["of Node tells"] = "the helper of clients replaces node:remote_map" })

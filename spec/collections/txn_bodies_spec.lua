@@ -1,0 +1,93 @@
+-- Bodies of transactions that do something doubtful: they send, fail without an abort, or use codecs that raise.
+local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
+local nodes = require("holt.test")
+
+describe("the body of a transaction", function()
+  local log, node, map, warnings = core.log, nil, nil, nil
+  local script_name = cluster.is_through_clients and "client" or "member" -- A line is warned of once in a process.
+  cluster.guard(before_each, after_each)
+  before_each(function()
+    node, warnings = cluster.start(1)[1], {}
+    map = node:map("m")
+    function core.log(_, text)
+      warnings[#warnings + 1] = text:match("^" .. script_name .. "%.lua:(%d+: %S+):")
+    end
+  end)
+  after_each(function()
+    core.log = log
+  end)
+
+  local function run(script, ...)
+    return assert(load(script, "@" .. script_name .. ".lua"))(node, ...)
+  end
+
+  it("gets one warning for each line that sends", function()
+    run([[local node, core = ...
+      local emitter = node:emitter("e")
+      for _ = 1, 3 do
+        assert(node:txn(function(t)
+          t:get(node:map("m"), "k")
+          node:emit("a")
+          node:emit("b")
+          emitter:notify("c")
+          emitter:publish("d")
+        end))
+        node:emit("after")
+        core.unblockable(node.emit, node, "outside")
+      end]], core)
+    assert.same({ "6: node:emit", "7: node:emit", "8: emitter:notify", "9: emitter:publish" }, warnings)
+  end)
+
+  it("gets a warning if it fails and its worker acknowledges the job", function()
+    local queue = node:queue("q")
+    assert(queue:push(1, 1, 2, 3, 4, 5))
+    local workers = run([[local node, queue = ...
+      local ways = {
+        function() return node:txn(function() return nil, "no" end) end,
+        function() node:txn(function(t) t:abort("no") end) end,
+        function(job) node:txn(function(t) t:abort("no") end) job:ack() end,
+        function() node:txn(function(t) t:abort("no") end) return node:txn(function() end) end,
+        function() return node:txn(function(t) t:set(node:map("m"), "is_done", true) end) end,
+      }
+      return queue:work({ workers = 1 }, function(way, job) return ways[way](job) end)]], queue)
+    nodes.wait_until(function() return map:get("is_done") end)
+    workers:close()
+    assert.same({ "3: node:txn", "4: node:txn" }, warnings)
+  end)
+
+  it("may use a codec that raises, or that writes to the same transaction", function()
+    local current
+    local function encode(value)
+      assert(value ~= "bad")
+      for i = 1, 100 do
+        current:set(map, i, value:rep(100))
+      end
+      collectgarbage()
+      return value
+    end
+    local coded = node:map("coded", { codec = { id = 200, encode = encode, decode = tostring } })
+    assert(node:txn(function(t)
+      current = t
+      assert.is_false((pcall(t.set, t, coded, "a", "bad")))
+      t:set(coded, "b", "good")
+    end))
+    assert.same({ 1, "good", 100 }, { coded:size(), coded:get("b"), (map:size()) })
+  end)
+
+  it("leaves nothing to the next one, and cannot write into it", function()
+    local earlier
+    node:txn(function(t)
+      earlier = t
+      t:expect(map, "a", 1)
+      t:set(map, "a", 1)
+      t:abort("no")
+    end)
+    assert(node:txn(function(t)
+      t:discard(map, "a")
+      assert.is_nil(t:get(map, "a"))
+      assert.is_false((pcall(earlier.set, earlier, map, "b", 1)))
+    end))
+    assert.equal(0, map:size())
+  end)
+end)
