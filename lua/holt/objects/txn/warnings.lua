@@ -51,14 +51,17 @@ end
 ---@param run_body function
 function M.watch_sends(run_body)
   core.on_unblockable_send(function(call)
+    local place
     for level = 2, math.maxinteger do
-      local frame = debug.getinfo(level, "f")
+      local frame = debug.getinfo(level, "fSl")
       if not frame then
         return
       elseif frame.func == run_body then
         options.warn(call .. ": this is no part of the transaction, so it is sent each time the body runs, also if nothing is committed; "
-          .. "send it after node:txn has returned, or use t:put")
+          .. "send it after node:txn has returned, or use t:put", place)
         return
+      elseif not place and frame.what ~= "C" and not options.is_own(frame.func) then
+        place = ("%s:%d"):format(frame.short_src, frame.currentline)
       end
     end
   end)
