@@ -290,6 +290,6 @@ static bool is_exact(lua_State *L, int at, int depth) {
 bool holt_json_is_exact(lua_State *L) {
   int top = lua_gettop(L);
   bool result = is_exact(L, top, 1);
-  lua_settop(L, top);
+  if (!result) lua_settop(L, top);
   return result;
 }

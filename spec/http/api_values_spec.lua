@@ -67,7 +67,7 @@ describe("the values of the API:", function()
       values[i] = random_value(2)
     end
     for _, value in ipairs(values) do
-      assert.same({ value = jsonable.value(value), value_exact = jsonable.exact(value) }, schema.render({ value = value, more = 1 }, answer))
+      assert.same({ value = jsonable.value(value), value_exact = jsonable.exact(value) }, schema.render({ value = value, x = 1 }, answer))
     end
   end)
 

@@ -279,6 +279,17 @@ for language, driver in pairs(DRIVERS) do
 end
 
 describe("the library for Node", function()
+  it("refuses a value that JSON would change, wherever it lies", function()
+    local program = test.program { "node", "--input-type=module", "--eval", ([=[
+      import { connect } from "./examples/languages/node/holt.mjs";
+      const queue = connect("http://127.0.0.1:%d", { timeout: 0 }).queue("mail");
+      for (const body of [{ a: [1, NaN] }, [{ b: new Set() }], { toJSON: () => Infinity }, new (class { c = new Map(); })()]) {
+        await queue.put(body).catch((error) => console.log(error.code));
+      }]=]):format(test.free_port()) }
+    assert.equal(0, (program:wait()))
+    assert.equal("invalid\ninvalid\ninvalid\ninvalid", program:output())
+  end)
+
   it("refuses wrong options before it asks a member", function()
     local program = test.program { "node", "--input-type=module", "--eval", ([[
       import { connect } from "./examples/languages/node/holt.mjs";

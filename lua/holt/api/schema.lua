@@ -370,31 +370,40 @@ end
 
 local prepare_render ---@type fun(schema: holt.api.Schema): fun(value: any): any
 
+---@param schema holt.api.Schema
+---@return boolean
+local function is_leaf(schema)
+  return not schema.properties and not schema.items
+end
+
 ---@param properties table<string, holt.api.Schema>
 ---@return fun(value: any): any
 local function object_render(properties)
-  local names, twins, renders = {}, {}, {}
+  local names, leaves, branches, twins, renders = {}, {}, {}, {}, {}
   for name, field in pairs(properties) do
-    names[#names + 1] = name
     twins[name] = properties[name .. "_exact"] and name .. "_exact"
     renders[name] = prepare_render(field)
+    table.insert(names, name)
+    if twins[name] or is_leaf(field) then
+      table.insert(leaves, name)
+    else
+      table.insert(branches, name)
+    end
   end
   return function(value)
     if type(value) ~= "table" then
       return value
     end
-    local shown = {}
-    for i = 1, #names do
-      local name = names[i]
+    local shown, has_all_leaves = core.json_pick(value, leaves)
+    local rest = has_all_leaves and branches or names
+    for i = 1, #rest do
+      local name = rest[i]
       local item = value[name]
-      if item ~= nil then
-        if not twins[name] then
-          shown[name] = renders[name](item)
-        elseif is_exact(item) then
-          shown[name] = item
-        else
-          shown[name], shown[twins[name]] = jsonable.value(item), jsonable.exact(item)
-        end
+      local is_missing = item ~= nil and shown[name] == nil
+      if is_missing and twins[name] then
+        shown[name], shown[twins[name]] = jsonable.value(item), jsonable.exact(item)
+      elseif is_missing then
+        shown[name] = renders[name](item)
       end
     end
     return shown
@@ -410,6 +419,9 @@ local function array_render(items)
       return value
     end
     local shown = json.array({})
+    if is_leaf(items) and is_exact(value) then
+      return table.move(value, 1, #value, 1, shown)
+    end
     for i, item in ipairs(value) do
       shown[i] = render_item(item)
     end

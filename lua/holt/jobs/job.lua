@@ -498,7 +498,7 @@ function M.attach(queue, lease)
     return nil, fence
   end
   return setmetatable({ queue = queue, number = number, fence = fence, id = tostring(number), attempts = 0,
-    visibility = queue.policy.visibility, ends = 0, is_kept = true }, Job)
+    visibility = queue.policy.visibility, ends = 0, is_kept = true, is_over = false }, Job)
 end
 
 M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds

@@ -286,6 +286,12 @@ function core.json_call(f, ...) end
 ---@return boolean
 function core.json_is_exact(value) end
 
+---@param value table
+---@param names string[]
+---@return table copy It has those of the named fields for which `json_is_exact` holds.
+---@return boolean are_all_exact
+function core.json_pick(value, names) end
+
 ---Whether a value is a string in UTF-8 without a zero byte.
 ---@param value any
 ---@return boolean

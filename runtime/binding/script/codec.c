@@ -61,9 +61,35 @@ static int l_json_is_exact(lua_State *L) {
   return 1;
 }
 
+/* json_pick(table, names) -> a table with those of the named fields that are exact, whether all were */
+static int l_json_pick(lua_State *L) {
+  enum { FIELDS_USUAL = 8 };
+  luaL_checktype(L, 1, LUA_TTABLE);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  lua_Integer count = (lua_Integer)lua_rawlen(L, 2);
+  bool are_all_exact = true;
+  lua_settop(L, 2);
+  lua_createtable(L, 0, count < FIELDS_USUAL ? (int)count : FIELDS_USUAL);
+  for (lua_Integer i = 1; i <= count; i++) {
+    lua_rawgeti(L, 2, i);
+    lua_pushvalue(L, -1);
+    bool is_present = lua_gettable(L, 1) != LUA_TNIL;
+    if (is_present && holt_json_is_exact(L)) {
+      lua_rawset(L, 3);
+      continue;
+    }
+    if (is_present) are_all_exact = false;
+    lua_settop(L, 3);
+  }
+  lua_pushboolean(L, are_all_exact);
+  return 2;
+}
+
 void holt_binding_codecs(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"msgpack_decode", l_msgpack_decode}, {"json_is_exact", l_json_is_exact}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"msgpack_decode", l_msgpack_decode},
+                                       {"json_is_exact", l_json_is_exact},
+                                       {"json_pick", l_json_pick},
+                                       {NULL, NULL}};
   static const luaL_Reg encoders[] = {
       {"msgpack_encode", l_msgpack_encode}, {"json_encode", l_json_encode}, {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);

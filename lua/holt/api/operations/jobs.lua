@@ -24,25 +24,36 @@ local LOST = schema.object({ lost = schema.list("The leases that had ended. If a
 ---@param request table
 ---@return table answer
 local function put(call, request)
-  local queue, ids, duplicates, receipts, may_be_duplicate = call:open("queue", request), {}, {}, {}, false
-  for i, job in ipairs(request.jobs) do
+  local queue, given, is_recorded = call:open("queue", request), request.jobs, call.caller.key ~= nil
+  local ids, duplicates, receipts, may_be_duplicate = {}, {}, {}, false
+  for i = 1, #given do
+    local job = given[i]
     if job.at and job.delay then
       fail("invalid", "'jobs[%d]' has both 'at' and 'delay'; give one of them", i - 1)
+    elseif job.id then
+      ids[i], may_be_duplicate = job.id, true
+    elseif is_recorded then
+      ids[i] = uuid.v7()
     end
-    ids[i], duplicates[i], may_be_duplicate = job.id or call.caller.key and uuid.v7(), false, may_be_duplicate or job.id ~= nil
+    duplicates[i] = false
   end
   must(once.commit(call, queue, { ids = ids, duplicates = not may_be_duplicate and duplicates or nil }, function(t)
-    for i, job in ipairs(request.jobs) do
-      receipts[i] = t:put(queue, job.body, { id = ids[i], remember = not job.id and 0 or nil, key = job.key, delay = job.delay,
-        at = job.at, priority = job.priority, tenant = job.tenant })
+    local opts = {} -- One table serves all jobs.
+    for i = 1, #given do
+      local job = given[i]
+      opts.id, opts.remember = ids[i], not job.id and 0 or nil
+      opts.key, opts.tenant, opts.priority = job.key, job.tenant, job.priority
+      opts.delay, opts.at = job.delay, job.at
+      receipts[i] = t:put(queue, job.body, opts)
     end
   end))
   local numbers, has_nameless = {}, false
-  for i, receipt in ipairs(receipts) do
+  for i = 1, #receipts do
+    local receipt = receipts[i]
     has_nameless = has_nameless or not ids[i]
     ids[i], duplicates[i], numbers[i] = receipt.id, receipt.is_duplicate, receipt.number
   end
-  if call.caller.key and may_be_duplicate then
+  if is_recorded and may_be_duplicate then
     once.amend(call, { ids = ids, duplicates = duplicates })
   end
   return { ids = ids, duplicates = duplicates, numbers = has_nameless and numbers or nil }
@@ -58,10 +69,11 @@ local function reserve(call, request)
     return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })))
   end)
   local dead = queue:dead_letter_queue() -- the options may have changed during the wait
+  local is_denied = dead and not call:may("dead_letters", dead)
   local is_kept
   for i, job in ipairs(taken or {}) do
     is_kept = job.is_kept or is_kept
-    if call.has_left or dead and not call:may("dead_letters", dead) then
+    if call.has_left or is_denied then
       job:give_back()
     else
       list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
@@ -110,19 +122,27 @@ end
 ---@param argument? any For all leases; or a function of the place of one.
 ---@return table answer
 local function finish(call, request, step, argument)
-  local queue, held, is_taken = call:open("queue", request), {}, {}
-  for i, lease in ipairs(request.leases) do
-    held[i], is_taken[lease] = not is_taken[lease] and must(queue:attach(lease)) or nil, step ~= "extend"
+  local queue, leases = call:open("queue", request), request.leases
+  local held, is_taken, is_computed = {}, {}, type(argument) == "function"
+  for i = 1, #leases do
+    local lease = leases[i]
+    if not is_taken[lease] then
+      local job, err = queue:attach(lease)
+      held[i] = job or error(err, 0)
+      is_taken[lease] = step ~= "extend"
+    end
   end
   while next(held) do
     local answer = { lost = json.array({}) }
-    for i, lease in ipairs(request.leases) do
-      answer.lost[#answer.lost + 1] = not held[i] and lease or nil
+    for i = 1, #leases do
+      if not held[i] then
+        table.insert(answer.lost, leases[i])
+      end
     end
     local committed, err = once.commit(call, queue, answer, function(t)
-      for i = 1, #request.leases do
+      for i = 1, #leases do
         if held[i] then
-          t[step](t, held[i], type(argument) == "function" and argument(i) or argument)
+          t[step](t, held[i], is_computed and argument(i) or argument)
         end
       end
     end)
