@@ -157,6 +157,27 @@ describe("members of an older release that are started again with this one", fun
     assert.equal(old:eval(hash), new:eval(hash))
   end)
 
+  releases.one("HOLT_OLD", "retry dead letters before and after the update, and then keep the ids of jobs", function(OLD, NEW)
+    local function start(name, program, connect)
+      nodes.executable = program
+      local script = "node = require('holt').node { cluster = { members = 2 } }; q = node:queue('q', { attempts = 1 })"
+      return nodes.start({ name = name, script = script, connect = { connect }, listen = true,
+        flags = { "--data=" .. nodes.folder() .. "/" .. name } })
+    end
+    local new = start("new", NEW)
+    local old = start("old", OLD, new)
+    old:eval("assert(node:ready(20) and q:put('a', { id = 'a' }) and q:put('b') and q:reserve():nack() and q:reserve():nack())", 60)
+    assert.same({ 1, true, "a" }, new:eval("{ q:retry { id = 'a' }, q:import(q:export()), (q:pop()) }", 60))
+    assert.equal(0, old:stop())
+    start("old", NEW, new)
+    local next_id = [[
+      assert(node:ready(20) and node:queue("q.dead"):retry() == 1)
+      local job = q:reserve()
+      assert(job.body == "b" and job:nack())
+      return job.id]]
+    nodes.wait_until("the id stays", function() return new:eval(next_id, 60) == new:eval(next_id, 60) end)
+  end)
+
   releases.one("HOLT_OLDER", "refuse tenants and results until the last is updated; then an old client does such jobs", function(OLD, NEW)
     local function start(name, cluster, connect)
       local script = ("node = require('holt').node { cluster = %s }"):format(cluster or "{ client = true }")
