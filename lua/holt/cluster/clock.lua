@@ -35,7 +35,7 @@ function M.await(node, timeout)
   if M.state(node) ~= "unknown" then
     return timeout
   end
-  local deadline = core.now() + (timeout or core.patience(node.cluster_settings.request_timeout))
+  local deadline = core.now() + (timeout or core.cap_timeout(node.cluster_settings.request_timeout))
   while M.state(node) == "unknown" and core.now() < deadline do
     core.sleep(math.min(POLL, math.max(0, deadline - core.now())))
   end

@@ -229,7 +229,7 @@ function M.extend(Queue)
       if self.closed then
         return object.fail(self, "closed", "this handle is closed")
       end
-      return steer(self.node, self.name, OP[method], id, opts.timeout or core.patience(self.timeout), opts.keep_origin)
+      return steer(self.node, self.name, OP[method], id, opts.timeout or core.cap_timeout(self.timeout), opts.keep_origin)
     end
   end
 end

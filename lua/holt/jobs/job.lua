@@ -208,7 +208,7 @@ end
 ---@return holt.Error? err
 local function ack_with(job, result, timeout)
   local queue, name, value, args = job.queue, M.ack_op(job, result)
-  local deadline = core.now() + (timeout or core.patience(queue.timeout))
+  local deadline = core.now() + (timeout or core.cap_timeout(queue.timeout))
   local ok, done = object.submit(queue.node, deadline, false, { queue[1] }, {}, { 1, OP[name], false, value, args })
   if not ok and done.code == "too_large" then
     args[3] = without_result(job, "it does not fit into an entry of the log (cluster.max_entry_bytes)")
@@ -237,7 +237,7 @@ function Job:ack(opts)
     return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
   end
   local queue = self.queue
-  local done, err = core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence)
+  local done, err = core.object_apply(queue[1], OP.ack, core.cap_timeout(queue.timeout), nil, self.number, self.fence)
   if done then
     self.is_over, self.is_acknowledged, queue.leases[self] = true, true, nil
     return true
@@ -428,7 +428,7 @@ end
 ---@return holt.Error? err
 function Job:confirm(opts)
   local queue = self.queue
-  local deadline = core.now() + (options.check("job:confirm", opts, WAIT_RULES).timeout or core.patience(queue.timeout))
+  local deadline = core.now() + (options.check("job:confirm", opts, WAIT_RULES).timeout or core.cap_timeout(queue.timeout))
   if self.is_over then
     return false
   end

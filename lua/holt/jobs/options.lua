@@ -264,7 +264,7 @@ end
 ---@param timeout? number Of the call that waits.
 ---@return number left Of that time.
 function M.await(queue, timeout)
-  local deadline = core.now() + (timeout or core.patience(queue.timeout))
+  local deadline = core.now() + (timeout or core.cap_timeout(queue.timeout))
   if queue.is_beginning and not queue.closed then
     queue.begun:wait(deadline - core.now())
   end

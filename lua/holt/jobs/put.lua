@@ -147,7 +147,7 @@ local function send(self, item, replies, timeout, fence, op, ...)
   local is_supported = op == OP.put and self.has_put
   local is_alone = not replies and not fence
   if is_supported and is_alone and not self.closed then
-    return object.applied(numbered, self, core.object_apply(self[1], op, timeout or core.patience(self.timeout), item, ...))
+    return object.applied(numbered, self, core.object_apply(self[1], op, timeout or core.cap_timeout(self.timeout), item, ...))
   end
   local args = { value = item, numbers = { ... }, reply = replies, also = replies and { OP.reply_to, { replies.name } } }
   return object.change(self, "put", op, { timeout = timeout, fence = fence }, args, function(done, bytes)
@@ -160,7 +160,7 @@ function M.put(self, item, opts)
   if item == nil then
     object.check_value(self, "put", item, "item")
   elseif self.has_put and opts == nil and not self.closed then
-    local done, found = core.object_apply(self[1], OP.put, core.patience(self.timeout), item, 0, 0, 0, "", "")
+    local done, found = core.object_apply(self[1], OP.put, core.cap_timeout(self.timeout), item, 0, 0, 0, "", "")
     if done then
       return true, (core.result_of(OP.put, found --[[@as string]]))
     end
@@ -171,7 +171,7 @@ function M.put(self, item, opts)
   end
   local replies, timeout = M.check(self, "queue:put", opts), opts.timeout
   if opts.at and clock.state(self.node) == "unknown" then
-    timeout = clock.await(self.node, timeout or core.patience(self.timeout))
+    timeout = clock.await(self.node, timeout or core.cap_timeout(self.timeout))
   end
   if self.is_beginning then
     timeout = queue_options.await(self, timeout)

@@ -57,7 +57,7 @@ function Queue:push(...)
   if count == 1 then
     local item = ...
     object.check_value(self, "push", item, "item")
-    local ok, err = write(self[1], OP.push, after_initial(self, core.patience(self.timeout)), nil, item)
+    local ok, err = write(self[1], OP.push, after_initial(self, core.cap_timeout(self.timeout)), nil, item)
     return ok, err
   end
   local list = {}
@@ -69,7 +69,7 @@ function Queue:push(...)
   if count == 0 then
     return true
   end
-  return object.run(self, list, after_initial(self, core.patience(self.timeout)), nil, false, true)
+  return object.run(self, list, after_initial(self, core.cap_timeout(self.timeout)), nil, false, true)
 end
 
 local close = Queue.close
@@ -121,7 +121,7 @@ end
 
 ---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
 function Queue:pop(opts)
-  local wait, timeout = 0, core.patience(self.timeout)
+  local wait, timeout = 0, core.cap_timeout(self.timeout)
   if opts ~= nil then
     opts = options.check("queue:pop", opts, POP_RULES)
     wait, timeout = opts.wait or 0, opts.timeout or timeout

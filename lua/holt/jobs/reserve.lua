@@ -44,7 +44,7 @@ end
 local function lease_now(queue, request)
   local node = queue.node
   if is_unfit(node) then -- This member would not see its job before the lease is over.
-    local timeout = request.timeout or core.patience(queue.timeout)
+    local timeout = request.timeout or core.cap_timeout(queue.timeout)
     health.await_fit(node, now() + timeout - (request.wait or 0), function()
       return queue.closed
     end)

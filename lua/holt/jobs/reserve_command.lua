@@ -168,7 +168,7 @@ end
 ---@param result? any
 ---@return holt.ReserveAnswer
 function M.send(queue, request, is_claim, finished, result)
-  local timeout = request.timeout or core.patience(queue.timeout)
+  local timeout = request.timeout or core.cap_timeout(queue.timeout)
   if queue.is_beginning then
     timeout = queue_options.await(queue, timeout)
   end

@@ -173,7 +173,7 @@ local function read(queue, method, ids, opts)
     end
     queue.has_read_results = true
   end
-  local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.patience(queue.timeout))
+  local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.cap_timeout(queue.timeout))
   if queue.closed then
     return object.fail(queue, "closed", "this handle is closed")
   elseif not list then

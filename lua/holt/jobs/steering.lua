@@ -98,7 +98,7 @@ function M.retry(self, opts)
     return object.fail(self, "closed", "this handle is closed")
   elseif opts.id then
     local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
-    return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.patience(self.timeout)))
+    return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.cap_timeout(self.timeout)))
   end
   local all, origins, err = 0, origins_of(self, wanted, opts)
   if not origins then

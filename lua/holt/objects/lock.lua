@@ -520,7 +520,7 @@ function M.acquire(node, what, name, limit, opts, level)
     limit = limit,
     ttl = math.min(opts.ttl or TTL, FAR),
     wait = math.min(opts.wait or 0, FAR),
-    timeout = opts.timeout or core.patience(node.cluster_settings.request_timeout),
+    timeout = opts.timeout or core.cap_timeout(node.cluster_settings.request_timeout),
     taker = new_taker(opts.cancel),
     done = core.gate(),
   }

@@ -19,7 +19,7 @@ local M = {}
 local OP = object.ops("map")
 local SET = OP.set
 local WRITTEN = core.constants.touch.written
-local get, write, patience = core.object_get, core.object_write, core.patience
+local get, write, patience = core.object_get, core.object_write, core.cap_timeout
 local check_key, check_value = object.check_key, object.check_value
 
 ---The options of a handle that maps share with records and remote maps.

@@ -99,7 +99,7 @@ function M.ask(self, method, verb, texts, opts, shape)
     verb = verb,
     nonce = core.random(),
     gate = core.gate(),
-    deadline = core.now() + (opts.timeout or core.patience(self.timeout)),
+    deadline = core.now() + (opts.timeout or core.cap_timeout(self.timeout)),
     shape = shape,
     is_empty = method == "resume" and verb == "set", -- its answer has no entries, just as that of a lost store
   }

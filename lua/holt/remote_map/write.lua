@@ -60,7 +60,7 @@ local function write_if(self, method, entry, expected, opts)
     return nil, problem
   end
   opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
-  local deadline = core.now() + (opts.timeout or core.patience(self.timeout))
+  local deadline = core.now() + (opts.timeout or core.cap_timeout(self.timeout))
   repeat
     local left = { timeout = math.max(0, deadline - core.now()), fence = opts.fence }
     local found, err = fetch(self, method, { texts[1] }, left)

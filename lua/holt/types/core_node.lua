@@ -118,7 +118,7 @@ function core.node_unserve(node, number) end
 ---hears why it failed.
 ---@param seconds number
 ---@return number
-function core.patience(seconds) end
+function core.cap_timeout(seconds) end
 
 ---Subjects and patterns that this node listens to, serves or emitted lately, and what others serve; some more than once.
 ---@param node table

@@ -262,9 +262,9 @@ bool holt__request_event(lua_State *L, const struct holt_task *task) {
   return true;
 }
 
-/* patience(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of a
- * request at most so long that its caller still hears why it failed. */
-int holt__l_patience(lua_State *L) {
+/* cap_timeout(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of
+ * a request at most so long that its caller still hears why it failed. */
+int holt__l_cap_timeout(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
   lua_settop(L, 1);
   if (task == NULL || holt_task_job(task) != &serve_job) return 1;

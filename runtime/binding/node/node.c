@@ -697,7 +697,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_unserve", holt__l_unserve},
                                        {"node_subjects", holt__l_subjects},
                                        {"node_reserve", holt__l_reserve},
-                                       {"patience", holt__l_patience},
+                                       {"cap_timeout", holt__l_cap_timeout},
                                        {"node_call", holt__l_call},
                                        {"node_call_patiently", holt__l_call_patiently},
                                        {"node_flush", holt__l_flush},

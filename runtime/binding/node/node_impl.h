@@ -179,7 +179,7 @@ int holt__l_serve(lua_State *L);
 int holt__l_subjects(lua_State *L);
 int holt__l_unserve(lua_State *L);
 int holt__l_reserve(lua_State *L);
-int holt__l_patience(lua_State *L);
+int holt__l_cap_timeout(lua_State *L);
 bool holt__requests_run(struct lua_node *node); /* true: more is left */
 bool holt__request_event(lua_State *L, const struct holt_task *task);
 bool holt__handles_request(const struct holt_task *task);

@@ -32,7 +32,7 @@ return {
   only_produces = producer.only_produces,
   holders = function(box, timeout)
     local target = targets.of(box)
-    return ask.call(target.node, timeout or core.patience(target.timeout), "locks.holders", target.name)
+    return ask.call(target.node, timeout or core.cap_timeout(target.timeout), "locks.holders", target.name)
   end,
   subscriptions = emitters.subscriptions,
   further_subjects = function(node, prefix)
@@ -53,7 +53,7 @@ return {
     return ask.call(queue.node, wait + queue.timeout, "workers.ended_leases", queue.name, leases, wait)
   end,
   await_schedule = function(map, id, found) -- of the clients of one member, one tries
-    return ask.call(map.node, core.patience(map.timeout), "schedules.wait", id, found.due, found.plan, found.last or false)
+    return ask.call(map.node, core.cap_timeout(map.timeout), "schedules.wait", id, found.due, found.plan, found.last or false)
   end,
   watches = function(map)
     return require("holt.backend.client.polls").new(map[1])

@@ -50,7 +50,7 @@ local function take_timeout(target)
   local thread = coroutine.running()
   local limit = limits[thread]
   limits[thread] = nil
-  return limit and limit.name == target.name and limit.seconds or core.patience(target.timeout)
+  return limit and limit.name == target.name and limit.seconds or core.cap_timeout(target.timeout)
 end
 
 ---@param node holt.Node

@@ -227,7 +227,7 @@ end
 ---@return holt.Error? err
 function Waits:may_have_item(timeout)
   local queue = self.queue
-  local ok, err = core.cluster_wait(queue.node, "barrier", timeout or core.patience(queue.timeout))
+  local ok, err = core.cluster_wait(queue.node, "barrier", timeout or core.cap_timeout(queue.timeout))
   if not ok then
     return nil, err
   end

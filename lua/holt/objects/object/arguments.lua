@@ -94,10 +94,10 @@ end
 ---The timeout of one call.
 function M.timeout(self, method, opts)
   if opts == nil then
-    return core.patience(self.timeout)
+    return core.cap_timeout(self.timeout)
   end
   local rules = KINDS[self.kind].ops.fence and M.WRITE_RULES or UNFENCED_RULES
-  return options.check(self.kind .. ":" .. method, opts, rules).timeout or core.patience(self.timeout)
+  return options.check(self.kind .. ":" .. method, opts, rules).timeout or core.cap_timeout(self.timeout)
 end
 
 ---The fencing token of one write; nil: none.
@@ -111,7 +111,7 @@ function M.prepare(self, method, opts, level)
   opts = options.check(self.kind .. ":" .. method, opts, M.READ_RULES)
   local began, ok, err = core.now(), true, nil
   if opts.linearizable and not self.closed then
-    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.patience(self.timeout))
+    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.cap_timeout(self.timeout))
   end
   if not ok then
     return nil, err

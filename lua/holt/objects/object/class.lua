@@ -37,7 +37,7 @@ local Object = {}
 ---Wait until the state is taken over from the others, and what `initial` says is in.
 ---@param timeout? number
 function Object:ready(timeout)
-  timeout = check_timeout(self.kind .. ":ready", timeout) or core.patience(self.timeout)
+  timeout = check_timeout(self.kind .. ":ready", timeout) or core.cap_timeout(self.timeout)
   if self.closed then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end
@@ -203,7 +203,7 @@ function Object:import(given, opts)
   local ok, err
   for version = 5, 2, -1 do
     local list = self.internal.import_list(self, given, version)
-    ok, err = commands.run(self, list, opts.timeout or core.patience(self.timeout), nil, not opts.events, true, opts.fence)
+    ok, err = commands.run(self, list, opts.timeout or core.cap_timeout(self.timeout), nil, not opts.events, true, opts.fence)
     if ok and M.LOST_IN_VERSION[version] then
       core.log("warn", ("%s '%s': import: %s"):format(self.kind, self.name, M.LOST_IN_VERSION[version]))
     end

@@ -210,7 +210,7 @@ function M.change(self, method, op, opts, args, shape)
   if self.closed and not args.is_held then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end
-  local deadline = core.now() + (opts.timeout or core.patience(self.timeout))
+  local deadline = core.now() + (opts.timeout or core.cap_timeout(self.timeout))
   local key, value = encode(self, args)
   if key == nil then
     return nil, value

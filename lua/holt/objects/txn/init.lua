@@ -192,7 +192,7 @@ function M.run(node, body, opts)
     arguments.expect("node:txn", body, "function")
   end
   opts = opts == nil and NO_OPTIONS or options.check("node:txn", opts, RULES)
-  local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
+  local deadline = core.now() + (opts.timeout or core.cap_timeout(node.cluster_settings.request_timeout))
   local job = jobs.by_task[core.current() or false] ---@type any
   if job and job.barrier_error then
     job.barrier_error = nil
