@@ -11,6 +11,7 @@ again(_ENV, "jobs", {
 again(_ENV, "job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
 again(_ENV, "job_slips", { ["the shell"] = "it starts a member of its own" })
 again(_ENV, "workers")
+again(_ENV, "job_cancel")
 again(_ENV, "job_outcomes")
 again(_ENV, "job_pages")
 again(_ENV, "job_replies")

@@ -195,6 +195,23 @@ for language, driver in pairs(DRIVERS) do
       assert.matches("within 0.2 s", result("slow", "late").message, 1, true)
       second:wait_output("lost late")
     end)
+
+    it("hears of a cancel long before a renewal, and frees the job's key when its handler has ended", function()
+      open("keyed", "visibility = 3600")
+      local worker = start("work", "keyed", { workers = 2 })
+      nodes.n1:eval(([[local queue, folder = node:queue("keyed"), %q
+        assert(queue:put({ ["until"] = folder .. "/never" }, { id = "heeds", key = "k" }))
+        assert(queue:put({ compute = folder .. "/enough" }, { id = "ignores", key = "k" }))
+        assert(queue:put({ size = 0 }, { id = "last", key = "k" }))]]):format(test.folder()))
+      for _, id in ipairs { "heeds", "ignores" } do
+        worker:wait_output("began " .. id)
+        nodes.n1:eval(("assert(node:queue('keyed'):cancel(%q))"):format(id))
+      end
+      worker:wait_output("job heeds was canceled")
+      assert.equal("waiting", nodes.n1:eval("node:queue('keyed'):get('last').state"))
+      test.write("enough", "")
+      worker:wait_output("began last")
+    end)
   end)
 
   describe("a connection of the library for " .. language, function()
