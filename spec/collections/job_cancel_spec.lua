@@ -9,10 +9,10 @@ describe("the function of a running job", function()
   for way, code in pairs({
     cancel = CANCEL,
     clear = "assert(node:queue('q'):clear())",
-    destroy = "assert(node:queue('q'):destroy({ force = true }))",
-    import = "assert(node:queue('q'):import({ items = {} }))",
+    destroy = "assert(node:queue('q'):destroy())",
+    import = "assert(node:queue('q'):import({ kind = 'queue', items = {} }))",
   }) do
-    it("is canceled at once by a " .. way .. " at another node, and the log says so", function()
+    it("is canceled at once by " .. way .. " at another node, and the log says so", function()
       virtual(2, function(s, a, b)
         s:eval(a, OPEN .. [[assert(queue:put(1, { id = "first" }))
           queue:work(function() note(select(2, pcall(holt.sleep, 600)).code) end)]])

@@ -31,6 +31,13 @@ describe("the shell", function()
     assert.matches("line 2: .*not milliseconds", (select(2, must(carry.holt("import", file, "--check")))))
   end)
 
+  it("imports an operator's rate, which the first start of the script then leaves", function()
+    local a, b = carry.start("a"), carry.start("b")
+    a:eval("assert(node:queue('q', { rate = 50 }):configure({ rate = 1 }))")
+    must(on(b, "import", nodes.write("rate.ndjson", (must(on(a, "export"))))))
+    assert.equal(1, b:eval("node:queue('q', { rate = 50 }):options().rate"))
+  end)
+
   it("lists the jobs of a backup in all states, and the value of a counter", function()
     local a, file = carry.start("a"), nodes.write("a.backup", "")
     a:eval("for i = 0, 14 do assert(node:queue('inv'):put(i, { delay = 500 * i })) end assert(node:counter('stops'):set(-15))")

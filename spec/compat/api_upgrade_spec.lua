@@ -22,3 +22,27 @@ describe("the API of a client", function()
     end
   end)
 end)
+
+describe("a worker at a client", function()
+  releases.one("HOLT_OLD", "hears of a cancel from an older member, and after its upgrade leaves an operator's rate", function(old, new)
+    test.executable = old
+    local settings = { name = "m", flags = { "--data=" .. test.folder() .. "/m" }, listen = "127.0.0.1:" .. test.free_port(),
+      script = 'node = require("holt").node { cluster = { members = 1 } }' }
+    local member = test.start(settings)
+    test.executable = new
+    local client = test.start { name = "c", connect = { member }, listen = false, script = [[
+      holt = require "holt"
+      node = holt.node { request_timeout = 60, cluster = { client = true } }
+      queue = node:queue("q", { rate = 50, visibility = 6 })
+      queue:work(function(_, job) assert(queue:cancel(job.id)) holt.sleep(600) end)
+    ]] }
+    client:eval("assert(queue:put(1, { id = 'a' }))")
+    client:wait_output("job a was canceled")
+    member:stop()
+    member = test.start(settings)
+    member:wait_for("node:ready(1) and node.backend.has_declaration(node:queue('q'), '', ('x'):rep(80), '') ~= nil") -- It has version 5.
+    member:eval("assert(node:queue('q'):configure({ rate = 1 }))")
+    client:restart()
+    assert.same({ rate = 1, visibility = 6 }, client:eval("queue:options()"))
+  end)
+end)

@@ -54,6 +54,28 @@ for _, place in ipairs { "member", "client" } do
       assert(queue:put("a job", { id = id }) and queue:reserve():nack { error = "declined" })
     end
 
+    it("names a canceled job in a long poll, and frees its key with the refused report of its worker", function()
+      local function post(verb, fields, headers)
+        return send("POST", "/queues/mail/" .. verb, holt.json.encode(fields), headers, "worker")
+      end
+      local queue = member:queue("mail", { visibility = 3600 })
+      local reports = { { "ack" }, { "nack" }, { "ack", { ["Idempotency-Key"] = "once" } } }
+      for i = 1, #reports + 1 do
+        assert(queue:put(i, { key = "k" }))
+      end
+      for _, report in ipairs(reports) do
+        local job = post("reserve", {}):json().jobs[1]
+        local leases = { job.lease }
+        assert.same({}, post("watch", { leases = leases }):json().lost)
+        local poll = holt.go(post, "watch", { leases = leases, wait = 20 })
+        assert(queue:cancel(job.id))
+        assert.same(leases, select(2, poll:join()):json().lost)
+        assert.same({ 409, 0 }, { post("extend", { leases = leases }).status, queue:counts().ready })
+        assert.same({ 409, 1 }, { post(report[1], { leases = leases }, report[2]).status, queue:counts().ready })
+      end
+      assert.equal(400, post("watch", { leases = { "1-2-3" } }).status)
+    end)
+
     it("lists the jobs of a tenant in pages, and dead letters only with the right to their queue", function()
       bury("mail", "dead")
       for i, tenant in ipairs { "a b", "c", "a b" } do

@@ -17,7 +17,7 @@
 ---@field ends number The `holt.now()` until which the lease is certainly valid.
 local Job = {}
 
----Whether the lease is certainly still valid.
+---Whether the lease has not expired, and this node has heard of no cancel.
 ---@return boolean
 function Job:is_held() end
 
