@@ -141,20 +141,23 @@ end
 -- How many of the first `most` ready jobs fit into one answer.
 local function count_ready(queue, most)
   local counts, ready = core.object_jobs(queue[1], most)
+  if not counts then
+    return 0
+  end
   local bytes = 0
-  for i, job in ipairs(counts and ready or {}) do
+  for i, job in ipairs(ready) do
     bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
     if bytes > OLD_BATCH_BYTES then
       return math.min(i - 1, counts.available or i)
     end
   end
-  return counts and math.min(#ready, counts.available or #ready) or 0
+  return math.min(#ready, counts.available or #ready)
 end
 
 ---A cluster with older members ignores the count of a reserve. Add to its one job with a command that has a reserve for each further job.
 ---@param queue holt.Queue
 ---@param request holt.ReserveRequest
----@param list holt.Job[]
+---@param list table[] Of jobs.
 local function fill_batch(queue, request, list)
   local if_canceled <close> = defer(function()
     core.go_quiet(jobs.give_back, list[1])

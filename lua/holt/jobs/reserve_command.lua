@@ -114,10 +114,8 @@ end
 ---@return holt.ReserveAnswer
 local function send_once(queue, request, timeout, is_claim, finished, result)
   local policy = queue.policy
-  local visibility, visibility_ms = policy.visibility, policy.visibility_ms
-  if request.visibility then
-    visibility, visibility_ms = request.visibility, jobs.ms(request.visibility)
-  end
+  local visibility = request.visibility or policy.visibility
+  local visibility_ms = request.visibility and jobs.ms(visibility) or policy.visibility_ms
   local text = policy.dead
   if request.worker and queue.settings.stamp then -- Members before version 4 know no names of workers.
     text = text .. "\0" .. request.worker
