@@ -85,7 +85,7 @@ describe("the dispatcher", function()
     s:ready()
     s:each("queue:reserve({ wait = 0.2 }) queue:close()")
     s:run(1)
-    assert.same({}, s:eval("n1", "return node.backend.idle_workers(node)"))
+    assert.is_true(s:eval("n1", "return require('holt.jobs.dispatcher').find(node, 'q', false) == nil"))
   end)
 end)
 
