@@ -9,6 +9,36 @@ local node = holt.node({ cluster = cluster, request_timeout = 60 })
 local web = node:http({ listen = "127.0.0.1:0", api_tokens = arg[2], idle_timeout = 3600, handler_timeout = 80 })
 local scopes = {}
 
+local INSTANT = 0.001 -- seconds
+
+local function await(is_true)
+  local deadline = holt.now() + 30
+  repeat
+    assert(holt.now() < deadline, "the lease does not expire")
+    holt.sleep(0.01)
+    assert(node:barrier())
+  until is_true()
+  return true
+end
+
+function _G.expire(queue, job)
+  assert(job:extend(INSTANT))
+  return await(function() return (queue:get(job.number) or {}).state ~= "leased" end)
+end
+
+function _G.cancel_and_expire(queue, job)
+  assert(node:txn(function(t)
+    t:extend(job, INSTANT)
+    t:cancel(queue, job.number)
+  end))
+  return await(function() return queue:first_of(job.key) ~= job.number end)
+end
+
+function _G.without_jobs(export)
+  export.items, export.jobs, export.ids, export.results = {}, nil, nil, nil
+  return export
+end
+
 ---What the code of one seed sees. Its handles and leases last until it calls `finish()`.
 local function new_scope(id)
   local scope, handles = setmetatable({ node = node, held = {}, null = holt.null, array = holt.array }, { __index = _G }), {}
@@ -28,7 +58,7 @@ local function new_scope(id)
   function scope.hold(slot, lease, err)
     scope.held[slot] = lease
     return lease and { id = lease.id, key = lease.key, body = lease.body, attempts = lease.attempts, error = lease.error,
-      fence = lease.fence, tenant = lease.tenant }, err
+      fence = lease.fence, tenant = lease.tenant, number = lease.number }, err
   end
   ---The rounds of a loop, at most `count`.
   function scope.all(count, ...)

@@ -3,6 +3,7 @@
 local api = require("holt.api")
 local cluster = require("spec.model.cluster")
 local crowd = require("spec.model.crowd")
+local endings = require("spec.model.endings")
 local holt = require("holt")
 local steps = require("spec.model.steps")
 local story = require("spec.model.story")
@@ -117,11 +118,22 @@ describe("every way to a shared object", function()
     for _, way in ipairs(COUNT >= 100 and story.WAYS or {}) do
       for op, forms in pairs(way.forms) do
         for i, form in ipairs(forms) do
-          unseen[#unseen + 1] = not seen[form] and way.name ~= "verb" and ("%s by %s, form %d"):format(op, way.name, i) or nil
+          local is_drawn = way.name ~= "verb" and op ~= "cancel_and_expire"
+          if is_drawn and not seen[form] then
+            table.insert(unseen, ("%s by %s, form %d"):format(op, way.name, i))
+          end
         end
       end
     end
     assert.same({}, unseen, "no step of these forms was allowed")
+  end)
+
+  it("ends a job in each way and state as the model does, with and without key, tenant, result and reply", function()
+    local reached = {}
+    for_seeds(COUNT, function(session, seed) return story.run_endings(session, seed, reached) end)
+    if COUNT >= 100 then
+      assert.same({}, endings.missed(reached), "no job has ended like this")
+    end
   end)
 
   it("gives callers that work at once the answers of one order", function()

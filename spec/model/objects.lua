@@ -1,10 +1,12 @@
---- The model of shared objects: what the manual says of them, in plain Lua. No time passes, so nothing expires.
+--- The model of shared objects: what the manual says of them, in plain Lua. No time passes: a lease expires only by a step.
 --
 -- An operation takes the world, its object and a step, and returns an outcome: a table of facts, or { error = code }.
 -- The ways (ways/) say how each of them asks for a step, and how it tells an outcome.
 local values = require("spec.model.values")
 
 local M = {}
+
+local EXPIRED = "its lease ended before it was done"
 
 ---Each has `kind`, `right` and `run`. Without a kind it takes any object.
 M.operations = {}
@@ -33,13 +35,15 @@ local function reset(object)
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
   object.results = {} -- of a queue with `keep`: by number, and by id
   object.options = {} -- of a queue: those that only `configure` stores
+  object.holds = {} -- of a queue: the leases of removed jobs whose workers have not let go
   object.lines, object.paused_tenants = {}, {}
   object.sum = 0 -- of a counter
 end
 
 ---@param declared { name: string, kind: string, attempts?: integer, dead?: string }[]
-function M.new(declared)
-  local world = { objects = declared, by_name = {}, revisions = {}, fences = {}, leases = {}, turn = 0 }
+---@param reached table<string, true> Gets the name of each crossing in which a job ends.
+function M.new(declared, reached)
+  local world = { objects = declared, by_name = {}, revisions = {}, fences = {}, leases = {}, turn = 0, reached = reached }
   for _, object in ipairs(declared) do
     world.by_name[object.name], object.changes, object.has_reserved = object, {}, {}
     reset(object)
@@ -223,9 +227,21 @@ define("counter", "read", {
   end,
 })
 
--- Queues. `jobs` has the order in which they were put; `turn` is a job's place in the line of its priority.
+-- Queues. `jobs` has the order in which they were put or retried; `turn` is a job's place in the line of its priority.
+-- `id` is the id of the put, and `worker_id` is the id that workers and replies have for the whole life of the job.
+
+local function by_number(jobs)
+  local sorted = first_of(jobs)
+  table.sort(sorted, function(a, b) return a.number < b.number end)
+  return sorted
+end
 
 local function blocker_of(queue, job)
+  for _, hold in ipairs(queue.holds) do
+    if hold.key and hold.key == job.key and not job.from then
+      return hold
+    end
+  end
   local first = job.key and not job.from and filter(queue.jobs, function(other) return other.key == job.key and not other.from end)[1]
   return first ~= job and first or nil
 end
@@ -259,9 +275,19 @@ local function update_lines(world, queue, served)
   queue.lines = lines
 end
 
+local function may_work_for(queue, tenant)
+  local limits = queue.options.per_tenant
+  if not tenant or not limits then
+    return not queue.paused_tenants[tenant or ""]
+  end
+  local workers = #filter(queue.jobs, function(job) return job.lease and job.tenant == tenant end)
+    + #filter(queue.holds, function(hold) return hold.tenant == tenant end)
+  return workers < limits.workers and not queue.paused_tenants[tenant]
+end
+
 local function next_job(queue)
   local best
-  for _, job in ipairs(filter(ready_jobs(queue), function(job) return not queue.paused_tenants[job.tenant or ""] end)) do
+  for _, job in ipairs(filter(ready_jobs(queue), function(job) return may_work_for(queue, job.tenant) end)) do
     if not best or job.priority == best.priority and queue.lines[line_of(job)] < queue.lines[line_of(best)] then
       best = job
     end
@@ -269,42 +295,84 @@ local function next_job(queue)
   return best
 end
 
-local function enter(world, queue, job)
-  job.queue, job.number, job.turn = queue, queue.next, next_turn(world)
-  queue.results[job.id or false] = nil
+---A job that comes back with its old `number` uses up a new number too.
+local function enter(world, queue, job, number)
+  job.queue, job.number, job.turn = queue, number or queue.next, next_turn(world)
+  job.worker_id = job.worker_id or job.id or tostring(job.number)
+  queue.results[job.id or false], queue.results[job.number] = nil, nil
   queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
   update_lines(world, queue)
   return job
 end
 
-local function leave(job)
+---For example "cancel of a leased job, key, reply".
+function M.name_crossing(crossing)
+  local traits = filter({ "key", "tenant", "result", "reply" }, function(trait) return crossing[trait] end)
+  table.insert(traits, 1, ("%s of a %s %s"):format(crossing.op, crossing.state, crossing.is_letter and "dead letter" or "job"))
+  return table.concat(traits, ", ")
+end
+
+local function note_crossing(world, job)
+  local home = world.by_name[job.from] or job.queue
+  world.reached[M.name_crossing({ op = world.op, state = state_of(job.queue, job), is_letter = job.from, key = job.key,
+    tenant = job.tenant, result = home.options.keep, reply = job.reply or job.from and job.has_replied })] = true
+end
+
+local function leave(world, job)
+  note_crossing(world, job)
   job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
 end
 
-local function reply(world, job, result)
+---A job that is taken from its worker keeps its key and its place among the workers of its tenant.
+local function hold(job)
+  if job.lease then
+    table.insert(job.queue.holds, { lease = job.lease, tenant = job.tenant, key = not job.from and job.key })
+  end
+end
+
+local function let_go(queue, lease)
+  queue.holds = filter(queue.holds, function(held) return held.lease ~= lease end)
+end
+
+---A job sends one reply in its life.
+local function reply(world, queue, job, result)
   if job.reply then
-    local id = job.id or tostring(job.number)
     enter(world, world.by_name[job.reply], { priority = 0, attempts = 0, is_delayed = false,
-      body = { queue = job.queue.name, id = id, state = result.state, result = result.result, error = result.why } })
+      body = { queue = queue.name, id = job.worker_id, state = result.state, result = result.result, error = result.why } })
+    job.reply, job.has_replied = nil, true
+  end
+end
+
+local function keep_result(job, result)
+  local queue = job.queue
+  if queue.options.keep then
+    result.id, queue.results[job.number], queue.results[job.id or job.number] = job.id, result, result
   end
 end
 
 ---The job leaves for good, and `result` says how.
 local function finish(world, job, result)
-  local queue = job.queue
-  reply(world, job, result)
-  if queue.options.keep then
-    result.id, queue.results[job.number], queue.results[job.id or job.number] = job.id, result, result
-  end
-  leave(job)
+  leave(world, job)
+  keep_result(job, result)
+  reply(world, job.queue, job, result)
 end
 
-local function bury(world, queue, job)
-  local living = setmetatable({ queue = queue, number = job.number, reply = job.reply }, { __index = job })
-  job.from, job.is_failing, job.reply = queue.name, false, nil
-  finish(world, job, { state = "failed", why = job.error })
+local function make_dead_letter(world, queue, job)
+  local result = { state = "failed", why = job.error }
+  leave(world, job)
+  keep_result(job, result)
+  job.from, job.origin_number, job.is_failing = queue.name, job.number, false
   enter(world, world.by_name[queue.dead], job)
-  reply(world, living, { state = "failed", why = job.error }) -- behind the letter
+  reply(world, queue, job, result)
+end
+
+local function fail_attempt(world, queue, job, why, is_delayed)
+  job.error, job.is_failing = why, true
+  if queue.attempts and job.attempts >= queue.attempts then
+    make_dead_letter(world, queue, job)
+  else
+    job.lease, job.is_delayed, job.turn = nil, is_delayed, next_turn(world)
+  end
 end
 
 ---Whether the id names a job that is in the queue.
@@ -316,19 +384,31 @@ local function letters_of(world, queue)
   return filter(queue.dead and world.by_name[queue.dead].jobs or {}, function(job) return job.from == queue.name end)
 end
 
+local function shown_id(job)
+  if job.from then
+    return job.worker_id
+  end
+  return job.id or tostring(job.number)
+end
+
 local function find(world, queue, id)
-  local function has_id(job) return job.id == id end
   local function is_named(job) return queue.ids[id] and job.number == queue.ids[id].number end
-  local function is_letter(job) return job.from and job.id == id end
-  return filter(queue.jobs, is_named)[1] or filter(queue.jobs, is_letter)[1] or filter(letters_of(world, queue), has_id)[1]
-    or filter(queue.jobs, function(job) return job.number == id or not job.id and tostring(job.number) == id end)[1]
+  local function is_letter(job) return job.from and job.worker_id == id end
+  local function has_number(job) return job.number == id or not job.id and tostring(job.number) == id end
+  for _, is_meant in ipairs({ is_named, is_letter, has_number }) do
+    local job = filter(queue.jobs, is_meant)[1]
+    if job then
+      return job
+    end
+  end
+  return filter(letters_of(world, queue), is_letter)[1]
 end
 
 ---A job as a caller of `queue` sees it now.
 local function view(queue, job)
-  return job and { id = job.id or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
+  return job and { id = shown_id(job), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
-    from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply }
+    from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply, worker_id = job.worker_id }
 end
 
 local function put(world, queue, given)
@@ -366,6 +446,18 @@ local function with_lease(act)
   end
 end
 
+---An outcome that a worker reports. If its job was removed, the outcome is refused, and the worker has let go.
+local function outcome_of_worker(act)
+  return function(world, queue, step)
+    let_go(queue, step.lease)
+    return with_lease(act)(world, queue, step)
+  end
+end
+
+local function acknowledge(world, _, job, step)
+  finish(world, job, { state = "done", result = step.result })
+end
+
 ---The dead letters that a retry puts back. A wide one looks for them in the dead letter queue of the queue that it names.
 local function retried(world, queue, step)
   local letters = filter(ready_jobs(queue), function(job) return job.from end)
@@ -375,11 +467,18 @@ local function retried(world, queue, step)
   return filter(letters, function(job) return world.by_name[job.from].exists and (step.id == nil or job == find(world, queue, step.id)) end)
 end
 
-local function empty(queue)
-  for _, job in ipairs(queue.jobs) do
+local function purge(world, queue)
+  local jobs = by_number(queue.jobs)
+  for _, job in ipairs(jobs) do
+    note_crossing(world, job)
+  end
+  for _, job in ipairs(jobs) do
+    hold(job)
     job.lease = nil
+    reply(world, queue, job, { state = "failed", why = "it was purged" })
   end
   queue.jobs, queue.ids, queue.results = {}, {}, {}
+  return { count = #jobs }
 end
 
 define("queue", "write", {
@@ -387,7 +486,10 @@ define("queue", "write", {
   push = put_all,
   pop = function(world, queue)
     local job = ready_jobs(queue)[1]
-    return job and (leave(job) or reply(world, job, { state = "done" }) or { body = job.body }) or {}
+    if job then
+      finish(world, job, { state = "done" })
+    end
+    return { body = job and job.body }
   end,
   reserve = function(world, queue, step)
     local jobs = {}
@@ -405,28 +507,29 @@ define("queue", "write", {
     end
     return { jobs = jobs }
   end,
-  ack = with_lease(function(world, _, job, step) finish(world, job, { state = "done", result = step.result }) end),
-  snooze = with_lease(function(_, _, job, step)
+  ack = outcome_of_worker(acknowledge),
+  txn_ack = with_lease(acknowledge),
+  snooze = outcome_of_worker(function(_, _, job, step)
     job.lease, job.attempts, job.is_delayed, job.turn = nil, job.attempts - 1, step.seconds > 0, job.first_turn
   end),
-  fail = with_lease(function(world, queue, job, step)
+  fail = outcome_of_worker(function(world, queue, job, step)
     job.error = step.error
-    bury(world, queue, job)
+    make_dead_letter(world, queue, job)
   end),
   extend = with_lease(function() end),
   progress = with_lease(function(_, _, job) job.attempts, job.error, job.is_failing = 1, nil, false end),
-  nack = with_lease(function(world, queue, job, step)
-    job.lease, job.error, job.is_failing = nil, step.error, true
-    if queue.attempts and job.attempts >= queue.attempts then
-      bury(world, queue, job)
-    else
-      job.is_delayed, job.turn = step.delay ~= 0, next_turn(world)
-    end
+  nack = outcome_of_worker(function(world, queue, job, step) fail_attempt(world, queue, job, step.error, step.delay ~= 0) end),
+  expire = with_lease(function(world, queue, job) fail_attempt(world, queue, job, EXPIRED, false) end),
+  cancel_and_expire = with_lease(function(world, queue, job, step)
+    M.operations.cancel.run(world, queue, { id = job.number })
+    update_lines(world, queue)
+    let_go(queue, step.lease)
   end),
   cancel = function(world, queue, step)
     local job = find(world, queue, step.id)
     local before = view(queue, job)
     if job then
+      hold(job)
       finish(world, job, { state = "failed", why = "it was canceled" })
       local home = job.id and (job.queue ~= queue or not step.is_part) and world.by_name[job.from]
       if home and not has_job(home, job.id) then
@@ -449,10 +552,12 @@ define("queue", "write", {
     local letters = retried(world, queue, step)
     for _, job in ipairs(letters) do
       local home = world.by_name[job.from]
-      leave(job)
+      local is_taken = find(world, home, job.origin_number) ~= nil
+      leave(world, job)
       job.from, job.attempts, job.is_failing = nil, 0, true
       job.id = not has_job(home, job.id or false) and job.id or nil
-      enter(world, home, job)
+      enter(world, home, job, not is_taken and job.origin_number or nil)
+      home.next = math.max(home.next, job.number + 1)
       if job.id then -- an id that the queue has forgotten is known only as long as this job exists
         home.ids[job.id] = { number = job.number, is_brief = not home.ids[job.id] or home.ids[job.id].is_brief }
       end
@@ -465,7 +570,7 @@ define("queue", "write", {
   end,
   configure = function(_, queue, step)
     queue.exists = true
-    for _, name in ipairs({ "timeout", "remember", "keep" }) do
+    for _, name in ipairs({ "timeout", "remember", "keep", "per_tenant" }) do
       if step.changes[name] ~= nil then
         queue.options[name] = step.changes[name] or nil
       end
@@ -476,10 +581,18 @@ define("queue", "write", {
     queue.exists, queue.paused_tenants[step.tenant] = queue.exists or step.is_paused, step.is_paused
     return {}
   end,
-  purge = function(_, queue)
-    local count = #queue.jobs
-    empty(queue)
-    return { count = count }
+  purge = purge,
+  import = function(world, queue) -- of the queue's options and pauses, without jobs
+    queue.exists = true
+    return purge(world, queue)
+  end,
+  reimport = function(_, queue) -- of an export that was just made
+    queue.exists, queue.lines = true, {}
+    for _, job in ipairs(queue.jobs) do
+      hold(job)
+      job.lease = nil
+    end
+    return {}
   end,
 })
 
@@ -492,7 +605,7 @@ define("queue", "read", {
   end,
   jobs = function(world, queue, step)
     local all = step.state == "ready" and ready_jobs(queue) or step.state == "dead" and letters_of(world, queue)
-      or filter(queue.jobs, function(job)
+      or filter(by_number(queue.jobs), function(job)
         return step.state == nil or step.state == state_of(queue, job) or step.state == "failing" and job.is_failing
       end)
     local jobs, has_more = first_of(all, step.limit)
@@ -503,9 +616,9 @@ define("queue", "read", {
   end,
   result = function(world, queue, step)
     local id, job = step.id, find(world, queue, step.id)
-    local by_number = type(id) == "string" and queue.results[math.tointeger(id) or false]
+    local of_number = type(id) == "string" and queue.results[math.tointeger(id) or false]
     return type(id) == "string" and queue.results[id] or job and job.queue == queue and { state = "pending" } or queue.results[id]
-      or by_number and not by_number.id and by_number or { state = "unknown" }
+      or of_number and not of_number.id and of_number or { state = "unknown" }
   end,
   options = function(_, queue)
     return queue.options
@@ -538,7 +651,7 @@ define(nil, "write", {
   destroy = function(world, object)
     local existed = object.exists
     wipe(world, object)
-    empty(object)
+    purge(world, object)
     reset(object)
     return { done = existed }
   end,
@@ -551,6 +664,7 @@ local function run(world, step)
   if operation.kind and operation.kind ~= object.kind then
     return { error = "wrong_kind" }
   end
+  world.op = step.op
   local outcome = operation.run(world, object, step)
   for _, other in ipairs(world.objects) do
     update_lines(world, other)

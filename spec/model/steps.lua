@@ -165,7 +165,7 @@ end
 
 local function job_id(d)
   local known = d.dice:pick(d.dice:roll(3) == 1 and d.object.dead and d.world.by_name[d.object.dead].jobs or d.object.jobs)
-  return { id = known and d.dice:pick({ known.id or tostring(known.number), known.id or known.number, known.number }) or d.dice:pick(IDS) }
+  return { id = known and d.dice:pick({ known.worker_id, known.id or known.number, known.number }) or d.dice:pick(IDS) }
 end
 
 local function batch(d, draw)
@@ -174,6 +174,21 @@ local function batch(d, draw)
     jobs[i] = draw(d)
   end
   return { jobs = jobs }
+end
+
+local function acknowledged(d)
+  local step = leased(d)
+  return step and { lease = step.lease, result = d.dice:rarely(1, { false, 7, "é", { a = { 1.5 } } }) }
+end
+
+local function still_leased(d)
+  local step = leased(d)
+  return step and step.lease.job.lease == step.lease and step
+end
+
+---The manual does not say which rights an import needs for the queues that its jobs and options name.
+local function imported(d)
+  return d.object.exists and not d.owner.rules[1] and {}
 end
 
 local function plain()
@@ -215,10 +230,12 @@ local DRAWS = {
   push = { 2, function(d) return batch(d, function() return { body = value(d) } end) end },
   pop = { 2, plain },
   reserve = { 12, function(d) return (d.object.jobs[1] or d.dice:roll(6) == 1) and { count = d.dice:roll(d.way.batch or 1) } end },
-  ack = { 8, function(d)
-    local step = leased(d)
-    return step and { lease = step.lease, result = d.dice:rarely(1, { false, 7, "é", { a = { 1.5 } } }) }
-  end },
+  ack = { 8, acknowledged },
+  txn_ack = { 4, acknowledged },
+  expire = { 6, still_leased },
+  cancel_and_expire = { 0 }, -- Only endings.lua takes this step.
+  import = { 1, imported },
+  reimport = { 1, imported },
   snooze = { 5, function(d)
     local step = leased(d)
     return step and { lease = step.lease, seconds = d.dice:pick({ 0, M.HOUR }) }
@@ -235,7 +252,7 @@ local DRAWS = {
     return step and (step.lease.job.lease or d.dice:roll(8) == 1)
       and { lease = step.lease, error = d.dice:pick({ "no", "é\n" }), delay = d.dice:rarely(2, { 0, 0, M.HOUR }) }
   end },
-  cancel = { 2, job_id },
+  cancel = { 4, job_id },
   promote = { 3, job_id },
   retry = { 6, function(d)
     local has_letters = d.world.by_name[d.object.dead or d.object.name].jobs[1]
@@ -246,7 +263,8 @@ local DRAWS = {
   configure = { 3, function(d) -- with the options of the scripts, which a destroy may have removed
     local times = { M.HOUR, 2 * M.HOUR, false }
     return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
-      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times), keep = d.dice:roll(5) > 1 and M.HOUR } }
+      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times), keep = d.dice:roll(5) > 1 and M.HOUR,
+      per_tenant = d.dice:roll(2) == 1 and { workers = d.dice:roll(2) } } }
   end },
   options = { 1, plain },
   pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },

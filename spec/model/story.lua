@@ -1,4 +1,5 @@
 --- One seed: its steps go to the cluster and to the model, one after the other, until their answers differ.
+local endings = require("spec.model.endings")
 local objects = require("spec.model.objects")
 local rules = require("spec.model.rules")
 local steps = require("spec.model.steps")
@@ -20,6 +21,10 @@ Story.__index = Story
 
 local function brief(text)
   return (text:gsub("kkkk+", "kkk…"):gsub("vvvv+", "vvv…"))
+end
+
+local function fits(form, step)
+  return not form.fits or form.fits(step)
 end
 
 ---The script of each node opens a queue with dead letters before anything uses it there, so that its options hold for all ways.
@@ -71,7 +76,7 @@ function Story:is_repeated(call, step)
   return call.way == api and objects.operations[step.op].right == "write" and not call.node.rules[1] and self.dice:roll(4) == 1
 end
 
----@return boolean was_taken
+---@return table|nil outcome Of the model; nil if the step was not taken.
 function Story:take(call, form, step)
   local second = self.session.cluster.nodes[self.dice:roll(3)]
   step.is_repeated, step.node = self:is_repeated(call, step), call.node
@@ -81,12 +86,12 @@ function Story:take(call, form, step)
   step.is_local = may_be_local and self.dice:roll(2) == 1 or nil
   local wanted, outcome, has_written = self:expect(call, form, step)
   if not wanted then
-    return false
+    return nil
   end
   local request = form.ask(step, outcome)
   local calls = { call }
   if step.is_repeated then
-    request.key = ("%d-%d"):format(self.seed, #self.lines)
+    request.key = ("%s-%d"):format(self.world.objects[1].name, #self.lines)
     calls[2] = setmetatable({ node = second }, { __index = call })
   end
   for _, one in ipairs(calls) do
@@ -96,7 +101,25 @@ function Story:take(call, form, step)
       self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
     end
   end
-  return true
+  return outcome
+end
+
+---Take a step through any way that can ask for it, with all rights. After a fault only the model goes on.
+function Story:take_given(step)
+  local dice = self.dice
+  while not self.fault do
+    local way = step.needs_script and script or dice:pick({ script, api, shell })
+    local call = { way = way, node = self.session.cluster.nodes[dice:roll(3)], scope = self.seed, token = self.tokens[1] }
+    local form = dice:pick(way.forms[step.op] or {})
+    step.owner = way == script and call.node or way
+    step.is_wide = way.retries_widely or step.id ~= nil
+    local is_owner = not step.lease or step.lease.owner == step.owner
+    if form and is_owner and fits(form, step) then
+      return assert(self:take(call, form, step))
+    end
+  end
+  step.node, step.is_wide = self.session.cluster.nodes[1], true
+  return objects.apply(self.world, step)
 end
 
 function Story:take_any(ways)
@@ -106,7 +129,7 @@ function Story:take_any(ways)
     call.token = call.way.has_tokens and dice:pick(self.tokens) or nil
     local step = steps.draw(dice, self.world, self.focus, call.way, call.way == script and call.node or call.way)
     local form = step and dice:pick(call.way.forms[step.op])
-  until form and (not form.fits or form.fits(step)) and self:take(call, form, step)
+  until form and fits(form, step) and self:take(call, form, step)
 end
 
 ---Compare all that the objects hold at a member and at a client.
@@ -152,23 +175,40 @@ function Story:tell()
   return table.concat(text, "\n")
 end
 
----@param seen table<table, true> Gets the forms of the steps that were allowed.
+function Story:conclude()
+  self:compare_state()
+  self:tidy()
+  return self.fault and self.fault.kind, self.fault and self:tell()
+end
+
+local function new(session, seed, seen, declared, tokens)
+  return setmetatable({ session = session, seed = seed, dice = steps.dice(seed), world = objects.new(declared, seen), tokens = tokens,
+    seen = seen, has_met = {}, lines = {} }, Story)
+end
+
+---Random steps on objects of all kinds.
+---@param seen table<table|string, true> Gets the forms of the steps that were allowed, and the crossings in which jobs ended.
 ---@return string|nil kind Of the fault.
 ---@return string? story
 function M.run(session, seed, seen)
-  local declared, tokens = steps.cast(seed)
-  local dice, all = steps.dice(seed), session.cluster.nodes
-  local self = setmetatable({ session = session, seed = seed, dice = dice, world = objects.new(declared), tokens = tokens, seen = seen,
-    focus = dice:pick({ "map", "map", "queue", "queue", "queue", "lock" }), nodes = { dice:pick(all), dice:pick(all), all[dice:roll(3)] },
-    has_met = {}, lines = {} }, Story)
+  local self = new(session, seed, seen, steps.cast(seed))
+  local dice, all = self.dice, session.cluster.nodes
+  self.focus = dice:pick({ "map", "map", "queue", "queue", "queue", "lock" })
+  self.nodes = { dice:pick(all), dice:pick(all), all[dice:roll(3)] }
   for count = 1, STEPS + (seed % VERBS_EVERY == 1 and VERBS or 0) do
     if not self.fault then
       self:take_any(count > STEPS and { verb } or { script, script, api, api, shell })
     end
   end
-  self:compare_state()
-  self:tidy()
-  return self.fault and self.fault.kind, self.fault and self:tell()
+  return self:conclude()
+end
+
+---Like `run`, with the episodes of endings.lua.
+function M.run_endings(session, seed, seen)
+  local _, tokens = steps.cast(seed)
+  local self = new(session, seed, seen, endings.cast(seed), tokens)
+  endings.play(self)
+  return self:conclude()
 end
 
 return M

@@ -129,7 +129,7 @@ for _, op in ipairs({ "put", "push" }) do
 end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)
   return ok({ jobs = list(o.jobs, function(job)
-    return exactly({ lease = job.lease.text, fence = job.lease.fence, id = job.id, key = job.key, body = job.body,
+    return exactly({ lease = job.lease.text, fence = job.lease.fence, id = job.worker_id, key = job.key, body = job.body,
       attempts = job.attempts, error = job.error, tenant = job.tenant }, "body", "key error tenant")
   end) })
 end)

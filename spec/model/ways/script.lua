@@ -117,10 +117,18 @@ form("reserve", function(s, o)
   return ("hold(%d, %s)"):format(o.jobs and o.jobs[1] and o.jobs[1].lease.slot or 0, call(s, "reserve", { visibility = HOUR }))
 end, function(o)
   local job = o.jobs[1]
-  return { job and { id = job.id, key = job.key, body = job.body, attempts = job.attempts, error = job.error, fence = job.lease.fence,
-    tenant = job.tenant } }
+  return { job and { id = job.worker_id, key = job.key, body = job.body, attempts = job.attempts, error = job.error,
+    fence = job.lease.fence, tenant = job.tenant, number = job.number } }
 end)
 form("ack", function(s) return ("held[%d]:ack(%s)"):format(s.lease.slot, text({ result = s.result })) end, finished)
+form("txn_ack", function(s)
+  return ("node:txn(function(t) t:ack(held[%d], %s) end)"):format(s.lease.slot, text({ result = s.result }))
+end, finished)
+for _, op in ipairs({ "expire", "cancel_and_expire" }) do
+  form(op, function(s) return ("%s(queue(%q), held[%d])"):format(op, s.name, s.lease.slot) end, finished)
+end
+form("import", function(s) return ("queue(%q):import(without_jobs(%s))"):format(s.name, call(s, "export")) end, yes)
+form("reimport", function(s) return ("queue(%q):import((%s))"):format(s.name, call(s, "export")) end, yes)
 form("snooze", function(s) return ("held[%d]:snooze(%d)"):format(s.lease.slot, s.seconds) end, finished)
 form("snooze", function(s)
   return ("held[%d]:snooze({ at = %d })"):format(s.lease.slot, s.seconds > 0 and os.time() + HOUR or 0)
