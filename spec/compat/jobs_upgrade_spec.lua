@@ -116,7 +116,7 @@ describe("open jobs", function()
   releases.one("HOLT_OLD", "outlast a rolling upgrade, and then end by the rules of this release for each client", function(OLD, NEW)
     local members, clients, left_open = {}, {}, {}
     local member_script = test.write("member.lua", (SCRIPT:gsub("CLUSTER", "{ members = 3, election_timeout = 0.5 }")))
-    local client_script = test.write("client.lua", (SCRIPT:gsub("CLUSTER", "nil")))
+    local client_script = test.write("client.lua", (SCRIPT:gsub("CLUSTER", "{ client = true }")))
     test.executable = OLD
     for i = 1, 3 do
       members[i] = test.run(member_script,

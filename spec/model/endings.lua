@@ -112,6 +112,7 @@ function Episode:inspect(job)
   self:take("jobs", self.queue)
   if job.tenant then
     self:take("tenant_counts", self.queue, { tenant = job.tenant })
+    self:take("page", self.queue, { tenant = job.tenant, state = self.dice:pick({ "ready", "waiting", "dead" }), limit = 1 })
   end
 end
 

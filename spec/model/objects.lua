@@ -30,7 +30,7 @@ local function first_of(list, limit)
 end
 
 local function reset(object)
-  object.exists, object.fence = false, nil
+  object.exists, object.may_exist, object.fence = false, false, nil
   object.entries = {} -- of a map: by key
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
   object.results = {} -- of a queue with `keep`: by number, and by id
@@ -45,7 +45,7 @@ end
 function M.new(declared, reached)
   local world = { objects = declared, by_name = {}, revisions = {}, fences = {}, leases = {}, turn = 0, reached = reached }
   for _, object in ipairs(declared) do
-    world.by_name[object.name], object.changes, object.has_reserved = object, {}, {}
+    world.by_name[object.name], object.changes = object, {}
     reset(object)
   end
   return world
@@ -295,12 +295,25 @@ local function next_job(queue)
   return best
 end
 
+---A job without an id is renamed when its digits are the id of a dead letter beside it. What a worker has seen stays.
+local function rename_rivals(queue)
+  for _, job in ipairs(filter(queue.jobs, function(job) return not job.id and not job.from end)) do
+    local digits = tostring(job.number)
+    if filter(queue.jobs, function(other) return other.from and other.worker_id == digits end)[1] then
+      job.id = "holt.job." .. digits
+      job.worker_id = job.was_reserved and job.worker_id or job.id
+      queue.ids[job.id] = { number = job.number, is_brief = true }
+    end
+  end
+end
+
 ---A job that comes back with its old `number` uses up a new number too.
 local function enter(world, queue, job, number)
   job.queue, job.number, job.turn = queue, number or queue.next, next_turn(world)
   job.worker_id = job.worker_id or job.id or tostring(job.number)
   queue.results[job.id or false], queue.results[job.number] = nil, nil
   queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
+  rename_rivals(queue)
   update_lines(world, queue)
   return job
 end
@@ -401,14 +414,15 @@ local function find(world, queue, id)
       return job
     end
   end
-  return filter(letters_of(world, queue), is_letter)[1]
+  return filter(letters_of(world, queue), function(job) return job.worker_id == id or job.origin_number == id end)[1]
 end
 
 ---A job as a caller of `queue` sees it now.
 local function view(queue, job)
   return job and { id = shown_id(job), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
-    from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply, worker_id = job.worker_id }
+    from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply, worker_id = job.worker_id,
+    origin_number = job.from and job.origin_number }
 end
 
 local function put(world, queue, given)
@@ -493,15 +507,15 @@ define("queue", "write", {
   end,
   reserve = function(world, queue, step)
     local jobs = {}
-    if queue.dead and not queue.has_reserved[step.node] then -- the first reserve of a handle, also if there is no job
-      world.by_name[queue.dead].exists, queue.has_reserved[step.node] = true, true
+    if queue.dead then -- The manual does not say which reserves create the dead letter queue.
+      world.by_name[queue.dead].may_exist = true
     end
     for i = 1, queue.is_paused and 0 or step.count or math.huge do
       local job = next_job(queue)
       if not job then
         break
       end
-      job.lease, job.attempts = grant(world, queue, step), job.attempts + 1
+      job.lease, job.attempts, job.was_reserved = grant(world, queue, step), job.attempts + 1, true
       job.lease.job, job.lease.fence, jobs[i] = job, values.unknown(world.fences), view(queue, job)
       update_lines(world, queue, line_of(job))
     end
@@ -552,7 +566,7 @@ define("queue", "write", {
     local letters = retried(world, queue, step)
     for _, job in ipairs(letters) do
       local home = world.by_name[job.from]
-      local is_taken = find(world, home, job.origin_number) ~= nil
+      local is_taken = filter(home.jobs, function(other) return other.number == job.origin_number end)[1]
       leave(world, job)
       job.from, job.attempts, job.is_failing = nil, 0, true
       job.id = not has_job(home, job.id or false) and job.id or nil
@@ -596,6 +610,27 @@ define("queue", "write", {
   end,
 })
 
+local function jobs_in(world, queue, state)
+  if state == "ready" then
+    return ready_jobs(queue)
+  elseif state == "dead" then
+    return letters_of(world, queue)
+  elseif state == "failing" then
+    return filter(by_number(queue.jobs), function(job) return job.is_failing end)
+  end
+  return filter(by_number(queue.jobs), function(job) return state == nil or state == state_of(queue, job) end)
+end
+
+---`skip` is the number of jobs on the earlier pages. Nothing is written between two pages.
+local function list_jobs(world, queue, step)
+  local all = filter(jobs_in(world, queue, step.state), function(job) return step.tenant == nil or job.tenant == step.tenant end)
+  local jobs, has_more = first_of({ table.unpack(all, (step.skip or 0) + 1) }, step.limit)
+  for i, job in ipairs(jobs) do
+    jobs[i] = view(queue, job)
+  end
+  return { jobs = jobs, has_more = has_more, cursor = has_more and values.unknown() or nil }
+end
+
 define("queue", "read", {
   peek = function(_, queue)
     return { body = (ready_jobs(queue)[1] or {}).body }
@@ -603,17 +638,8 @@ define("queue", "read", {
   job = function(world, queue, step)
     return { job = view(queue, find(world, queue, step.id)) }
   end,
-  jobs = function(world, queue, step)
-    local all = step.state == "ready" and ready_jobs(queue) or step.state == "dead" and letters_of(world, queue)
-      or filter(by_number(queue.jobs), function(job)
-        return step.state == nil or step.state == state_of(queue, job) or step.state == "failing" and job.is_failing
-      end)
-    local jobs, has_more = first_of(all, step.limit)
-    for i, job in ipairs(jobs) do
-      jobs[i] = view(queue, job)
-    end
-    return { jobs = jobs, has_more = has_more }
-  end,
+  jobs = list_jobs,
+  page = list_jobs,
   result = function(world, queue, step)
     local id, job = step.id, find(world, queue, step.id)
     local of_number = type(id) == "string" and queue.results[math.tointeger(id) or false]
@@ -718,7 +744,7 @@ end
 
 ---What these operations may do to the dead letter queue. Without that right, one way refuses where another hides the letters.
 local LETTERS = { fail = "write", nack = "write", cancel = "write", retry = "write", job = "read", jobs = "read", counts = "read",
-  promote = "read" }
+  promote = "read", page = "read" }
 
 ---Whether the caller has the rights for a step.
 ---@param may fun(right: string, name: string): boolean

@@ -28,6 +28,7 @@ local VALUES = { lua = joined(PLAIN_VALUES, NOT_JSON), json = joined(PLAIN_VALUE
 local IDS, AMOUNTS = { "j1", "j2", "j3", "a/b", "..", "é ?" }, { 1, 1, 5, -3, 0, 1 << 53, math.maxinteger, math.mininteger }
 
 local TENANTS = { "acme", "acme", "b", "é /?" }
+local STATES = { "ready", "ready", "leased", "delayed", "waiting", "dead", "failing" }
 
 local Dice = {}
 Dice.__index = Dice
@@ -275,6 +276,10 @@ local DRAWS = {
   jobs = { 3, function(d)
     return { state = d.dice:rarely(1, { "ready", "leased", "delayed", "waiting", "dead", "failing", false }) or nil,
       limit = d.way.speaks ~= "lua" and d.dice:pick({ 1, 100 }) or nil }
+  end },
+  page = { 8, function(d)
+    local some = d.dice:pick(d.object.jobs)
+    return some and { state = d.dice:rarely(2, STATES), tenant = d.dice:rarely(2, { some.tenant }), limit = d.dice:pick({ 1, 1, 2 }) }
   end },
   counts = { 2, plain },
   destroy = { 1, function(d) return d.object.kind ~= "lock" and {} end },

@@ -50,7 +50,9 @@ function Story:expect(call, form, step)
   local is_allowed = objects.allows(self.world, step, function(right, name)
     return rules.allow(call.node.rules, right, name) and rules.allow(call.token and call.token.rules or {}, right, name)
   end)
-  if is_allowed == nil then
+  local tells_existence = form.needs_object or step.op == "destroy"
+  local is_unsure = object.may_exist and not object.exists
+  if is_allowed == nil or tells_existence and is_unsure then
     return nil
   elseif not is_allowed and (step.is_stray or form.needs_object) then -- either reason is true
     return values.either(way.failure("denied"), way.failure(step.is_stray and "wrong_kind" or "not_found")), {}
@@ -79,7 +81,7 @@ end
 ---@return table|nil outcome Of the model; nil if the step was not taken.
 function Story:take(call, form, step)
   local second = self.session.cluster.nodes[self.dice:roll(3)]
-  step.is_repeated, step.node = self:is_repeated(call, step), call.node
+  step.is_repeated = self:is_repeated(call, step)
   self:meet(call.node)
   self:meet(step.is_repeated and second or call.node)
   local may_be_local = call.node == self.fresh and objects.operations[step.op].right == "read" and call.way ~= verb
@@ -101,6 +103,10 @@ function Story:take(call, form, step)
       self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
     end
   end
+  if step.op == "page" and outcome.has_more then -- The cursor must work at any node, and through any way.
+    self:take_given({ op = "page", name = step.name, kind = "queue", state = step.state, tenant = step.tenant, limit = step.limit,
+      after = outcome.cursor.value, skip = (step.skip or 0) + step.limit })
+  end
   return outcome
 end
 
@@ -115,10 +121,13 @@ function Story:take_given(step)
     step.is_wide = way.retries_widely or step.id ~= nil
     local is_owner = not step.lease or step.lease.owner == step.owner
     if form and is_owner and fits(form, step) then
-      return assert(self:take(call, form, step))
+      local outcome = self:take(call, form, step)
+      if outcome then
+        return outcome
+      end
     end
   end
-  step.node, step.is_wide = self.session.cluster.nodes[1], true
+  step.is_wide = true
   return objects.apply(self.world, step)
 end
 

@@ -6,7 +6,7 @@ local VISIBILITY, KEYS, TENANTS = 3, 4, 3
 
 local node = holt.node({ cluster = { members = 3, snapshot_threshold = 100 } })
 local orders = node:queue("orders", { visibility = VISIBILITY, attempts = 2, backoff = { min = 0.1, max = 0.5 }, keep = 86400,
-  rate = 25, per_tenant = { workers = 2 } })
+  rate = 100, per_tenant = { workers = 2 } })
 local letters, ledger = node:queue("orders.dead"), node:map("ledger")
 
 -- The spec sets the global `is_closing` when the faults are over. From then on nothing is put, steered or failed on purpose.

@@ -158,6 +158,10 @@ end)
 form("jobs", "job_list", function(s)
   return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }
 end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })
+form("page", "job_list", function(s)
+  local fields = { state = s.state, tenant = s.tenant, count = s.limit, after = s.after, stale = s.is_local }
+  return { "GET", ("/queues/%s/jobs"):format(s.name), fields }
+end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more, cursor = o.cursor }) end, { needs_object = true })
 for _, op in ipairs({ "cancel", "promote" }) do
   form(op, "job_" .. op, function(s) return post("queues", op, s, { job = s.id }) end, steered, { needs_object = true })
 end

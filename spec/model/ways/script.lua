@@ -100,8 +100,8 @@ form("holders", function(s) return ("assert(node:barrier()) and #assert(node:hol
 
 local function info(job)
   return job and with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant, reply = job.reply },
-    "key error from tenant reply")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant, reply = job.reply,
+    origin_number = job.origin_number }, "key error from tenant reply origin_number")
 end
 
 local function finished(o)
@@ -154,6 +154,8 @@ form("purge", function(s) return call(s, "clear") end, yes)
 form("job", function(s) return call(s, "get", s.id, read(s)) end, function(o) return { (info(o.job)) } end)
 form("jobs", function(s) return ("all(nil, %s)"):format(call(s, "jobs", read(s, { state = s.state }))) end,
   function(o) return { list(o.jobs, info) } end)
+form("page", function(s) return call(s, "page", read(s, { state = s.state, tenant = s.tenant, limit = s.limit, after = s.after })) end,
+  function(o) return { with({ jobs = list(o.jobs, info), has_more = o.has_more, cursor = o.cursor }) } end)
 form("counts", function(s) return call(s, "counts", read(s)) end, function(o) return { with(o) } end)
 
 local function part_call(part, method, ...)

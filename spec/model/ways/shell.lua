@@ -71,6 +71,8 @@ form("jobs", "queue_jobs", function(s) return { state = s.state, count = s.limit
   function(o) return { with({ jobs = list(o.jobs, info), has_more = o.has_more }) } end)
 form("jobs", "queue_peek", function(s) return { count = s.limit } end, function(o) return { list(o.jobs, info) } end,
   function(s) return s.state == "ready" end)
+form("page", "queue_jobs", function(s) return { state = s.state, tenant = s.tenant, count = s.limit, after = s.after } end,
+  function(o) return { with({ jobs = list(o.jobs, info), has_more = o.has_more, cursor = o.cursor }) } end)
 form("job", "queue_get", named, steered)
 form("result", "queue_result", named,
   function(o) return { with({ state = o.state, result = o.result, error = o.why }, "result error") } end)
