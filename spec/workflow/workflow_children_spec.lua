@@ -62,6 +62,8 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
         s:eval(at, "flow:start('r') holt.sleep(2)")
         assert.same({ 1, 1 }, { s:eval(at, "node:workflow('child'):counts().stuck, node:queue('prints'):size()") })
         assert.same({ [2] = true }, s:eval(at, "local steps = flow:get('r').steps return { steps[1].is_stuck, steps[2].is_stuck }"))
+        s:eval(at, "for i = 1, 2 do node:workflow('child'):start('unrelated-' .. i, 'stuck') end holt.sleep(2)")
+        assert.same({ [2] = true }, s:eval(at, "local steps = flow:get('r').steps return { steps[1].is_stuck, steps[2].is_stuck }"))
         s:eval(at, "flow:cancel('r')")
         flows.await(s, at, "r", "canceled")
         assert.same({ "child", "child", "parent" }, s:eval(at, "node:queue('trail'):export().items"))

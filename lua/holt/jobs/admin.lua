@@ -22,8 +22,6 @@ local RAW = require("holt.objects.codecs").raw.core
 local STEER_RULES = { promote = { timeout = { "seconds" } }, cancel = { timeout = { "seconds" }, keep_origin = { "boolean" } } }
 local NOT_FOR_ORIGIN = { denied = true, wrong_kind = true, limit = true } -- a letter is canceled all the same
 
-M.address, M.check_id, M.locate = lookup.address, lookup.check_id, lookup.locate
-
 ---@param node holt.Node
 ---@param name string
 ---@param deadline number
