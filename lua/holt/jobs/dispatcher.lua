@@ -50,6 +50,7 @@ local now, queue_supply = core.now, core.queue_supply
 ---@field package window number The most turns of the member's own tasks at a time.
 ---@field package rate integer
 ---@field package next_slot number When the rate allows the next turn.
+---@field package has_leased? boolean The last turn of a task of this member has got an item.
 ---@field package favored? "own"|holt.Asker The party that gets the next turn.
 ---@field package alarm? holt.Gate It wakes the timer task, while that runs.
 local Dispatcher = {}
@@ -111,6 +112,7 @@ local function give_turns(self)
     return "poll"
   elseif supply == 0 then
     granted.lapses = 0
+    return "change"
   elseif granted.lapses > 0 then
     supply = supply + granted:extra()
   end
@@ -212,6 +214,9 @@ function Dispatcher:try(box, rate, wanted, is_eager)
   elseif state == "open" and supply == 0 then
     if not is_eager then
       return "empty"
+    elseif self.has_leased and self.waiters.first then -- The last turn went well, and the next item is for an older waiter.
+      self.has_leased = false
+      return "empty"
     end
   elseif state == "open" then
     count = math.min(wanted, supply - self.covered - self.grants.turns)
@@ -233,7 +238,8 @@ end
 function Dispatcher:end_turn(covered, outcome, taken, retry_after)
   assert(self.turns > 0 and self.covered >= covered, "this turn has ended before")
   self.turns, self.covered = self.turns - 1, self.covered - covered
-  if outcome == "leased" then
+  self.has_leased = outcome == "leased"
+  if self.has_leased then
     self.window = self.window + 1
     self.next_slot = self.next_slot + (taken - 1) * self.interval
   elseif outcome == "throttled" then

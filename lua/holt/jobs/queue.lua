@@ -251,7 +251,7 @@ Queue.resume = steering.resume
 Queue.retry = steering.retry
 Queue.dead_letter_queue = steering.dead_letter_queue
 queue_options.extend(Queue) -- options, configure
-admin.extend(Queue) -- cancel, promote, get, jobs, counts, first_of, remembers
+admin.extend(Queue) -- cancel, promote, get, jobs, page, counts, first_of, remembers
 results.extend(Queue) -- result, results
 object.finish(Queue, "queue", "kind")
 
