@@ -23,13 +23,19 @@ local REMEMBER = 3600 -- seconds
 local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
 local fail = calls.fail
+local handles = setmetatable({}, { __mode = "k" }) -- Each node's handle of the records.
 
 M.TTL = schema.integer("Seconds for which the key is remembered. Default: an hour.", 1, REMEMBER)
 
 ---@param call holt.api.Call
 ---@return any map
 local function records_of(call)
-  return call:cluster():map("holt.requests", RECORDS)
+  local records = handles[call.node]
+  if not records or records.closed then
+    records = call:cluster():map("holt.requests", RECORDS)
+    handles[call.node] = records
+  end
+  return records
 end
 
 ---@param call holt.api.Call
