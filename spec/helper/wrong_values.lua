@@ -58,10 +58,13 @@ local function new_objects()
   assert(map:set("a", 1) and queue:put(1) and log:emit("a", 1))
   local step, _, _, loop = core.object_pairs(map[1])
   local listener, multi = assert(core.listen("127.0.0.1:0")), MODULES["curl."].multi()
+  local draft = core.draft_new()
+  assert(draft:enter(map, -1, true) and draft:enter(queue, -1, true))
   local objects = {
     node = node, node_box = node[1], map = map[1], queue = queue[1], journal = log[1], step = step, loop = loop,
     view = core.object_view(node, "a"), jobs = core.queue_view(node, "q", "ready"), copy = core.cluster_copy(node),
     state = core.state_new(), schema = core.schema_new(), gate = core.gate(), task = core.go_quiet(nothing),
+    draft = draft,
     renewal = core.renewal(queue[1], core.gate()),
     listener = listener, stream = assert(core.connect(listener:address(), 20)), transport = core.transport_new(nothing),
     process = assert(core.spawn({ "true" })), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),

@@ -30,10 +30,10 @@ local M = {
 ---@type fun(name: string, seconds: number)
 function M.limit_read() end
 
----Run `f(...)` once, on one state; it must not wait. Gives its one result, or nil and why its reads have failed.
----@type fun(series: holt.Series, f: function, ...: any): any, holt.Error?
-function M.attempt(_, ...)
-  return core.unblockable(...)
+---Run the body of a transaction by `run(t, body, is_optimistic)`, on one state. Gives its result, or nil and why its reads have failed.
+---@type fun(series: holt.Series, run: function, t: holt.TxnRun, body: function, is_optimistic?: boolean): any, holt.Error?
+function M.attempt(_, run, t, body, is_optimistic)
+  return run(t, body, is_optimistic)
 end
 
 ---Run `f(map, keys)`, which gets these keys, on one state.

@@ -501,6 +501,7 @@ function M.attach(queue, lease)
     visibility = queue.policy.visibility, ends = 0, is_kept = true, is_over = false }, Job)
 end
 
+M.class = Job
 M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds
 
 object.finish(Job, "job", "fence")

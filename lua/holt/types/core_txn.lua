@@ -8,6 +8,13 @@ local core = {}
 ---@return holt.Draft
 function core.draft_new() end
 
+---The entry point of a method of `t`.
+---@param name "get"|"set"|"put"|"ack"
+---@param method function It gets the calls that need checks.
+---@param job_class table
+---@return function
+function core.txn_method(name, method, job_class) end
+
 ---The value of the condition that a range still has the entries which were read.
 ---@param box holt.Box
 ---@param prefix string|nil
@@ -47,11 +54,10 @@ function Draft:reset() end
 ---Find an object, or add it. Gives nothing for a wrong handle, for one that C cannot check, and for one too many.
 ---@param handle any
 ---@param kinds integer A bit for each kind that it may have.
----@param node holt.Node
 ---@param is_checked? boolean The caller has checked the handle.
 ---@return integer|nil place
 ---@return table handle The one with which the object was added.
-function Draft:enter(handle, kinds, node, is_checked) end
+function Draft:enter(handle, kinds, is_checked) end
 
 ---Add a condition.
 ---@param place integer
@@ -72,8 +78,7 @@ function Draft:read(place, key, revision) end
 ---@param job holt.Job The note of the condition.
 ---@param number integer
 ---@param fence integer
----@param op? integer An operation to add with this number and fence.
-function Draft:lease(place, job, number, fence, op) end
+function Draft:lease(place, job, number, fence) end
 
 ---@param place integer|nil Nil guards every object that is written.
 ---@param fence integer
@@ -134,19 +139,28 @@ function Draft:amend(id, number) end
 ---@return table receipt Filled by `settle`.
 function Draft:put(place, box, item, op, ...) end
 
----Why it needs an entry of the log: it has operations, or it checks leases.
----@return "writes"|"checks"|nil
-function Draft:effect() end
+---@param class table The metatable of `t`.
+---@param node holt.Node
+---@param deadline number
+---@return table|nil t It has the fields `draft`, `node` and `deadline`. Nil if the node is closed.
+function Draft:begin(class, node, deadline) end
+
+---Call `body(t)`, and pack its results, if it has any, into `t.results`.
+---@param t table
+---@param body function
+---@return "writes"|"checks"|"reads"|"raised" state With "checks" it has no operation, but requires a lease.
+---@return any raised
+function Draft:run(t, body) end
 
 ---@return integer version The first cluster version that supports it.
 function Draft:version() end
 
 ---@param node holt.Node
----@param timeout number
+---@param deadline number
 ---@return boolean|nil ok False: a condition does not hold.
 ---@return any detail The revision, the number of that condition, or the error.
 ---@return string? answer For `settle`, if that has anything to do.
-function Draft:submit(node, timeout) end
+function Draft:submit(node, deadline) end
 
 ---Fill the receipts, and call the functions of `operate`.
 ---@param answer string

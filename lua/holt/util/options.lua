@@ -203,16 +203,24 @@ end
 
 local OWN = debug.getinfo(1, "S").source:match("^(.*)util/options%.lua$") or "@lua/holt/" -- how the source of each module begins
 
+local own_c_functions = {}
+
+---A script calls this function of C, which calls holt's Lua: errors and warnings name the line of its caller.
+---@param f function
+function M.count_as_own(f)
+  own_c_functions[f] = true
+end
+
 ---The level at which `error`, in the function that calls this, names the script's line: that of the nearest caller outside holt. A
 ---counted level misses it when a tail call or a wrapper lies between.
 ---@return integer
 function M.script_level()
   local level, outermost = 2, 1
   while true do
-    local frame = debug.getinfo(level + 1, "S")
+    local frame = debug.getinfo(level + 1, "Sf")
     if not frame then
       return 0
-    elseif frame.source:sub(1, #OWN) == OWN then
+    elseif frame.source:sub(1, #OWN) == OWN or own_c_functions[frame.func] then
       outermost = level
     elseif frame.what ~= "C" then
       return outermost + 1

@@ -95,9 +95,10 @@ static bool put_key(struct holt_tree *tree, struct holt_buf key, uint64_t number
   return is_new;
 }
 
-bool holt__draft_mark_read(struct draft *draft, uint8_t object, struct holt_buf key) {
+void holt__draft_read(struct draft *draft, uint8_t object, struct holt_buf key, uint64_t revision) {
   HOLT_ASSERT(object < draft->object_count);
-  return put_key(&draft->objects[object].read, key, 0);
+  if (!put_key(&draft->objects[object].read, key, 0)) return;
+  holt__draft_require(draft, object, revision != 0 ? HOLT_IF_REVISION : HOLT_IF_ABSENT, key, revision);
 }
 
 /* --- Writes -------------------------------------------------------------------------------------------- */

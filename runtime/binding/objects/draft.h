@@ -65,8 +65,8 @@ int holt__draft_add(struct draft *draft, struct lua_object *handle);
 /* Add a condition; `bytes` are copied. */
 void holt__draft_require(struct draft *draft, uint8_t object, uint8_t type, struct holt_buf bytes,
                          uint64_t revision);
-/* Add the key to the read set. False: it was there. */
-bool holt__draft_mark_read(struct draft *draft, uint8_t object, struct holt_buf key);
+/* Require that an entry keeps its revision, or with 0 stays absent, unless its key was read before. */
+void holt__draft_read(struct draft *draft, uint8_t object, struct holt_buf key, uint64_t revision);
 
 /* Add an operation, whose arguments the caller fills in. Returned: valid until the next one is added. NULL:
  * the kind of the object does not have it. */

@@ -17,13 +17,6 @@ local NONE = {}
 ---With "again", what the body read has changed. "failed" and "unknown" come with an error.
 ---@alias holt.TxnOutcome "committed"|"again"|"failed"|"unknown"
 
----@param series holt.TxnSeries
----@return number seconds
-function M.time_left(series)
-  local left = series.deadline - core.now()
-  return left > 0 and left or 0
-end
-
 ---The transaction has not committed, as far as is known: a worker must not acknowledge its jobs as done.
 ---@param t holt.TxnRun|nil
 ---@param err any
@@ -127,7 +120,8 @@ local function conclude(t, draft, ok, detail, answer)
   object.later(detail, function(is_done, late_detail, late_answer)
     local outcome, err = conclude(t, draft, is_done, late_detail, late_answer)
     if outcome == "committed" then
-      return true, table.unpack(t.results, 1, t.results.n)
+      local results = t.results or NONE
+      return true, table.unpack(results, 1, results.n or 0)
     elseif outcome == "again" then
       return false, late_detail
     end
@@ -149,7 +143,7 @@ function M.run(t, draft, state, body, fence)
     return "failed", t.abortion
   elseif state == "reads" then
     return "committed"
-  elseif state == "writes" and t.results.n > 1 then
+  elseif t.results and state == "writes" then
     warnings.check_commit(body, t.results)
   end
   if t.counters then
@@ -159,9 +153,9 @@ function M.run(t, draft, state, body, fence)
     draft:fence(nil, fence)
   end
   while true do
-    local ok, detail, answer = draft:submit(t.node, M.time_left(t.series))
+    local ok, detail, answer = draft:submit(t.node, t.deadline)
     if ok == nil then
-      detail = object.final_error(t.node, t.series.deadline, detail, draft:version() >= 4)
+      detail = object.final_error(t.node, t.deadline, detail, draft:version() >= 4)
     end
     if ok or detail then
       return conclude(t, draft, ok, detail, answer)

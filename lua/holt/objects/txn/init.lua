@@ -10,17 +10,17 @@ local arguments = require("holt.util.arguments")
 local commit = require("holt.objects.txn.commit")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local items = require("holt.objects.txn.items")
 local jobs = require("holt.jobs.job")
 local options = require("holt.util.options")
 local warnings = require("holt.objects.txn.warnings")
 
 local M = {}
 
-local pack, pcall, select, setmetatable, type, unpack = table.pack, pcall, select, setmetatable, type, table.unpack
-
 local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, optimistic = { "boolean" } }
 local UNSUPPORTED = { wrong_version = true, invalid = true } -- A client hears the latter.
 local NO_OPTIONS, NO_RESULTS = {}, { n = 0 }
+local IS_FINAL = { writes = true, checks = true, reads = true, aborted = true } -- These states of a run go to the commit.
 local POOL_MAX = 128
 
 ---What all runs of one body share.
@@ -30,58 +30,31 @@ local POOL_MAX = 128
 ---@field awaited? table<table, true> The handles whose option `initial` it has waited for.
 ---@field overtaken? integer Number of runs in a row in which a client's reads did not see one state. Nil in the first run.
 
---- Drafts -------------------------------------------------------------------------------------------------------------
-
-local pool = {} ---@type holt.Draft[] Empty drafts. A draft whose body raises is left to the collector.
-
----@return holt.Draft
-local function take_draft()
-  local draft = pool[#pool]
-  if not draft then
-    return core.draft_new()
-  end
-  pool[#pool] = nil
-  return draft
-end
-
----@param draft holt.Draft
-local function release(draft)
-  if draft:reset() and #pool < POOL_MAX then
-    pool[#pool + 1] = draft
-  end
-end
+local pool, pool_size = {}, 0 -- Empty drafts. A draft whose body raises is left to the collector.
 
 --- One run ------------------------------------------------------------------------------------------------------------
 
----@param has_returned boolean
----@return table|nil results
----@return any raised
-local function packed(has_returned, ...)
-  if not has_returned then
-    return nil, ...
-  end
-  return select("#", ...) == 0 and NO_RESULTS or pack(...)
-end
-
 ---@param t holt.TxnRun
----@param draft holt.Draft
 ---@param body function
 ---@param is_optimistic? boolean
 ---@return "writes"|"checks"|"reads"|"aborted"|"unready"|"unconfirmed" state With "unconfirmed" it must run again behind a barrier.
-local function run_body(t, draft, body, is_optimistic)
-  local _ <close> = t
-  local results, raised = packed(pcall(body, t))
-  local effect = draft:effect()
-  t.results = results
+local function run_body(t, body, is_optimistic)
+  local draft = t.draft
+  local state, raised = draft:run(t, body)
+  t.draft = false
+  if t.queues then
+    items.close_views(t)
+  end
+  local needs_entry = state == "writes" or state == "checks"
   if t.unready then
     return "unready"
-  elseif results and effect and not t.abortion then
-    return effect
+  elseif needs_entry and not t.abortion then
+    return state
   end
   local is_canceled = errors.is(raised) and raised.code == "canceled"
   if is_optimistic and not is_canceled then
     return "unconfirmed"
-  elseif not results and not t.abortion then
+  elseif state == "raised" and not t.abortion then
     error(raised, 0)
   end
   t.abortion = t.abortion or commit.unmet_expectation(t, draft)
@@ -90,14 +63,15 @@ end
 
 warnings.watch_sends(run_body)
 
----@param series holt.TxnSeries
 ---@param t holt.TxnRun
+---@param timeout number
 ---@return true|nil ok
 ---@return holt.Error? err
-local function await_initial(series, t)
+local function await_initial(t, timeout)
+  local series = t.series
   series.awaited = series.awaited or {}
   series.awaited[t.unready] = true
-  return t.unready:ready(commit.time_left(series))
+  return t.unready:ready(timeout)
 end
 
 ---Whether a client's read has failed because of other writers. A time-out counts as that after the first run.
@@ -135,48 +109,62 @@ local function cut_short(job, t, err)
   return commit.fail(t, err)
 end
 
----@param series holt.TxnSeries
+---@param node holt.Node
 ---@param body function
----@param opts { fence?: integer, optimistic?: boolean }
+---@param opts { timeout?: number, fence?: integer, optimistic?: boolean }
 ---@param job any The job of the worker that calls, or nil.
 ---@return table|nil results
 ---@return any err
-local function run_series(series, body, opts, job)
-  local node = series.node
+local function run_series(node, body, opts, job)
+  local timeout = opts.timeout or core.cap_timeout(node.cluster_settings.request_timeout)
+  local backend, deadline = node.backend, core.now() + timeout
+  local series = backend.readers and { node = node, deadline = deadline } ---@type any A member needs none before the second run.
   local is_optimistic = opts.optimistic and core.cluster_has_state(node)
   local state, t = not is_optimistic and "unconfirmed" or nil, nil ---@type string|nil, any
   repeat
     local ok, err = true, nil ---@type boolean|nil, any
     if state == "unconfirmed" then
       is_optimistic = false
-      ok, err = core.cluster_wait(node, "barrier", commit.time_left(series))
+      ok, err = core.cluster_wait(node, "barrier", timeout)
     elseif state == "unready" then
-      ok, err = await_initial(series, t)
+      ok, err = await_initial(t, timeout)
     end
     if not ok then
       return cut_short(job, t, err)
-    elseif not node:is_open() then
-      return errors.fail("closed", "node:txn: the node is closed")
     end
-    local draft = take_draft()
-    t = setmetatable({ node = node, series = series, draft = draft, results = nil, revision = nil }, Txn)
-    state, err = node.backend.attempt(series, run_body, t, draft, body, is_optimistic)
+    local draft = pool[pool_size] or core.draft_new()
+    if pool_size > 0 then
+      pool[pool_size], pool_size = false, pool_size - 1
+    end
+    t = draft:begin(Txn, node, deadline)
+    if not t then
+      return errors.fail("closed", "node:txn: the node is closed")
+    elseif series then
+      t.series = series
+    end
+    state, err = backend.attempt(series, run_body, t, body, is_optimistic)
     local outcome = "again"
-    if state and state ~= "unready" and state ~= "unconfirmed" then
+    if IS_FINAL[state] then
       outcome, err = commit.run(t, draft, state, body, opts.fence)
     end
-    if outcome ~= "unknown" then -- Otherwise `err:outcome` needs the draft.
-      release(draft)
+    local is_reusable = outcome ~= "unknown" and draft:reset() -- After "unknown", `err:outcome` needs the draft.
+    if is_reusable and pool_size < POOL_MAX then
+      pool_size = pool_size + 1
+      pool[pool_size] = draft
     end
     if outcome == "committed" then
-      return t.results
-    elseif not state and not is_overtaken(series, err) then
+      return t.results or NO_RESULTS
+    end
+    series = series or { node = node, deadline = deadline }
+    t.series = series
+    if not state and not is_overtaken(series, err) then
       return cut_short(job, t, err)
     elseif outcome ~= "again" and not lower_version(t, err) then
       return commit.fail(t, err)
     end
     series.overtaken = state and 0 or (series.overtaken or 0) + 1
-  until core.now() >= series.deadline
+    timeout = deadline - core.now()
+  until timeout <= 0
   local contended = errors.new("contended", "node:txn: others changed what it had read each time before the deadline")
   return cut_short(not state and job, t, contended)
 end
@@ -192,19 +180,18 @@ function M.run(node, body, opts)
     arguments.expect("node:txn", body, "function")
   end
   opts = opts == nil and NO_OPTIONS or options.check("node:txn", opts, RULES)
-  local deadline = core.now() + (opts.timeout or core.cap_timeout(node.cluster_settings.request_timeout))
   local job = jobs.by_task[core.current() or false] ---@type any
   if job and job.barrier_error then
     job.barrier_error = nil
   end
-  local results, err = run_series({ node = node, deadline = deadline }, body, opts, job)
+  local results, err = run_series(node, body, opts, job)
   if job then
     warnings.note_result(job, body, results)
   end
   if results == NO_RESULTS then
     return true
   elseif results then
-    return true, unpack(results, 1, results.n)
+    return true, table.unpack(results, 1, results.n)
   end
   return nil, err
 end

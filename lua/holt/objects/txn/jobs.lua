@@ -104,15 +104,14 @@ end
 ---@param t holt.TxnRun
 ---@param method string
 ---@param job any
----@param op? integer An operation that takes nothing but the lease.
 ---@return holt.Draft draft
 ---@return integer place
-local function require_lease(t, method, job, op)
+local function require_lease(t, method, job)
   if not is_job(job) then
     objects.misuse(method, "expected a job of queue:reserve or queue:work, got %s", type(job))
   end
   local draft, place = enter(t, job.queue, method, QUEUE)
-  draft:lease(place, job, job.number, job.fence, op)
+  draft:lease(place, job, job.number, job.fence)
   return draft, place
 end
 
@@ -144,10 +143,6 @@ end
 
 ---@param t holt.TxnRun
 function Txn.ack(t, job, opts)
-  if opts == nil then
-    require_lease(t, "ack", job, OP.ack)
-    return note_end(t, job)
-  end
   local draft, place = require_lease(t, "ack", job)
   local result = options.check("t:ack", opts, ACK_RULES).result
   if objects.version(t) < RESULT_VERSION then

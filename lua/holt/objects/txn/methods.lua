@@ -1,6 +1,7 @@
 --- The class of `t`: the methods of the files beside this one, and those that take objects of several kinds.
 -- lua/holt/types/cluster.lua describes them.
 -- @module holt.objects.txn.methods
+local Job = require("holt.jobs.job").class
 local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")
 local entries = require("holt.objects.txn.entries")
@@ -17,15 +18,7 @@ local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
 
 local Txn = tables.merged(entries.methods, items.methods, jobs.methods, { add = counters.add })
 Txn.__index = Txn
-
----The body has ended.
----@param t holt.TxnRun
-function Txn.__close(t)
-  t.draft = false
-  if t.queues then
-    items.close_views(t)
-  end
-end
+Txn.series = {} -- The first run at a member has no series of its own, and only reads this one.
 
 ---@param t holt.TxnRun
 function Txn.pairs(t, handle, opts)
@@ -105,5 +98,11 @@ function Txn.abort(t, err)
 end
 
 options.count_arguments(Txn, "t")
+
+-- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
+for _, name in ipairs({ "get", "set", "put", "ack" }) do
+  Txn[name] = core.txn_method(name, Txn[name], Job)
+  options.count_as_own(Txn[name])
+end
 
 return Txn

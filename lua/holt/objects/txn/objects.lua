@@ -15,9 +15,10 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---The `t` of one run of a body. Optional fields are made when they are needed.
 ---@class holt.TxnRun
 ---@field node holt.Node
+---@field deadline number
 ---@field series holt.TxnSeries
 ---@field draft any Its holt.Draft; false once the body has ended.
----@field results any What the body has returned, packed.
+---@field results? table What the body has returned, packed; nil if that is nothing.
 ---@field revision? integer
 ---@field abortion? any The error of `t:abort`.
 ---@field unready? any A handle whose option `initial` must take effect first.
@@ -112,11 +113,11 @@ end
 function M.enter(t, handle, method, kinds)
   local draft, place, first = t.draft, nil, nil
   if draft then
-    place, first = draft:enter(handle, kinds, t.node)
+    place, first = draft:enter(handle, kinds)
   end
   if not place then
     check(t, handle, method, kinds)
-    place, first = draft:enter(handle, kinds, t.node, true)
+    place, first = draft:enter(handle, kinds, true)
   end
   if not place then
     M.misuse(method, "a transaction takes at most %d objects; split it into several", OBJECTS_MAX)

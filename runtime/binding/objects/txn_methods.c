@@ -1,0 +1,150 @@
+/* txn_methods.c - the entry points of t:get, t:set, t:put and t:ack.
+ *
+ * A call that has no options, and whose handle needs no check in Lua, goes straight to the draft. Any other
+ * call is passed on to the method in lua/holt/objects/txn/, which checks it, may wait for the member of a
+ * client, and then uses the same functions of the draft. So messages about misuse exist only there. */
+#include <math.h>
+
+#include "binding/objects/txn.h"
+
+enum { BOX_METATABLE = 1, LUA_METHOD, JOB_CLASS }; /* upvalues */
+
+struct method_call {
+  int count; /* Number of arguments. `t` has moved behind them, and its draft has taken its index. */
+  struct lua_draft *self; /* NULL: `t` has not moved. */
+  struct lua_object *handle;
+  uint8_t object;
+};
+
+static int all_results(lua_State *L, int status, lua_KContext context) {
+  (void)status;
+  (void)context;
+  return lua_gettop(L);
+}
+
+static int pass_on(lua_State *L, const struct method_call *call) {
+  if (call->self != NULL) lua_copy(L, call->count + 1, 1);
+  lua_settop(L, call->count);
+  lua_pushvalue(L, lua_upvalueindex(LUA_METHOD));
+  lua_insert(L, 1);
+  lua_callk(L, call->count, LUA_MULTRET, 0, all_results);
+  return lua_gettop(L);
+}
+
+/* Whether the body of `t` runs, and the call has so many arguments and no options. */
+static bool begin(lua_State *L, struct method_call *call, int wanted) {
+  *call = (struct method_call){.count = lua_gettop(L)};
+  if (call->count == wanted + 1 && lua_isnil(L, -1)) lua_settop(L, --call->count);
+  if (call->count != wanted || !lua_istable(L, 1)) return false;
+  lua_pushvalue(L, 1);
+  lua_getfield(L, 1, "draft");
+  call->self = holt__txn_test(L, -1);
+  if (call->self == NULL) return false;
+  lua_copy(L, -1, 1);
+  return true;
+}
+
+/* Whether the handle at `index` is the one by which the draft knows an object of this kind. */
+static bool enter(lua_State *L, struct method_call *call, int index, enum holt_kind kind) {
+  int object = holt__txn_enter(L, call->self, index, 1u << kind, false, &call->handle);
+  call->object = (uint8_t)object;
+  return object >= 0 && call->self->draft.objects[object].handle == call->handle;
+}
+
+/* The same for the map at 2, with a valid key at 3. */
+static bool enter_key(lua_State *L, struct method_call *call) {
+  int type = lua_type(L, 3);
+  if (type == LUA_TNIL || (type == LUA_TNUMBER && isnan(lua_tonumber(L, 3)))) return false;
+  return enter(L, call, 2, HOLT_KIND_MAP);
+}
+
+/* t:get(map, key) -> value */
+static int l_get(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 3) || call.self->is_remote || !enter_key(L, &call)) return pass_on(L, &call);
+  struct draft *draft = &call.self->draft;
+  struct holt_buf key = holt__txn_encode(L, call.self, call.handle, 3, true);
+  const struct holt_item *written = holt_tree_get(holt__draft_writes(draft, call.object), key);
+  if (written != NULL) {
+    holt__txn_push_note(L, OP_NOTES, (size_t)written->revision);
+    return 1;
+  }
+  struct holt_object *there;
+  struct holt_err err;
+  if (draft->objects[call.object].is_cleared || holt__object_find(call.handle, &there, &err) != 0)
+    return pass_on(L, &call);
+  const struct holt_item *item = there != NULL ? holt_tree_get(&there->tree, key) : NULL;
+  holt__draft_read(draft, call.object, key, item != NULL ? item->revision : 0);
+  if (item == NULL) {
+    lua_pushnil(L);
+  } else if (holt__value_push(L, call.handle, holt_item_value(item), &err) != 0) {
+    holt_lua_push_err(L, &err);
+    return lua_error(L);
+  }
+  return 1;
+}
+
+/* t:set(map, key, value) */
+static int l_set(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 4) || lua_isnil(L, 4) || !lua_istable(L, 2)) return pass_on(L, &call);
+  lua_pushliteral(L, "ttl");
+  lua_rawget(L, 2);
+  if (lua_toboolean(L, -1) || !enter_key(L, &call)) return pass_on(L, &call);
+  holt__txn_set(L, call.self, call.object, call.handle, 3);
+  return 0;
+}
+
+/* t:put(queue, item) -> receipt */
+static int l_put(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 3) || lua_isnil(L, 3) || !enter(L, &call, 2, HOLT_KIND_QUEUE))
+    return pass_on(L, &call);
+  holt__txn_put(L, call.self, call.object, call.handle, 3, 3);
+  return 1;
+}
+
+static uint64_t job_number(lua_State *L, const char *field) {
+  lua_getfield(L, 2, field);
+  return (uint64_t)lua_tointeger(L, -1);
+}
+
+/* Append the job at 2 to the list `ended` of the `t` at this index. */
+static void note_end(lua_State *L, int t) {
+  if (lua_getfield(L, t, "ended") != LUA_TTABLE) {
+    lua_createtable(L, 1, 0);
+    lua_pushvalue(L, -1);
+    lua_setfield(L, t, "ended");
+  }
+  lua_pushvalue(L, 2);
+  lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
+}
+
+/* t:ack(job) */
+static int l_ack(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 2)) return pass_on(L, &call);
+  if (!lua_getmetatable(L, 2) || !lua_rawequal(L, -1, lua_upvalueindex(JOB_CLASS))) return pass_on(L, &call);
+  uint64_t number = job_number(L, "number"), fence = job_number(L, "fence");
+  lua_getfield(L, 2, "queue");
+  if (!enter(L, &call, lua_gettop(L), HOLT_KIND_QUEUE)) return pass_on(L, &call);
+  holt__txn_lease(L, call.self, call.object, 2, number, fence);
+  struct draft_op *op = holt__draft_operate(&call.self->draft, call.object, HOLT_OP_ACK);
+  op->numbers[0] = number;
+  op->numbers[1] = fence;
+  note_end(L, call.count + 1);
+  return 0;
+}
+
+/* txn_method(name, the method in Lua, the class of jobs) -> its entry point */
+int holt__l_txn_method(lua_State *L) {
+  static const char *const names[] = {"get", "set", "put", "ack", NULL};
+  static const lua_CFunction methods[] = {l_get, l_set, l_put, l_ack};
+  int method = luaL_checkoption(L, 1, NULL, names);
+  luaL_checktype(L, 2, LUA_TFUNCTION);
+  luaL_checktype(L, 3, LUA_TTABLE);
+  lua_settop(L, 3);
+  lua_copy(L, lua_upvalueindex(BOX_METATABLE), 1);
+  lua_pushcclosure(L, methods[method], 3);
+  return 1;
+}
