@@ -5,7 +5,7 @@ local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local moment = require("holt.backend.client.snapshot")
+local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
 local targets = require("holt.backend.client.target")
 
@@ -23,7 +23,7 @@ local function list_of(self, only)
   if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   end
-  return moment.ask(targets.of(self[1]), "emitters.list", self.name, self.agreement, only)
+  return snapshots.ask(targets.of(self[1]), "emitters.list", self.name, self.agreement, only)
 end
 
 ---@type fun(self: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, holt.Error?

@@ -2,7 +2,7 @@
 -- values travel as bytes, so codecs run here.
 -- @module holt.backend.client.reads
 local core = require("holt.core")
-local moment = require("holt.backend.client.snapshot")
+local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
 local targets = require("holt.backend.client.target")
 local views = require("holt.backend.client.view")
@@ -35,7 +35,7 @@ end
 ---@return any ...
 local function read(target, reader, ...)
   views.tidy()
-  return results(moment.read(target, read_of(target, reader, ...)))
+  return results(snapshots.read(target, read_of(target, reader, ...)))
 end
 
 ---@param box holt.Box
@@ -155,7 +155,7 @@ local function open(target, reader, ...)
   end
   views.tidy()
   local opening = read_of(target, reader, ...)
-  local id, revision, about, page, is_last = results(moment.read(target, opening, true))
+  local id, revision, about, page, is_last = results(snapshots.read(target, opening, true))
   if not id then
     return nil, revision
   end
@@ -230,8 +230,8 @@ end
 ---@param f function
 ---@return any ...
 local function together(target, reads, f, ...)
-  return moment.run(target, function(...)
-    local ok, err = moment.prefetch(target, reads)
+  return snapshots.run(target, function(...)
+    local ok, err = snapshots.prefetch(target, reads)
     if not ok then
       return nil, err
     end
@@ -248,7 +248,7 @@ function M.check(box)
   end
   local target = targets.of(box)
   if not target.is_checked and not target.node.backend.only_produces(target.node, target.name, "read") then
-    local _, refusal = moment.ask(target, "reads.one", 0, read_of(target, "object_size"))
+    local _, refusal = snapshots.ask(target, "reads.one", 0, read_of(target, "object_size"))
     target.is_checked = not refusal or refusal.code == "denied" or error(refusal, 0)
   end
 end

@@ -1,9 +1,9 @@
 --- Reads of a client that see one state: the body of a transaction, an export, `get_all`.
 --
--- - A function runs in a *moment*. It must not wait, but its reads do.
--- - All reads so far hold at the moment's revision. When a read finds something newer, the member checks the stamps of the earlier ones.
---   They hold: the moment moves to the member's revision. One does not: the read raises, and the function runs again.
--- - A read that the moment has made already is not sent again.
+-- - A function runs in a *snapshot read*. It must not wait, but its reads do.
+-- - All reads so far hold at the snapshot's revision. When a read finds something newer, the member checks the stamps of the earlier ones.
+--   They hold: the snapshot moves to the member's revision. One does not: the read raises, and the function runs again.
+-- - A read that was made already is not sent again.
 -- - The runs of one function are a *series*. A run begins with the reads of the run before, in one question, which nothing can overtake.
 -- @module holt.backend.client.snapshot
 local ask = require("holt.backend.client.ask")
@@ -22,7 +22,7 @@ local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
 ---@field reads? string[] Of the last run.
 ---@field target? holt.Target Of one of them.
 
----@class holt.Moment
+---@class holt.SnapshotRead
 ---@field node holt.Node
 ---@field series holt.Series
 ---@field at? integer
@@ -30,7 +30,7 @@ local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
 ---@field replies table<string, string> By read.
 ---@field failure? holt.Error It has ended: `contended` if the function can run again.
 
----@type holt.Moment|nil
+---@type holt.SnapshotRead|nil
 local current -- while its function runs, and not while that waits for a reply
 local last_id = 0
 
@@ -54,8 +54,8 @@ local function take_timeout(target)
 end
 
 ---@param node holt.Node
----@return holt.Moment|nil
-local function moment_of(node)
+---@return holt.SnapshotRead|nil
+local function snapshot_of(node)
   return current and current.node == node and current or nil
 end
 
@@ -66,11 +66,11 @@ local function take_ids(count)
   return last_id - count + 1
 end
 
----@param moment holt.Moment
+---@param snapshot holt.SnapshotRead
 ---@param err holt.Error
-local function fail(moment, err)
-  moment.failure = moment.failure or err
-  error(moment.failure, 0)
+local function fail(snapshot, err)
+  snapshot.failure = snapshot.failure or err
+  error(snapshot.failure, 0)
 end
 
 ---@param target holt.Target
@@ -83,17 +83,17 @@ local function blamed(target, ...)
   return ...
 end
 
----@param moment holt.Moment
+---@param snapshot holt.SnapshotRead
 ---@param has_returned boolean
 ---@return any ...
-local function come_back(moment, has_returned, ...)
+local function come_back(snapshot, has_returned, ...)
   core.forbid_waits(true)
-  current = moment
+  current = snapshot
   local first, err = ...
   if not has_returned then
     error(first, 0)
   elseif first == nil and errors.is_transient(err, "closed") then
-    fail(moment, err)
+    fail(snapshot, err)
   end
   return ...
 end
@@ -105,58 +105,58 @@ local function call(target, timeout, ...)
   return blamed(target, ask.call(target.node, timeout, ...))
 end
 
----ask.call about a target, also inside a moment.
+---ask.call about a target, also inside a snapshot read.
 ---@param target holt.Target
 ---@param name string
 ---@return any ...
 function M.ask(target, name, ...)
-  local moment, timeout = moment_of(target.node), take_timeout(target)
-  if not moment then
+  local snapshot, timeout = snapshot_of(target.node), take_timeout(target)
+  if not snapshot then
     return call(target, timeout, name, ...)
-  elseif moment.failure then
-    error(moment.failure, 0)
+  elseif snapshot.failure then
+    error(snapshot.failure, 0)
   end
-  local deadline = moment.series.deadline
+  local deadline = snapshot.series.deadline
   current = nil
   core.forbid_waits(false)
-  return come_back(moment, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
+  return come_back(snapshot, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
 end
 
----The state that a moment reads is not available any more. Outside of one, raise the error.
+---The state of a snapshot read is not available any more. Outside of one, raise the error.
 ---@param node holt.Node
 ---@param err holt.Error
 function M.lose(node, err)
-  local moment = moment_of(node)
-  if moment then
-    fail(moment, errors.new("contended", err.message))
+  local snapshot = snapshot_of(node)
+  if snapshot then
+    fail(snapshot, errors.new("contended", err.message))
   end
   error(err, 0)
 end
 
----@param moment holt.Moment
+---@param snapshot holt.SnapshotRead
 ---@param target holt.Target
 ---@param reads string[]
 ---@return integer|nil count So many of the first reads have their reply.
 ---@return holt.Error? err
-local function fetch(moment, target, reads)
-  local id, earlier = take_ids(#reads), moment.stamps
-  local at, replies, stamps = M.ask(target, "reads.all", id, reads, moment.at, #earlier <= FEW_STAMPS and earlier or nil)
+local function fetch(snapshot, target, reads)
+  local id, earlier = take_ids(#reads), snapshot.stamps
+  local at, replies, stamps = M.ask(target, "reads.all", id, reads, snapshot.at, #earlier <= FEW_STAMPS and earlier or nil)
   if at == "unsure" then
-    at, replies, stamps = M.ask(target, "reads.all", id, reads, moment.at, earlier)
+    at, replies, stamps = M.ask(target, "reads.all", id, reads, snapshot.at, earlier)
   end
   if not at then
     return nil, replies
   elseif at == "stale" then
-    fail(moment, errors.new("contended", ("%s: others changed what was read each time before the deadline"):format(target.subject)))
+    fail(snapshot, errors.new("contended", ("%s: others changed what was read each time before the deadline"):format(target.subject)))
   end
-  moment.at = at
+  snapshot.at = at
   for i, reply in ipairs(replies) do
-    moment.replies[reads[i]], earlier[#earlier + 1] = reply, stamps[i] or nil
+    snapshot.replies[reads[i]], earlier[#earlier + 1] = reply, stamps[i] or nil
   end
   return #replies
 end
 
----Inside a moment: make these reads with as few questions as possible, for the readers that follow.
+---Inside a snapshot read: make these reads with as few questions as possible, for the readers that follow.
 ---@param target holt.Target
 ---@param reads string[]
 ---@return true|nil ok
@@ -168,7 +168,7 @@ function M.prefetch(target, reads)
     while last < #reads and last - first + 1 < READS_MAX and bytes < QUESTION_BYTES do
       last, bytes = last + 1, bytes + #reads[last + 1]
     end
-    local count, err = fetch(assert(moment_of(target.node)), target, table.move(reads, first, last, 1, {}))
+    local count, err = fetch(assert(snapshot_of(target.node)), target, table.move(reads, first, last, 1, {}))
     if not count then
       return nil, err
     end
@@ -183,20 +183,20 @@ end
 ---@return string|nil reply
 ---@return holt.Error? err
 function M.read(target, read, is_once)
-  local moment = moment_of(target.node)
-  if not moment then
+  local snapshot = snapshot_of(target.node)
+  if not snapshot then
     return M.ask(target, "reads.one", take_ids(1), read)
   end
-  moment.series.target = target
-  table.insert(moment.series.reads, read)
-  if not moment.replies[read] then
-    local count, err = fetch(moment, target, { read })
+  snapshot.series.target = target
+  table.insert(snapshot.series.reads, read)
+  if not snapshot.replies[read] then
+    local count, err = fetch(snapshot, target, { read })
     if not count then
       return nil, err
     end
   end
-  local reply = moment.replies[read]
-  moment.replies[read] = not is_once and reply or nil
+  local reply = snapshot.replies[read]
+  snapshot.replies[read] = not is_once and reply or nil
   return reply
 end
 
@@ -211,14 +211,14 @@ local function run(series, f, ...)
   return f(...)
 end
 
----Run `f(...)` once, in a new moment. What it raises goes to the caller, unless the moment has failed.
+---Run `f(...)` once, in a new snapshot read. What it raises goes to the caller, unless the snapshot has failed.
 ---@param series holt.Series
 ---@param f function
 ---@return table|nil results As from table.pack.
 ---@return holt.Error? err
 function M.attempt(series, f, ...)
-  local moment, outer, thread = { node = series.node, series = series, stamps = {}, replies = {} }, current, coroutine.create(pcall)
-  current = moment
+  local snapshot, outer, thread = { node = series.node, series = series, stamps = {}, replies = {} }, current, coroutine.create(pcall)
+  current = snapshot
   core.forbid_waits(true)
   local results = table.pack(coroutine.resume(thread, run, series, f, ...))
   local has_yielded = coroutine.status(thread) ~= "dead"
@@ -229,20 +229,20 @@ function M.attempt(series, f, ...)
     error("attempt to yield from the body of a txn", 0)
   elseif not results[1] then
     error(results[2], 0)
-  elseif not results[2] and (not moment.failure or (errors.is(results[3]) and results[3].code == "canceled")) then
+  elseif not results[2] and (not snapshot.failure or (errors.is(results[3]) and results[3].code == "canceled")) then
     error(results[3], 0)
-  elseif moment.failure then
-    return nil, moment.failure
+  elseif snapshot.failure then
+    return nil, snapshot.failure
   end
   return table.pack(table.unpack(results, 3, results.n))
 end
 
----Run `f(...)` until its reads have seen one state. Inside a moment it is a part of that.
+---Run `f(...)` until its reads have seen one state. Inside a snapshot read it is a part of that.
 ---@param target holt.Target
 ---@param f function
 ---@return any ... What `f` returns; or nil, err.
 function M.run(target, f, ...)
-  if moment_of(target.node) then
+  if snapshot_of(target.node) then
     return f(...)
   end
   local is_limited = limits[coroutine.running()] ~= nil

@@ -3,7 +3,7 @@
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local moment = require("holt.backend.client.snapshot")
+local snapshots = require("holt.backend.client.snapshot")
 local must = require("holt.util.must")
 
 local M = {}
@@ -30,13 +30,13 @@ View.__index = View
 function View:turn(method, bytes)
   local target, turns = self.target, self.turns
   while true do
-    local is_held, page, flag = must(moment.ask(target, "views.page", self.id, #turns // 2, method, bytes))
+    local is_held, page, flag = must(snapshots.ask(target, "views.page", self.id, #turns // 2, method, bytes))
     if is_held then
       table.move({ method, bytes }, 1, 2, #turns + 1, turns)
       self.heard = core.now()
       return page, flag
-    elseif not must(moment.ask(target, "views.resume", self.id, self.opening, self.revision, turns)) then
-      moment.lose(target.node, errors.new("compacted", LOST:format(target.subject)))
+    elseif not must(snapshots.ask(target, "views.resume", self.id, self.opening, self.revision, turns)) then
+      snapshots.lose(target.node, errors.new("compacted", LOST:format(target.subject)))
     end
   end
 end
