@@ -71,7 +71,9 @@ describe("a transaction that reads a range", function()
     node.backend = setmetatable({ attempt = function(...)
       node.backend = backend
       local state, err = backend.attempt(...)
-      change(map)
+      if runs == 1 then
+        change(map)
+      end
       return state, err
     end }, { __index = backend })
     local _, seen = assert(node:txn(function(t)

@@ -801,8 +801,8 @@ function Txn:remove(object, key) end
 ---@param key any
 function Txn:discard(object, key) end
 
----Iterate over keys and values, or places and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction still
----reads the whole object. A queue ignores these options, with a warning.
+---Iterate over keys and values, or places and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction then
+---conflicts only with changes in that range. A queue ignores these options, with a warning.
 ---@param object holt.Map|holt.Record|holt.Queue
 ---@param options? { prefix?: string, after?: any, limit?: integer }
 ---@return fun(): any, any
