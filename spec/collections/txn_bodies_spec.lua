@@ -75,6 +75,30 @@ describe("the body of a transaction", function()
     assert.same({ 1, "good", 100 }, { coded:size(), coded:get("b"), (map:size()) })
   end)
 
+  it("puts jobs with their key, id and tenant, and nothing for one that is invalid", function()
+    local queue = node:queue("q")
+    local given = { { id = "a" }, { key = "k" }, { tenant = "t" }, { id = "b", key = "l", tenant = "u" }, { key = "m", priority = 1 } }
+    local _, receipts = assert(node:txn(function(t)
+      local list = {}
+      for i, opts in ipairs(given) do
+        list[i] = t:put(queue, i, opts)
+      end
+      for _, opts in ipairs({ { id = "" }, { key = "a\0b" }, { id = 1 }, { tenant = ("x"):rep(9999) }, { idd = "a" }, { "a" } }) do
+        assert.is_false((pcall(t.put, t, queue, 0, opts)))
+      end
+      return list
+    end))
+    for _ = 1, #given do
+      local job = assert(queue:reserve())
+      local opts, receipt = given[job.body], receipts[job.body]
+      assert.same({ opts.id or tostring(job.number), opts.key, opts.tenant }, { job.id, job.key, job.tenant })
+      assert.same({ id = job.id, number = job.number, is_duplicate = false }, receipt)
+      assert(job:ack())
+    end
+    assert.equal(0, queue:size())
+    assert.is_false((queue:put(0, { id = "b" })))
+  end)
+
   it("leaves nothing to the next one, and cannot write into it", function()
     local earlier
     node:txn(function(t)

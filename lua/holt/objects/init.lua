@@ -195,9 +195,7 @@ local transactions -- The module is loaded by the first transaction.
 
 ---Run `body(t)` with reads and writes of several objects that happen at one moment, or not at all.
 function Node:txn(body, opts)
-  if not self.cluster_settings.has_cluster then
-    check_member(self, "txn", 2)
-  end
+  check_member(self, "txn", 2)
   transactions = transactions or require("holt.objects.txn")
   return transactions.run(self, body, opts)
 end

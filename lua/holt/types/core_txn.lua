@@ -12,8 +12,9 @@ function core.draft_new() end
 ---@param name "get"|"set"|"put"|"ack"
 ---@param method function It gets the calls that need checks.
 ---@param job_class table
+---@param remember_ms fun(queue: holt.Queue): integer For how long the queue remembers an id.
 ---@return function
-function core.txn_method(name, method, job_class) end
+function core.txn_method(name, method, job_class, remember_ms) end
 
 ---The value of the condition that a range still has the entries which were read.
 ---@param box holt.Box

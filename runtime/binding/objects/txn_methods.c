@@ -1,13 +1,15 @@
 /* txn_methods.c - the entry points of t:get, t:set, t:put and t:ack.
  *
- * A call that has no options, and whose handle needs no check in Lua, goes straight to the draft. Any other
- * call is passed on to the method in lua/holt/objects/txn/, which checks it, may wait for the member of a
- * client, and then uses the same functions of the draft. So messages about misuse exist only there. */
+ * A call that has no options but the texts of a put, and whose handle needs no check in Lua, goes straight to
+ * the draft. Any other call is passed on to the method in lua/holt/objects/txn/, which checks it, may wait
+ * for the member of a client, and then uses the same functions of the draft. So messages about misuse exist
+ * only there. */
 #include <math.h>
 
 #include "binding/objects/txn.h"
+#include "jobs/jobs.h"
 
-enum { BOX_METATABLE = 1, LUA_METHOD, JOB_CLASS }; /* upvalues */
+enum { BOX_METATABLE = 1, LUA_METHOD, JOB_CLASS, REMEMBER_MS }; /* upvalues */
 
 struct method_call {
   int count; /* Number of arguments. `t` has moved behind them, and its draft has taken its index. */
@@ -31,7 +33,7 @@ static int pass_on(lua_State *L, const struct method_call *call) {
   return lua_gettop(L);
 }
 
-/* Whether the body of `t` runs, and the call has so many arguments and no options. */
+/* Whether the body of `t` runs, and the call has so many arguments, not counting a last nil. */
 static bool begin(lua_State *L, struct method_call *call, int wanted) {
   *call = (struct method_call){.count = lua_gettop(L)};
   if (call->count == wanted + 1 && lua_isnil(L, -1)) lua_settop(L, --call->count);
@@ -95,9 +97,59 @@ static int l_set(lua_State *L) {
   return 0;
 }
 
+enum { KEY, ID, TENANT, PUT_TEXTS }; /* in the order of the operation's texts */
+
+/* Which text of a put the option on top is, with its name below it. -1: none, or not a valid one. */
+static int text_of_option(lua_State *L) {
+  if (lua_type(L, -2) != LUA_TSTRING || lua_type(L, -1) != LUA_TSTRING) return -1;
+  size_t name_len, len;
+  const char *name = lua_tolstring(L, -2, &name_len), *text = lua_tolstring(L, -1, &len);
+  if (len == 0 || strlen(text) != len || strlen(name) != name_len) return -1;
+  if (strcmp(name, "tenant") == 0) return len <= HOLT_JOB_TENANT_MAX ? TENANT : -1;
+  if (len > HOLT_JOB_TEXT_MAX) return -1;
+  if (strcmp(name, "key") == 0) return KEY;
+  return strcmp(name, "id") == 0 ? ID : -1;
+}
+
+/* Push the texts among the options at 4, with nil for an absent one. False: there are other options. */
+static bool push_texts(lua_State *L) {
+  int first = lua_gettop(L) + 1;
+  if (lua_getmetatable(L, 4)) return false;
+  lua_settop(L, first + PUT_TEXTS); /* The last nil begins the loop. */
+  while (lua_next(L, 4)) {
+    int text = text_of_option(L);
+    if (text < 0) return false;
+    lua_replace(L, first + text);
+  }
+  return true;
+}
+
+/* t:put(queue, item, { key, id, tenant }) -> receipt */
+static int put_with_texts(lua_State *L) {
+  struct method_call call;
+  luaL_checkstack(L, 2 * LUA_MINSTACK, NULL);
+  if (!begin(L, &call, 4) || lua_isnil(L, 3)) return pass_on(L, &call);
+  int texts = lua_gettop(L) + 1;
+  if (!push_texts(L) || !enter(L, &call, 2, HOLT_KIND_QUEUE)) return pass_on(L, &call);
+  bool has_tenant = !lua_isnil(L, texts + TENANT);
+  lua_pushvalue(L, 3);
+  int item = lua_gettop(L);
+  lua_pushinteger(L, has_tenant ? HOLT_OP_PUT_FOR : HOLT_OP_PUT);
+  lua_pushinteger(L, 0); /* delay */
+  lua_pushinteger(L, 0); /* priority */
+  lua_pushvalue(L, lua_upvalueindex(REMEMBER_MS));
+  lua_pushvalue(L, 2);
+  lua_call(L, 1, 1);
+  if (has_tenant) lua_pushinteger(L, 0); /* time of day */
+  for (int i = 0; i < PUT_TEXTS; i++) lua_pushvalue(L, texts + i);
+  holt__txn_put(L, call.self, call.object, call.handle, item, lua_gettop(L));
+  return 1;
+}
+
 /* t:put(queue, item) -> receipt */
 static int l_put(lua_State *L) {
   struct method_call call;
+  if (lua_istable(L, 4)) return put_with_texts(L);
   if (!begin(L, &call, 3) || lua_isnil(L, 3) || !enter(L, &call, 2, HOLT_KIND_QUEUE))
     return pass_on(L, &call);
   holt__txn_put(L, call.self, call.object, call.handle, 3, 3);
@@ -136,15 +188,16 @@ static int l_ack(lua_State *L) {
   return 0;
 }
 
-/* txn_method(name, the method in Lua, the class of jobs) -> its entry point */
+/* txn_method(name, the method in Lua, the class of jobs, remember_ms) -> its entry point */
 int holt__l_txn_method(lua_State *L) {
   static const char *const names[] = {"get", "set", "put", "ack", NULL};
   static const lua_CFunction methods[] = {l_get, l_set, l_put, l_ack};
   int method = luaL_checkoption(L, 1, NULL, names);
   luaL_checktype(L, 2, LUA_TFUNCTION);
   luaL_checktype(L, 3, LUA_TTABLE);
-  lua_settop(L, 3);
+  luaL_checktype(L, 4, LUA_TFUNCTION);
+  lua_settop(L, 4);
   lua_copy(L, lua_upvalueindex(BOX_METATABLE), 1);
-  lua_pushcclosure(L, methods[method], 3);
+  lua_pushcclosure(L, methods[method], 4);
   return 1;
 }

@@ -3,7 +3,6 @@
 -- @module holt.objects.txn.jobs
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
-local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
@@ -135,7 +134,7 @@ end
 ---@param numbers integer[]
 ---@param texts string[]
 local function release(t, place, job, name, numbers, texts)
-  t.draft:operate(place, OP[name], nil, nil, table.unpack(lists.joined(numbers, texts)))
+  t.draft:operate(place, OP[name], nil, nil, table.unpack(table.move(texts, 1, #texts, #numbers + 1, numbers)))
   note_end(t, job)
   t.is_nacked = t.is_nacked or {}
   t.is_nacked[job] = true

@@ -10,6 +10,7 @@ local jobs = require("holt.objects.txn.jobs")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
 local options = require("holt.util.options")
+local queue_options = require("holt.jobs.options")
 local ranges = require("holt.objects.range")
 local scans = require("holt.objects.txn.scans")
 local tables = require("holt.util.tables")
@@ -20,13 +21,23 @@ local Txn = tables.merged(entries.methods, items.methods, jobs.methods, { add = 
 Txn.__index = Txn
 Txn.series = {} -- The first run at a member has no series of its own, and only reads this one.
 
+---An unknown option gets a warning, and a wrong value raises.
+---@param handle table
+---@param opts any
+---@return holt.KeyRange|nil
+local function range_of(handle, opts)
+  if type(opts) ~= "table" or options.problems(opts, ranges.RULES) then
+    opts = options.check("t:pairs", options.tolerate("t:pairs", opts, RANGE_NAMES), ranges.RULES)
+  end
+  return next(opts) and ranges.new(handle, "t:pairs", opts)
+end
+
 ---@param t holt.TxnRun
 function Txn.pairs(t, handle, opts)
   local _, place, first = objects.enter(t, handle, "pairs", objects.COLLECTION)
-  local given = options.tolerate("t:pairs", opts, RANGE_NAMES)
   if handle.kind ~= "queue" then
-    return scans.pairs(t, place, first, next(given) and ranges.new(handle, "t:pairs", options.check("t:pairs", given, ranges.RULES)))
-  elseif next(given) and not handle.has_warned_of_range then
+    return scans.pairs(t, place, first, range_of(handle, opts))
+  elseif next(options.tolerate("t:pairs", opts, RANGE_NAMES)) and not handle.has_warned_of_range then
     handle.has_warned_of_range = true
     core.log("warn", ("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name))
   end
@@ -101,7 +112,7 @@ options.count_arguments(Txn, "t")
 
 -- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
 for _, name in ipairs({ "get", "set", "put", "ack" }) do
-  Txn[name] = core.txn_method(name, Txn[name], Job)
+  Txn[name] = core.txn_method(name, Txn[name], Job, queue_options.remember_ms)
   options.count_as_own(Txn[name])
 end
 

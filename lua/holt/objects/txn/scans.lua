@@ -31,8 +31,11 @@ end
 ---@param written table<string, true>
 ---@return integer|nil
 local function stored_limit(limit, written)
-  local most = limit and math.tointeger(math.min(limit, math.maxinteger // 2))
-  for _ in pairs(most and written or NONE) do
+  if not limit then
+    return nil
+  end
+  local most = math.floor(math.min(limit, math.maxinteger // 2))
+  for _ in pairs(written) do
     most = most + 1
   end
   return most
