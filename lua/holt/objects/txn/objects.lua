@@ -109,7 +109,7 @@ end
 ---@param kinds integer Those that the method takes.
 ---@return holt.Draft draft
 ---@return integer place
----@return table handle The first one that the body has used for this object. The command names its codecs.
+---@return any handle The first one that the body has used for this object. The command names its codecs.
 function M.enter(t, handle, method, kinds)
   local draft, place, first = t.draft, nil, nil
   if draft then
