@@ -34,6 +34,11 @@ function _G.cancel_and_expire(queue, job)
   return await(function() return queue:first_of(job.key) ~= job.number end)
 end
 
+function _G.reimport(queue)
+  assert(queue:import((assert(queue:export()))))
+  return assert(queue:export()).next
+end
+
 function _G.without_jobs(export)
   export.items, export.jobs, export.ids, export.results = {}, nil, nil, nil
   return export

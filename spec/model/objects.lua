@@ -230,6 +230,14 @@ define("counter", "read", {
 -- Queues. `jobs` has the order in which they were put or retried; `turn` is a job's place in the line of its priority.
 -- `id` is the id of the put, and `worker_id` is the id that workers and replies have for the whole life of the job.
 
+---Nil for a job that answers to the digits of its number.
+local function given_id(job)
+  if job.from then
+    return job.worker_id
+  end
+  return job.id
+end
+
 local function by_number(jobs)
   local sorted = first_of(jobs)
   table.sort(sorted, function(a, b) return a.number < b.number end)
@@ -295,11 +303,11 @@ local function next_job(queue)
   return best
 end
 
----A job without an id is renamed when its digits are the id of a dead letter beside it. What a worker has seen stays.
+---A job without an id is renamed when its digits are the id of a dead letter beside it, or of a result. What a worker has seen stays.
 local function rename_rivals(queue)
   for _, job in ipairs(filter(queue.jobs, function(job) return not job.id and not job.from end)) do
     local digits = tostring(job.number)
-    if filter(queue.jobs, function(other) return other.from and other.worker_id == digits end)[1] then
+    if queue.results[digits] or filter(queue.jobs, function(other) return other.from and other.worker_id == digits end)[1] then
       job.id = "holt.job." .. digits
       job.worker_id = job.was_reserved and job.worker_id or job.id
       queue.ids[job.id] = { number = job.number, is_brief = true }
@@ -311,7 +319,7 @@ end
 local function enter(world, queue, job, number)
   job.queue, job.number, job.turn = queue, number or queue.next, next_turn(world)
   job.worker_id = job.worker_id or job.id or tostring(job.number)
-  queue.results[job.id or false], queue.results[job.number] = nil, nil
+  queue.results[given_id(job) or false], queue.results[job.number] = nil, nil
   queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
   rename_rivals(queue)
   update_lines(world, queue)
@@ -359,7 +367,8 @@ end
 local function keep_result(job, result)
   local queue = job.queue
   if queue.options.keep then
-    result.id, queue.results[job.number], queue.results[job.id or job.number] = job.id, result, result
+    result.id = given_id(job)
+    queue.results[job.number], queue.results[result.id or job.number] = result, result
   end
 end
 
@@ -380,7 +389,7 @@ local function make_dead_letter(world, queue, job)
 end
 
 local function fail_attempt(world, queue, job, why, is_delayed)
-  job.error, job.is_failing = why, true
+  job.error, job.is_failing = why, not job.from
   if queue.attempts and job.attempts >= queue.attempts then
     make_dead_letter(world, queue, job)
   else
@@ -397,17 +406,10 @@ local function letters_of(world, queue)
   return filter(queue.dead and world.by_name[queue.dead].jobs or {}, function(job) return job.from == queue.name end)
 end
 
-local function shown_id(job)
-  if job.from then
-    return job.worker_id
-  end
-  return job.id or tostring(job.number)
-end
-
 local function find(world, queue, id)
   local function is_named(job) return queue.ids[id] and job.number == queue.ids[id].number end
   local function is_letter(job) return job.from and job.worker_id == id end
-  local function has_number(job) return job.number == id or not job.id and tostring(job.number) == id end
+  local function has_number(job) return job.number == id or not given_id(job) and tostring(job.number) == id end
   for _, is_meant in ipairs({ is_named, is_letter, has_number }) do
     local job = filter(queue.jobs, is_meant)[1]
     if job then
@@ -419,7 +421,7 @@ end
 
 ---A job as a caller of `queue` sees it now.
 local function view(queue, job)
-  return job and { id = shown_id(job), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
+  return job and { id = given_id(job) or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
     from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply, worker_id = job.worker_id,
     origin_number = job.from and job.origin_number }
@@ -495,6 +497,14 @@ local function purge(world, queue)
   return { count = #jobs }
 end
 
+---An import may use up numbers. The answer tells the number of the next job, which must not have fallen.
+local function later_next(queue)
+  return values.pattern(function(_, got)
+    queue.next = math.max(queue.next, got or 0)
+    return queue.next == (got or 0)
+  end, function() return ("<%d or more>"):format(queue.next) end)
+end
+
 define("queue", "write", {
   put = put_all,
   push = put_all,
@@ -522,7 +532,7 @@ define("queue", "write", {
     return { jobs = jobs }
   end,
   ack = outcome_of_worker(acknowledge),
-  txn_ack = with_lease(acknowledge),
+  txn_ack = outcome_of_worker(acknowledge),
   snooze = outcome_of_worker(function(_, _, job, step)
     job.lease, job.attempts, job.is_delayed, job.turn = nil, job.attempts - 1, step.seconds > 0, job.first_turn
   end),
@@ -567,11 +577,12 @@ define("queue", "write", {
     for _, job in ipairs(letters) do
       local home = world.by_name[job.from]
       local is_taken = filter(home.jobs, function(other) return other.number == job.origin_number end)[1]
+        or (home.results[job.origin_number] or {}).state == "done"
       leave(world, job)
       job.from, job.attempts, job.is_failing = nil, 0, true
       job.id = not has_job(home, job.id or false) and job.id or nil
+      home.next = math.max(home.next, job.origin_number + 1)
       enter(world, home, job, not is_taken and job.origin_number or nil)
-      home.next = math.max(home.next, job.number + 1)
       if job.id then -- an id that the queue has forgotten is known only as long as this job exists
         home.ids[job.id] = { number = job.number, is_brief = not home.ids[job.id] or home.ids[job.id].is_brief }
       end
@@ -603,10 +614,12 @@ define("queue", "write", {
   reimport = function(_, queue) -- of an export that was just made
     queue.exists, queue.lines = true, {}
     for _, job in ipairs(queue.jobs) do
-      hold(job)
-      job.lease = nil
+      if job.lease then -- Its attempt is spent.
+        hold(job)
+        job.lease, job.is_failing = nil, not job.from
+      end
     end
-    return {}
+    return { next = later_next(queue) }
   end,
 })
 
@@ -771,7 +784,9 @@ function M.allows(world, step, may)
       return false
     end
   end
-  if (step.op == "reserve" or step.op == "configure") and object.dead and not may("write", object.dead) then
+  if letters and filter(object.jobs, function(job) return job.from and not may("write", job.from) end)[1] then
+    return nil -- A letter that would stay may need the right too.
+  elseif (step.op == "reserve" or step.op == "configure") and object.dead and not may("write", object.dead) then
     return false
   elseif object.dead and LETTERS[step.op] and not may(LETTERS[step.op], object.dead) then
     return nil

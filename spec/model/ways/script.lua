@@ -128,7 +128,7 @@ for _, op in ipairs({ "expire", "cancel_and_expire" }) do
   form(op, function(s) return ("%s(queue(%q), held[%d])"):format(op, s.name, s.lease.slot) end, finished)
 end
 form("import", function(s) return ("queue(%q):import(without_jobs(%s))"):format(s.name, call(s, "export")) end, yes)
-form("reimport", function(s) return ("queue(%q):import((%s))"):format(s.name, call(s, "export")) end, yes)
+form("reimport", function(s) return ("reimport(queue(%q))"):format(s.name) end, function(o) return { o.next } end)
 form("snooze", function(s) return ("held[%d]:snooze(%d)"):format(s.lease.slot, s.seconds) end, finished)
 form("snooze", function(s)
   return ("held[%d]:snooze({ at = %d })"):format(s.lease.slot, s.seconds > 0 and os.time() + HOUR or 0)
