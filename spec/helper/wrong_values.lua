@@ -164,6 +164,7 @@ for name, metatable in pairs(debug.getregistry()) do
     types[name] = metatable
   end
 end
+find("map", closed.map) -- Its metatable is also an upvalue of the methods of a draft.
 for _, name in ipairs(sorted_keys(types)) do
   find(name, types[name])
 end
