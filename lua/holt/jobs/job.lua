@@ -219,30 +219,33 @@ local function ack_with(job, result, timeout)
   return object.applied(first_acknowledged, job, ok, done)
 end
 
+local function ack_by_options(job, given)
+  local opts = options.check("job:ack", given or nil, ACK_RULES)
+  local has_result = opts.result ~= nil
+  if has_result and opts.fence then
+    error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", options.script_level())
+  elseif has_result and job.is_kept and not job.is_over then
+    return ack_with(job, opts.result, opts.timeout)
+  end
+  return finish(job, "ack", OP.ack, object.write_options(opts), { job.number, job.fence })
+end
+
 ---Acknowledge the job: it is removed from the queue. `nil, err` (`timeout`) if the lease had already expired.
 ---@param opts? { result?: any, timeout?: number, fence?: integer }
 ---@return true|nil
 ---@return holt.Error? err
 function Job:ack(opts)
-  if opts then
-    opts = options.check("job:ack", opts, ACK_RULES)
-    if opts.result ~= nil and opts.fence then
-      error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", 2)
-    elseif opts.result ~= nil and self.is_kept and not self.is_over then
-      return ack_with(self, opts.result, opts.timeout)
-    end
-    opts = object.write_options(opts)
-  end
   if opts or self.is_over then
-    return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
+    return ack_by_options(self, opts)
   end
   local queue = self.queue
   local done, err = core.object_apply(queue[1], OP.ack, core.cap_timeout(queue.timeout), nil, self.number, self.fence)
-  if done then
-    self.is_over, self.is_acknowledged, queue.leases[self] = true, true, nil
-    return true
+  if not done then
+    return object.applied(acknowledged, self, done, err)
   end
-  return object.applied(acknowledged, self, done, err)
+  self.is_over, self.is_acknowledged = true, true
+  queue.leases[self] = nil
+  return true
 end
 
 ---The operation that acknowledges a job, for a command that does more. `M.finished` takes its result.
