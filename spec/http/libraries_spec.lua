@@ -201,15 +201,15 @@ for language, driver in pairs(DRIVERS) do
       local worker = start("work", "keyed", { workers = 2 })
       nodes.n1:eval(([[local queue, folder = node:queue("keyed"), %q
         assert(queue:put({ ["until"] = folder .. "/never" }, { id = "heeds", key = "k" }))
-        assert(queue:put({ compute = folder .. "/enough" }, { id = "ignores", key = "k" }))
-        assert(queue:put({ size = 0 }, { id = "last", key = "k" }))]]):format(test.folder()))
+        assert(queue:put({ compute = folder .. "/stop-%s" }, { id = "ignores", key = "k" }))
+        assert(queue:put({ size = 0 }, { id = "last", key = "k" }))]]):format(test.folder(), language))
       for _, id in ipairs { "heeds", "ignores" } do
         worker:wait_output("began " .. id)
         nodes.n1:eval(("assert(node:queue('keyed'):cancel(%q))"):format(id))
       end
       worker:wait_output("job heeds was canceled")
       assert.equal("waiting", nodes.n1:eval("node:queue('keyed'):get('last').state"))
-      test.write("enough", "")
+      test.write("stop-" .. language, "")
       worker:wait_output("began last")
     end)
   end)
