@@ -33,13 +33,46 @@ describe("a client of Redis", function()
     local client = redis.start().client
     assert.equal("OK", client:call("SET", "k", "v\0\r\n"))
     assert.equal("v\0\r\n", client:call("GET", "k"))
-    assert.same({ n = 1 }, table.pack(client:call("INCRBY", "n", 1)) and { n = tonumber(client:call("GET", "n")) })
+    assert.equal(1, client:call("INCRBY", "n", 1))
     assert.is_nil(client:call("GET", "none"))
     assert.same({ "v\0\r\n", holt.null }, client:call("MGET", "k", "none"))
     assert.same({ 1, { "a", { 2 } } }, client:call("EVAL", "return {1, {'a', {2}}}", 0))
     local large = ("x"):rep(5 * 1024 * 1024)
     client:call("SET", "large", large)
     assert.is_true(large == client:call("GET", "large"))
+  end)
+
+  local function await_blocked(client, count)
+    nodes.wait_until(function()
+      return assert(client:call("INFO", "clients")):match("\nblocked_clients:(%d+)") == tostring(count)
+    end)
+  end
+
+  it("goes on with other commands while some wait for data", function()
+    local client = redis.start().client
+    assert(client:call("XGROUP", "CREATE", "log", "streams", "$", "MKSTREAM"))
+    local pop = holt.go(client.call, client, "blpop", "list", 0)
+    local read = holt.go(client.call, client, "XREADGROUP", "GROUP", "streams", "block", "BLOCK", 0, "STREAMS", "log", ">")
+    await_blocked(client, 2)
+    assert(client:call("RPUSH", "list", "item"))
+    assert(client:call("XADD", "log", "1-1", "field", "value"))
+    assert.same({ true, { "list", "item" } }, { pop:join() })
+    assert.same({ true, { { "log", { { "1-1", { "field", "value" } } } } } }, { read:join() })
+  end)
+
+  it("takes no item for a task that was canceled in its BLPOP", function()
+    local client = redis.start().client
+    local pop = holt.go(client.call, client, "BLPOP", "list", 0)
+    await_blocked(client, 1)
+    pop:cancel()
+    await_blocked(client, 0)
+    assert(client:call("RPUSH", "list", "item"))
+    assert.equal(1, client:call("LLEN", "list"))
+  end)
+
+  it("lets a BLPOP wait for longer than the client's time-out", function()
+    local client <close> = holt.redis({ port = redis.start().port, timeout = 1 })
+    assert.same({}, { client:call("BLPOP", "list", 1.3) })
   end)
 
   it("says what the server refused, and goes on", function()

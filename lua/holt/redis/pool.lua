@@ -18,7 +18,7 @@ local urls = require("holt.connector.url")
 
 local M = {}
 
-local HELD_MAX = 128 -- connections that transactions hold at a time
+local HELD_MAX = 128 -- connections that transactions and waiting commands hold at a time
 local KEEPALIVE = 60 -- seconds
 local REPLICA_PAUSE = 0.05 -- seconds before the next connection to an address that led to a replica
 local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT NO-TOUCH", "READONLY" } -- in the order of a login
@@ -245,9 +245,10 @@ end
 
 ---@private
 ---@param database integer
+---@param spares_shared? boolean
 ---@return holt.RedisLine|nil
-function Pool:take_idle(database)
-  local shared = self.shared[database]
+function Pool:take_idle(database, spares_shared)
+  local shared = not spares_shared and self.shared[database]
   for i = #self.spare, 1, -1 do
     if self.spare[i].database == database then
       return table.remove(self.spare, i)
@@ -263,14 +264,16 @@ end
 ---@param database integer
 ---@param deadline number
 ---@param holder fun(used_at: number): boolean
+---@param spares_shared? boolean The shared connection is not taken, even if it is idle.
 ---@return holt.RedisLine|nil
 ---@return holt.Error? err
-function Pool:hold(database, deadline, holder)
+function Pool:hold(database, deadline, holder, spares_shared)
   if not self.places:acquire(deadline) then
-    return errors.fail("busy", ("%s: %d transactions are open; end each with EXEC, DISCARD or UNWATCH"):format(self.label, HELD_MAX))
+    local text = "%s: %d transactions are open, or commands such as BLPOP wait; end each transaction with EXEC, DISCARD or UNWATCH"
+    return errors.fail("busy", text:format(self.label, HELD_MAX))
   end
   local unused <close> = defer(self.places.release, self.places)
-  local line, refusal = self:take_idle(database), nil
+  local line, refusal = self:take_idle(database, spares_shared), nil
   if not line then
     line, refusal = self:connect(database, { deadline = deadline })
   end

@@ -9,6 +9,7 @@
 -- - `broken`: commands fail, so that none runs outside of its transaction, until that ends or a new one begins.
 -- - The task ends, or its HTTP request or job does: its connection is closed.
 -- @module holt.redis.session
+local blocking = require("holt.redis.blocking")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -236,6 +237,9 @@ function Sessions:transact(session, name, words, deadline)
   if problem then
     return nil, problem
   end
+  if session.state == "watching" then -- Within MULTI no command waits.
+    deadline = deadline + blocking.wait_of(name, words)
+  end
   local unanswered <close> = defer(abandon, session.line)
   local reply, err = session.line:call(words, deadline)
   unanswered:dismiss()
@@ -406,12 +410,16 @@ function Sessions:route(session, name, words, deadline)
   elseif session and name == "UNWATCH" then
     session.watch = nil
   end
-  return self:share(session and session.database or self.database, name, words, deadline)
+  local database, wait = session and session.database or self.database, blocking.wait_of(name, words)
+  if wait > 0 then
+    return blocking.call(self.pool, database, words, deadline, wait)
+  end
+  return self:share(database, name, words, deadline)
 end
 
 -- The first words of the commands that concern a connection.
 local ROUTED = { WATCH = true, MULTI = true, SELECT = true, RESET = true, QUIT = true }
-for _, names in ipairs({ M.SETTINGS, UNSUPPORTED }) do
+for _, names in ipairs({ M.SETTINGS, UNSUPPORTED, blocking.COMMANDS }) do
   for name in pairs(names) do
     ROUTED[name:match("^%S+")] = true
   end
