@@ -46,7 +46,7 @@ describe("of a running node", function()
     local value = ask('{"id":1,"op":"eval","code":"nil, print, 0/0, {1,{x=true}}, \'\\\\255\'"}').value
     assert.same(json.null, value[1])
     assert.same("function", value[2]["$type"])
-    assert.matches("builtin", value[2].text .. "builtin")
+    assert.matches("^function: ", value[2].text)
     assert.same("float", value[3]["$type"])
     assert.same({ 1, { x = true } }, value[4])
     assert.same("bytes", value[5]["$type"])
