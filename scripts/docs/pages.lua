@@ -353,8 +353,7 @@ end
 -- The verbs in the order of `holt --help`, each followed by its own ones.
 local function verbs()
   local list = {}
-  local names = load("return " .. read("lua/holt/cli/init.lua"):match("local VERBS = (%b{})"))()
-  for _, name in ipairs(names) do
+  for _, name in ipairs(require("holt.cli").VERBS) do
     local outer = require("holt.cli." .. name)
     list[#list + 1] = outer
     for _, word in ipairs(outer.inner and outer.verbs or {}) do

@@ -17,6 +17,10 @@ describe("the command line", function()
     assert.same(2, (output_of()))
   end)
 
+  it("groups the verbs of its help by task", function()
+    assert.matches("\nBackground work:\n  queue [^\n]+\n  workflow ", select(2, output_of("--help")))
+  end)
+
   it("names what was mistyped, and the nearest that there is", function()
     for said, arguments in pairs {
       ["there is no verb 'demoo', did you mean: holt demo"] = { "demoo" },

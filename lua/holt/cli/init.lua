@@ -12,46 +12,23 @@ local transfer = require("holt.cli.lib.transfer")
 
 local M = {}
 
-local VERBS = {
-  "run",
-  "up",
-  "config",
-  "down",
-  "ps",
-  "reload",
-  "demo",
-  "status",
-  "get",
-  "set",
-  "push",
-  "pop",
-  "queue",
-  "workflow",
-  "schedules",
-  "emit",
-  "call",
-  "watch",
-  "why",
-  "repl",
-  "eval",
-  "keys",
-  "destroy",
-  "member",
-  "export",
-  "import",
-  "backup",
-  "restore",
-  "recover",
-  "journal",
-  "bench",
-  "types",
-  "new",
-  "test",
-  "sim",
-  "explain",
-  "completion",
-  "man",
+local GROUPS = {
+  { title = "Begin", "demo", "new", "explain" },
+  { title = "Run nodes", "run", "up", "config", "down", "ps", "reload" },
+  { title = "Look inside", "status", "watch", "why", "repl", "eval" },
+  { title = "Events and journals", "emit", "call", "journal" },
+  { title = "Shared objects", "get", "set", "push", "pop", "destroy" },
+  { title = "Background work", "queue", "workflow", "schedules" },
+  { title = "Keep a cluster", "keys", "member", "export", "import", "backup", "restore", "recover" },
+  { title = "Test and measure", "test", "sim", "bench" },
+  { title = "Shell and editor", "completion", "man", "types" },
 }
+
+local VERBS = {}
+for _, group in ipairs(GROUPS) do
+  table.move(group, 1, #group, #VERBS + 1, VERBS)
+end
+M.VERBS = VERBS
 
 local function inner_verb(name, word)
   local make = require("holt.cli." .. name).inner
@@ -83,12 +60,13 @@ local function general_help()
     "      the nodes of a topology file",
     "",
     "Usage: holt VERB [options]",
-    "",
-    "Verbs:",
   }
-  for _, name in ipairs(VERBS) do
-    local summary = require("holt.cli." .. name).summary
-    lines[#lines + 1] = ("  %-10s %s"):format(name, summary:match("^.-%.%f[ \0]") or summary)
+  for _, group in ipairs(GROUPS) do
+    lines[#lines + 1] = ("\n%s:"):format(group.title)
+    for _, name in ipairs(group) do
+      local summary = require("holt.cli." .. name).summary
+      lines[#lines + 1] = ("  %-10s %s"):format(name, summary:match("^.-%.%f[ \0]") or summary)
+    end
   end
   lines[#lines + 1] = ""
   lines[#lines + 1] = "holt VERB --help says more about one; holt --version tells the version."
