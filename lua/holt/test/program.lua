@@ -224,6 +224,9 @@ function Program:wait(timeout)
     let_go(self)
   end
   self:ended()
+  if signal then
+    code = 128 + self.process:signal_number() -- A shell tells it in this way.
+  end
   return code, signal
 end
 

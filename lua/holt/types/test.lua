@@ -153,7 +153,7 @@ function Program:close_input() end
 ---@return string
 function Program:describe_end() end
 
----Wait until it has ended. If a signal killed it, `code` is 0.
+---Wait until it has ended. If a signal killed it, `code` is 128 plus the signal's number, as in a shell.
 ---@param timeout? number Seconds. Default 10.
 ---@return integer code
 ---@return string? signal

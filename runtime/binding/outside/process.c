@@ -196,6 +196,12 @@ static int l_process_wait(lua_State *L) {
   return go_wait(L, check_process(L), 0, holt__deadline(L, 2));
 }
 
+/* process:signal_number() -> the number of the signal that ended it; 0: none */
+static int l_process_signal_number(lua_State *L) {
+  lua_pushinteger(L, check_process(L)->signal_number);
+  return 1;
+}
+
 /* process:kill(signal = "TERM") -> true | nil, err */
 static int l_process_kill(lua_State *L) {
   struct lua_process *p = check_process(L);
@@ -263,6 +269,7 @@ static int l_process_index(lua_State *L) {
 
 void holt__binding_process(lua_State *L) {
   static const luaL_Reg process[] = {{"wait", l_process_wait},
+                                     {"signal_number", l_process_signal_number},
                                      {"kill", l_process_kill},
                                      {"kill_family", l_process_kill_family},
                                      {"adopt_writers", l_process_adopt_writers},
