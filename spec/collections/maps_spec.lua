@@ -6,6 +6,25 @@ local virtual = require("spec.helper.virtual")
 
 local start_with, told = three.start_with, three.told
 
+describe("a condition on a value", function()
+  it("takes an empty list of JSON for an empty table, and the reverse", function()
+    local holt = require("holt")
+    local node <close> = holt.node { cluster = { members = 1 } }
+    assert(node:ready())
+    local map, record = node:map("m"), node:record("r")
+    local plain, listed = { tags = {} }, holt.json.keep_lists(holt.json.decode('{"tags":[]}'))
+    for stored, expected in pairs { [plain] = listed, [listed] = plain } do
+      assert(map:set_all { a = stored, b = stored })
+      assert(record:set_all { a = stored, b = stored, c = stored })
+      assert.same({ false, plain }, { map:update_if("a", 1, { other = {} }) })
+      assert.same({ true }, { map:update_if("a", 1, expected) })
+      assert.same({ true }, { map:remove_if("b", expected) })
+      assert.same({ true }, { record:update_if("a", 1, expected) })
+      assert.same({ true }, { record:update_all_if({ b = 1 }, { b = expected, c = expected }) })
+    end
+  end)
+end)
+
 describe("three processes", function()
   it("share a map: all of its calls, at any member, told on another", function()
     local n1, n2, n3 = start_with("m = node:map('m', { initial = { first = 1 } })")

@@ -123,4 +123,41 @@ function M.same(a, b)
   return tables.equal(a, b, M.same)
 end
 
+---@param value any
+---@return boolean
+local function has_empty_table(value)
+  if type(value) ~= "table" then
+    return false
+  end
+  for _, inner in pairs(value) do
+    if has_empty_table(inner) then
+      return true
+    end
+  end
+  return next(value) == nil
+end
+
+---Whether a value that a comparison of bytes has refused is equal all the same. An empty list of JSON has other bytes than `{}`.
+---@param found any
+---@param expected any
+---@return boolean
+function M.differs_only_in_lists(found, expected)
+  return has_empty_table(found) and M.same(found, expected)
+end
+
+---Run `write(expected)`, a conditional write that compares bytes. If only empty lists are in its way, repeat it with what it has found.
+---@param expected any
+---@param write fun(expected: any): boolean|nil, any
+---@return any ...
+function M.write_if_equal(expected, write)
+  if type(expected) ~= "table" then
+    return write(expected)
+  end
+  local results = table.pack(write(expected))
+  if results[1] == false and M.differs_only_in_lists(results[2], expected) then
+    return write(results[2])
+  end
+  return table.unpack(results, 1, results.n)
+end
+
 return M

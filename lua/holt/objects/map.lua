@@ -78,7 +78,9 @@ end
 -- Whether conditions are decided by the entry itself; else `equal` runs here.
 local function condition(self, name, plain, key, value, expected, opts)
   if self.is_canonical and is_plain(self, opts) then
-    return write(self[1], OP[name], opts and opts.timeout or patience(self.timeout), key, value, expected)
+    return codecs.write_if_equal(expected, function(present)
+      return write(self[1], OP[name], opts and opts.timeout or patience(self.timeout), key, value, present)
+    end)
   end
   local more = { fence = opts and opts.fence, also = value ~= nil and touch_of(self, opts or {}) or nil }
   local timeout = opts and opts.timeout or patience(self.timeout)

@@ -114,7 +114,9 @@ function Record:update_if(field, value, expected, opts)
   object.check_value(self, "update_if", expected, "expected value")
   local timeout, box, fence = object.timeout(self, "update_if", opts), box_of(self, field), object.fence(opts)
   if not fence and is_canonical(self, field) then
-    return write(box, OP.update_if, timeout, field, value, expected)
+    return codecs.write_if_equal(expected, function(present)
+      return write(box, OP.update_if, timeout, field, value, present)
+    end)
   end
   return object.compare_and(self, box, "set", field, value, expected, timeout, fence and { fence = fence })
 end
@@ -186,6 +188,7 @@ function Record:update_all_if(new, expected, opts)
     local n = #ops
     ops[n + 1], ops[n + 2], ops[n + 3], ops[n + 4], ops[n + 5] = 1, OP.set, item.key, bytes, false
   end
+  local is_replaced = {} -- These fields are expected in the form in which they were found.
   repeat
     if self.needs_looking then
       local ok, err = core.cluster_wait(self.node, "barrier", math.max(0, deadline - core.now()))
@@ -208,7 +211,14 @@ function Record:update_all_if(new, expected, opts)
     elseif done == nil then
       return nil, failed
     elseif conditions[5 * (failed - 1) + 2] == IF.equal then
-      return false, self:get_all()
+      local field = conditions[5 * (failed - 1) + 3]
+      local found, problem = self:get_all()
+      if not found then
+        return false, nil, problem
+      elseif is_replaced[field] or not codecs.differs_only_in_lists(found[field], expected[field]) then
+        return false, found
+      end
+      expected, is_replaced[field] = tables.merged(expected, { [field] = found[field] }), true
     end
   until core.now() >= deadline
   return errors.fail("contended", ("record '%s': others changed it each time before the deadline"):format(self.name))

@@ -53,7 +53,9 @@ end
 -- and use the bytes that were found as the condition.
 local function write_if(self, method, entry, expected, opts)
   if self.is_canonical then
-    return write(self, method, lists.joined(entry, { expected }), opts)
+    return codecs.write_if_equal(expected, function(present)
+      return write(self, method, lists.joined(entry, { present }), opts)
+    end)
   end
   local texts, problem = encode(self, entry, #entry)
   if not texts then

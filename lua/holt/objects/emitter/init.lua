@@ -329,7 +329,9 @@ function Emitter:update_meta(event, meta, ...)
     return fail_unsubscribed(self, event)
   end
   local op = select("#", ...) > 0 and OP.update_if or OP.update
-  local done, found = own(self, op, event, meta, (...), self.timeout)
+  local done, found = codecs.write_if_equal((...), function(present)
+    return own(self, op, event, meta, present, self.timeout)
+  end)
   if done == nil then
     return nil, found
   elseif not done then
