@@ -4,6 +4,7 @@ local files = require("holt.file")
 local LEFT_OUT = {
   carry = "it is about the folders and backups of members; client_verbs_spec.lua exports through a client",
   cron = "it calculates times, and has no node",
+  dispatch = "it starts its own clients beside the workers of members",
   kept = "it is about the folders and backups of members; client_reads_spec.lua exports and imports its rows through a client",
   redis = "it is about the client of Redis, and has no cluster",
   remote_map_leader = "it is about the leader, which runs the store",
