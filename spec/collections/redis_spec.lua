@@ -406,6 +406,14 @@ describe("a client of Redis", function()
       assert.matches(" cmd=wait ", server.client:call("CLIENT", "LIST", "ID", id))
     end)
 
+    it("sends WAIT on the connection of a waiting command that has taken an item", function()
+      assert(client:call("RPUSH", "todo", "a"))
+      assert.equal("a", client:call("BLMOVE", "todo", "doing", "LEFT", "RIGHT", 0))
+      local id = assert(server.client:call("CLIENT", "LIST"):match("%f[%w]id=(%d+)[^\n]* cmd=blmove "))
+      assert.equal(0, client:call("WAIT", 0, 0))
+      assert.matches(" cmd=wait ", server.client:call("CLIENT", "LIST", "ID", id))
+    end)
+
     it("keeps the transaction of a failed request, job or journal handler out of the next one", function()
       nodes.holt("run", nodes.write("left.lua", ([[
         local holt = require("holt")

@@ -71,6 +71,7 @@ end
 ---@param wait number
 ---@return any reply
 ---@return holt.Error? err
+---@return holt.RedisLine? line On which it has run.
 function M.call(pool, database, words, deadline, wait)
   local line, problem = pool:hold(database, deadline, is_held, true)
   if not line then
@@ -82,7 +83,7 @@ function M.call(pool, database, words, deadline, wait)
   local reply, err = line:call(words, deadline + wait)
   unanswered:dismiss()
   pool:give_back(line)
-  return reply, err
+  return reply, err, line
 end
 
 return M

@@ -32,7 +32,7 @@ local SWEEP_MIN = 64 -- sessions
 ---@field queued_database? integer Of a SELECT that waits for EXEC.
 ---@field watch? "held"|"lost"
 ---@field why? string Why its connection has ended.
----@field executed_on? holt.RedisLine If its last command was EXEC or WAIT: the connection that has made the writes.
+---@field executed_on? holt.RedisLine If its last command was EXEC, WAIT or one like BLPOP: the connection that has made the writes.
 
 ---@class holt.RedisSessions: holt.PieceWatcher
 ---@field database integer Of tasks without a SELECT of their own.
@@ -412,7 +412,13 @@ function Sessions:route(session, name, words, deadline)
   end
   local database, wait = session and session.database or self.database, blocking.wait_of(name, words)
   if wait > 0 then
-    return blocking.call(self.pool, database, words, deadline, wait)
+    local reply, err, line = blocking.call(self.pool, database, words, deadline, wait)
+    if err then
+      return nil, err
+    elseif reply and name ~= "XREAD" then -- All others write when they take an item.
+      self:open().executed_on = line
+    end
+    return reply
   end
   return self:share(database, name, words, deadline)
 end
