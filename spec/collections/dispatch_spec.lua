@@ -44,6 +44,15 @@ describe("the dispatcher", function()
     end
   end)
 
+  test.sim("forgets the pace of a queue that is destroyed", nodes(1, 0), function(s)
+    s:ready()
+    s:eval("n1", "assert(queue:configure({ rate = 0.01 })) fill(2) queue:work(count)")
+    s:run(1)
+    s:eval("n1", "assert(queue:destroy()) assert(queue:configure({ rate = 0.01 })) fill(2)")
+    s:run(1)
+    assert.equal(2, s:eval("n1", "return done"))
+  end)
+
   test.sim("shares a rate evenly, and the cluster has to refuse few reserves", nodes(1, 2), function(s)
     s:ready()
     s:eval("n1", "assert(queue:configure({ rate = 6 }))")

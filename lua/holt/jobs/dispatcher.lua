@@ -192,6 +192,9 @@ end
 ---@param self holt.Dispatcher
 ---@param type string
 local function on_change(self, type)
+  if type == "clear" then -- The queue may have been destroyed, and its pace with it.
+    self.next_slot = 0
+  end
   if type ~= "remove" then
     self:dispatch()
   end
