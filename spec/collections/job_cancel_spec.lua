@@ -60,6 +60,20 @@ describe("the function of a running job", function()
     end)
   end
 
+  for _, code in ipairs({
+    "queue:attach(job:detach()):ack()",
+    "job:ack({ timeout = 0 })",
+    "job:fail('no', { timeout = 0 })",
+  }) do
+    it("is not canceled by its own " .. code, function()
+      virtual(2, function(s, a)
+        s:eval(a, OPEN .. ("assert(queue:put(1)) queue:work(function(_, job) %s holt.sleep(2) note('ended') end)"):format(code))
+        s:run(3)
+        assert.same({ "ended" }, s:eval(a, "seen"))
+      end)
+    end)
+  end
+
   it("of a workflow's step is canceled at once by force, and the next run of its key begins", function()
     virtual(1, function(s, a)
       s:eval(a, OPEN .. [[

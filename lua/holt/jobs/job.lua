@@ -102,14 +102,23 @@ function M.abandon(job, timeout)
   return lost(job)
 end
 
+-- Pass on the results of a command that ends the job. If its outcome is unknown, a lease that has ended is no sign of a cancel.
+local function note_unknown(job, ok, ...)
+  local err = ...
+  if not ok and err and err.outcome then
+    job.may_be_reported = true
+  end
+  return ok, ...
+end
+
 local function finish(job, what, op, opts, numbers, texts)
   if job.is_over then
     return M.abandon(job, opts and opts.timeout)
   end
   local conclude = op == OP.ack and acknowledged or finished
-  return object.change(job.queue, what, op, opts, { numbers = numbers, texts = texts, is_held = true }, function(done)
+  return note_unknown(job, object.change(job.queue, what, op, opts, { numbers = numbers, texts = texts, is_held = true }, function(done)
     return conclude(job, done)
-  end)
+  end))
 end
 
 ---Whether the value is a job that `reserve` or `work` has given.
@@ -216,7 +225,7 @@ local function ack_with(job, result, timeout)
   elseif not ok and (done.code == "wrong_version" or done.code == "invalid") then
     return finish(job, "ack", OP.ack, { timeout = timeout }, { job.number, job.fence })
   end
-  return object.applied(first_acknowledged, job, ok, done)
+  return note_unknown(job, object.applied(first_acknowledged, job, ok, done))
 end
 
 local function ack_by_options(job, given)
@@ -241,7 +250,7 @@ function Job:ack(opts)
   local queue = self.queue
   local done, err = core.object_apply(queue[1], OP.ack, core.cap_timeout(queue.timeout), nil, self.number, self.fence)
   if not done then
-    return object.applied(acknowledged, self, done, err)
+    return note_unknown(self, object.applied(acknowledged, self, done, err))
   end
   self.is_over, self.is_acknowledged = true, true
   queue.leases[self] = nil
@@ -422,7 +431,7 @@ function Job:fail(why, opts)
   if not ok and not err.is_lost then
     err.message = ("job %s has failed (%s), but may not have reached '%s': %s"):format(self.id, texts[1], texts[3], err.message)
   end
-  return or_undone(self, ok, err)
+  return or_undone(self, note_unknown(self, ok, err))
 end
 
 ---Ask the cluster whether the lease still holds. Nothing changes.
@@ -444,7 +453,7 @@ end
 ---@return string lease For `queue:attach`.
 function Job:detach()
   local queue = self.queue
-  queue.leases[self] = nil
+  queue.leases[self], self.may_be_reported = nil, true
   return leases.write(queue.node, "queue", queue.name, self.number, self.fence)
 end
 

@@ -3,6 +3,7 @@
 -- - A handle that holds jobs has one task, whatever the number of its workers. The task ends when it finds no job.
 -- - Once a job has run for `PAUSE`, the task waits at a member. Only a revoked lease of that queue wakes it; an acknowledgement does not.
 -- - The log confirms each end, since the holder's own acknowledgement may be under way.
+-- - A job is detached, or the outcome of its report is unknown: the end of its lease may be no cancel, and is left to the next renewal.
 -- - An older member cannot be asked. A worker then learns of a cancel at its next renewal.
 -- @module holt.jobs.lease_watch
 local codecs = require("holt.objects.codecs")
@@ -55,6 +56,17 @@ end
 
 --- At the holder ------------------------------------------------------------------------------------------------------
 
+---@param job holt.Job
+---@param now number
+---@return boolean
+local function is_watched(job, now)
+  if job.is_over or job.may_be_reported then
+    return false
+  end
+  local is_txn_unknown = job.txn_error and job.txn_error.outcome
+  return not is_txn_unknown and now < job.ends
+end
+
 ---The keys of `queue.leases` are jobs that were reserved by hand, and workers that have a job.
 ---@param queue holt.Queue
 ---@param visit fun(job: holt.Job, worker?: table)
@@ -63,7 +75,7 @@ local function each_job(queue, visit)
   for holder in pairs(queue.leases) do
     local worker = not jobs.is_job(holder) and holder or nil
     local job = worker and worker.job or holder
-    if not job.is_over and now < job.ends then
+    if is_watched(job, now) then
       visit(job, worker)
     end
   end
@@ -74,7 +86,7 @@ end
 local function confirm(job, worker)
   local holds, err = job:confirm()
   local is_replaced = err and (err.code == "wrong_kind" or err.code == "option_conflict")
-  if job.is_over or core.now() >= job.ends then
+  if not is_watched(job, core.now()) then
     return
   elseif holds == false or is_replaced then
     jobs.revoke(job)
