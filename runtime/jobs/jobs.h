@@ -231,6 +231,7 @@ struct holt_job_filter {
   struct holt_buf from; /* the dead letters of this queue */
   struct holt_buf tenant;
   struct holt_buf after; /* a position from a view with the same filter, also of another member */
+  bool is_by_arrival; /* A retried job follows those that were there at its retry. No other field is set. */
 };
 
 /* A view of the jobs in `state`, or with 0 in all states. Jobs come in the order of their numbers; for

@@ -29,6 +29,8 @@ struct lane {
 
 struct holt_queue_view {
   struct holt_tree ready, records, ids, more, index; /* shared */
+  struct holt_tree deferred; /* The numbers of retried jobs that come later, by their place in the queue. */
+  bool is_by_arrival;
   struct lane *lanes;
   size_t lane_count;
   struct holt_cursor next_id, next_result;
@@ -166,6 +168,7 @@ struct holt_queue_view *holt_queue_view_select(const struct holt_object *queue,
   view->more = holt_tree_share(&queue->sides[HOLT__MORE]);
   view->index = holt_tree_share(&queue->index);
   view->now_ms = now_ms;
+  view->is_by_arrival = filter->is_by_arrival;
   holt__result_seek(&view->next_result, &view->more);
   holt_cursor_seek(&view->next_id, &view->ids, holt_buf(NULL, 0));
   add_lanes(view, filter);
@@ -183,6 +186,7 @@ void holt_queue_view_free(struct holt_queue_view *view) {
   holt_tree_clear(&view->ids);
   holt_tree_clear(&view->more);
   holt_tree_clear(&view->index);
+  holt_tree_clear(&view->deferred);
   free(view->lanes);
   free(view);
 }
@@ -237,14 +241,44 @@ static void skip_requeued(const struct holt_queue_view *view, struct lane *lane)
   holt_cursor_seek(&lane->cursor, &view->ready, holt_buf(key, sizeof key));
 }
 
+/* The view meets a job at its number, which is lower than a position that the job got later. */
+static void defer(struct holt_queue_view *view, const struct holt__job *job) {
+  uint8_t key[2 * NUMBER_BYTES];
+  holt__position_key(key, job->position);
+  holt__position_key(key + NUMBER_BYTES, job->number);
+  holt_item_drop(
+      holt_tree_put(&view->deferred, holt_item_new(holt_buf(key, sizeof key), holt_buf(NULL, 0), 0)));
+}
+
+/* Read the first deferred job if it precedes the next job of `lane`, which may be NULL. */
+static bool read_deferred(struct holt_queue_view *view, const struct lane *lane, struct holt__job *job) {
+  if (view->deferred.count == 0) return false;
+  const struct holt_item *first = holt_tree_first(&view->deferred);
+  if (lane && next_number(lane) <= holt__position_of(first->bytes)) return false;
+  memcpy(view->number, first->bytes + NUMBER_BYTES, NUMBER_BYTES);
+  holt_item_drop(holt_tree_remove(&view->deferred, holt_item_key(first)));
+  const struct holt_item *record = holt_tree_get(&view->records, holt_buf(view->number, NUMBER_BYTES));
+  bool is_there = record && read_record(view, record, job);
+  HOLT_ASSERT(is_there);
+  return true;
+}
+
 enum holt_view_step holt_queue_view_job(struct holt_queue_view *view, struct holt_job_info *out) {
   struct lane *lane = first_lane(view);
-  if (!lane) return HOLT_VIEW_END;
   struct holt__job job;
+  if (read_deferred(view, lane, &job)) {
+    describe(&job, view->now_ms, out);
+    return HOLT_VIEW_FOUND;
+  }
+  if (!lane) return HOLT_VIEW_END;
   bool is_found = read_next(view, lane, &job);
   if (!is_found && lane->kind == READY_OF_RANK) skip_requeued(view, lane);
   advance(lane, lane->next->bytes);
   if (!is_found) return HOLT_VIEW_SKIPPED;
+  if (view->is_by_arrival && job.position != 0) {
+    defer(view, &job);
+    return HOLT_VIEW_SKIPPED;
+  }
   describe(&job, view->now_ms, out);
   return HOLT_VIEW_FOUND;
 }

@@ -99,6 +99,19 @@ describe("a job", function()
     assert.equal("next:2:2 a:0:0", work_off(a))
   end)
 
+  it("that was retried keeps its place through exports and imports", function()
+    for name, opts in pairs({ keyed = { key = "k" }, plain = {} }) do
+      local queue = node:queue(name, { attempts = 1 })
+      assert(queue:put("a", opts) and queue:put("b", opts) and queue:put("c", opts) and queue:put("d", opts))
+      assert(queue:reserve():nack() and queue:reserve():nack())
+      assert(queue:retry({ id = 1 }) and queue:put("e", opts) and queue:retry({ id = 0 }))
+      for _ = 1, 2 do
+        assert(queue:import(queue:export()))
+      end
+      assert.equal("c:2:2 d:3:3 b:1:1 e:5:5 a:0:0", work_off(queue))
+    end
+  end)
+
   it("keeps the id that its worker has seen when another job takes its id or its number", function()
     local queue, dead = node:queue("q", { attempts = 2 }), node:queue("q.dead")
     assert(queue:put("old") and queue:reserve():nack({ delay = 0 }) and queue:put("new", { id = "0", delay = 500 }))

@@ -551,8 +551,6 @@ local function chosen_jobs(queue, given)
   table.sort(ready, function(a, b)
     if (a.priority or 0) ~= (b.priority or 0) then
       return (a.priority or 0) > (b.priority or 0)
-    elseif (a.number or 0) ~= (b.number or 0) then
-      return (a.number or 0) < (b.number or 0)
     end
     return places[a] < places[b]
   end)

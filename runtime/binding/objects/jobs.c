@@ -499,6 +499,7 @@ static int l_queue_view(lua_State *L) {
   lua_settop(L, 4);
   bool is_filtered = !lua_isnil(L, 4);
   if (is_filtered) check_filter(L, 4, &filter);
+  filter.is_by_arrival = !is_filtered && filter.state == 0; /* An import needs this order. */
   struct holt_queue_view **view = lua_newuserdatauv(L, sizeof(void *), 0);
   *view = NULL;
   luaL_setmetatable(L, VIEW);
