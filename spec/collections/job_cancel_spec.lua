@@ -27,6 +27,20 @@ describe("the function of a running job", function()
     end)
   end
 
+  it("is canceled at once each time, also after its worker was idle", function()
+    virtual(1, function(s, a)
+      s:eval(a, OPEN .. "queue:work(function() note(select(2, pcall(holt.sleep, 600)).code) end)")
+      for round = 1, 3 do
+        s:eval(a, "assert(queue:put(1, { id = 'first' }))")
+        s:run(2)
+        s:eval(a, CANCEL)
+        s:run(0.3)
+        assert.equal(round, s:eval(a, "#seen"))
+        s:run(5)
+      end
+    end)
+  end)
+
   it("is canceled just after it has begun beside an older one, which goes on after its own acknowledgement", function()
     virtual(1, function(s, a)
       s:eval(a, OPEN .. [[assert(queue:put("older"))

@@ -124,7 +124,9 @@ end
 ---@param queue holt.Queue
 ---@param fence_before integer Fences rise, so a lease with at most this fence was held before the last pause.
 local function watch(queue, fence_before)
-  local _ <close> = defer(rawset, queue, "lease_watch", false)
+  local _ <close> = defer(function()
+    queue.lease_watch = false
+  end)
   repeat
     core.sleep(PAUSE)
     local leases, lowest, highest = {}, math.maxinteger, 0
@@ -140,7 +142,7 @@ local function watch(queue, fence_before)
 end
 
 ---A handle without a `lease_watch` has got this job.
----@param job holt.Job
+---@param job table
 function M.start(job)
   local queue = job.queue
   if not queue.closed then

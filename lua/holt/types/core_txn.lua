@@ -66,7 +66,7 @@ function Draft:enter(handle, kinds, is_checked) end
 ---@param bytes? string Its key or value.
 ---@param revision? integer
 ---@param note? any For `condition`.
-function Draft:require(place, type, bytes, revision, note) end
+function Draft:depend_on(place, type, bytes, revision, note) end
 
 ---Require that an entry keeps its revision, or stays absent, unless the key has been read before.
 ---@param place integer

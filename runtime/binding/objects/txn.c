@@ -131,8 +131,8 @@ static int l_enter(lua_State *L) {
 
 /* --- Conditions ---------------------------------------------------------------------------------------- */
 
-/* require(place, type, key or value, revision, note) */
-static int l_require(lua_State *L) {
+/* depend_on(place, type, key or value, revision, note) */
+static int l_depend_on(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   uint8_t object = check_place(L, self);
   lua_Integer type = luaL_checkinteger(L, 3);
@@ -325,7 +325,7 @@ static int l_put(lua_State *L) {
   return 1;
 }
 
-const luaL_Reg holt__txn_building[] = {{"enter", l_enter},     {"require", l_require},
+const luaL_Reg holt__txn_building[] = {{"enter", l_enter},     {"depend_on", l_depend_on},
                                        {"read", l_read},       {"lease", l_lease},
                                        {"fence", l_fence},     {"condition", l_condition},
                                        {"find", l_find},       {"writes", l_writes},

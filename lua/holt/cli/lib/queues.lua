@@ -271,7 +271,8 @@ M.retry = {
 }
 
 M.purge = {
-  summary = "Remove all jobs of a queue in any state, and print how many. Their workers lose their leases.",
+  summary = "Remove all jobs of a queue in any state, with its results and remembered ids, and print how many jobs it had. Their workers "
+    .. "lose their leases.",
   examples = { { "holt queue purge mail.dead --node n1", "the dead letters of 'mail'" } },
 }
 

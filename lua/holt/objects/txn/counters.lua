@@ -110,7 +110,7 @@ end
 function M.require_room(t, draft)
   for place, counter in pairs(t.counters) do
     if counter.sum and not counter.number then
-      draft:require(place, object.IF.fits, nil, counter.sum)
+      draft:depend_on(place, object.IF.fits, nil, counter.sum)
       objects.want(t, FITS_VERSION)
     end
   end

@@ -135,7 +135,7 @@ function M.read_all(t, place, handle)
   if not t.sizes[place] then
     local size, revision = must(core.object_size(handle[1]))
     t.sizes[place] = size
-    t.draft:require(place, object.IF.unchanged, nil, revision)
+    t.draft:depend_on(place, object.IF.unchanged, nil, revision)
   end
   return t.sizes[place]
 end

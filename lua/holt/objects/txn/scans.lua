@@ -21,7 +21,7 @@ local function require_range(t, place, read)
   t.ranges = t.ranges or {}
   if not t.ranges[id] then
     t.ranges[id] = true
-    t.draft:require(place, object.IF.range, read)
+    t.draft:depend_on(place, object.IF.range, read)
     objects.want(t, RANGE_VERSION)
   end
 end

@@ -16,6 +16,7 @@ local M = {}
 ---@field now? integer The cluster's clock, of a map.
 ---@field next? integer Of a queue, with is_paused.
 ---@field is_paused? boolean
+---@field declared? any The options that scripts have declared.
 ---@field pause_ms? integer
 ---@field settings? holt.QueueValues
 
