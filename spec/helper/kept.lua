@@ -253,11 +253,16 @@ end)
 row("queue", "with ids of present and of finished jobs", queue, function(handle, values)
   assert(handle:put(values[1], { id = "done\255" }) and handle:reserve():ack() and handle:put(values[2], { id = "open" }))
   assert(handle:put(values[3], { priority = 1 }) and handle:reserve():ack())
-end, function(handle, values)
+end, function(handle, values, way)
   same({ false, 0 }, { handle:put(values[1], { id = "done\255" }) })
   same({ { body = values[2], id = "open" } }, drain(handle, "body", "id"))
   same({ false, 1 }, { handle:put(values[1], { id = "open" }) })
-  same({ true, 3 }, { handle:put(values[1]) })
+  local is_put, number = handle:put(values[1])
+  if way.is_new_cluster then -- The old cluster may have given the next numbers. An epoch begins at the time in microseconds.
+    same({ true, true }, { is_put, number > (os.time() - 86400) * 1000000 })
+  else
+    same({ true, 3 }, { is_put, number })
+  end
 end)
 
 row("queue", "that is paused", queue, function(handle, values)

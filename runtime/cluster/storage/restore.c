@@ -17,6 +17,7 @@
 
 #include "base/crc32c.h"
 #include "cluster/storage/storage_impl.h"
+#include "jobs/epoch.h"
 
 enum { SEGMENT_MAX = 1 << 30 };
 enum { SKEW_S = 60, YEAR_2020_S = 1577836800 };
@@ -286,6 +287,7 @@ static void begin_anew(struct holt_cluster_state *s) {
   alone.data = bytes;
   alone.len = (uint32_t)holt_raft_conf_encode(bytes, &conf);
   holt__machine_apply(&s->machine, &alone, &applied);
+  holt_queues_begin_epoch(s->machine.collections, index);
   s->conf_index = s->found.epoch = index;
   if (folder->identity.owner[0] == '\0') { /* the node that uses the folder sets its name */
     holt_writer_free(&applied.room);
