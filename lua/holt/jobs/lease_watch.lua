@@ -15,7 +15,7 @@ local object = require("holt.objects.object")
 local M = {}
 
 local PAUSE = 0.1 -- seconds between two waits
-local WAIT = 10 -- the most seconds of one wait
+local WAIT_MIN, WAIT_MAX = 10, 86400 -- seconds of one wait; it grows with the leases, so that a long job leaves its node quiet
 
 ---The number of a job, and the fence of its lease.
 ---@alias holt.LeaseKey integer[]
@@ -56,7 +56,7 @@ end
 
 --- At the holder ------------------------------------------------------------------------------------------------------
 
----@param job holt.Job
+---@param job table
 ---@param now number
 ---@return boolean
 local function is_watched(job, now)
@@ -69,7 +69,7 @@ end
 
 ---The keys of `queue.leases` are jobs that were reserved by hand, and workers that have a job.
 ---@param queue holt.Queue
----@param visit fun(job: holt.Job, worker?: table)
+---@param visit fun(job: table, worker?: table)
 local function each_job(queue, visit)
   local now = core.now()
   for holder in pairs(queue.leases) do
@@ -98,10 +98,12 @@ end
 
 ---@param queue holt.Queue
 ---@param leases holt.LeaseKey[]
-local function await_cancel(queue, leases)
-  local places, err = queue.node.backend.ended_leases(queue, leases, WAIT)
+---@param visibility number The shortest of these leases.
+local function await_cancel(queue, leases, visibility)
+  local wait = math.max(WAIT_MIN, math.min(visibility / 3, WAIT_MAX))
+  local places, err = queue.node.backend.ended_leases(queue, leases, wait)
   if err and (err.code == "wrong_version" or err.code == "denied") then
-    core.sleep(WAIT)
+    core.sleep(WAIT_MIN)
   end
   local ended, found = {}, {}
   for _, place in ipairs(places or {}) do
@@ -130,12 +132,14 @@ local function watch(queue, fence_before)
   repeat
     core.sleep(PAUSE)
     local leases, lowest, highest = {}, math.maxinteger, 0
+    local visibility = math.huge
     each_job(queue, function(job)
       leases[#leases + 1] = { job.number, job.fence }
       lowest, highest = math.min(lowest, job.fence), math.max(highest, job.fence)
+      visibility = math.min(visibility, job.visibility)
     end)
     if lowest <= fence_before then
-      await_cancel(queue, leases)
+      await_cancel(queue, leases, visibility)
     end
     fence_before = highest
   until not leases[1] or not core.node_is_open(queue.node)
