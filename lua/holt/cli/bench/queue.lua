@@ -9,6 +9,7 @@ M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64", "queue_batch
 
 local CALLERS = 64
 local BATCH = 64
+local OPTIMISTIC = { optimistic = true } -- The transactions of a batch read nothing, so they need no barrier.
 local BODY = ("x"):rep(64)
 
 -- One job from its put to its acknowledgement.
@@ -60,13 +61,13 @@ local function in_batches(queue, name, seconds)
         for _ = 1, BATCH do
           t:put(queue, BODY)
         end
-      end))
+      end, OPTIMISTIC))
       local batch = assert(queue:reserve_many(BATCH))
       assert(queue.node:txn(function(t)
         for _, job in ipairs(batch) do
           t:ack(job)
         end
-      end))
+      end, OPTIMISTIC))
       caller.done = caller.done + #batch
     end
   end)
