@@ -64,6 +64,15 @@ describe("objects of each kind, state and codec", function()
     check(carry.start("b", path("b")), "is_new_cluster = true")
   end)
 
+  it("include a queue that has never had a job, and so takes `initial` after a recovery", function()
+    local a = carry.start("a", path("a"))
+    a:eval("assert(node:ready(600)) assert(node:queue('unused'):configure { attempts = 3 })")
+    a:kill()
+    must(holt("recover", path("a"), "--yes"))
+    local code = "local queue = node:queue('unused', { initial = { 'x', 'y' } }) assert(queue:ready(600)) return queue:size()"
+    assert.equal(2, (carry.start("a", path("a")):eval(code)))
+  end)
+
   it("are kept by a recovery", function()
     filled("a"):kill()
     must(holt("recover", path("a"), "--yes"))
