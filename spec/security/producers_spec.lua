@@ -86,7 +86,7 @@ describe("the right produce", function()
         open[#open + 1] = operation.name
       end
     end
-    assert.same({ "job_put", "job_result", "job_results", "object_push", "queue_options", "workflow_result", "workflow_signal",
+    assert.same({ "job_put", "job_result", "job_results", "object_push", "workflow_result", "workflow_signal",
       "workflow_start" }, open)
   end)
 
@@ -158,6 +158,14 @@ describe("the right produce", function()
     hub:resume()
     assert.same({ true, true }, client:eval("{ err:outcome(20), (err:outcome(20)) }"))
     assert.equal(1, hub:eval([[#order:get("open").inbox]]))
+  end)
+
+  it("denies a signal with an Idempotency-Key at a client's API, which cannot record the key", function()
+    local hub = start_hub()
+    local address = start_client(hub):eval([[node:http({ listen = "127.0.0.1:0", api = true }).address]])
+    local request = { method = "POST", body = '{"run":"open","signal":"note"}', headers = { ["Idempotency-Key"] = "once" } }
+    assert.equal(403, assert(holt.http.request(("http://%s/v1/workflows/order/signal"):format(address), request)).status)
+    assert.equal(0, hub:eval([[#order:get("open").inbox]]))
   end)
 
   it("holds for the verbs of the shell", function()

@@ -12,7 +12,8 @@ local M = {}
 local REPEAT_MAX = store.RECEIPT_TTL / 2 -- seconds for which a request may be repeated; its receipt outlasts them
 
 -- After any other error, a member that the client has asked before may still commit the write.
-local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true, full = true, too_large = true, wrong_kind = true }
+local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true, full = true, too_large = true, wrong_kind = true,
+  option_conflict = true }
 
 ---@class holt.workflow.ProducerRequest
 ---@field run string

@@ -70,7 +70,6 @@ return {
   queue_options = {
     route = "GET /v1/queues/{name}/options", method = "queue_options", verb = "queue options QUEUE", rights = { name = "read" },
     errors = { "not_found" },
-    is_for_producers = true,
     summary = "Read the options that are stored with a queue, and whether it is paused.",
     request = schema.object({ name = NAME, stale = schema.STALE }, "name"), answer = STORED, run = read,
   },

@@ -120,6 +120,14 @@ local function list_runs(call, request)
   return { runs = list, has_more = false }
 end
 
+---Whether this node is a producer's client. It cannot record an Idempotency-Key, so a request with one is left to be denied.
+---@param call holt.api.Call
+---@param workflow any
+---@return boolean
+local function asks_member(call, workflow)
+  return not call.caller.key and producer.needs_member(workflow, "write")
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -130,7 +138,7 @@ local function start(call, request)
   local is_known = pcall(call.find, call, { name = store.names(request.name).jobs, stale = true }, QUEUE)
   local workflow, answer = open(call, request, true), { is_first = not is_known or nil }
   local how = { delay = request.delay, at = request.at, priority = request.priority, key = request.key, tenant = request.tenant }
-  if producer.needs_member(workflow --[[@as any]], "write") then
+  if asks_member(call, workflow) then
     answer.is_new = must(workflow:start(request.run, request.input, tables.merged(how, { timeout = call.timeout })))
     return answer
   end
@@ -145,7 +153,7 @@ end
 ---@return table answer
 local function signal(call, request)
   local workflow, answer = open(call, request), {}
-  if producer.needs_member(workflow --[[@as any]], "write") then
+  if asks_member(call, workflow) then
     local how = { id = request.signal_id, timeout = call.timeout }
     return { is_open = must(workflow:signal(request.run, request.signal, request.value, how)) }
   end
