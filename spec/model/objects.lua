@@ -341,6 +341,10 @@ end
 
 local function leave(world, job)
   note_crossing(world, job)
+  local line = filter(ready_jobs(job.queue), function(other) return line_of(other) == line_of(job) end)
+  if #line == 1 and line[1] == job then -- Its line ends, also if the next job of its key begins that line again.
+    job.queue.lines[line_of(job)] = nil
+  end
   job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
 end
 
