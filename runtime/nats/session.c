@@ -23,6 +23,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
@@ -314,10 +315,20 @@ static void serve(struct holt_nats_session *s) {
   pthread_mutex_lock(&s->lock);
   s->is_up = true;
   pthread_mutex_unlock(&s->lock);
-  while (!natsConnection_IsClosed(s->connection)) turn(s);
+  /* libnats stays connected when a login is withdrawn, and the server's close then replaces that error. */
+  char refusal[256] = "";
+  while (!natsConnection_IsClosed(s->connection)) {
+    turn(s);
+    if (natsConnection_GetLastError(s->connection, &why) == NATS_CONNECTION_AUTH_FAILED)
+      (void)snprintf(refusal, sizeof refusal, "%s", why);
+  }
   signal_flush(s, false);
   pthread_join(flusher, NULL);
   natsStatus status = natsConnection_GetLastError(s->connection, &why);
+  if (refusal[0] != '\0') {
+    status = NATS_CONNECTION_AUTH_FAILED;
+    why = refusal;
+  }
   bool has_words = status == NATS_ERR || status == NATS_CONNECTION_AUTH_FAILED; /* else of an earlier error */
   holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, has_words ? why : NULL, 0);
 }
