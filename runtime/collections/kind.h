@@ -88,7 +88,6 @@ extern const struct holt__op_type holt__op_set, holt__op_insert, holt__op_update
     holt__op_remove, holt__op_remove_if;                            /* keyed.c */
 extern const struct holt__op_type holt__op_clear, holt__op_destroy; /* collections.c */
 extern const struct holt__op_type holt__op_fence; /* fence.c; every kind with writes has it */
-extern const struct holt__kind holt__queue;       /* jobs/queue.c: the only name of jobs/ in this folder */
 extern const struct holt__kind holt__emitter;     /* emitter.c */
 extern const struct holt__kind holt__counter;     /* counter.c */
 extern const struct holt__kind holt__semaphore;   /* semaphore.c */

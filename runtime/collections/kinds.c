@@ -1,9 +1,10 @@
 /* kinds.c - the list of all kinds of objects. */
 #include "collections/kind.h"
+#include "collections/queue_kind.h"
 
 static const struct holt__kind *const KINDS[HOLT_KINDS] = {
     [HOLT_KIND_MAP] = &holt__map,
-    [HOLT_KIND_QUEUE] = &holt__queue,
+    [HOLT_KIND_QUEUE] = &holt_queue_kind,
     [HOLT_KIND_RECORD] = &holt__record,
     [HOLT_KIND_EMITTER] = &holt__emitter,
     [HOLT_KIND_COUNTER] = &holt__counter,

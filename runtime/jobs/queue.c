@@ -1,6 +1,7 @@
 /* queue.c - the descriptor of the kind queue, with push and pop. jobs_impl.h lists the files of jobs. */
 #include <string.h>
 
+#include "collections/queue_kind.h"
 #include "jobs/tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
@@ -109,7 +110,7 @@ static bool has_work(const struct holt_object *queue) {
   return queue->tree.count > 0 || queue->sides[HOLT__JOBS].count > 0;
 }
 
-const struct holt__kind holt__queue = {
+const struct holt__kind holt_queue_kind = {
     .name = "queue",
     .form = HOLT_FORM_ITEMS,
     .version = 1,

@@ -57,7 +57,7 @@ describe("purity", function()
   it("of graph/: nothing but base/, wire/ and memory", function() assert.same({}, strangers("graph", { "base", "wire" })) end)
 
   it("of collections/: nothing but base/, memory, and the descriptor of queues", function()
-    assert.same({ "holt__queue" }, strangers("collections", { "base" }))
+    assert.same({ "holt_queue_kind" }, strangers("collections", { "base" }))
   end)
 
   it("of jobs/: nothing but base/, collections/ and memory", function() assert.same({}, strangers("jobs", { "base", "collections" })) end)
