@@ -22,7 +22,6 @@ void holt__catalog_add(struct holt_collections *c, struct holt_object *object) {
   const struct holt__kind *kind = holt__kind(object->kind);
   holt_list_init(&object->activity);
   if (kind->has_work) holt_list_push(&c->idle, &object->activity);
-  if (!kind->is_cataloged) return;
   uint8_t room[KEY_BYTES_MAX];
   struct holt_buf key = key_of(room, object->kind, object->name);
   struct holt_buf address = holt_buf(&object, sizeof(struct holt_object *));
@@ -38,14 +37,12 @@ void holt__catalog_update(struct holt_collections *c, struct holt_object *object
 
 void holt__catalog_remove(struct holt_collections *c, struct holt_object *object) {
   holt_list_remove(&object->activity);
-  if (!holt__kind(object->kind)->is_cataloged) return;
   uint8_t room[KEY_BYTES_MAX];
   holt_item_drop(holt_tree_remove(&c->catalog, key_of(room, object->kind, object->name)));
 }
 
 struct holt_object *holt_catalog_next(struct holt_collections *c, uint8_t kind, const char *prefix,
                                       const struct holt_object *previous) {
-  HOLT_ASSERT(holt__kind(kind)->is_cataloged);
   if (strlen(prefix) > NAME_BYTES_MAX) return NULL;
   uint8_t room[KEY_BYTES_MAX];
   struct holt_buf key = key_of(room, kind, previous ? previous->name : prefix);
@@ -57,6 +54,19 @@ struct holt_object *holt_catalog_next(struct holt_collections *c, uint8_t kind, 
   struct holt_object *object;
   memcpy(&object, holt_item_value(item).data, sizeof(struct holt_object *));
   return strncmp(object->name, prefix, strlen(prefix)) == 0 ? object : NULL;
+}
+
+size_t holt_catalog_page(struct holt_collections *c, uint8_t kind, const char *name, struct holt_object **out,
+                         size_t count_max) {
+  uint8_t room[KEY_BYTES_MAX];
+  struct holt_buf key = key_of(room, kind, name);
+  key.len++;
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &c->catalog, key);
+  size_t count = 0;
+  for (const struct holt_item *item; count < count_max && (item = holt_cursor_next(&cursor)) != NULL;)
+    memcpy(&out[count++], holt_item_value(item).data, sizeof(struct holt_object *));
+  return count;
 }
 
 static struct holt_object *next_in(const struct holt_list *list, const struct holt_object *previous) {

@@ -41,6 +41,5 @@ const struct holt__kind holt__emitter = {
             [HOLT_OP_CLEAR] = &holt__op_clear,
             [HOLT_OP_WITHDRAW] = &WITHDRAW},
     .is_fitting = is_fitting,
-    .is_cataloged = true,
     .member_left = member_left,
 };

@@ -47,7 +47,6 @@ struct holt__kind {
   bool has_past;     /* its last changes are retained: past.c */
   bool has_initial;  /* sides[HOLT_SIDE_INITIAL] outlasts `clear` */
   bool is_transient; /* from version 3 on, an object ends when its tree and its sides are empty */
-  bool is_cataloged; /* holt_catalog_next finds its objects; needed for `member_left` */
   const struct holt__op_type *ops[HOLT_OPS];
   bool records_work[HOLT_OPS]; /* see holt_command_records_work */
   bool has_indexed_side;       /* The quota counts one item of the index for each item of sides[0]. */

@@ -167,7 +167,6 @@ const struct holt__kind holt_queue_kind = {
     .due = holt__queue_due,
     .restored = restored,
     .emptying = holt__index_emptying,
-    .is_cataloged = true,
     .has_work = has_work,
     .weigh = weigh,
 };

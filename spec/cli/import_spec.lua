@@ -58,6 +58,18 @@ describe("holt import", function()
     assert.same({ "1", "0", 0 }, a:eval("{ q:reserve().id, q:reserve().id, (node:queue('r'):size()) }"))
   end)
 
+  it("takes back an export of several names, for which the node lists no other objects", function()
+    local a, b = start("a"), start("b")
+    a:eval([[
+      assert(node:map("m\xff"):set("k", 1) and node:queue("q"):push(2) and node:counter("other"):set(3))
+      rawset(node, "objects", function() error("all objects were listed") end)]])
+    must(import(b, { (must(on(a, "export", "m\xff", "q"))) }))
+    assert.same({ 1, 2 }, b:eval([[{ node:map("m\xff"):get("k"), #node:objects() }]]))
+    for _, absent in ipairs({ "absent", "", ("x"):rep(300) }) do
+      assert.matches("there is no object '" .. absent .. "'", (select(3, on(a, "export", "q", absent))))
+    end
+  end)
+
   it("takes back an export of objects whose names are not UTF-8", function()
     local a, b = start("a"), start("b")
     a:eval([[assert(node:map("m\xff\\x41"):set("k", 1) and node:queue("q\xfe"):push(2) and node:counter("plain"):set(3))]])

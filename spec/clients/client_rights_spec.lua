@@ -57,6 +57,15 @@ describe("a client with rules", function()
     end
   end)
 
+  it("completes the names that it may read, also behind many others", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    hub:wait_for([[node:map("photos"):set("a", 1)]])
+    hub:eval([[for i = 1, 250 do assert(node:map("hidden-" .. i):set("a", 1)) end]])
+    local viewer = start("viewer", hub, "", keys("issue", "viewer", "use shop", "read photos"))
+    assert.same({ 'photos"' }, viewer:eval([[require("holt.control.complete").words({}, {}, node, 'node:map("').words]]))
+  end)
+
   it("is told by each verb that it may not read an object", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

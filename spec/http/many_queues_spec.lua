@@ -40,6 +40,26 @@ local SCRIPT = [[
     require("holt.core").probe_start(node, false)
     return select(2, require("holt.monitor.prometheus")(node, ALL):gsub(pattern, ""))
   end
+  function complete(line)
+    return require("holt.control.complete").words({ node = node }, {}, node, line).words
+  end
+  -- Scrape while another task calls `f` at each turn of the loop.
+  function scrape_beside(f)
+    require("holt.core").probe_start(node, false)
+    local text
+    holt.go(function()
+      while not text do
+        holt.sleep(0)
+        f()
+      end
+    end)
+    text = require("holt.monitor.prometheus")(node, ALL)
+    return text
+  end
+  function search(word, readable)
+    local rules = readable and { allow = function(_, _, name) return name:find(readable) end }
+    return (select(2, require("holt.monitor.dashboard")(node)["/dashboard/objects"]({ query = { find = word } }, rules or ALL)))
+  end
   function alerts(code)
     local list = {}
     for _, alert in ipairs(require("holt.monitor.alerts")(node, node:status(), {}, ALL)) do
@@ -59,6 +79,8 @@ local CALLS = {
   "node:queue('failed'):counts()",
   "node:destroy('absent')",
   "node:workflows()",
+  [[assert(complete('node:queue("ma')[1] == 'mail"')]],
+  [[complete('node:map("')]],
   "node:workflow('order'):get('o-1')",
   "ask('object_queues', { name = 'mail' })",
   "ask('job_retry_all', { name = 'workflow.order.jobs' })",
@@ -89,6 +111,65 @@ describe("beside many queues", function()
     for call, kib in pairs(costs()) do
       assert(kib < alone[call] + 6, ("%s took %.1f KiB, and alone %.1f"):format(call, kib, alone[call]))
     end
+  end)
+
+  sim("the sweep of stale subscriptions costs no more", function(s)
+    local sweep = "require('holt.objects.emitter.stale').withdraw(node) holt.sleep(0.1)"
+    s:eval("n1", sweep)
+    local alone = s:eval("n1", "return cost(...)", sweep)
+    s:eval("n1", "make('busy-', 300)")
+    assert.is_true(s:eval("n1", "return cost(...)", sweep) < alone + 20)
+  end)
+
+  sim("a scrape lets other tasks run, and keeps little more than its text", function(s)
+    local text = s:eval("n1", [[
+      make("busy-", 1000)
+      count_series("^")
+      collectgarbage()
+      collectgarbage()
+      local before, turns, kib = collectgarbage("count"), 0, 0
+      local text = scrape_beside(function()
+        collectgarbage()
+        turns, kib = turns + 1, math.max(kib, collectgarbage("count") - before)
+      end)
+      assert(turns >= 5, "the scrape held the loop")
+      assert(kib * 1024 < 1.5 * #text, "the scrape kept its tables")
+      return text:match("# HELP holt_objects .*")]])
+    local seen, family = {}, nil
+    for line in text:gmatch("(.-)\n") do
+      assert(not seen[line], line)
+      seen[line], family = true, line:match("^# HELP (%S+)") or family
+      assert(line:find(family, 1, true), line)
+    end
+    for i = 1, 1000 do
+      assert.is_true(seen[('holt_queue_jobs{queue="busy-%d",state="ready"} 1'):format(i)])
+    end
+  end)
+
+  sim("a scrape passes over a queue that is destroyed meanwhile", function(s)
+    local names = s:eval("n1", [[
+      make("busy-", 200)
+      local names = {}
+      require("holt.jobs.counts").each_page(node, function(page)
+        node:destroy("busy-99")
+        for _, counts in ipairs(page) do
+          names[#names + 1] = counts.name
+        end
+      end)
+      return names]])
+    assert.same({ 199, "busy-98" }, { #names, names[#names] })
+  end)
+
+  sim("metrics and the dashboard's search reach every object #slow", function(s)
+    s:eval("n1", "make('busy-', 10100) assert(node:counter('last'):add(1))")
+    assert.equal(10101, s:eval("n1", "return count_series('holt_object_size{')"))
+    local found = s:eval("n1", "return search('las')")
+    assert.same({ 1, "last", 10101 }, { #found.list, found.list[1].name, found.count })
+    found = s:eval("n1", "return search('')")
+    assert.same({ 100, 10101 }, { #found.list, found.count })
+    found = s:eval("n1", "return search('', '^last')")
+    assert.same({ 1, 1 }, { #found.list, found.count })
+    assert.equal(200, #s:eval("c1", "return complete(...)", 'node:queue("'))
   end)
 
   sim("the monitor has each queue and workflow with work, and a bounded number of idle ones #slow", function(s)

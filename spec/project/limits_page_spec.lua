@@ -58,7 +58,6 @@ local CONSTANTS = {
   { "each output of `holt.process.run`", "lua/holt/process.lua", "OUTPUT_MAX" },
   { "steps of events kept for `holt why`", "runtime/events", "HOLT_TRACE_STEPS" },
   { "sets of labels of a metric", "lua/holt/metric.lua", "SERIES_MAX" },
-  { "objects with a series in `/metrics`", "lua/holt/monitor", "OBJECTS_MAX" },
   { "path of a control socket", "runtime/admin", "HOLT_CONTROL_PATH_MAX" },
   { "request on the control socket", "runtime/admin", "HOLT_CONTROL_LINE_MAX" },
 }

@@ -20,17 +20,30 @@ local function name_of(found)
     or found.name
 end
 
+-- The request for the objects of these names, or for all. A node of release 0.3 knows only `name`.
+---@param names string[]
+---@return table
+local function request_for(names)
+  local request = { names64 = names[1] and {} }
+  for i, name in ipairs(names) do
+    request.names64[i] = core.to_base64(name)
+  end
+  if #names == 1 and utf8.len(names[1]) then
+    request.name = names[1]
+  end
+  return request
+end
+
 -- The chosen objects, in order of their names.
 local function choose(carrier, names)
   local by_name, chosen = {}, {}
-  local is_one = #names == 1 and utf8.len(names[1])
-  for _, found in ipairs(carrier:ask("list", { name = is_one and names[1] or nil })) do
+  for _, found in ipairs(carrier:ask("list", request_for(names))) do
     found.name = name_of(found)
     by_name[found.name] = found
   end
   for i, name in ipairs(names[1] and names or lists.keys(by_name)) do
     if not by_name[name] then
-      carrier:ask("list", { name = name }) -- raises `denied` if the list leaves it out for that reason
+      carrier:ask("list", request_for({ name })) -- An older node raises `denied` only when it is asked for one name.
       transfer.fail("there is no object '%s'; holt keys lists them", name)
     end
     chosen[i] = by_name[name]

@@ -4,6 +4,7 @@
 -- @module holt.control.complete
 local core = require("holt.core")
 local json = require("holt.json")
+local kinds = require("holt.objects.object.kinds")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 
@@ -113,8 +114,10 @@ local function quoted_words(node, object, method, partial, quote)
       end
     end
   elseif KINDS[method] and node.cluster_settings.has_cluster then
-    for _, shared in ipairs(core.cluster_objects(node) or {}) do
-      if shared.kind == KINDS[method] then
+    local kind = KINDS[method]
+    local prefix = kind == "semaphore" and "lock:" .. partial or partial
+    for _, shared in ipairs(core.cluster_objects(node, nil, false, kinds.number(kind), prefix, WORDS_MAX) or {}) do
+      if shared.kind == kind then -- A member of release 0.3 gives all objects.
         offer(shared.kind == "semaphore" and shared.name:match("^lock:(.+)") or shared.name)
       end
     end

@@ -13,6 +13,7 @@ local tenants = require("holt.jobs.tenants")
 local M = {}
 
 local IDLE_MAX = 1000 -- queues without work that the monitor shows
+local PAGE_QUEUES = 100 -- of `each_page`
 local ERROR_CHARACTERS = 200 -- of the last error, in the monitor
 local ALL = math.maxinteger
 
@@ -144,15 +145,48 @@ function M.letters(queue)
   return must(core.object_jobs(queue[1])).letters
 end
 
----@param queue holt.Queue
+---@param node holt.Node
+---@param name string
 ---@param figures holt.QueueFigures
 ---@return holt.JobCounts
-local function of_queue(queue, figures)
+local function of_queue(node, name, figures)
   local counts = counts_of(figures)
-  for _, holder in ipairs(M.holders(queue.node, queue.name)) do
-    add_letters(counts, queue.name, holder)
+  for _, holder in ipairs(M.holders(node, name)) do
+    add_letters(counts, name, holder)
   end
   return counts
+end
+
+---@param node holt.Node
+---@param name string
+---@return holt.JobCounts|nil counts Nil if the queue is gone.
+local function brief_of(node, name)
+  local figures = core.queue_summary(node, name)
+  if not figures then
+    return nil
+  end
+  local counts = of_queue(node, name, figures)
+  counts.name, counts.idle_workers = name, node.backend.idle_workers(node, name)
+  counts.last_error = counts.last_error and shortened(counts.last_error)
+  return counts
+end
+
+---Visit the queues of `brief` in pages, at a member. Other tasks run between two pages, and each page is read just before its visit.
+---@param node holt.Node
+---@param visit fun(page: holt.JobCounts[])
+function M.each_page(node, visit)
+  local names = core.queue_names(node, IDLE_MAX)
+  table.sort(names)
+  for first = 1, #names, PAGE_QUEUES do
+    if first > 1 then
+      core.sleep(0)
+    end
+    local page = {}
+    for i = first, math.min(first + PAGE_QUEUES - 1, #names) do
+      page[#page + 1] = brief_of(node, names[i])
+    end
+    visit(page)
+  end
 end
 
 ---@param queue holt.Queue
@@ -188,7 +222,7 @@ function M.counts(self, opts)
   elseif opts.tenant then
     return of_tenant(self, figures, opts.tenant)
   end
-  return lookup.try(of_queue, self, figures)
+  return lookup.try(of_queue, self.node, self.name, figures)
 end
 
 return M

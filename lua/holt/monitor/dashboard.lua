@@ -9,6 +9,7 @@ local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
+local object_pages = require("holt.monitor.object_pages")
 local privacy = require("holt.monitor.privacy")
 local schema = require("holt.api.schema")
 local show = require("holt.util.show")
@@ -169,14 +170,23 @@ end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
 
+-- The first objects that have `word` in their names, and the number of all objects that the visitor may read.
 local function objects(node, word, rules)
-  local found, count = core.probe_objects(node, SEARCHED_MAX, true)
-  local list = json.array()
-  for i = 1, #found, 3 do
-    if not rules:allow("read", found[i]) then
-      count = count - 1
-    elseif #list < LISTED_MAX and found[i]:find(word, 1, true) then
-      list[#list + 1] = { name = show.utf8(found[i]), kind = found[i + 1], size = found[i + 2] }
+  local list, count = json.array(), 0
+  local reads_all = rules == privacy.ALL
+  for page in object_pages(node, true) do
+    for i = 1, #page, 3 do
+      local name = page[i]
+      if reads_all or rules:allow("read", name) then
+        count = count + 1
+        if #list < LISTED_MAX and name:find(word, 1, true) then
+          list[#list + 1] = { name = show.utf8(name), kind = page[i + 1], size = page[i + 2] }
+        end
+      end
+    end
+    if reads_all and #list == LISTED_MAX then
+      count = select(2, core.probe_objects(node, 0))
+      break
     end
   end
   return { list = list, count = count }

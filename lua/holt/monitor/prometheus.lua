@@ -1,4 +1,5 @@
 --- The text of /metrics: the node's figures, then the script's.
+-- Objects and queues are read in pages, between which other tasks run. Only the text of a page is kept.
 -- @module holt.monitor.prometheus
 local backlog = require("holt.jobs.counts")
 local connectors = require("holt.connector.stats")
@@ -8,12 +9,12 @@ local figures = require("holt.workflow.figures")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local metric = require("holt.metric")
+local object_pages = require("holt.monitor.object_pages")
 local peers_of = require("holt.monitor.peers")
 local privacy = require("holt.monitor.privacy")
 local store = require("holt.workflow.store")
 local workflows = require("holt.monitor.workflows")
 
-local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
 local TIMED_MAX = 200 -- queues whose histograms have buckets
 
 -- Each: the name without holt_, the field that has its value, the help. Names of counters end with _total.
@@ -120,59 +121,89 @@ local function resident_bytes()
   return kib and kib * 1024
 end
 
-local beginnings = {} -- of the lines of objects, by kind and name: escaping is most of their cost
-
 local function put_objects(out, node)
-  local objects, count = core.probe_objects(node, OBJECTS_MAX)
+  local _, count = core.probe_objects(node, 0)
   put(out, { { "objects", 1, "Shared objects of the cluster." } }, { [""] = { count } })
   metric.put_head(out, "holt_object_size", "gauge", "Entries of a map or record, ready items of a queue.")
-  local at = #out
-  for i = 1, #objects, 3 do
-    local name, kind = objects[i], objects[i + 1]
-    local known = beginnings[kind] or {}
-    if not known[name] then
-      beginnings[kind], known[name] = known, ('holt_object_size{kind="%s",%s} '):format(kind, metric.label("name", name))
+  for page in object_pages(node) do
+    local lines = {}
+    for i = 1, #page, 3 do
+      lines[#lines + 1] = 'holt_object_size{kind="' .. page[i + 1] .. '",' .. metric.label("name", page[i]) .. "} " .. page[i + 2]
     end
-    at = at + 1
-    out[at] = known[name] .. objects[i + 2]
+    out[#out + 1] = table.concat(lines, "\n")
+  end
+end
+
+---The text format wants the series of a metric together, so the pages of queues are collected by metric.
+---@class holt.MetricFamilies
+---@field heads string[] In the order of their first use.
+---@field texts table<string, string[]> By head: the series of each page.
+---@field timed integer Number of queues that have histograms.
+
+---@param families holt.MetricFamilies
+---@param lines string[] The head of one metric, then its series.
+local function add_lines(families, lines)
+  local head = lines[1]
+  if not families.texts[head] then
+    families.texts[head] = {}
+    table.insert(families.heads, head)
+  end
+  table.insert(families.texts[head], table.concat(lines, "\n", 2))
+end
+
+---@param families holt.MetricFamilies
+---@param definitions table[]
+---@param rows table<string, table>
+local function add(families, definitions, rows)
+  for _, definition in ipairs(definitions) do
+    local lines = {}
+    put(lines, { definition }, rows)
+    if lines[1] then
+      add_lines(families, lines)
+    end
   end
 end
 
 -- Only queues that a job was taken from have histograms; beyond TIMED_MAX of them, one bucket.
----@param out string[]
+---@param families holt.MetricFamilies
 ---@param node holt.Node
 ---@param list holt.JobCounts[]
-local function put_queue_times(out, node, list)
+local function add_queue_times(families, node, list)
   local timed = {}
   for _, counts in ipairs(list) do
     local waits, runs = assert(counts.waits), assert(counts.runs)
     if waits.count + runs.count > 0 then
-      local label, times, bounds = metric.label("queue", counts.name), core.queue_times(node, assert(counts.name))
-      if #timed >= TIMED_MAX then
+      local times, bounds
+      if families.timed < TIMED_MAX then
+        times, bounds = core.queue_times(node, assert(counts.name))
+      else
         times, bounds = { wait = { waits.count, sum = waits.seconds }, run = { runs.count, sum = runs.seconds } }, {}
       end
-      timed[#timed + 1] = { label = label, times = times, bounds = bounds }
+      families.timed = families.timed + 1
+      timed[#timed + 1] = { label = metric.label("queue", counts.name), times = times, bounds = bounds }
     end
   end
   for _, kind in ipairs(timed[1] and QUEUE_TIMES or {}) do
     local name = ("holt_queue_%s_duration_seconds"):format(kind[1])
-    metric.put_head(out, name, "histogram", kind[2])
+    local lines = {}
+    metric.put_head(lines, name, "histogram", kind[2])
     for _, queue in ipairs(timed) do
-      metric.put_histogram(out, name, queue.label, queue.times[kind[1]], queue.bounds)
+      metric.put_histogram(lines, name, queue.label, queue.times[kind[1]], queue.bounds)
     end
+    add_lines(families, lines)
   end
 end
 
----@param out string[]
+---@param families holt.MetricFamilies
 ---@param list holt.JobCounts[]
-local function put_open_runs(out, list)
+local function add_open_runs(families, list)
   local states = {}
   for _, workflow in ipairs((workflows.split(list))) do
     for _, state in ipairs(workflows.STATES) do
       states[('%s,state="%s"'):format(metric.label("workflow", workflow.name), state)] = { workflow[state] }
     end
   end
-  put(out, { { "workflow_runs", 1, "Open runs of a workflow by state, in the whole cluster." } }, states)
+  add(families, { { "workflow_runs", 1, "Open runs of a workflow by state, in the whole cluster." } }, states)
 end
 
 ---@param steps table<string, holt.Buckets>
@@ -216,9 +247,9 @@ local function put_workflow_figures(out, node, rules)
 end
 
 -- The queues of a workflow have no age and no dead jobs here: a run may wait for days, and a stuck run has its own series.
-local function put_queues(out, node, rules)
-  local list, queues, states, last_errors = backlog.brief(node), {}, {}, {}
-  put_open_runs(out, list)
+local function add_queues(families, node, rules, list)
+  local queues, states, last_errors = {}, {}, {}
+  add_open_runs(families, list)
   for _, counts in ipairs(list) do
     local label, role = metric.label("queue", counts.name), select(2, store.workflow_of(counts.name))
     queues[label] = counts
@@ -232,10 +263,25 @@ local function put_queues(out, node, rules)
       last_errors[label .. "," .. metric.label("error", privacy.error_text(rules, counts.last_error, counts.name))] = { 1 }
     end
   end
-  put(out, { { "queue_jobs", 1, "Jobs of a queue by state; dead ones are in its dead letter queue." } }, states)
-  put(out, QUEUES, queues)
-  put_queue_times(out, node, list)
-  put(out, { { "queue_last_error_info", 1, "The last error of a queue that has failing or dead jobs." } }, last_errors)
+  add(families, { { "queue_jobs", 1, "Jobs of a queue by state; dead ones are in its dead letter queue." } }, states)
+  add(families, QUEUES, queues)
+  add_queue_times(families, node, list)
+  add(families, { { "queue_last_error_info", 1, "The last error of a queue that has failing or dead jobs." } }, last_errors)
+end
+
+---@param out string[]
+---@param node holt.Node
+---@param rules holt.Rules
+local function put_queues(out, node, rules)
+  local families = { heads = {}, texts = {}, timed = 0 }
+  backlog.each_page(node, function(page)
+    add_queues(families, node, rules, page)
+  end)
+  for _, head in ipairs(families.heads) do
+    local texts = families.texts[head]
+    out[#out + 1] = head
+    table.move(texts, 1, #texts, #out + 1, out)
+  end
 end
 
 local function put_servers(out, node)

@@ -9,6 +9,7 @@ local errors = require("holt.errors")
 local maps = require("holt.objects.map")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
+local registry = require("holt.objects.registry")
 local schedule = require("holt.schedule")
 local tables = require("holt.util.tables")
 
@@ -58,16 +59,35 @@ local function keep(node, source)
   return last_id
 end
 
+-- The objects of these names that exist.
+---@param node holt.Node
+---@param names64 string[] In base64.
+---@return table[]
+local function find_all(node, names64)
+  if not core.cluster_has_state(node) then
+    must(core.cluster_wait(node, "state", node.cluster_settings.request_timeout))
+  end
+  local list = {}
+  for _, name64 in ipairs(names64) do
+    local found, err = registry.find(node, must(core.from_base64(name64)), true)
+    must(not err, err)
+    list[#list + 1] = found
+  end
+  return list
+end
+
 local actions = {}
 
 ---The list of objects, confirmed by the other members unless `is_local`. It fails at a client that may not read the object `name`.
----If that object exists, the list has no other.
+---If that object exists, the list has no other. With `names64` it has only the objects of these names, which must all be readable.
 function actions.list(node, request)
   if not request.is_local then
     must(node:barrier(request.timeout))
   end
   local list = request.name and must(core.cluster_objects(node, request.name, true)) or {}
-  if not list[1] then -- This also waits until a member has its state.
+  if request.names64 then
+    list = find_all(node, request.names64)
+  elseif not list[1] then -- This also waits until a member has its state.
     list = must(node:objects())
   end
   for _, found in ipairs(list) do

@@ -36,11 +36,14 @@ function core.cluster_member(node, which) end
 function core.cluster_self(node) end
 
 ---@param node holt.Node
----@param name? string A client gets only this object; a member ignores it.
+---@param name? string Only this object.
 ---@param is_needed? boolean A client that may not read it gets `denied`.
+---@param kind? integer Only objects of this kind, in the order of their names. A member of release 0.3 gives its clients all objects.
+---@param prefix? string Of the names; needs `kind`.
+---@param most? integer Needs `kind`.
 ---@return table[]|nil
 ---@return holt.Error? err
-function core.cluster_objects(node, name, is_needed) end
+function core.cluster_objects(node, name, is_needed, kind, prefix, most) end
 
 ---@param node holt.Node
 function core.cluster_rejoin(node) end
@@ -539,6 +542,18 @@ function core.queue_tenant(node, name, tenant) end
 ---@param prefix? string Only the queues whose names begin so.
 ---@return holt.QueueFigures[]
 function core.queue_figures(node, most, from, prefix) end
+
+---At a member: the queues that have jobs or dead letters, and the idle queues that had jobs last.
+---@param node holt.Node
+---@param idle_max integer
+---@return string[]
+function core.queue_names(node, idle_max) end
+
+---At a member: the figures of one queue, without `letters`.
+---@param node holt.Node
+---@param name string
+---@return holt.QueueFigures|nil
+function core.queue_summary(node, name) end
 
 ---@param box holt.Box
 ---@param count? integer

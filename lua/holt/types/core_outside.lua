@@ -58,13 +58,15 @@ function core.probe_start(node, is_tracing) end
 ---@return number[] bounds
 function core.probe_histograms(node) end
 
----Name, kind and size of the first objects, in one flat list.
+---Name, kind and size of a page of objects, in one flat list. The order is by kind, then by name.
 ---@param node holt.Node
 ---@param most integer
 ---@param is_whole? boolean The size of a queue counts more than its ready items, as in `node:objects()`.
+---@param kind? integer Of the last object of the previous page.
+---@param name? string Of that object.
 ---@return any[] list
 ---@return integer count Of all.
-function core.probe_objects(node, most, is_whole) end
+function core.probe_objects(node, most, is_whole, kind, name) end
 
 ---The steps of one event, or the first step of each; the newest first.
 ---@param node holt.Node

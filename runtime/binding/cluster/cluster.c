@@ -6,6 +6,7 @@
 #include "binding/cluster/quota.h"
 #include "binding/objects/object_impl.h"
 #include "clients/clients.h"
+#include "collections/catalog.h"
 
 struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err) {
   if (node->node == NULL || holt_node_is_closing(node->node)) {
@@ -259,14 +260,32 @@ static void add_object(lua_State *L, const struct holt_object *object, lua_Integ
   lua_rawseti(L, -2, place);
 }
 
-/* cluster_objects(node, name?, is_needed?) -> { { name, kind, size }, … }: all, or the one of that name */
+/* Push the list of the objects that the arguments kind, prefix and most of cluster_objects select. */
+static int push_of_kind(lua_State *L, struct holt_collections *collections) {
+  lua_Integer kind = luaL_checkinteger(L, 4);
+  luaL_argcheck(L, kind > 0 && kind < HOLT_KINDS, 4, "not a kind of object");
+  const char *prefix = luaL_optstring(L, 5, "");
+  lua_Integer most = luaL_optinteger(L, 6, LUA_MAXINTEGER);
+  lua_newtable(L);
+  const struct holt_object *object = NULL;
+  for (lua_Integer i = 0; i < most; i++) {
+    object = holt_catalog_next(collections, (uint8_t)kind, prefix, object);
+    if (object == NULL) break;
+    add_object(L, object, i + 1);
+  }
+  return 1;
+}
+
+/* cluster_objects(node, name?, is_needed?, kind?, prefix?, most?) -> { { name, kind, size }, … }: all, the
+ * one of that name, or the first of a kind whose names have the prefix */
 static int l_objects(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);
-  if (holt__has_readers(node)) return holt__hand_over(L, node, "cluster_objects", 3);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "cluster_objects", 6);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), &err);
   if (cluster == NULL) return holt_lua_fail(L, &err);
   struct holt_collections *collections = holt_cluster_collections(cluster);
+  if (!lua_isnoneornil(L, 4)) return push_of_kind(L, collections);
   const char *name = luaL_optstring(L, 2, NULL);
   lua_newtable(L);
   if (name != NULL) {

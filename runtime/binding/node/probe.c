@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
+#include "collections/catalog.h"
 #include "graph/graph.h"
 
 /* probe_start(node, is_tracing) */
@@ -56,18 +57,28 @@ static int l_histograms(lua_State *L) {
   return 2;
 }
 
-/* probe_objects(node, most, is_whole) -> { name, kind, size, … }, how many objects there are. The size of a
- * queue is its ready items, or with `is_whole` that of holt_object_size. */
+enum { PAGE_OBJECTS_MAX = 1000 };
+
+/* probe_objects(node, most, is_whole, kind?, name?) -> { name, kind, size, … }, how many objects there are.
+ * The page begins after `kind` and `name`. The size of a queue is its ready items, or with `is_whole` that of
+ * holt_object_size. */
 static int l_objects(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
   struct holt_collections *collections = cluster != NULL ? holt_cluster_collections(cluster) : NULL;
   lua_Integer most = luaL_checkinteger(L, 2);
   lua_Integer count = collections != NULL ? (lua_Integer)holt_collections_count(collections) : 0;
   bool is_whole = lua_toboolean(L, 3);
-  if (most > count) most = count;
+  uint8_t kind = (uint8_t)luaL_optinteger(L, 4, 0);
+  size_t name_len;
+  const char *name = luaL_optlstring(L, 5, "", &name_len);
+  luaL_argcheck(L, most >= 0 && most <= PAGE_OBJECTS_MAX, 2, "not the size of a page");
+  luaL_argcheck(L, name_len <= UINT8_MAX, 5, "too long for a name");
+  struct holt_object *page[PAGE_OBJECTS_MAX];
+  most =
+      collections != NULL ? (lua_Integer)holt_catalog_page(collections, kind, name, page, (size_t)most) : 0;
   lua_createtable(L, 3 * (int)most, 0);
   for (lua_Integer i = 0; i < most; i++) {
-    const struct holt_object *object = holt_collections_at(collections, (size_t)i);
+    const struct holt_object *object = page[i];
     lua_pushstring(L, object->name);
     lua_rawseti(L, -2, 3 * i + 1);
     lua_pushstring(L, holt_kind_name(object->kind));

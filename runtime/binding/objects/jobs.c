@@ -308,6 +308,33 @@ static int l_queue_figures(lua_State *L) {
   return 1;
 }
 
+static void add_name(void *arg, const struct holt_object *queue) {
+  struct figures_list *list = arg;
+  lua_pushstring(list->L, queue->name);
+  lua_rawseti(list->L, -2, ++list->count);
+}
+
+/* queue_names(node, idle_max) -> the names of the queues of holt_queues_monitored; at a member */
+static int l_queue_names(lua_State *L) {
+  struct figures_list list = {.L = L, .cluster = holt__open_cluster(holt__node_of(L, 1), NULL)};
+  uint64_t idle_max = (uint64_t)luaL_checkinteger(L, 2);
+  lua_newtable(L);
+  if (list.cluster != NULL)
+    holt_queues_monitored(holt_cluster_collections(list.cluster), idle_max, add_name, &list);
+  return 1;
+}
+
+/* queue_summary(node, name) -> the figures of the queue without `letters` | nil; at a member */
+static int l_queue_summary(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
+  const char *name = luaL_checkstring(L, 2);
+  if (cluster == NULL) return 0;
+  const struct holt_object *queue = holt_collections_find(holt_cluster_collections(cluster), name);
+  if (queue == NULL || queue->kind != HOLT_KIND_QUEUE) return 0;
+  push_figures(L, queue, cluster, false);
+  return 1;
+}
+
 /* --- Jobs ---------------------------------------------------------------------------------------------- */
 
 /* The queue that the node at 1 and the name at 2 mean: 0 and the queue, NULL if there is none; or a code. */
@@ -618,6 +645,8 @@ void holt__binding_jobs(lua_State *L) {
   static const luaL_Reg ends[] = {{"__gc", l_view_close}, {"__close", l_view_close}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
                                        {"queue_figures", l_queue_figures},
+                                       {"queue_names", l_queue_names},
+                                       {"queue_summary", l_queue_summary},
                                        {"queue_first_of_key", l_queue_first_of_key},
                                        {"queue_has_declaration", l_queue_has_declaration},
                                        {"queue_job", l_queue_job},

@@ -126,9 +126,12 @@ end
 ---@param node holt.Node
 ---@param name? string
 ---@param is_needed? boolean
+---@param kind? integer
+---@param prefix? string
+---@param most? integer
 ---@return any ...
-function M.cluster_objects(node, name, is_needed)
-  return read(targets.all(node), "cluster_objects", name, is_needed)
+function M.cluster_objects(node, name, is_needed, kind, prefix, most)
+  return read(targets.all(node), "cluster_objects", name, is_needed, kind, prefix, most)
 end
 
 ---It raises its error, since it has none at a member.

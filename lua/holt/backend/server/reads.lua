@@ -44,11 +44,33 @@ for _, name in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers", "q
   end
 end
 
+-- The first objects of a kind that the client may read. Those that it may not read do not count towards `most`.
+---@param asker holt.Asker
+---@param kind integer
+---@param prefix? string
+---@param most integer
+---@return table[]
+local function readable_of_kind(asker, kind, prefix, most)
+  local asked = most
+  while true do
+    local list = must(core.cluster_objects(asker.node, nil, false, kind, prefix, asked))
+    local readable = lists.filter(list, function(found)
+      return asker:may_read(found.name, true)
+    end)
+    if #readable >= most or #list < asked then
+      return table.move(readable, 1, math.min(#readable, most), 1, {})
+    end
+    asked = 2 * asked
+  end
+end
+
 -- Readers without a target.
 ---@type table<string, fun(asker: holt.Asker, ...: any): table[]>
 local LISTS = {
-  cluster_objects = function(asker, name, is_needed)
-    if name and is_needed then
+  cluster_objects = function(asker, name, is_needed, kind, prefix, most)
+    if kind then
+      return readable_of_kind(asker, kind, prefix, most or math.maxinteger)
+    elseif name and is_needed then
       must(asker:may_read(name))
     end
     return lists.filter(must(core.cluster_objects(asker.node, name)), function(found)

@@ -61,8 +61,8 @@ local function try(node, closed)
   if closed then
     return ok and withdraw_from(node, { name = closed.name, options = closed.agreement }, closed.listeners)
   end
-  for _, found in ipairs(ok and core.cluster_objects(node) or {}) do
-    ok = ok and (found.kind ~= "emitter" or withdraw_from(node, found))
+  for _, found in ipairs(ok and core.cluster_objects(node, nil, false, object.number("emitter")) or {}) do
+    ok = ok and withdraw_from(node, found)
   end
   return ok
 end
