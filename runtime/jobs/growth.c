@@ -21,6 +21,15 @@ static uint64_t listed_bytes(const struct holt__op *op, bool is_back) {
   return tenant.len > 0 ? 2 * bytes + lists * tenant.len : bytes;
 }
 
+/* What an imported dead letter adds to the index, at most: its two places, and the counts of its origin. The
+ * items for its id take the room of a remembered id, which a letter lacks. */
+static uint64_t letter_bytes(struct holt_buf from, struct holt_buf tenant) {
+  if (from.len == 0) return 0;
+  uint64_t count_bytes = LISTED_BYTES + 8 + from.len;
+  uint64_t bytes = 2 * LISTED_BYTES + 8 + HOLT__READY_KEY_MAX + count_bytes;
+  return tenant.len > 0 ? bytes + count_bytes + tenant.len : bytes;
+}
+
 static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
   struct holt_buf key = op->texts[0], id = op->texts[1];
   uint64_t known;
@@ -32,6 +41,7 @@ static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, c
   bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
   if (!is_plain) bytes += 2 * HOLT__ITEM_BYTES + RECORD_BYTES + text_bytes;
   if (!is_plain && e->version >= 5) bytes += listed_bytes(op, is_back);
+  if (is_back && e->version >= 5) bytes += letter_bytes(op->texts[4], op->texts[5]);
   if (key.len > 0) bytes += HOLT__ITEM_BYTES + key.len + 9;
   if (id.len > 0) bytes += 2 * (HOLT__ITEM_BYTES + id.len + 16);
   return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], HOLT__ITEM_BYTES);
@@ -111,4 +121,8 @@ void holt__growth_note_first_failure(struct holt_collections *c) {
   if (c->version >= 4) bytes += HOLT__REQUEUED_BYTES;
   if (c->version >= 5) bytes += (uint64_t)2 * LISTED_BYTES;
   holt__quota_raise_reserve(c, bytes);
+}
+
+void holt__growth_note_letter(struct holt_collections *c, uint64_t before_bytes) {
+  if (c->version >= 5 && c->bytes > before_bytes) holt__quota_raise_reserve(c, c->bytes - before_bytes);
 }

@@ -8,12 +8,17 @@
  *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
  *   BY_JOB      a hash, number          -> nothing: a dead letter, by its origin with its id or number there
- *   BLOCKING    a number, big-endian    -> 1, 0 u64: a leased job with a key or a tenant
+ *   BLOCKING    a number, big-endian    -> nothing: a leased job with a key or a tenant
+ *   READY_LETTER a hash, a ready key    -> nothing: a ready dead letter, by its origin, in the queue's order
  *   LAST_ERROR                          -> number u64, u16 + id, the error
- *   BY_TIME, BY_LIMIT: see alarm.c */
+ *   BY_TIME, BY_LIMIT: see alarm.c
+ *
+ * The items of dead letters and leased jobs follow from the records alone. So they are the same at all
+ * members, and `listed_bytes` counts them for the quota. */
 #include <string.h>
 
 #include "base/rand.h"
+#include "collections/estimate.h"
 #include "jobs/lists.h"
 #include "jobs/origins.h"
 #include "jobs/tenant.h"
@@ -21,7 +26,7 @@
 enum { FAILING = HOLT_JOB_STATES, FAILURES }; /* places in tallies, after those of the states */
 _Static_assert((int)FAILURES < (int)HOLT__HELD_BACK, "every tally has a place");
 
-enum { NAME_BYTES_MAX = 255 };
+enum { NAME_BYTES_MAX = 255, HASH_HEAD_BYTES = 9 };
 
 static const uint8_t ERROR_KEY[] = {HOLT__LAST_ERROR};
 
@@ -71,12 +76,13 @@ static struct holt_buf tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], struct holt
                           holt_buf(from.data, from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX));
 }
 
-/* `origin` is as in struct holt__job, and counts only if `id` is empty. */
+/* `origin` is as in struct holt__job, and counts only if `id` is empty. One bit of the hash keeps the two
+ * keys of a letter apart. */
 static struct holt_buf job_key(uint8_t out[17], struct holt_buf from, struct holt_buf id, uint64_t origin,
                                uint64_t number) {
   uint64_t seed = id.len > 0 ? holt_hash_bytes(0, id.data, id.len) : holt_hash_u64(origin);
   out[0] = HOLT__BY_JOB;
-  holt_put_u64(out + 1, holt_hash_bytes(seed, from.data, from.len));
+  holt_put_u64(out + 1, holt_hash_bytes(seed, from.data, from.len) << 1 | (id.len > 0));
   holt__position_key(out + 9, number);
   return holt_buf(out, 17);
 }
@@ -85,8 +91,7 @@ static void list_by_job(struct holt_object *queue, const struct holt__job *lette
                         int step) {
   uint8_t room[17];
   struct holt_buf key = job_key(room, letter->from, id, letter->origin, letter->number);
-  holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))
-                          : holt_tree_remove(&queue->index, key));
+  holt__list_mark(queue, key, step);
 }
 
 uint64_t holt_queue_letter_of(const struct holt_object *queue, struct holt_buf from, struct holt_buf id,
@@ -105,17 +110,51 @@ uint64_t holt_queue_letter_of(const struct holt_object *queue, struct holt_buf f
   }
 }
 
+static struct holt_buf ready_letter_key(uint8_t out[HASH_HEAD_BYTES + HOLT__READY_KEY_MAX],
+                                        struct holt_buf from, struct holt_buf ready) {
+  HOLT_ASSERT(ready.len <= HOLT__READY_KEY_MAX);
+  out[0] = HOLT__READY_LETTER;
+  holt_put_u64(out + 1, holt_hash_bytes(0, from.data, from.len));
+  if (ready.len > 0) memcpy(out + HASH_HEAD_BYTES, ready.data, ready.len);
+  return holt_buf(out, HASH_HEAD_BYTES + ready.len);
+}
+
+static void list_ready_letter(struct holt_object *queue, const struct holt__job *letter, int step) {
+  uint8_t ready[HOLT__READY_KEY_MAX], room[HASH_HEAD_BYTES + HOLT__READY_KEY_MAX];
+  holt__list_mark(queue, ready_letter_key(room, letter->from, holt__job_ready_key(ready, letter)), step);
+}
+
+struct holt_item *holt__index_next_letter(const struct holt_object *queue, struct holt_buf from,
+                                          const struct holt_item *after) {
+  uint8_t room[HASH_HEAD_BYTES + HOLT__READY_KEY_MAX + 1] = {0};
+  struct holt_buf key = ready_letter_key(room, from, after ? holt_item_key(after) : holt_buf(NULL, 0));
+  key.len++; /* With a zero byte at its end it is the least key that follows. */
+  const struct holt_item *item = holt__index_seek(queue, key, HASH_HEAD_BYTES);
+  if (!item) return NULL;
+  struct holt_item *ready =
+      holt_tree_get(&queue->tree, holt_buf(item->bytes + HASH_HEAD_BYTES, item->key_len - HASH_HEAD_BYTES));
+  HOLT_ASSERT(ready);
+  return ready;
+}
+
+/* Change a count whose item counts for the quota. */
+static void count_listed(struct holt_object *queue, struct holt_buf key, int step) {
+  queue->listed_bytes -= holt__item_bytes(holt_tree_get(&queue->index, key));
+  count(queue, key, step, 0);
+  queue->listed_bytes += holt__item_bytes(holt_tree_get(&queue->index, key));
+}
+
 static void count_letter(struct holt_object *queue, const struct holt__job *letter, int step) {
   uint8_t origin[HOLT__TENANT_KEY_MAX];
-  count(queue, origin_key(origin, letter->from), step, 0);
-  if (letter->tenant.len > 0) count(queue, tenant_key(origin, letter->tenant, letter->from), step, 0);
+  count_listed(queue, origin_key(origin, letter->from), step);
+  if (letter->tenant.len > 0) count_listed(queue, tenant_key(origin, letter->tenant, letter->from), step);
+  if (letter->state == HOLT_JOB_READY) list_ready_letter(queue, letter, step);
   if (letter->origin != 0) list_by_job(queue, letter, holt_buf(NULL, 0), step);
   if (letter->id.len == 0) return;
   list_by_job(queue, letter, letter->id, step);
   struct holt_writer room = {0};
   struct holt_buf key = letter_key(&room, letter->id, letter->number);
-  holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))
-                          : holt_tree_remove(&queue->index, key));
+  holt__list_mark(queue, key, step);
   holt_writer_free(&room);
 }
 
@@ -180,7 +219,7 @@ bool holt__job_is_failing(const struct holt__job *job) {
 static void list_blocking(struct holt_object *queue, uint64_t number, int step) {
   uint8_t key[9] = {HOLT__BLOCKING};
   holt__position_key(key + 1, number);
-  count(queue, holt_buf(key, sizeof key), step, 0);
+  holt__list_mark(queue, holt_buf(key, sizeof key), step);
 }
 
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,

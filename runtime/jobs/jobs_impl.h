@@ -202,6 +202,7 @@ enum {
   HOLT__BY_ID = 'i',
   HOLT__BY_JOB = 'j',
   HOLT__BY_LIMIT = 'l',
+  HOLT__READY_LETTER = 'r',
   HOLT__BY_TIME = 't'
 };
 
@@ -219,6 +220,10 @@ void holt__index_failure(const struct holt_collections *c, struct holt_object *q
                          const struct holt__job *job, uint64_t revision);
 /* The number of the first dead letter in `queue` with this id; HOLT_JOB_NONE: none. */
 uint64_t holt__index_letter(const struct holt_object *queue, struct holt_buf id);
+/* The ready item of the next dead letter from the queue `from` after the ready item `after`, which may have
+ * left the tree, or is NULL for the first. NULL: none. The letter may be from a queue with the same hash. */
+struct holt_item *holt__index_next_letter(const struct holt_object *queue, struct holt_buf from,
+                                          const struct holt_item *after);
 /* All jobs of the queue are about to be removed: remove it from the indexes of the machine. */
 void holt__index_emptying(struct holt_collections *c, const struct holt_object *queue);
 /* An item of the queue was loaded from a snapshot: `side` as in struct holt__kind. */
@@ -460,6 +465,8 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
 void holt__growth_trim_failure(const struct holt_collections *c, struct holt__job *job);
 /* A job fails for the first time: raise the reserve above what that adds. */
 void holt__growth_note_first_failure(struct holt_collections *c);
+/* A job has become a dead letter: raise the reserve by what the state has grown since `before_bytes`. */
+void holt__growth_note_letter(struct holt_collections *c, uint64_t before_bytes);
 /* An import goes on: the replies that it holds back wait for at least so long. */
 void holt__purge_postpone(struct holt__run *run, const struct holt_object *queue, uint64_t delay_ms);
 /* An import has brought this job back, so its purge sends no reply. */

@@ -17,6 +17,7 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
   struct holt_object *letters =
       holt__other_queue(run, queue->name, job->dead, run->c->version >= 3 ? &queue->options : NULL);
   if (!letters) return false;
+  uint64_t before_bytes = run->c->bytes;
   uint8_t digits[HOLT__DIGITS_BYTES];
   struct holt__job letter = *job;
   if (job->from.len == 0) {
@@ -34,6 +35,7 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
       .number = job->number, .attempts = job->attempts, .id = job->id, .error = job->error};
   if (run->c->on_dead) run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);
   holt__job_end(run, queue, job, (struct holt__end){.how = HOLT__END_FAIL, .error = job->error});
+  if (job->from.len == 0) holt__growth_note_letter(run->c, before_bytes);
   return true;
 }
 
@@ -59,15 +61,26 @@ static bool send_back(struct holt__run *run, struct holt_object *queue, struct h
   return true;
 }
 
+/* The ready item that a retry looks at after `after`, or with NULL first. */
+static struct holt_item *next_ready(const struct holt_object *queue, struct holt_buf from,
+                                    const struct holt_item *after) {
+  if (from.len > 0) return holt__index_next_letter(queue, from, after);
+  struct holt_cursor cursor;
+  if (after)
+    holt__job_seek_after(&cursor, &queue->tree, after);
+  else
+    holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));
+  return holt_cursor_next(&cursor);
+}
+
 static void retry(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   uint64_t count = 0, most = op->numbers[0] < HOLT_JOB_RETRIES_MAX ? op->numbers[0] : HOLT_JOB_RETRIES_MAX;
-  struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));
-  for (struct holt_item *item; count < most && (item = holt_cursor_next(&cursor)) != NULL;) {
+  struct holt_item *item = next_ready(queue, op->texts[0], NULL);
+  while (item && count < most) {
     struct holt__job letter;
     holt__job_load_ready(queue, item, &letter);
     if (send_back(run, queue, &letter, op->texts[0])) count++;
-    holt__job_seek_after(&cursor, &queue->tree, item);
+    item = next_ready(queue, op->texts[0], item);
     holt__job_close(&letter);
   }
   holt__job_answer(run, count > 0, count);

@@ -44,9 +44,7 @@ uint64_t holt__list_number(const struct holt_item *item) {
   return holt__position_of(item->bytes + item->key_len - 8) << 8 >> 8;
 }
 
-static void note(struct holt_object *queue, const struct holt_job_filter *list, uint64_t number, int step) {
-  uint8_t room[HOLT__LIST_KEY_MAX];
-  struct holt_buf key = holt__list_key(room, list, number);
+void holt__list_mark(struct holt_object *queue, struct holt_buf key, int step) {
   queue->listed_bytes += (uint64_t)step * (HOLT__ITEM_BYTES + key.len);
   if (step > 0) {
     holt_item_drop(holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0)));
@@ -55,6 +53,11 @@ static void note(struct holt_object *queue, const struct holt_job_filter *list, 
   struct holt_item *listed = holt_tree_remove(&queue->index, key);
   HOLT_ASSERT(listed);
   holt_item_drop(listed);
+}
+
+static void note(struct holt_object *queue, const struct holt_job_filter *list, uint64_t number, int step) {
+  uint8_t room[HOLT__LIST_KEY_MAX];
+  holt__list_mark(queue, holt__list_key(room, list, number), step);
 }
 
 /* Change a list of the queue, and the same list of the job's tenant. */

@@ -12,6 +12,9 @@ struct holt_buf holt__list_key(uint8_t out[HOLT__LIST_KEY_MAX], const struct hol
                                uint64_t number);
 /* The number of the job that an item of a list stands for. */
 uint64_t holt__list_number(const struct holt_item *item);
+/* Add a key without a value to the queue's index (`step` 1), or remove it (-1). It counts for the quota, so
+ * it must follow from the record of one job alone. */
+void holt__list_mark(struct holt_object *queue, struct holt_buf key, int step);
 /* Add a job that has a record to its lists (`step` 1), or remove it (-1). */
 void holt__lists_note(struct holt_object *queue, const struct holt__job *job, bool is_failing, int step);
 

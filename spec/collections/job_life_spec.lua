@@ -99,6 +99,18 @@ describe("a job", function()
     assert.equal("next:2:2 a:0:0", work_off(a))
   end)
 
+  it("comes back from every dead letter queue by a retry of its own queue, without the letters of others", function()
+    local a, b = node:queue("a"), node:queue("b", { attempts = 1, dead = "dead" })
+    assert(a:configure({ attempts = 1, dead = "dead" }))
+    assert(a:put("first") and a:reserve():nack() and b:put("other") and b:reserve():nack())
+    assert(a:configure({ dead = "later" }) and a:put("second") and a:reserve():nack())
+    assert.equal(1, node:queue("later"):size({ linearizable = true }))
+    assert.equal(0, a:retry({ from = "b" }))
+    assert.equal(2, a:retry())
+    assert.equal("first:0:0 second:1:1", work_off(a))
+    assert.equal(1, b:retry({ from = "b" }))
+  end)
+
   it("that was retried keeps its place through exports and imports", function()
     for name, opts in pairs({ keyed = { key = "k" }, plain = {} }) do
       local queue = node:queue(name, { attempts = 1 })

@@ -478,10 +478,10 @@ local function acknowledge(world, _, job, step)
   finish(world, job, { state = "done", result = step.result })
 end
 
----The dead letters that a retry puts back. A wide one looks for them in the dead letter queue of the queue that it names.
+---The dead letters that a retry puts back. It looks for them in the dead letter queue of the queue that it names.
 local function retried(world, queue, step)
   local letters = filter(ready_jobs(queue), function(job) return job.from end)
-  if step.is_wide and queue.dead then
+  if queue.dead then
     letters = filter(ready_jobs(world.by_name[queue.dead]), function(job) return job.from == queue.name end)
   end
   return filter(letters, function(job) return world.by_name[job.from].exists and (step.id == nil or job == find(world, queue, step.id)) end)

@@ -258,7 +258,7 @@ local DRAWS = {
   retry = { 6, function(d)
     local has_letters = d.world.by_name[d.object.dead or d.object.name].jobs[1]
     local step = (has_letters or d.dice:roll(6) == 1) and { id = d.dice:rarely(2, { job_id(d).id }) }
-    return step and { id = step.id, is_wide = d.way.retries_widely or step.id ~= nil }
+    return step and { id = step.id }
   end },
   pause = { 1, function(d) return { is_paused = not d.object.is_paused and d.dice:roll(2) == 1 } end },
   configure = { 3, function(d) -- with the options of the scripts, which a destroy may have removed

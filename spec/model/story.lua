@@ -118,7 +118,6 @@ function Story:take_given(step)
     local call = { way = way, node = self.session.cluster.nodes[dice:roll(3)], scope = self.seed, token = self.tokens[1] }
     local form = dice:pick(way.forms[step.op] or {})
     step.owner = way == script and call.node or way
-    step.is_wide = way.retries_widely or step.id ~= nil
     local is_owner = not step.lease or step.lease.owner == step.owner
     if form and is_owner and fits(form, step) then
       local outcome = self:take(call, form, step)
@@ -127,7 +126,6 @@ function Story:take_given(step)
       end
     end
   end
-  step.is_wide = true
   return objects.apply(self.world, step)
 end
 

@@ -214,6 +214,26 @@ function M.retry(node, name, id, from, timeout)
   return errors.fail("contended", ("queue '%s' changed during each attempt to move the dead letter; try again"):format(name))
 end
 
+---Put back at most `most` dead letters that the queue `holder` has of the queue `from`, or with "" of any queue.
+---@param node holt.Node
+---@param holder string
+---@param from string
+---@param most integer
+---@param timeout number
+---@return integer|nil count
+---@return holt.Error? err
+function M.retry_many(node, holder, from, most, timeout)
+  local deadline = core.now() + timeout
+  local ops = { 1, OP.retry, false, false, { most, from } }
+  local function counted(ok, done, bytes)
+    if ok == nil then
+      return object.later(done, counted)
+    end
+    return core.result_of(OP.retry, bytes[1])
+  end
+  return counted(object.submit(node, deadline, false, { raw_box(node, holder, deadline) }, {}, ops))
+end
+
 ---Add the methods for operators to a class of queues.
 ---@param Queue table
 function M.extend(Queue)

@@ -2,7 +2,10 @@
 -- @module holt.jobs.steering
 local backlog = require("holt.jobs.admin")
 local core = require("holt.core")
+local counts = require("holt.jobs.counts")
 local jobs = require("holt.jobs.job")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
@@ -49,14 +52,6 @@ function M.dead_letter_queue(self)
   return self.policy.dead ~= "" and self.policy.dead or nil
 end
 
--- Put back at most `most` dead letters of the queue `from`, or with "" of any queue.
-local function send_back(self, from, most, opts)
-  local args = { numbers = { most }, texts = { from } }
-  return object.change(self, "retry", OP.retry, opts.timeout and { timeout = opts.timeout }, args, function(_, bytes)
-    return core.result_of(OP.retry, bytes)
-  end)
-end
-
 -- The option `from` of a retry, a name or a list of names, as a set. Nil: any queue.
 local function wanted_origins(from)
   local wanted = {}
@@ -69,51 +64,88 @@ local function wanted_origins(from)
   return from and from ~= "" and wanted or nil
 end
 
--- The queues whose letters a retry moves. Each move names its queue, so that the right to it is checked whatever letters arrive
--- meanwhile. The retry of no letter checks all rights before the first move, and brings the member up to date.
-local function origins_of(self, wanted, opts)
-  for name in pairs(wanted or { [""] = true }) do
-    local ok, err = send_back(self, name, 0, opts)
-    if not ok then
-      return nil, err
+---@class holt.LetterMove
+---@field holder string The queue that has the letters.
+---@field origin string
+---@field count integer
+
+-- The moves of the letters that are in this queue. With `wanted` it does not look at the other origins.
+---@param self holt.Queue
+---@param wanted table<string, true>|nil
+---@return holt.LetterMove[]
+local function moves_out(self, wanted)
+  local letters = wanted and {} or counts.letters(self)
+  for origin in pairs(wanted or {}) do
+    for _, holder in ipairs(counts.holders(self.node, origin)) do
+      if holder.name == self.name then
+        letters[origin] = holder.letters[origin]
+      end
     end
   end
-  local figures, err = core.object_jobs(self[1])
-  if not figures then
-    return nil, err
+  local moves = {}
+  for origin, count in pairs(letters) do
+    moves[#moves + 1] = { holder = self.name, origin = origin, count = count }
   end
-  local origins = {}
-  for name, count in pairs(figures.letters) do
-    origins[#origins + 1] = (not wanted or wanted[name]) and { name = name, left = count } or nil
-  end
-  return tables.sort_by(origins, "name")
+  return tables.sort_by(moves, "origin")
 end
 
----Put the dead letters in this queue back into their original queues, or only those of some queues, or the one with an `id`.
----Returns how many. Each is moved atomically.
+-- The moves of the letters that other queues have of this queue.
+---@param self holt.Queue
+---@param wanted table<string, true>|nil
+---@return holt.LetterMove[]
+local function moves_in(self, wanted)
+  if wanted and not wanted[self.name] then
+    return {}
+  end
+  local moves = {}
+  for _, holder in ipairs(counts.holders(self.node, self.name)) do
+    if holder.name ~= self.name then
+      moves[#moves + 1] = { holder = holder.name, origin = self.name, count = holder.letters[self.name] }
+    end
+  end
+  return tables.sort_by(moves, "holder")
+end
+
+-- Each move names its origin, so that the right to it is checked whatever letters arrive meanwhile. The retries of no letter check all
+-- rights before the first move, and bring the member up to date. Raises its errors.
+---@param self holt.Queue
+---@param wanted table<string, true>|nil
+---@param timeout? number For each command.
+---@return integer count
+local function retry_all(self, wanted, timeout)
+  local function send_back(holder, origin, most)
+    return must(backlog.retry_many(self.node, holder, origin, most, timeout or core.cap_timeout(self.timeout)))
+  end
+  for origin in pairs(wanted or { [""] = true }) do
+    send_back(self.name, origin, 0)
+  end
+  local incoming = moves_in(self, wanted)
+  for _, move in ipairs(incoming) do
+    send_back(move.holder, move.origin, 0)
+  end
+  local all = 0
+  for _, move in ipairs(lists.joined(moves_out(self, wanted), incoming)) do
+    local left = move.count -- Letters that fail again meanwhile are queued behind, and stay.
+    repeat
+      local count = send_back(move.holder, move.origin, left)
+      all, left = all + count, left - count
+    until count < RETRIES_MAX or left <= 0
+  end
+  return all
+end
+
+---Put the dead letters that are in this queue, or from it, back into their original queues; or only those of some queues, or the one
+---with an `id`. Returns how many. Each is moved atomically.
 function M.retry(self, opts)
   opts = options.check("queue:retry", opts, RETRY_RULES)
   local wanted = wanted_origins(opts.from)
-  if opts.id and self.closed then
+  if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   elseif opts.id then
     local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
     return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.cap_timeout(self.timeout)))
   end
-  local all, origins, err = 0, origins_of(self, wanted, opts)
-  if not origins then
-    return nil, err
-  end
-  for _, origin in ipairs(origins) do
-    repeat
-      local count, problem = send_back(self, origin.name, origin.left, opts)
-      if not count then
-        return nil, problem
-      end
-      all, origin.left = all + count, origin.left - count -- letters that fail again meanwhile are queued behind, and stay
-    until count < RETRIES_MAX or origin.left <= 0
-  end
-  return all
+  return object.caught(pcall(retry_all, self, wanted, opts.timeout))
 end
 
 return M

@@ -163,8 +163,8 @@ function Queue:pause(options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:resume(options) end
 
----Put this queue's dead letters back into the queues that they came from. `id` selects the one letter that `get` finds, which may also be a
----dead letter from this queue.
+---Put the dead letters that are from this queue, or in it, back into the queues that they came from. `id` selects the one letter that
+---`get` finds.
 ---@param options? { from?: string|string[], id?: string|integer, timeout?: number } `from` selects the original queues.
 ---@return integer|nil count
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, contended

@@ -5,7 +5,7 @@ local values = require("spec.model.values")
 
 local exactly, list, with = values.exactly, values.list, values.with
 
-local M = { name = "api", speaks = "http", has_options = true, has_tokens = true, retries_widely = true, batch = 3, forms = {} }
+local M = { name = "api", speaks = "http", has_options = true, has_tokens = true, batch = 3, forms = {} }
 
 local STATUSES = { denied = 403, not_found = 404, locked = 409, fenced = 409, wrong_kind = 409,
   exists = 412, contended = 412, too_large = 413 }

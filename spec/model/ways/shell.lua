@@ -4,7 +4,7 @@ local values = require("spec.model.values")
 
 local list, shown, with = values.list, values.shown, values.with
 
-local M = { name = "shell", speaks = "json", batch = 3, retries_widely = true, forms = {} }
+local M = { name = "shell", speaks = "json", batch = 3, forms = {} }
 
 function M.send(session, call, request)
   local value, err = session:control(call.node, request)

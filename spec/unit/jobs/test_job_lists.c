@@ -2,8 +2,10 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "collections/estimate.h"
 #include "collections/quota.h"
 #include "collections/replica.h"
+#include "jobs/jobs_impl.h"
 #include "jobs/origins.h"
 
 enum { QUEUES = 4, TENANTS = 3, JOBS_MAX = 1000, PAGE_JOBS = 3 };
@@ -104,6 +106,16 @@ static bool check_holders(struct holt_collections *c, const char *name) {
   return count > 0;
 }
 
+/* Ages and the last error can differ between members. The quota counts every other item exactly. */
+static void check_bytes(const struct holt_object *queue) {
+  uint64_t bytes = 0;
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &queue->index, holt_buf(NULL, 0));
+  for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL;)
+    if (item->bytes[0] != HOLT__BY_AGE && item->bytes[0] != HOLT__LAST_ERROR) bytes += holt__item_bytes(item);
+  assert_int_equal(queue->listed_bytes, bytes);
+}
+
 static void check_indexes(struct holt_collections *c) {
   uint64_t numbers[JOBS_MAX];
   int with_work[QUEUES] = {0}, all[QUEUES] = {0};
@@ -114,6 +126,7 @@ static void check_indexes(struct holt_collections *c) {
     bool has_letters = check_holders(c, QUEUE_NAMES[i]);
     assert_int_equal(all[i], queue != NULL);
     if (!queue) continue;
+    check_bytes(queue);
     bool has_jobs = scan(queue, &(struct holt_job_filter){0}, numbers) > 0;
     assert_int_equal(with_work[i], has_jobs || has_letters);
     for (int tenant = 0; tenant < TENANTS; tenant++) check_lists(queue, holt_buf_text(TENANT_NAMES[tenant]));
@@ -196,11 +209,68 @@ static void a_full_state_keeps_its_reserve_when_the_lists_begin_to_count(void **
   replica_free(&r);
 }
 
+/* Reserve the next job for its only attempt, and end it with `end`. Its dead letter goes to "dead". */
+static void attempt(struct replica *r, const char *queue, uint8_t end) {
+  struct holt_result job = op(r, queue, HOLT_OP_RESERVE,
+                              (struct holt_op_args){.numbers = {900, 1}, .texts = {holt_buf_text("dead")}});
+  assert_true(job.is_done);
+  struct holt_op_args args = {.numbers = {result_number(job, 0), result_number(job, 1)}};
+  assert_true(op(r, queue, end, args).is_done);
+}
+
+static void dead_letters_leave_the_reserve_to_the_workers(void **state) {
+  (void)state;
+  char name[201] = "";
+  memset(name, 'q', sizeof name - 1);
+  struct replica r = replica_new(5);
+  for (int i = 0; i < 1000; i++) op(&r, name, HOLT_OP_PUT, (struct holt_op_args){0});
+  holt_collections_set_quota(r.c, holt_quota_begin(r.c, holt_collections_bytes(r.c)));
+  for (int i = 0; i < 999; i++) attempt(&r, name, HOLT_OP_NACK);
+  assert_false(op(&r, name, HOLT_OP_PUT, (struct holt_op_args){0}).is_done);
+  struct holt_result job = op(&r, name, HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {900}});
+  static const uint8_t body[2000];
+  struct holt_op_args ack = {.numbers = {result_number(job, 0), result_number(job, 1)}};
+  struct holt_op_args next = {.value = holt_buf(body, sizeof body)};
+  assert_true(replica_run(&r, HOLT_KIND_QUEUE, name, HOLT_OP_ACK, &ack, HOLT_OP_PUT, &next).is_done);
+  attempt(&r, name, HOLT_OP_ACK);
+  replica_free(&r);
+}
+
+/* Overwrite the origin in the record of a letter, and leave the index as it is. */
+static void relabel(const struct holt_object *dead, uint64_t number, char origin) {
+  struct holt__job letter;
+  assert_true(holt__job_load(dead, number, &letter));
+  letter.record->bytes[letter.from.data - letter.record->bytes] = (uint8_t)origin;
+  holt__job_close(&letter);
+}
+
+static void a_retry_reads_only_the_letters_of_its_origin_and_takes_them_by_priority(void **state) {
+  (void)state;
+  struct replica r = replica_new(5);
+  for (uint64_t i = 0; i < 4; i++) {
+    const char *queue = i < 3 ? "a" : "b";
+    op(&r, queue, HOLT_OP_PUT, (struct holt_op_args){.numbers = {0, i}});
+    attempt(&r, queue, HOLT_OP_NACK);
+  }
+  const struct holt_object *dead = holt_collections_find(r.c, "dead");
+  relabel(dead, 3, 'a'); /* A retry that reads the letter of "b" would move it first. */
+  struct holt_op_args two = {.numbers = {2}, .texts = {holt_buf_text("a")}};
+  assert_int_equal(result_number(op(&r, "dead", HOLT_OP_RETRY, two), 0), 2);
+  struct holt_job_info lowest;
+  assert_true(holt_queue_find(dead, holt_buf(NULL, 0), 0, 0, &lowest));
+  assert_int_equal(result_number(op(&r, "dead", HOLT_OP_RETRY, two), 0), 1);
+  relabel(dead, 3, 'b');
+  replica_check(&r);
+  replica_free(&r);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(random_operations_keep_the_indexes_right),
       cmocka_unit_test(pages_take_no_step_for_other_tenants_and_states),
       cmocka_unit_test(a_full_state_keeps_its_reserve_when_the_lists_begin_to_count),
+      cmocka_unit_test(dead_letters_leave_the_reserve_to_the_workers),
+      cmocka_unit_test(a_retry_reads_only_the_letters_of_its_origin_and_takes_them_by_priority),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
