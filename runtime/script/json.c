@@ -127,8 +127,8 @@ static void push_marked(lua_State *L, int place) {
     const char *mark = NULL, *from = at, *to = at;
     if (*at == '"') {
       const char *close = string_end(at + 1, end);
-      if (end - at > 7 && at[1] == '\\' && memcmp(at + 1, "\\u0000", 6) == 0 &&
-          !is_before_colon(close, end)) {
+      bool begins_with_zero = end - at > 7 && at[1] == '\\' && memcmp(at + 1, "\\u0000", 6) == 0;
+      if (begins_with_zero && !is_before_colon(close, end)) {
         mark = "\"\\u0000s";
         from = at;
         to = at + 1;

@@ -120,7 +120,12 @@ describe("a call of the shared objects", function()
     it("of " .. class .. " tells of an unknown option, and of an argument too many", function()
       local sample, count = OBJECTS[class](), 0
       for name, item in pairs(calls_of("holt." .. class, {})) do
-        local is_there = class == "Node" and require("holt.objects").methods[name] or class ~= "Node" and (not sample or sample[name])
+        local is_there
+        if class == "Node" then
+          is_there = require("holt.objects").methods[name]
+        else
+          is_there = not sample or sample[name]
+        end
         if is_there and (item.params[#item.params] or {}).name ~= "..." then
           count = count + 1
           assert.equal("", words_of(class, name, function()

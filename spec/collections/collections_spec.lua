@@ -5,7 +5,10 @@ local holt = require("holt")
 local PATIENCE = require("holt.test.waiting").timeout
 
 local function waiting_pops(queue)
-  return cluster.is_through_clients and queue.pop_waits.waiters.count or (queue.pop_waits.dispatcher or {}).idle
+  if cluster.is_through_clients then
+    return queue.pop_waits.waiters.count
+  end
+  return (queue.pop_waits.dispatcher or {}).idle
 end
 
 -- One member alone holds objects like three do: what is shown here is their meaning.

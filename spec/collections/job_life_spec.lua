@@ -114,7 +114,9 @@ describe("a job", function()
   it("that was retried keeps its place through exports and imports", function()
     for name, opts in pairs({ keyed = { key = "k" }, plain = {} }) do
       local queue = node:queue(name, { attempts = 1 })
-      assert(queue:put("a", opts) and queue:put("b", opts) and queue:put("c", opts) and queue:put("d", opts))
+      for _, body in ipairs({ "a", "b", "c", "d" }) do
+        assert(queue:put(body, opts))
+      end
       assert(queue:reserve():nack() and queue:reserve():nack())
       assert(queue:retry({ id = 1 }) and queue:put("e", opts) and queue:retry({ id = 0 }))
       for _ = 1, 2 do

@@ -660,8 +660,14 @@ define("queue", "read", {
   result = function(world, queue, step)
     local id, job = step.id, find(world, queue, step.id)
     local of_number = type(id) == "string" and queue.results[math.tointeger(id) or false]
-    return type(id) == "string" and queue.results[id] or job and job.queue == queue and { state = "pending" } or queue.results[id]
-      or of_number and not of_number.id and of_number or { state = "unknown" }
+    if type(id) == "string" and queue.results[id] then
+      return queue.results[id]
+    elseif job and job.queue == queue then
+      return { state = "pending" }
+    elseif of_number and not of_number.id then
+      return of_number
+    end
+    return queue.results[id] or { state = "unknown" }
   end,
   options = function(_, queue)
     return queue.options
@@ -788,9 +794,10 @@ function M.allows(world, step, may)
       return false
     end
   end
+  local names_dead_queue = step.op == "reserve" or step.op == "configure"
   if letters and filter(object.jobs, function(job) return job.from and not may("write", job.from) end)[1] then
     return nil -- A letter that would stay may need the right too.
-  elseif (step.op == "reserve" or step.op == "configure") and object.dead and not may("write", object.dead) then
+  elseif names_dead_queue and object.dead and not may("write", object.dead) then
     return false
   elseif object.dead and LETTERS[step.op] and not may(LETTERS[step.op], object.dead) then
     return nil

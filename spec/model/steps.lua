@@ -166,7 +166,8 @@ end
 
 local function job_id(d)
   local known = d.dice:pick(d.dice:roll(3) == 1 and d.object.dead and d.world.by_name[d.object.dead].jobs or d.object.jobs)
-  return { id = known and d.dice:pick({ known.worker_id, known.id or known.number, known.number }) or d.dice:pick(IDS) }
+  local id = known and d.dice:pick({ known.worker_id, known.id or known.number, known.number })
+  return { id = id or d.dice:pick(IDS) }
 end
 
 local function batch(d, draw)

@@ -83,8 +83,9 @@ describe("a job that makes several C calls, each a quarter of its lease, keeps t
     local nodes, held = {}, {}
     for role, clusters in pairs(ROLES) do
       local other = clusters[2] and start(role .. "-other", clusters[2])
+      local flags = role == "single" and { "--data=" .. test.folder() .. "/single" } or nil
       nodes[role] = test.start { name = role, script = START:format(clusters[1], test.folder()), connect = { other },
-        listen = role ~= "client" and nil, flags = role == "single" and { "--data=" .. test.folder() .. "/single" } or nil }
+        listen = role ~= "client" and nil, flags = flags }
     end
     for _, node in pairs(nodes) do
       node:eval([[assert(node:ready(600))

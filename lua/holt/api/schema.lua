@@ -236,7 +236,8 @@ end
 ---@param schema holt.api.Schema
 ---@return holt.api.Check
 local function array_check(schema)
-  local least, most, check_item = schema.minItems or 0, schema.maxItems or math.maxinteger, prepare_check(schema.items or NONE)
+  local least, most = schema.minItems or 0, schema.maxItems or math.maxinteger
+  local check_item = prepare_check(schema.items or NONE)
   return function(value)
     if not has_type(value, "array") then
       return type_fault("array")

@@ -72,9 +72,11 @@ function M.prepare(request, peer, has_keys_in)
   local is_plain = target:byte() == SLASH and not core.has_any(target, "?#%.")
   local path = is_plain and target or path_of(target)
   local coding, host = headers["transfer-encoding"], headers.host
+  local lacks_host = not host and request.version == "1.1"
+  local has_many_hosts = host and core.has_any(host, ",")
   if not path then
     return nil, 400, "the path must begin with /"
-  elseif not host and request.version == "1.1" or host and core.has_any(host, ",") then
+  elseif lacks_host or has_many_hosts then
     return nil, 400, "a request has one header Host"
   elseif coding and (coding:lower() ~= "chunked" or request.version == "1.0") then
     return nil, 501, "the only transfer coding here is chunked, with HTTP/1.1"

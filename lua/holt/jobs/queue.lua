@@ -114,7 +114,11 @@ local function pop_in_turn(self, deadline, timeout)
     is_eager = false
     if turn and scope.may_take(self.node) then
       local done, found = core.object_claim(self[1], OP.pop, timeout)
-      turn:report(done and "leased" or "empty", done and 1 or 0)
+      if done then
+        turn:report("leased", 1)
+      else
+        turn:report("empty", 0)
+      end
       if done ~= false then
         return done, found
       end

@@ -142,9 +142,10 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
     error(raised, 0)
   end
 
+  local is_mismatch = err and (err.code == "wrong_kind" or err.code == "option_conflict")
   if bytes and policy.dead == queue.policy.dead then
     queue.has_dead = true
-  elseif dead_box and err and (err.code == "wrong_kind" or err.code == "option_conflict") then
+  elseif dead_box and err and is_mismatch then
     err.message = ("queue '%s', or '%s' for its dead letters: %s"):format(queue.name, policy.dead, err.message)
   end
   local answer = read(queue, asked, visibility, finished, bytes, err, is_recalled)

@@ -94,7 +94,10 @@ end
 local function look(node, name, ids, given_ids)
   local list, counts, bytes = {}, { pending = 0, unknown = 0, done = 0, failed = 0 }, 0
   for i, id in ipairs(ids) do
-    local found = bytes > ANSWER_BYTES and PENDING or must(core.queue_result(node, name, lookup.address(id))) or UNKNOWN
+    local found = PENDING
+    if bytes <= ANSWER_BYTES then
+      found = must(core.queue_result(node, name, lookup.address(id))) or UNKNOWN
+    end
     local given_id = given_ids and given_ids[i]
     if given_id and found.number and found.id ~= given_id then
       found = UNKNOWN

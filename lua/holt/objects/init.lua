@@ -65,7 +65,10 @@ end
 
 -- Whether two values of the option `key` ask for the same.
 local function is_same_option(a, b, _, key)
-  return key == "initial" and a ~= b and require("holt.objects.codecs").same(a, b) or is_equal(a, b, DEPTHS[key] or 0)
+  if key == "initial" and a ~= b and require("holt.objects.codecs").same(a, b) then
+    return true
+  end
+  return is_equal(a, b, DEPTHS[key] or 0)
 end
 
 local function check_object(self, method, name, level)

@@ -103,7 +103,10 @@ function M.ask(self, method, verb, texts, opts, shape)
     shape = shape,
     is_empty = method == "resume" and verb == "set", -- its answer has no entries, just as that of a lost store
   }
-  local flags = (messages.WRITES[verb] and WRITES or 0) | ((verb == "clear" or question.is_empty) and RESETS or 0)
+  local flags = messages.WRITES[verb] and WRITES or 0
+  if verb == "clear" or question.is_empty then
+    flags = flags | RESETS
+  end
   local args = {
     value = messages.ask(verb, self.is_silent and messages.SILENT or 0, question.nonce, texts),
     numbers = { flags },

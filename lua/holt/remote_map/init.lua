@@ -82,8 +82,8 @@ end
 -- Changes of the box of bytes: an "insert" is a request that waits for the store, an "update" has the request and its answer.
 function RemoteMap.internal.changed(self, type, key, old, new, count)
   if type == "insert" then
-    if self.desk then
-      serve.arrived(self.desk, core.number_of_key(key), new)
+    if self.executor then
+      serve.arrived(self.executor, core.number_of_key(key), new)
     end
   elseif type == "update" then
     local has_listeners = is_heard(self.events)
@@ -96,7 +96,9 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
       question.answer = new
       question.gate:open()
     end
-    if has_listeners and asked.is_write and (asked.flags & messages.SILENT == 0 or asked.begins and asked.verb ~= "clear") then
+    local is_silent = asked.flags & messages.SILENT ~= 0
+    local is_announced = not is_silent or (asked.begins and asked.verb ~= "clear")
+    if has_listeners and asked.is_write and is_announced then
       tell(self, asked, new)
     end
   else
@@ -105,8 +107,8 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
       question.is_missed, question.was_destroyed = true, question.was_destroyed or is_destroyed
       question.gate:open()
     end
-    if self.desk then
-      serve.missed(self.desk, is_destroyed)
+    if self.executor then
+      serve.missed(self.executor, is_destroyed)
     end
     if not is_destroyed then
       self.events:miss(type == "resync" and count or nil)
@@ -120,10 +122,10 @@ end
 local function leave_office(self, timeout)
   local office, deadline = self.office, core.now() + timeout
   self.office = nil
-  if self.desk then
-    serve.finish(self.desk)
+  if self.executor then
+    serve.finish(self.executor)
   end
-  while self.desk and self.desk.is_finishing and core.now() < deadline do
+  while self.executor and self.executor.is_finishing and core.now() < deadline do
     core.sleep(0.002)
   end
   office:close()
@@ -159,10 +161,11 @@ local REMOTE_MAP = scope.kind({
     take_office(self, before and self.owner and before.owner ~= self.owner)
   end,
   drain = function(self)
-    self.last_batch = self.desk and self.desk.batch -- a drain does not wait for later ones, which may never end
+    self.last_batch = self.executor and self.executor.batch -- a drain does not wait for later ones, which may never end
   end,
   work = function(self, visit)
-    return self.last_batch and self.desk and self.desk.batch == self.last_batch and visit(nil, "the store of remote_map '%s'", self.name)
+    local is_running = self.last_batch and self.executor and self.executor.batch == self.last_batch
+    return is_running and visit(nil, "the store of remote_map '%s'", self.name)
   end,
   close = function(self, reason)
     if reason == "refused" then

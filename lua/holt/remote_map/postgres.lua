@@ -57,7 +57,10 @@ end
 local function fetch(batch, list)
   local keys = {}
   for _, asked in ipairs(list) do
-    local width = asked.verb == "get" and 1 or messages.WRITES[asked.verb] or 0
+    local width = messages.WRITES[asked.verb] or 0
+    if asked.verb == "get" then
+      width = 1
+    end
     for i = 1, width > 0 and #asked.texts or 0, math.max(width, 1) do
       keys[#keys + 1] = asked.texts[i]
     end

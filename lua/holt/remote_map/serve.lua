@@ -18,7 +18,7 @@ local PAUSE_MIN, PAUSE_MAX = 0.02, 1 -- seconds
 local REPORT_TIMEOUT = 5
 
 ---The state of the operations at the leader.
----@class holt.RemoteDesk
+---@class holt.RemoteExecutor
 ---@field inbox table<integer, string> The waiting operations, by index.
 ---@field next integer|nil The next index to run; nil: ask the cluster.
 ---@field gate holt.Gate
@@ -29,8 +29,8 @@ local REPORT_TIMEOUT = 5
 ---@field problem? string Why the store did not answer last, if that was logged.
 
 -- Ask the cluster for the waiting operations again. Its answer has the expected state of the store at the same moment.
-local function look(self, desk, map)
-  desk.inbox = {}
+local function look(self, executor, map)
+  executor.inbox = {}
   local args = { numbers = { core.random() } }
   local ok, bytes = object.change(self, "serve", OP.tell, { timeout = REPORT_TIMEOUT }, args, function(done, bytes)
     return done, bytes
@@ -38,22 +38,22 @@ local function look(self, desk, map)
   if ok == nil then
     return false
   elseif not ok then -- there is no such map, unless an operation has come meanwhile
-    desk.is_destroyed = next(desk.inbox) == nil and not desk.is_stale
+    executor.is_destroyed = next(executor.inbox) == nil and not executor.is_stale
     return true
   end
-  map.id, map.sure, desk.next = core.result_of(OP.tell, bytes)
-  for index in pairs(desk.inbox) do
-    if index < desk.next then
-      desk.inbox[index] = nil
+  map.id, map.sure, executor.next = core.result_of(OP.tell, bytes)
+  for index in pairs(executor.inbox) do
+    if index < executor.next then
+      executor.inbox[index] = nil
     end
   end
   return true
 end
 
-local function take(desk)
+local function take(executor)
   local list, bytes = {}, 0
   while #list < AT_ONCE and bytes < AT_ONCE_BYTES do
-    local asked = desk.inbox[desk.next + #list]
+    local asked = executor.inbox[executor.next + #list]
     if not asked then
       break
     end
@@ -64,14 +64,14 @@ local function take(desk)
 end
 
 -- Commit answers, in as many steps as their size requires. False: another leader was or may have been faster.
-local function report(self, desk, map, list, answers)
+local function report(self, executor, map, list, answers)
   local from, most = 1, self.batch_bytes
   while from <= #answers do
     local ops, bytes, last = {}, 0, from - 1
     while last < #answers and (last < from or bytes + #answers[last + 1] < most) do
       last = last + 1
       bytes = bytes + #answers[last]
-      table.move({ 1, OP.done, false, answers[last], { desk.next + last - from } }, 1, 5, #ops + 1, ops)
+      table.move({ 1, OP.done, false, answers[last], { executor.next + last - from } }, 1, 5, #ops + 1, ops)
     end
     local ok, done = core.command(self.node, REPORT_TIMEOUT, false, { self[1] }, {}, ops)
     if not ok and done.code == "too_large" and last > from then
@@ -83,8 +83,8 @@ local function report(self, desk, map, list, answers)
       return false
     else
       for i = from, last do
-        desk.inbox[desk.next] = nil
-        desk.next = desk.next + 1
+        executor.inbox[executor.next] = nil
+        executor.next = executor.next + 1
         map.sure = list[i].is_write and list[i].step or map.sure
       end
       from = last + 1
@@ -94,20 +94,20 @@ local function report(self, desk, map, list, answers)
 end
 
 -- Log that the store does not answer, once for each reason.
-local function complain(self, desk, err)
-  if desk.problem ~= err.code then
-    desk.problem = err.code
+local function complain(self, executor, err)
+  if executor.problem ~= err.code then
+    executor.problem = err.code
     local text = "%s: the store of remote_map '%s' does not answer, so operations on the map wait: %s"
     core.log("warn", text:format(self.node.name, self.name, err.message))
   end
 end
 
-local function lost(self, desk)
+local function lost(self, executor)
   local text = "%s: remote_map '%s' is stopped: its store has lost writes (wiped, an old copy, or another database); "
     .. "resume continues with what the store has, clear empties it"
   core.log("error", text:format(self.node.name, self.name))
-  object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { desk.next } }, function() end)
-  desk.next = nil
+  object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { executor.next } }, function() end)
+  executor.next = nil
 end
 
 ---Run while this node leads.
@@ -118,44 +118,44 @@ function M.run(self)
     core.log("warn", text:format(self.node.name, self.name))
     return
   end
-  local desk = { inbox = {}, gate = core.gate() }
+  local executor = { inbox = {}, gate = core.gate() }
   local _ <close> = defer(function()
-    if self.desk == desk then
-      self.desk = nil
+    if self.executor == executor then
+      self.executor = nil
     end
   end)
-  self.desk = desk
+  self.executor = executor
   local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
-  while not desk.is_finishing do
-    if desk.is_stale then
-      desk.is_stale, desk.next = false, nil
+  while not executor.is_finishing do
+    if executor.is_stale then
+      executor.is_stale, executor.next = false, nil
     end
-    local list = desk.next and take(desk)
-    if not list and not desk.is_destroyed then
-      if not look(self, desk, map) then
+    local list = executor.next and take(executor)
+    if not list and not executor.is_destroyed then
+      if not look(self, executor, map) then
         core.sleep(PAUSE_MIN)
       end
     elseif not list or #list == 0 then
-      desk.gate:wait()
-      desk.gate:shut()
+      executor.gate:wait()
+      executor.gate:shut()
     else
-      desk.batch = list
+      executor.batch = list
       local answers, stop = self.store:run(map, list)
-      local is_reported = report(self, desk, map, list, answers)
-      desk.batch = nil
+      local is_reported = report(self, executor, map, list, answers)
+      executor.batch = nil
       if not is_reported then
-        desk.next = nil
+        executor.next = nil
       elseif stop == "lost" then
-        lost(self, desk)
+        lost(self, executor)
       elseif stop == "past" then
-        desk.next = nil
+        executor.next = nil
       end
-      if #answers > 0 and desk.problem then
+      if #answers > 0 and executor.problem then
         core.log("info", ("%s: the store of remote_map '%s' answers again"):format(self.node.name, self.name))
-        desk.problem = nil
+        executor.problem = nil
       end
       if type(stop) == "table" then
-        complain(self, desk, stop)
+        complain(self, executor, stop)
       end
       if not stop or #answers > 0 then
         pauses:reset()
@@ -168,30 +168,30 @@ function M.run(self)
 end
 
 ---End behind the operations that the store is running.
----@param desk holt.RemoteDesk
-function M.finish(desk)
-  desk.is_finishing = true
-  desk.gate:open()
+---@param executor holt.RemoteExecutor
+function M.finish(executor)
+  executor.is_finishing = true
+  executor.gate:open()
 end
 
 ---A new operation waits.
----@param desk holt.RemoteDesk
+---@param executor holt.RemoteExecutor
 ---@param index integer
 ---@param bytes string
-function M.arrived(desk, index, bytes)
-  desk.is_destroyed = false
-  if not desk.next or index >= desk.next then
-    desk.inbox[index] = bytes
-    desk.gate:open()
+function M.arrived(executor, index, bytes)
+  executor.is_destroyed = false
+  if not executor.next or index >= executor.next then
+    executor.inbox[index] = bytes
+    executor.gate:open()
   end
 end
 
 ---Some events were missed: ask the cluster.
----@param desk holt.RemoteDesk
+---@param executor holt.RemoteExecutor
 ---@param is_destroyed boolean The map was destroyed: wait for the first operation of its next life before that.
-function M.missed(desk, is_destroyed)
-  desk.is_stale, desk.is_destroyed = true, is_destroyed
-  desk.gate:open()
+function M.missed(executor, is_destroyed)
+  executor.is_stale, executor.is_destroyed = true, is_destroyed
+  executor.gate:open()
 end
 
 return M

@@ -217,7 +217,11 @@ function M.may_take(node)
   end
   local context = M.context()
   local state = M.state(context and context.scope or M.process, node)
-  return state == "active" or state == "preparing" or (context and context.role == "work") or not node:is_open()
+  if state == "active" or state == "preparing" then
+    return true
+  end
+  local is_worker = context and context.role == "work"
+  return is_worker or not node:is_open()
 end
 
 ---`may_take`, once the run of the running code is active. A refusal comes after a short pause.

@@ -50,7 +50,14 @@ local function take_timeout(target)
   local thread = coroutine.running()
   local limit = limits[thread]
   limits[thread] = nil
-  return limit and limit.name == target.name and limit.seconds or core.cap_timeout(target.timeout)
+  local seconds = limit and limit.name == target.name and limit.seconds
+  return seconds or core.cap_timeout(target.timeout)
+end
+
+---@param raised any
+---@return boolean
+local function is_cancellation(raised)
+  return errors.is(raised) and raised.code == "canceled"
 end
 
 ---@param node holt.Node
@@ -229,7 +236,7 @@ function M.attempt(series, f, ...)
     error("attempt to yield from the body of a txn", 0)
   elseif not results[1] then
     error(results[2], 0)
-  elseif not results[2] and (not snapshot.failure or (errors.is(results[3]) and results[3].code == "canceled")) then
+  elseif not results[2] and (not snapshot.failure or is_cancellation(results[3])) then
     error(results[3], 0)
   elseif snapshot.failure then
     return nil, snapshot.failure

@@ -133,7 +133,10 @@ end
 ---@return holt.ServerWaits|nil
 function M.find(asker, rules, name, key)
   local waits = (by_node[asker.node] or {})[("%s\0%s\0"):format(rules.kind, name) .. key]
-  return waits and asker:may_read(name, true) and waits or nil
+  if waits and asker:may_read(name, true) then
+    return waits
+  end
+  return nil
 end
 
 ---Find or make a wait queue; raises as `box` does. The caller must wait at it, or count as its user, before it yields.

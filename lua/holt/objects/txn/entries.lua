@@ -125,7 +125,8 @@ function Txn.expect(t, handle, key, revision)
   if revision ~= false and (math.type(revision) ~= "integer" or revision < 0) then
     objects.misuse("expect", "expected a revision, or false for no entry, got %s", tostring(revision))
   end
-  draft:depend_on(place, revision and IF.revision or IF.absent, bytes, revision or 0, key)
+  local condition = revision and IF.revision or IF.absent
+  draft:depend_on(place, condition, bytes, revision or 0, key)
   t.has_expectations = true
 end
 

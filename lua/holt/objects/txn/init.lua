@@ -162,7 +162,11 @@ local function run_series(node, body, opts, job)
     elseif outcome ~= "again" and not lower_version(t, err) then
       return commit.fail(t, err)
     end
-    series.overtaken = state and 0 or (series.overtaken or 0) + 1
+    if state then
+      series.overtaken = 0
+    else
+      series.overtaken = (series.overtaken or 0) + 1
+    end
     timeout = deadline - core.now()
   until timeout <= 0
   local contended = errors.new("contended", "node:txn: others changed what it had read each time before the deadline")

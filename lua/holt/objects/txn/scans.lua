@@ -92,7 +92,10 @@ end
 local function scan(t, place, handle, range)
   local is_cleared, written, own = t.draft:writes(place)
   local values = own or {}
-  local keys = is_cleared and {} or read_stored(t, place, handle, range, written or NONE, values)
+  local keys = {}
+  if not is_cleared then
+    keys = read_stored(t, place, handle, range, written or NONE, values)
+  end
   if not written then
     return keys, values
   end
