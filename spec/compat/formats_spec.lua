@@ -2,15 +2,20 @@
 local holt = require("holt")
 local nodes = require("holt.test")
 
+local function open(format, name)
+  local folder = nodes.folder() .. "/" .. name
+  assert(os.execute(("mkdir %s && tar -xJf spec/formats/%d.tar.xz -C %s"):format(folder, format, folder)))
+  local node = holt.node({ name = "keeper", data = folder, cluster = { name = "shop", members = 1 } })
+  assert(node:ready(20))
+  return node
+end
+
 describe("a data folder of format", function()
   for _, format in ipairs({ 1, 2, 3, 4, 5, 6 }) do
     describe(tostring(format), function()
       local node
       before_each(function()
-        local folder = nodes.folder() .. "/format-" .. format
-        assert(os.execute(("mkdir %s && tar -xJf spec/formats/%d.tar.xz -C %s"):format(folder, format, folder)))
-        node = holt.node({ name = "keeper", data = folder, cluster = { name = "shop", members = 1 } })
-        assert(node:ready(20))
+        node = open(format, "format-" .. format)
       end)
       after_each(function()
         node:close()
@@ -118,3 +123,67 @@ describe("a data folder of format", function()
     end)
   end
 end)
+
+for _, source in ipairs({ "snapshot", "log" }) do
+  describe("the " .. source .. " of format 6", function()
+    local place = source .. "-"
+    local node, notes
+    lazy_setup(function()
+      node = open(6, source)
+      notes = node:map(place .. "notes")
+    end)
+    lazy_teardown(function()
+      node:close()
+    end)
+
+    it("keeps what a script has declared, so that only a changed option replaces an operator's", function()
+      for _, name in ipairs({ "declared", "declared-copy" }) do
+        local queue = node:queue(place .. name, { attempts = 5, rate = 8 })
+        assert(queue:ready(20))
+        assert.same({ attempts = 9, rate = 8 }, queue:options())
+      end
+    end)
+
+    it("holds the key of a canceled job until its worker reports", function()
+      local queue = node:queue(place .. "holds")
+      assert.is_nil(queue:get("c"))
+      assert.is_nil(queue:reserve())
+      assert.is_falsy(assert(queue:attach(notes:get("lease"))):ack())
+      assert.equal("next", queue:reserve().body)
+    end)
+
+    it("keeps the ids of a retried job, a dead letter and an imported job", function()
+      local queue = node:queue(place .. "letters", { attempts = 1 })
+      local job = assert(queue:reserve())
+      assert.same({ "retried", notes:get("retried").id }, { job.body, job.id })
+      assert.is_nil(queue:reserve())
+      assert.equal(1, queue:retry({ id = notes:get("stays").number }))
+      job = assert(queue:reserve())
+      assert.same({ "stays", notes:get("stays").id }, { job.body, job.id })
+      local imported = assert(node:queue(place .. "imported"):reserve_many(2))
+      assert.same({ 1, "exported", notes:get("exported") }, { #imported, imported[1].body, imported[1].id })
+    end)
+
+    it("keeps batches of puts, leases and acknowledgements, and a snooze", function()
+      local queue = node:queue(place .. "batches")
+      for i = 1, 3 do
+        assert.same({ true, 10 * i }, { queue:result("b" .. i) })
+      end
+      local listed = {}
+      for job in queue:jobs({ tenant = "acme" }) do
+        listed[#listed + 1] = job.body .. " " .. job.state
+      end
+      assert.same({ "4 leased", "5 ready", "6 ready" }, listed)
+      assert.equal("nap", node:queue(place .. "naps"):reserve({ wait = 20 }).body)
+    end)
+
+    it("has only the transactions whose range was unchanged", function()
+      assert.same({ 1, 21 }, node:queue(place .. "sums"):export().items)
+    end)
+
+    it("gives one reply for each purged job", function()
+      assert.equal(0, node:queue(place .. "purged"):size())
+      assert.equal(1000, node:queue(place .. "replies"):size())
+    end)
+  end)
+end

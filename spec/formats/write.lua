@@ -1,4 +1,4 @@
--- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/internals/storage.md): holt run write.lua -- N
+-- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/internals/storage.md): see spec/formats/pack.
 local holt = require "holt"
 local node = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1, snapshot_threshold = 40 } }
 assert(node:ready(20))
@@ -66,3 +66,130 @@ for entry in log:read({ cursor = "bills" }) do
 end
 holt.sleep(1.5) -- the cursor goes with the next commit
 node:close()
+if tonumber(arg[1]) < 6 then
+  return
+end
+
+-- What version 5 of the shared objects adds. Each part takes the prefix of its objects' names.
+local function write_declarations(place)
+  local queue = node:queue(place .. "declared", { attempts = 5, rate = 7 })
+  assert(queue:ready(20))
+  assert(queue:configure({ attempts = 9 }))
+  assert(node:queue(place .. "declared-copy"):import(queue:export()))
+end
+
+local function write_holds(place)
+  local queue = node:queue(place .. "holds")
+  assert(queue:put("canceled", { key = "k", id = "c" }))
+  assert(queue:put("next", { key = "k" }))
+  local lease = assert(queue:reserve({ visibility = 1e9 })):detach()
+  assert(node:map(place .. "notes"):set("lease", lease))
+  assert(queue:cancel("c"))
+end
+
+local function write_letters(place)
+  local queue = node:queue(place .. "letters", { attempts = 1 })
+  for _, body in ipairs({ "stays", "retried" }) do
+    local _, number = assert(queue:put(body))
+    local job = assert(queue:reserve())
+    assert(node:map(place .. "notes"):set(body, { id = job.id, number = number }))
+    assert(job:nack({ error = "declined" }))
+  end
+  assert(queue:retry({ id = node:map(place .. "notes"):get("retried").number }) == 1)
+end
+
+local function write_imports(place)
+  local queue = node:queue(place .. "imported")
+  assert(queue:put("exported"))
+  local job = assert(queue:reserve())
+  assert(node:map(place .. "notes"):set("exported", job.id))
+  assert(job:nack({ delay = 0 }))
+  local export = assert(queue:export())
+  assert(queue:put("replaced"))
+  assert(queue:import(export))
+end
+
+local function write_batches(place)
+  local queue = node:queue(place .. "batches", { keep = 1e9 })
+  assert(node:txn(function(t)
+    for i = 1, 6 do
+      t:put(queue, i, { id = "b" .. i, tenant = "acme" })
+    end
+  end))
+  local batch = assert(queue:reserve_many(4, { visibility = 1e9 }))
+  assert(node:txn(function(t)
+    for i = 1, 3 do
+      t:ack(batch[i], { result = 10 * i })
+    end
+  end))
+  assert(batch[4]:detach())
+end
+
+local function write_snooze(place)
+  local queue = node:queue(place .. "naps")
+  assert(queue:put("nap"))
+  assert(queue:reserve():snooze({ at = 1e10, at_most = 2 }))
+end
+
+-- Each transaction is overtaken by a write. Only the write within its range refuses the first commit.
+local function write_ranges(place)
+  local map, sums = node:map(place .. "ranges"), node:queue(place .. "sums")
+  assert(map:set("a/1", 1))
+  assert(sums:ready(20))
+  local runs = 0
+  for _, key in ipairs({ "b/1", "a/2" }) do
+    local writer = holt.go(function() assert(map:set(key, 20)) end)
+    local reader = holt.go(function()
+      assert(node:txn(function(t)
+        local sum = 0
+        for _, value in t:pairs(map, { prefix = "a/" }) do
+          sum = sum + value
+        end
+        runs = runs + 1
+        t:put(sums, sum)
+      end))
+    end)
+    writer:join()
+    reader:join()
+  end
+  assert(runs == 3, runs)
+end
+
+-- An entry of the log sends 256 replies of a purge, so a snapshot that the purge triggers still owes the others.
+local function write_purge(place, snapshot_threshold)
+  local queue, replies = node:queue(place .. "purged"), node:queue(place .. "replies")
+  for _ = 1, 10 do
+    assert(node:txn(function(t)
+      for _ = 1, 100 do
+        t:put(queue, true, { reply = replies })
+      end
+    end))
+  end
+  local status = node:status().cluster
+  if snapshot_threshold then
+    for index = status.applied + 1, status.snapshot + snapshot_threshold - 1 do
+      assert(node:map(place .. "notes"):set("padding", index))
+    end
+  end
+  assert(queue:clear())
+  holt.sleep(1)
+  local expected = status.snapshot + (snapshot_threshold or 0)
+  assert(node:status().cluster.snapshot == expected, "the last snapshot is not where the spec needs it")
+end
+
+local function write_version_5(place, snapshot_threshold)
+  node = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1, snapshot_threshold = snapshot_threshold } }
+  assert(node:ready(20))
+  write_declarations(place)
+  write_holds(place)
+  write_letters(place)
+  write_imports(place)
+  write_batches(place)
+  write_snooze(place)
+  write_ranges(place)
+  write_purge(place, snapshot_threshold)
+  node:close()
+end
+
+write_version_5("snapshot-", 150)
+write_version_5("log-")
