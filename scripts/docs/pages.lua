@@ -375,11 +375,11 @@ end
 local SHARED_FLAGS = {
   { title = "Flags to ask a node", short = "node flags", verb = "get", "node", "control", "timeout" },
   { title = "Flags to dial a member", short = "dial flags", verb = "get",
-    "connect", "keys", "secret-file", "channel", "cluster-name", "transport" },
+    "connect", "keys", "secret-file", "channel", "cluster", "transport" },
   { title = "Flags to find fewer nodes", short = "search flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
     "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain" },
-  { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "db", "name", "schema", "codec" },
+  { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "data", "name", "schema", "codec" },
   { title = "Flags to link holders", short = "link flags", verb = "journal",
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
   { title = "Flags for values", verb = "get", "json-key", "json", "local" },
@@ -404,7 +404,7 @@ end
 local function setting_flags(verb, is_own)
   local names = {}
   for _, flag in ipairs(verb.name == "run" and verb.flags or {}) do
-    if config.rules[flag[1]:gsub("-", "_")] then
+    if not flag.key and config.rules[flag[1]:gsub("-", "_")] then
       names[#names + 1], is_own[flag_row(flag)] = (flag[2] and "-" .. flag[2] .. "`/`" or "") .. "--" .. flag[1], false
     end
   end

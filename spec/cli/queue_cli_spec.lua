@@ -190,7 +190,6 @@ describe("holt queue", function()
     assert.matches("has not ended within 0.01 s", node:eval("return select(2, kept:result('b', { wait = 0.01 })).message"), 1, true)
     says("holt queue result", "get", "kept", "a", at)
     says("max (0.5 s) is below min (1 s)", "options", "kept", "--backoff-max", "0.5", at)
-    says('tenant = "NAME"', "put", "kept", "1")
   end)
 
   it("says where dead letters are, how to put a job, and how to set a counter", function()
@@ -198,11 +197,10 @@ describe("holt queue", function()
     node:eval([[local q = node:queue("q", { attempts = 1 })
       assert(q:put(1) and q:reserve():nack() and node:counter("hits"):add())]])
     assert.matches("--state dead prints them", select(3, queue("jobs", "q", at)), 1, true)
-    assert.matches("holt push QUEUE ITEM", select(3, queue("put", "q", "1")), 1, true)
-    for code, set in ipairs({ nodes.holt("set", "hits", "k", "5", at), nodes.holt("set", "hits", "5", at) }) do
-      assert.equal(code, set:wait())
-      assert.matches([[holt eval 'node:counter("hits"):set(N)']], set:output("stderr"), 1, true)
-    end
+    assert.matches("holt queue put QUEUE BODY", select(3, queue("add", "q", "1")), 1, true)
+    local set = nodes.holt("set", "hits", "k", "5", at)
+    assert.equal(1, set:wait())
+    assert.matches("holt set hits NUMBER", set:output("stderr"), 1, true)
   end)
 
   it("prints any bytes in any text, and steers a queue whose codec only a script knows", function()
@@ -243,7 +241,7 @@ describe("holt queue", function()
   end)
 
   it("says which verbs there are", function()
-    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, result, cancel, promote, options"
+    local verbs = "list, put, peek, retry, purge, pause, resume, counts, jobs, get, result, cancel, promote, options"
     local code, _, told = queue("lst")
     assert.same({ 2, "holt: queue: there is no verb 'lst', did you mean: holt queue list" }, { code, told })
     assert.same({ 2, "", "holt: queue: which verb? there are: " .. verbs }, { queue() })

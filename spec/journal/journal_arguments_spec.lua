@@ -27,14 +27,14 @@ describe("holt journal, used roughly,", function()
     for _, words in ipairs({ { schema(), "--db", "" }, { "stats", "--db=" }, { "import", "-", "--db", "" } }) do
       local text, code = shell("</dev/null", table.unpack(words))
       assert.same({ words[1], 2 }, { words[1], code })
-      assert.matches("--db", text, 1, true)
+      assert.matches("--data", text, 1, true)
     end
   end)
 
   it("offers memory in place of a folder only where it is taken", function()
     for _, verb in ipairs({ "tail", "export", "import", "verify", "log", "stats", "check", "compact" }) do
       local text = shell("", verb, "--help")
-      assert.same({ verb, verb == "tail" }, { verb, text:find("--db FOLDER[^\n]*%(in memory%)") ~= nil })
+      assert.same({ verb, verb == "tail" }, { verb, text:find("--data FOLDER[^\n]*%(in memory%)") ~= nil })
     end
   end)
 

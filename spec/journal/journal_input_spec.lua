@@ -160,7 +160,7 @@ describe("holt journal, used roughly,", function()
       nodes.write("in.ndjson", cli.hellos(1, 3))
       local text, code = shell("", "import", "in.ndjson", "--schema", schema())
       assert.same(2, code)
-      assert.matches("--db FOLDER", text, 1, true)
+      assert.matches("--data FOLDER", text, 1, true)
     end)
 
     it("says once that a journal without a schema takes no lines", function()

@@ -16,11 +16,11 @@ local verb = {
   summary = "Run a journal holder with a prompt, or with --no-repl read and print JSON lines. Both resume where they stopped. "
     .. "Verbs: tail, export, import, verify, log, stats, check, compact; holt journal VERB --help says more about one.",
   examples = {
-    { "holt journal shop.proto --db data --listen :7001", "a prompt; events appear as they arrive" },
-    { "holt journal shop.proto --db copy --connect :7001 --no-repl", "lines of JSON in and out" },
-    { "echo '{\"name\":\"Hello\",\"payload\":{\"from\":\"Ada\"}}' | holt journal --db data", "emit, print what is new, end" },
-    { "holt journal --db data --no-repl --from-scratch </dev/null | jq .payload", "everything that is there" },
-    { "holt journal export --db data > shop.ndjson", "one verb of its own: see holt journal export --help" },
+    { "holt journal shop.proto --data data --listen :7001", "a prompt; events appear as they arrive" },
+    { "holt journal shop.proto --data copy --connect :7001 --no-repl", "lines of JSON in and out" },
+    { "echo '{\"name\":\"Hello\",\"payload\":{\"from\":\"Ada\"}}' | holt journal --data data", "emit, print what is new, end" },
+    { "holt journal --data data --no-repl --from-scratch </dev/null | jq .payload", "everything that is there" },
+    { "holt journal export --data data > shop.ndjson", "one verb of its own: see holt journal export --help" },
   },
   flags = lists.joined(open.common, open.links, {
     { "no-repl", help = "lines of JSON instead of the prompt; also when standard input or output is not a terminal" },

@@ -6,7 +6,7 @@ local verbs = require("holt.cli.lib.verbs")
 local verb = {
   name = "queue",
   usage = "holt queue VERB [QUEUE] [options]",
-  summary = "Inspect and manage the jobs of shared queues. Verbs: list, peek, retry, purge, pause, resume, counts, jobs, get, "
+  summary = "Inspect and manage the jobs of shared queues. Verbs: list, put, peek, retry, purge, pause, resume, counts, jobs, get, "
     .. "result, cancel, promote, options; holt queue VERB --help says more about one.",
   examples = {
     { "holt queue list --node n1", "how many jobs are ready, leased, delayed, waiting and dead, by queue" },
@@ -20,7 +20,8 @@ local verb = {
   },
   flags = {},
   arguments = { min = 0, max = 1000, names = "VERB" },
-  verbs = { "list", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "result", "cancel", "promote", "options" },
+  verbs = { "list", "put", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "result", "cancel", "promote",
+    "options" },
 }
 
 for _, operation in ipairs(require("holt.api").list) do
@@ -36,11 +37,10 @@ end
 
 function verb.run(_, arguments)
   local word = arguments[1]
-  if word ~= "put" and word ~= "push" and word ~= "add" then
+  if word ~= "push" and word ~= "add" then
     return verbs.refuse("queue", word, verb.verbs)
   end
-  term.say("queue: there is no verb '%s'; a job is put with: holt push QUEUE ITEM", word)
-  term.say("%s", [[one with options with: holt eval 'node:queue("QUEUE"):put(ITEM, { id = "ID", tenant = "NAME" })']])
+  term.say("queue: there is no verb '%s'; a job is put with: holt queue put QUEUE BODY", word)
   return 2
 end
 

@@ -23,7 +23,7 @@ local function tell(folder, about)
 end
 
 local function run(values, arguments)
-  local folder = arguments[1]
+  local folder = state.folder(values, arguments[1]) or term.stop(2, "recover: FOLDER is missing; usage: holt recover FOLDER [--yes]")
   state.check_above(values.above)
   if not paths.exists(folder .. "/identity") then -- opening it as a data folder would create it
     transfer.fail("%s is not the data folder of a member: it has no file 'identity'", folder)
@@ -59,7 +59,7 @@ return {
     { "holt recover data/n1", "what does it hold, and what may be lost?" },
     { "holt recover data/n1 --yes", "do it; start n1 again, and the others with empty folders" },
   },
-  flags = { { "yes", help = "do it; the old files stay in the folder" }, state.ABOVE },
-  arguments = { min = 1, max = 1, names = "FOLDER" },
+  flags = { { "yes", help = "do it; the old files stay in the folder" }, state.DATA, state.ABOVE },
+  arguments = { min = 0, max = 1, names = "FOLDER" },
   run = run,
 }

@@ -30,7 +30,7 @@ local function read(path)
 end
 
 local function run(values, arguments)
-  local path, folder = arguments[1], arguments[2]
+  local path, folder = arguments[1], state.folder(values, arguments[2])
   state.check_above(values.above)
   local held <close> = read(path)
   local about = held:about()
@@ -64,6 +64,7 @@ return {
   flags = {
     { "cluster", value = "NAME", help = "the new cluster's name (the name in the backup)" },
     { "replace", help = "even if the folder holds the data of a member; its files are kept beside the new ones" },
+    state.DATA,
     state.ABOVE,
   },
   arguments = { min = 1, max = 2, names = "FILE [FOLDER]" },

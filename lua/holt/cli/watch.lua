@@ -16,12 +16,12 @@ local verb = {
   examples = {
     { "holt watch 'order.*' --node n1", "events whose subject has two words, the first of them order" },
     { "holt watch '>' --json", "all events, an object a line" },
-    { "holt watch stock --count 1", "the next change of the map stock" },
+    { "holt watch stock --limit 1", "the next change of the map stock" },
   },
   flags = {
     node_flag,
     control_flag,
-    { "count", "c", value = "COUNT", help = "end after COUNT events or changes", kind = "integer", min = 1 },
+    { "limit", "c", key = "count", value = "COUNT", help = "end after COUNT events or changes", kind = "integer", min = 1 },
     { "events", help = "events, even where an object has that name" },
     { "json", help = "an object a line" },
     table.unpack(asking.REMOTE),

@@ -113,7 +113,7 @@ function operations.object(context, request)
   local operation = api.by_method[request.method]
     or error(errors.new("invalid", ("there is no method %q"):format(tostring(request.method))), 0)
   request.value, request.values, request.stale = json.keep_lists(request.value), json.keep_lists(request.values), request.is_local
-  request.input = json.keep_lists(request.input)
+  request.input, request.jobs = json.keep_lists(request.input), json.keep_lists(request.jobs)
   request.job = type(request.id64) == "string" and core.from_base64(request.id64) or request.job
   local answer = api.perform(node_of(context, request), operation.name, request)
   return operation.result and answer[operation.result] or answer

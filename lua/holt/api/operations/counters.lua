@@ -26,12 +26,13 @@ return {
     end,
   },
   counter_set = {
-    route = "PUT /v1/counters/{name}", rights = { name = "write" }, errors = { "fenced" },
+    route = "PUT /v1/counters/{name}", method = "counter_set", rights = { name = "write" }, errors = { "fenced" },
     summary = "Set a counter.",
     request = schema.object({ name = NAME, value = schema.integer(""), fence = schema.FENCE }, "name", "value"),
     answer = schema.object({ old = schema.integer("The number before.") }, "old"),
     run = function(call, request)
-      return { old = must(call:open("counter", request):set(request.value, { fence = request.fence })) }
+      local counter = call:open("counter", request)
+      return { old = must(counter:set(request.value, { fence = request.fence, timeout = call.timeout })) }
     end,
   },
 }

@@ -158,7 +158,8 @@ end
 ---@type table<string, table>
 return {
   job_put = {
-    route = "POST /v1/queues/{name}/jobs", rights = { name = "write" }, is_atomic = true,
+    route = "POST /v1/queues/{name}/jobs", method = "queue_put", verb = "queue put QUEUE BODY",
+    rights = { name = "write" }, is_atomic = true,
     is_for_producers = true,
     summary = "Put jobs into a queue, all in one step.",
     request = schema.object({ name = NAME, jobs = schema.list("", schema.object({

@@ -47,8 +47,7 @@ end
 local function set(call, request)
   local ok, handle = pcall(call.find, call, request, { kinds = KEYED, default = "map" })
   if not ok and handle.code == "wrong_kind" and pcall(call.find, call, request, { kinds = { "counter" } }) then
-    fail("wrong_kind", "'%s' is a counter, not a map or a record; set it with: holt eval 'node:counter(%q):set(N)'", request.name,
-      request.name)
+    fail("wrong_kind", "'%s' is a counter, not a map or a record; set it with: holt set %s NUMBER", request.name, request.name)
   elseif not ok then
     error(handle, 0)
   elseif handle.kind == "map" then
@@ -120,12 +119,12 @@ return {
     request = schema.object({ name = NAME, key = ANY, stale = schema.STALE }, "name"), answer = FOUND, run = get,
   },
   object_set = {
-    method = "set", verb = "set OBJECT KEY VALUE", rights = { name = "write" },
+    method = "set", verb = "set OBJECT [KEY] VALUE", rights = { name = "write" },
     summary = "Set the value of a key or field. Gives `found` and the `value` before.",
     request = schema.object({ name = NAME, key = ANY, value = ANY }, "name", "key", "value"), answer = FOUND, run = set,
   },
   object_remove = {
-    method = "remove", rights = { name = "write" }, errors = { "not_found" },
+    method = "remove", verb = "remove OBJECT KEY", rights = { name = "write" }, errors = { "not_found" },
     summary = "Remove a key or field. Gives `found` and the `value` before.",
     request = schema.object({ name = NAME, key = ANY }, "name", "key"), answer = FOUND, run = remove,
   },

@@ -9,14 +9,14 @@ local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "journal check",
-  usage = "holt journal check NEW.proto --db FOLDER [--name NAME] [--accept]",
+  usage = "holt journal check NEW.proto --data FOLDER [--name NAME] [--accept]",
   summary = "Read every entry with another schema, and name the first that fails to decode, loses a field or changes its meaning (exit "
     .. "code 5). --accept stores any schema that keeps all stored fields, even if meanings change or the opening refused it "
     .. "(schema_conflict).",
   examples = {
-    { "holt journal check shop.v2.proto --db data", "before that schema is used" },
-    { "holt journal check shop.v2.proto --db data --accept", "and from now on it is the journal's" },
-    { "holt journal check shop.v2.proto --db data && mv shop.v2.proto shop.proto", "the exit code tells" },
+    { "holt journal check shop.v2.proto --data data", "before that schema is used" },
+    { "holt journal check shop.v2.proto --data data --accept", "and from now on it is the journal's" },
+    { "holt journal check shop.v2.proto --data data && mv shop.v2.proto shop.proto", "the exit code tells" },
   },
   flags = { open.kept[1], open.kept[2], { "accept", help = "the schema becomes the journal's, if it reads all entries" } },
   arguments = { min = 1, max = 1, names = "NEW.proto" },

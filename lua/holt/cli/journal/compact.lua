@@ -4,11 +4,11 @@ local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "journal compact",
-  usage = "holt journal compact --db FOLDER [--name NAME]",
+  usage = "holt journal compact --data FOLDER [--name NAME]",
   summary = "Return the space of deleted entries to the disk. This needs room for a new file beside the old file; a kill at any point "
     .. "leaves one complete file. While a node has the folder open, call log:compact() there instead.",
   examples = {
-    { "holt journal compact --db data", "says how much the disk got back" },
+    { "holt journal compact --data data", "says how much the disk got back" },
   },
   flags = { open.kept[1], open.kept[2] },
 }

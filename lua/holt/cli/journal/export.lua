@@ -8,13 +8,13 @@ local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "journal export",
-  usage = "holt journal export --db FOLDER [options]",
+  usage = "holt journal export --data FOLDER [options]",
   summary = "Print every entry as a line of JSON, in this holder's order, for holt journal import. Equal entries give equal lines.",
   examples = {
-    { "holt journal export --db data > shop.ndjson", "everything" },
-    { "holt journal export --db data --meta --only OrderPlaced", "one kind of message, with hash, author and time" },
-    { "holt journal export --db data --key order-17", "the events of one order" },
-    { "holt journal export --db data --from 2f6a…64 digits", "from the entry of this hash on" },
+    { "holt journal export --data data > shop.ndjson", "everything" },
+    { "holt journal export --data data --meta --only OrderPlaced", "one kind of message, with hash, author and time" },
+    { "holt journal export --data data --key order-17", "the events of one order" },
+    { "holt journal export --data data --from 2f6a…64 digits", "from the entry of this hash on" },
   },
   flags = lists.joined(open.kept, {
     { "meta", help = "hash, author, sequence, holder, node, time and position, too" },

@@ -15,14 +15,14 @@ local LAP = 1000
 
 local verb = {
   name = "journal import",
-  usage = "holt journal import FILE --db FOLDER [options]",
+  usage = "holt journal import FILE --data FOLDER [options]",
   summary = "Write every line of FILE, {\"name\": …, \"payload\": …}, or every item of its JSON array, into the journal. Lines that are "
     .. "refused are listed by number, and the rest is imported (exit code 5). Run again after a kill, a full disk, or with fixed lines, "
     .. "it writes only the lines that are missing.",
   examples = {
-    { "holt journal import shop.ndjson --db copy --schema shop.proto", "from a file" },
-    { "holt journal export --db data | holt journal import - --db copy --codec json", "from standard input" },
-    { "holt journal import shop.ndjson --db copy --continue", "the file has grown: write its new lines" },
+    { "holt journal import shop.ndjson --data copy --schema shop.proto", "from a file" },
+    { "holt journal export --data data | holt journal import - --data copy --codec json", "from standard input" },
+    { "holt journal import shop.ndjson --data copy --continue", "the file has grown: write its new lines" },
   },
   flags = lists.joined(open.kept, {
     { "strict", help = "end at the first line that is refused, or has a bad key" },
@@ -138,7 +138,7 @@ end
 
 function verb.run(values, arguments)
   if not values.db then
-    term.stop(2, "import into which journal? Give --db FOLDER")
+    term.stop(2, "import into which journal? Give --data FOLDER")
   elseif values.continue and values.again then
     term.stop(2, "--continue skips the lines of an earlier import, --again writes them; give one of the two")
   end

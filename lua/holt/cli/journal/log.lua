@@ -7,17 +7,17 @@ local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "journal log",
-  usage = "holt journal log --db FOLDER [--graph] [options]",
+  usage = "holt journal log --data FOLDER [--graph] [options]",
   summary = "Print entries, the newest first. With --graph each author is a column, and arrows show which entries of others the author "
     .. "had newly seen.",
   examples = {
-    { "holt journal log --db data", "the newest 50" },
-    { "holt journal log --graph --db data --lines 500 | less -R", "the graph of who knew what" },
+    { "holt journal log --data data", "the newest 50" },
+    { "holt journal log --graph --data data --limit 500 | less -R", "the graph of who knew what" },
   },
   flags = lists.joined(open.kept, {
     { "graph", "g", help = "draw the graph" },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
-    { "lines", "n", value = "COUNT", help = "how many (50)", kind = "integer", min = 1 },
+    { "limit", "n", key = "lines", value = "COUNT", help = "how many (50)", kind = "integer", min = 1 },
   }),
 }
 

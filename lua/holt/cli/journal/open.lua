@@ -17,13 +17,13 @@ local CODECS = { "json", "msgpack", "raw" }
 
 ---Flags of every verb.
 M.common = {
-  { "db", value = "FOLDER", help = "where the journal is kept (in memory)" },
+  { "data", key = "db", value = "FOLDER", help = "where the journal is kept (in memory)" },
   { "name", value = "NAME", help = "which journal of that folder (" .. M.DEFAULT_NAME .. ")" },
   { "schema", value = "FILE", help = "the .proto file of its messages (the stored schema)" },
   { "codec", value = "NAME", help = "in place of a schema: json, msgpack or raw", values = CODECS },
 }
 ---The same of verbs that need a folder.
-M.kept = { { "db", value = "FOLDER", help = "where the journal is kept" }, table.unpack(M.common, 2) }
+M.kept = { { "data", key = "db", value = "FOLDER", help = "where the journal is kept" }, table.unpack(M.common, 2) }
 ---Flags of those that talk to other holders.
 M.links = {
   { "listen", value = "ADDRESS", help = "listen at [host:]port; may be repeated", is_repeatable = true },
@@ -141,7 +141,7 @@ local function begin(values, is_old)
   return log
 end
 
-local MISSING = "Missing schema: give the .proto file of its messages%s, or --codec json; --db FOLDER remembers it"
+local MISSING = "Missing schema: give the .proto file of its messages%s, or --codec json; --data FOLDER remembers it"
 
 ---Stop the verb with a message and its usage.
 ---@param verb holt.Verb
@@ -179,13 +179,13 @@ end
 ---@return holt.Log
 function M.open(values, is_old, hints)
   if is_old and not values.db then
-    term.stop(2, "which journal? Give --db FOLDER")
+    term.stop(2, "which journal? Give --data FOLDER")
   elseif values.db == "" then
-    term.stop(2, "--db has no name of a folder: it is an empty text")
+    term.stop(2, "--data has no name of a folder: it is an empty text")
   elseif values.key and (#values.key == 0 or #values.key > 255) then
     term.stop(2, "--key takes a text of 1 to 255 bytes")
   elseif is_old and not exists(values.db .. "/journal") then
-    term.stop(1, "%s holds no journal; give the folder that was --db, or a node's `data`", values.db)
+    term.stop(1, "%s holds no journal; give the folder that was --data, or a node's `data`", values.db)
   end
   local ok, log = pcall(begin, values, is_old)
   if not ok then

@@ -6,11 +6,11 @@ local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "journal stats",
-  usage = "holt journal stats --db FOLDER [--name NAME] [--json]",
+  usage = "holt journal stats --data FOLDER [--name NAME] [--json]",
   summary = "Print a journal's entries, used and free bytes, and each author's newest entry.",
   examples = {
-    { "holt journal stats --db data", "for people" },
-    { "holt journal stats --db data --json | jq .entries", "for programs" },
+    { "holt journal stats --data data", "for people" },
+    { "holt journal stats --data data --json | jq .entries", "for programs" },
   },
   flags = lists.joined(open.kept, { { "json", help = "one object" } }),
 }

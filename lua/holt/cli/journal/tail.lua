@@ -6,21 +6,21 @@ local stream = require("holt.cli.journal.stream")
 local term = require("holt.cli.lib.term")
 
 local HINTS = {
-  locked = "to read the journal of a running node, give --connect ADDRESS --follow in place of --db, "
+  locked = "to read the journal of a running node, give --connect ADDRESS --follow in place of --data, "
     .. "or use sqlite3 -readonly FOLDER/journal/journal.db",
 }
 
 local verb = {
   name = "journal tail",
-  usage = "holt journal tail [--db FOLDER] [options]",
+  usage = "holt journal tail [--data FOLDER] [options]",
   summary = "Print the newest entries as lines of JSON. With --follow, keep printing the entries that linked holders send.",
   examples = {
-    { "holt journal tail --db data", "the last ten" },
+    { "holt journal tail --data data", "the last ten" },
     { "holt journal tail shop.proto --follow --connect :7001", "watch what a holder has and gets" },
-    { "holt journal tail --db data --lines 1 --meta", "the newest, with its hash" },
+    { "holt journal tail --data data --limit 1 --meta", "the newest, with its hash" },
   },
   flags = lists.joined(open.common, open.links, {
-    { "lines", "n", value = "COUNT", help = "how many (10)", kind = "integer" },
+    { "limit", "n", key = "lines", value = "COUNT", help = "how many (10)", kind = "integer" },
     { "follow", "f", help = "keep printing new entries" },
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
@@ -44,7 +44,7 @@ function verb.run(values, arguments)
   values.schema = arguments[1] or values.schema
   values.is_live = values.follow
   if (values.connect or values.listen) and not values.follow and not values.db then
-    term.stop(2, "the entries of other holders need --follow; without it, give --db FOLDER")
+    term.stop(2, "the entries of other holders need --follow; without it, give --data FOLDER")
   end
   local log = open.open(values, not values.follow, HINTS)
   local function close()

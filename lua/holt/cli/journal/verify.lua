@@ -5,12 +5,12 @@ local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "journal verify",
-  usage = "holt journal verify --db FOLDER [--name NAME]",
+  usage = "holt journal verify --data FOLDER [--name NAME]",
   summary = "Check the bytes, hash, links and signatures of every entry. Exit code 1 when an entry is damaged; the next run on this "
     .. "folder fetches it from linked holders.",
   examples = {
-    { "holt journal verify --db data", "says how many entries are in order" },
-    { "holt journal verify --db data && echo sound", "the exit code tells" },
+    { "holt journal verify --data data", "says how many entries are in order" },
+    { "holt journal verify --data data && echo sound", "the exit code tells" },
   },
   flags = open.kept,
 }

@@ -10,6 +10,7 @@ local M = {}
 ---@field [2]? string Short name, one letter.
 ---@field value? string What stands for the value in the help; a flag without one is a switch.
 ---@field help string
+---@field key? string The key of its value. Default: the long name, with underscores.
 ---@field kind? "seconds"|"integer" How its value is read; a text when not said.
 ---@field values? string[] The only values it may have.
 ---@field is_repeatable? boolean Gathered in a list.
@@ -37,8 +38,26 @@ function M.shown_flags(verb)
   return lists.filter(verb.flags, function(flag) return not flag.is_hidden end)
 end
 
+---Further spellings of flags, each with the name that the manual teaches. A verb with such a flag accepts all its spellings.
+---@type table<string, string>
+M.SYNONYMS = { count = "limit", lines = "limit", db = "data", ["cluster-name"] = "cluster" }
+
+local function usual_name(name)
+  return M.SYNONYMS[name] or name
+end
+
 local function find(verb, name, is_short)
-  return (lists.find_by(verb.flags, is_short and 2 or 1, name))
+  if is_short then
+    return (lists.find_by(verb.flags, 2, name))
+  end
+  return lists.filter(verb.flags, function(flag) return usual_name(flag[1]) == usual_name(name) end)[1]
+end
+
+---The key of a flag's value.
+---@param flag holt.Flag
+---@return string
+function M.key(flag)
+  return flag.key or (flag[1]:gsub("-", "_"))
 end
 
 local function unknown(verb, shown, name)
@@ -67,7 +86,7 @@ local function convert(flag, shown, text)
 end
 
 local function store(values, flag, value)
-  local key = flag[1]:gsub("-", "_")
+  local key = M.key(flag)
   if flag.is_repeatable then
     values[key] = values[key] or {}
     table.insert(values[key], value)
@@ -107,11 +126,11 @@ function M.parse(verb, argv)
       break
     elseif word == "--help" or word == "-h" then
       return { help = true }, {}, {}
-    elseif #word > 1 and word:sub(1, 1) == "-" then
+    elseif word:find("^%-%D") then -- A negative number is an argument.
       local flag, value, shown, name = split(verb, word)
       if not flag then
         return nil, unknown(verb, shown, name)
-      elseif flag.is_single and values[flag[1]:gsub("-", "_")] ~= nil then
+      elseif flag.is_single and values[M.key(flag)] ~= nil then
         return nil, shown .. " is given twice; it takes one value"
       elseif not flag.value then
         if value then
@@ -150,7 +169,7 @@ function M.parse(verb, argv)
     return nil, ("'%s' is one argument too many; usage: %s"):format(arguments[wanted.max + 1], verb.usage)
   end
   for _, flag in ipairs(verb.flags) do
-    local key = flag[1]:gsub("-", "_")
+    local key = M.key(flag)
     values[key] = values[key] or flag.default
   end
   return values, arguments, rest

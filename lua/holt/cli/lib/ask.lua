@@ -32,7 +32,7 @@ M.REMOTE = {
   { "keys", value = "FILE", help = "with --connect: use TLS, with the keys in this PEM file (HOLT_KEYS)" },
   { "secret-file", value = "FILE", help = "with --connect: the secret that the nodes share (HOLT_SECRET)" },
   { "channel", value = "NAME", help = "with --connect: the channel of the nodes (HOLT_CHANNEL)" },
-  { "cluster-name", value = "NAME", help = "with --connect: refuse any other cluster (HOLT_CLUSTER_NAME)" },
+  { "cluster", key = "cluster_name", value = "NAME", help = "with --connect: refuse any other cluster (HOLT_CLUSTER_NAME)" },
   { "transport", value = "NAME", help = "with --connect: tcp, tls or unix (HOLT_TRANSPORT)", values = { "tcp", "tls", "unix" } },
 }
 
@@ -340,6 +340,8 @@ function M.question(client, values, request, changes)
   client:close()
   if answer ~= nil or not err then
     return answer
+  elseif has_answered and err.message:find("^there is no method") then
+    return nil, ("%s; this node runs an older holt: restart it with this release"):format(tostring(err)), 1
   elseif has_answered then
     return nil, tostring(err), M.EXIT[err.code] or 1
   end

@@ -1,5 +1,5 @@
---- holt get, set, push, pop, keys, destroy, member: a running node's shared objects and its members, from the shell. Exit codes: 0 done,
--- 1 failed or not there, 2 usage, 3 no quorum, 4 time-out, 6 outcome unknown.
+--- holt get, set, remove, push, pop, keys, destroy, member: a running node's shared objects and its members, from the shell. Exit codes:
+-- 0 done, 1 failed or not there, 2 usage, 3 no quorum, 4 time-out, 6 outcome unknown.
 -- @module holt.cli.lib.objects
 local asking = require("holt.cli.lib.ask")
 local jobs = require("holt.cli.lib.jobs")
@@ -62,6 +62,13 @@ local function show_found(values, answer, missing, ...)
   return 1
 end
 
+local function show_entry(answer, values, request)
+  local key = request.key
+  local is_doubtful = key and not values.json_key and type(M.value_of(key)) ~= "string"
+  return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; for a key of another type, give --json-key"
+    or "'%s' has nothing under %s", request.name, values.json_key and key ~= nil and json.encode(key) or key or "its head")
+end
+
 local JSON = { "json", help = "print texts as JSON too" }
 
 M.get = verbs.new("get", {
@@ -76,25 +83,32 @@ M.get = verbs.new("get", {
   prepare = function(request, values)
     return read_key(request, "key", values, "get: ")
   end,
-  show = function(answer, values, request)
-    local key = request.key
-    local is_doubtful = key and not values.json_key and type(M.value_of(key)) ~= "string"
-    return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; for a key of another type, give --json-key"
-      or "'%s' has nothing under %s", request.name, values.json_key and key ~= nil and json.encode(key) or key or "its head")
-  end,
+  show = show_entry,
 })
 
+-- `holt set COUNTER NUMBER`: the number stands in the place of the key. Returns what is wrong with it.
+local function prepare_counter(request, values)
+  local number = M.value_of(request.key)
+  if math.type(number) ~= "integer" or values.text or values.json_key then
+    return "set: give OBJECT KEY VALUE, or a counter and a whole number of 64 bits"
+  end
+  request.method, request.key, request.value = "counter_set", nil, number
+end
+
 M.set = verbs.new("set", {
-  summary = "Put a value into a map or a record. A value that is not JSON is a text.",
+  summary = "Put a value into a map or a record, or set a counter. A value that is not JSON is a text.",
   examples = {
     { "holt set stock apple 10 --node n1", "a number" },
     { "holt set stock pear '{\"qty\": 3}' --node n1", "a table" },
     { "holt set stock plum 'a text' --node n1", "a text" },
+    { "holt set visits 0 --node n1", "a counter has no key" },
   },
   flags = { KEY_JSON, { "text", help = "the value is a text, whatever it looks like" } },
   prepare = function(request, values)
-    local problem = read_key(request, "key", values, "set: ") or not request.value
-      and ("set: give OBJECT KEY VALUE; a counter has no keys, and is set with: holt eval 'node:counter(%q):set(N)'"):format(request.name)
+    if not request.value then
+      return prepare_counter(request, values)
+    end
+    local problem = read_key(request, "key", values, "set: ")
     if problem or values.text then
       return problem
     end
@@ -103,7 +117,20 @@ M.set = verbs.new("set", {
   end,
   show = verbs.silent,
 })
-M.set.arguments.min = 2 -- `prepare` explains the third
+
+M.remove = verbs.new("remove", {
+  summary = "Remove a key of a map or a field of a record. Exit code 1 when there is none.",
+  examples = { { "holt remove stock apple --node n1", "one entry; holt destroy removes the whole map" } },
+  flags = { KEY_JSON, { "json", help = "print the removed value as JSON" } },
+  prepare = function(request, values)
+    return read_key(request, "key", values, "remove: ")
+  end,
+  show = function(answer, values, request)
+    if values.json or not answer.found then
+      return show_entry(answer, values, request)
+    end
+  end,
+})
 
 M.push = verbs.new("push", {
   summary = "Append items to a queue in one step. An item that is not JSON is a text.",

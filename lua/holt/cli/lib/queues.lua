@@ -5,7 +5,9 @@ local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
 local listing = require("holt.jobs.listing")
+local objects = require("holt.cli.lib.objects")
 local results = require("holt.jobs.results")
+local schema = require("holt.api.schema")
 local tenants = require("holt.jobs.tenants")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
@@ -68,6 +70,47 @@ M.list = {
   end,
 }
 
+M.put = {
+  summary = "Put one job, and print its id. A body that is not JSON is a text. A job whose id the queue has, or remembers, is not put "
+    .. "again; the exit code is still 0.",
+  examples = {
+    { "holt queue put mail '{\"to\": \"ada\"}' --id m-17 --node n1", "with an id, the command is safe to repeat" },
+    { "holt queue put mail reminder --delay 3600 --tenant acme --node n1", "ready in an hour" },
+  },
+  flags = {
+    { "id", value = "ID", help = "the job's id (its number)" },
+    { "delay", value = "SECONDS", help = "it is ready after this delay", kind = "seconds" },
+    { "at", value = "SECONDS", help = "or at this time, in seconds since 1970", kind = "seconds" },
+    { "key", value = "KEY", help = "jobs of one key run one after the other" },
+    { "priority", value = "N", help = "from -100 to 100; the highest go first (0)" },
+    { "tenant", value = "NAME", help = "within a priority, tenants take turns" },
+    { "text", help = "the body is a text, whatever it looks like" },
+    { "json", help = "print id and is_duplicate as a JSON object" },
+  },
+  prepare = function(request, values)
+    local job = { body = request.body, id = values.id, delay = values.delay, at = values.at, key = values.key, tenant = values.tenant,
+      priority = tonumber(values.priority or 0) or values.priority }
+    if job.at and job.delay then
+      return "queue put: give either --delay or --at"
+    end
+    local problem = schema.problem(job, verbs.operations["queue put"].request.properties.jobs.items, "")
+    if not problem and not values.text then
+      job.body, problem = objects.value_of(job.body, "the body")
+    end
+    request.jobs, request.body = { job }, nil
+    return problem and "queue put: " .. problem
+  end,
+  show = function(answer, values, request)
+    local id, is_duplicate = answer.ids[1], answer.duplicates[1]
+    if values.json then
+      return print_json({ id = id, is_duplicate = is_duplicate })
+    elseif is_duplicate then
+      term.say("queue '%s' has or remembers the id '%s'; nothing was put", request.name, harmless(id))
+    end
+    term.print(harmless(id))
+  end,
+}
+
 M.counts = {
   summary = "Print a queue's jobs by state, its failing jobs, oldest age, workers and last error. Finished jobs and their times count "
     .. "from the member's start.",
@@ -106,11 +149,11 @@ M.peek = {
   summary = "Print the next ready jobs of a queue without taking them. Exit code 1 when there is none.",
   examples = {
     { "holt queue peek mail --node n1", "id, attempts so far and body" },
-    { "holt queue peek mail.dead --count 100 --node n1", "dead letters, each with where it came from and its last error" },
+    { "holt queue peek mail.dead --limit 100 --node n1", "dead letters, each with where it came from and its last error" },
     { "holt queue peek mail.dead --json --node n1 | jq -r .traceback", "for programs: one object a job" },
   },
   flags = {
-    { "count", value = "N", help = "the most jobs to print (10)", kind = "integer", min = 1 },
+    { "limit", key = "count", value = "N", help = "the most jobs to print (10)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job, with the traceback of its last error" },
   },
   show = function(list, values, request)
@@ -152,7 +195,7 @@ M.jobs = {
     { "state", value = "STATE", values = listing.FILTERS, help = "only jobs in this state" },
     TENANT,
     { "after", value = "CURSOR", help = "continue a list; a full page names its cursor on standard error" },
-    { "count", value = "N", help = "the most jobs to print (100)", kind = "integer", min = 1 },
+    { "limit", key = "count", value = "N", help = "the most jobs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job" },
   },
   prepare = tenant_problem,

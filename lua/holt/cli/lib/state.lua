@@ -52,4 +52,18 @@ function M.members(about)
   return #names > 0 and table.concat(names, ", ") or "none"
 end
 
+---@type holt.Flag
+M.DATA = { "data", value = "FOLDER", help = "the data folder, in place of the argument FOLDER" }
+
+---The data folder that the argument or --data names.
+---@param values table
+---@param argument? string
+---@return string|nil
+function M.folder(values, argument)
+  if values.data and argument then
+    term.stop(2, "give either FOLDER or --data, not both")
+  end
+  return values.data or argument
+end
+
 return M

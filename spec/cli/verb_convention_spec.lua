@@ -1,0 +1,90 @@
+-- All verbs have the same flag for the same thing, and the shell has the writes that an operator needs.
+local args = require("holt.cli.lib.args")
+local cli = require("holt.cli")
+local json = require("holt.json")
+local tables = require("holt.util.tables")
+local test = require("holt.test")
+
+-- For each thing: its spellings, and the words by which the help of a flag shows that it is about this thing.
+local THINGS = {
+  { "limit", "count", "lines", help = { "^the most %a+ to print", "^how many", "at most COUNT", "after COUNT" } },
+  { "data", "db", help = { "data folder,", "journal is kept", "log and snapshots" } },
+  { "cluster", "cluster-name", help = { "cluster's name", "any other cluster" } },
+}
+
+local function is_about(flag, thing)
+  for _, pattern in ipairs(thing.help) do
+    if flag.help:find(pattern) then
+      return true
+    end
+  end
+  return false
+end
+
+describe("every verb", function()
+  for _, thing in ipairs(THINGS) do
+    it(("takes --%s and its other spellings, if it has a flag for that"):format(thing[1]), function()
+      local count = 0
+      for _, entry in ipairs(cli.entries()) do
+        local verb = tables.merged(entry.verb, { arguments = { min = 0, max = 0 } })
+        for _, flag in ipairs(args.shown_flags(verb)) do
+          for _, name in ipairs(is_about(flag, thing) and thing or {}) do
+            local values = assert(args.parse(verb, { "--" .. name, "7" }))
+            assert.equal("7", tostring(values[args.key(flag)]), entry.words)
+            count = count + 1
+          end
+        end
+      end
+      assert.is_true(count > 3 * #thing)
+    end)
+  end
+end)
+
+describe("the shell", function()
+  local node
+  before_each(function()
+    node = test.start { name = "n1", script = [[node = require("holt").node { cluster = { members = 1 } }]] }
+    node:eval("assert(node:ready { timeout = 600 })")
+  end)
+
+  for _, way in ipairs { "control", "connect" } do
+    local function holt(...)
+      local words = { ... }
+      words[#words + 1] = ("--%s=%s"):format(way, way == "control" and node.control or node:address())
+      local program = test.holt(table.unpack(words))
+      return { (program:wait()), (program:output("stdout")) }
+    end
+
+    it("removes a key and sets a counter with --" .. way, function()
+      node:eval([[assert(node:map("m"):set_all { a = 1, b = 2, [7] = false })]])
+      assert.same({ 0, "" }, holt("remove", "m", "a"))
+      assert.same({ 1, "" }, holt("remove", "m", "7"))
+      assert.same({ 0, "false" }, holt("remove", "m", "7", "--json-key", "--json"))
+      assert.same({ 0, "b" }, holt("keys", "m"))
+      assert.same({ 0, "" }, holt("set", "hits", "-5"))
+      assert.same({ 2, "" }, holt("set", "hits", "1.5"))
+      assert.same({ 1, "" }, holt("set", "m", "3"))
+      assert.equal(-5, node:eval("node:counter('hits'):get()"))
+    end)
+
+    it("puts a job with options, once for an id, with --" .. way, function()
+      assert.same({ 0, "j" }, holt("queue", "put", "q", "[]", "--id=j", "--key=k", "--tenant=t", "--priority", "-3", "--delay=600"))
+      assert.same({ id = "j", is_duplicate = true }, json.decode(holt("queue", "put", "q", "2", "--id=j", "--json")[2]))
+      local text = holt("queue", "get", "q", "j", "--json")[2]
+      local job = json.decode(text)
+      assert.same({ "delayed", "k", "t", -3 }, { job.state, job.key, job.tenant, job.priority })
+      assert.matches('"body":[]', text, 1, true)
+      for _, wrong in ipairs { "--priority=101", "--priority=high", "--id=", "--at=1800000000000" } do
+        assert.same({ 2, "" }, holt("queue", "put", "q", "1", wrong))
+      end
+    end)
+  end
+
+  it("takes the folder of restore and recover as --data", function()
+    local backup, folder = test.folder() .. "/backup", test.folder() .. "/restored"
+    assert.equal(0, test.holt("backup", backup, "--control", node.control):wait())
+    assert.equal(2, test.holt("restore", backup, folder, "--data", folder):wait())
+    assert.equal(0, test.holt("restore", backup, "--data", folder, "--cluster-name", "other"):wait())
+    test.holt("recover", "--data", folder):wait_output("cluster 'other'")
+  end)
+end)
