@@ -22,7 +22,7 @@ local function book(node, id, card, count)
 end
 
 local function result(node, id)
-  node:wait_for(("node:workflow('booking'):result(%q) ~= nil"):format(id), 120)
+  node:wait_for(("node:workflow('booking'):result(%q) ~= nil"):format(id), { timeout = 120 })
   return { node:eval(("node:workflow('booking'):result(%q)"):format(id)) }
 end
 

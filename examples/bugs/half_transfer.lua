@@ -5,7 +5,7 @@ local is_fixed = ... == "fixed"
 local node = holt.node { cluster = { members = 3 } }
 local bank = node:record(node.name, { initial = { checking = 1000, savings = 0 } })
 
-assert(bank:ready(60))
+assert(bank:ready { timeout = 60 })
 holt.every(0.3, function()
   local was = assert(bank:get_all { linearizable = true })
   assert(was.checking + was.savings == 1000, "money has vanished")

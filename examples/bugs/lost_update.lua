@@ -5,7 +5,7 @@ local is_fixed = ... == "fixed"
 local node = holt.node { cluster = { members = 3 } }
 local visits = node:map("visits", { initial = { count = 0 } })
 
-assert(visits:ready(60))
+assert(visits:ready { timeout = 60 })
 holt.every(1, function()
   holt.sleep(math.random())
   local count = assert(visits:get("count", { linearizable = true }))

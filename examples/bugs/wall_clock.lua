@@ -5,7 +5,7 @@ local is_fixed = ... == "fixed"
 local node = holt.node { cluster = { members = 3 } }
 local page = node:map("page", { initial = { stamp = 0 } })
 
-assert(page:ready(60))
+assert(page:ready { timeout = 60 })
 holt.every(1, function()
   local before = assert(page:get("stamp", { linearizable = true }))
   local stamp = is_fixed and math.max(os.time(), before + 1) or os.time()

@@ -41,5 +41,5 @@ function forget(name) -- luacheck: ignore 111
   return pages:remove(name)
 end
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 print("ready")

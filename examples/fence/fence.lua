@@ -14,7 +14,7 @@ function write(fence) -- luacheck: ignore 111
   return ledger:set("line", { by = node.name, at = holt.now() }, { fence = fence })
 end
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 while node:is_open() do
   local lock = node:lock("ledger", { wait = 10, ttl = TTL })
   if lock then

@@ -7,7 +7,7 @@ x-node: &node
     HOLT_CONNECT: m1:7001,m2:7001,m3:7001
     HOLT_SECRET: ${HOLT_SECRET:?write it into the file .env}
   healthcheck:
-    test: holt eval 'assert(node:ready(2))'
+    test: holt eval 'assert(node:ready { timeout = 2 })'
 
 services:
   m1:

@@ -7,7 +7,7 @@ local count = tonumber((...)) or 100
 local node = holt.node { cluster = { name = "fleet", client = true } }
 local photos = node:queue("photos", { visibility = 3 })
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 for i = 1, count do
   assert(photos:put(("photo-%d.jpg"):format(i)))
 end

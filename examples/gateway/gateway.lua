@@ -48,7 +48,7 @@ local function take(sensor, time, value)
   end
 end
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 
 local mqtt = holt.mqtt(BROKER, { client_id = node.name, persistent = true })
 assert(mqtt:subscribe("sensors/+", function(payload, message)

@@ -10,7 +10,7 @@ describe("the example of workers in other languages", function()
           { connect = { members[1], members[2] }, args = { "3" }, options = { http = urls[i]:match("//(.*)"), api = true } })
       end
       members[3]:eval([[
-        assert(node:ready(600))
+        assert(node:ready { timeout = 600 })
         local words = node:queue("words")
         for n = 1, 60 do assert(words:put(("word "):rep(n), { id = "job/" .. n })) end
         assert(words:put({ "no text" }))]])

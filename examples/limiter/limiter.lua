@@ -26,7 +26,7 @@ function allow(customer) -- luacheck: ignore 111
   return is_allowed, left
 end
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 node:serve("hello", function(customer)
   local is_allowed, left = allow(customer) -- luacheck: ignore 113
   if not is_allowed then

@@ -80,7 +80,7 @@ local function each_order_once(s)
   s:calm()
   for i = 1, 15 do
     local id = "o" .. i
-    s:wait_until(id .. " is paid", function() return rows[id] and rows[id].state == "paid" end, 600)
+    s:wait_until(id .. " is paid", function() return rows[id] and rows[id].state == "paid" end, { timeout = 600 })
     assert.same({ id = id, customer = "ada", sku = "pear", total = 2 * i, state = "paid", charge = "charge-" .. id }, rows[id])
     assert.equal(2 * i, charged[id])
   end

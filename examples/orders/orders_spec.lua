@@ -124,8 +124,8 @@ describe("the orders example", function()
     leader:restart()
     last = sent + 30
 
-    assert(shop:join(60))
-    leader:wait_for([[node:ready(1) and node:barrier(1) and not node:queue("orders"):jobs()()]], 60)
+    assert(shop:join { timeout = 60 })
+    leader:wait_for([[node:ready { timeout = 1 } and node:barrier { timeout = 1 } and not node:queue("orders"):jobs()()]], { timeout = 60 })
     assert.matches("repeated", api:output())
     local expected = {}
     for i = 1, last do

@@ -27,7 +27,7 @@ local function plan(name, every)
   end
 end
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 for name, every in pairs(PLAN) do
   holt.go(plan, name, every)
 end

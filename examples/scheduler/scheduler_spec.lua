@@ -21,7 +21,7 @@ describe("the scheduler example", function()
     for _, node in ipairs(nodes) do
       assert.equal(0, (node:stop()))
       node:restart()
-      node:wait_for("node:ready(1)")
+      node:wait_for("node:ready { timeout = 1 }")
     end
     nodes.s1:eval(BACKUPS)
     nodes.s1:wait_for("#backups() > " .. nodes.s1:eval("#backups()") + 1) -- two that were planned since

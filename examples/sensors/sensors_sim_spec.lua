@@ -8,5 +8,5 @@ test.sim("the ring of sensors finds together again, and goes the long way round 
   s:run(100)
   s:cut("north", "east")
   s:each("latest = {}")
-  s:eventually("the others hear the north", function() return s:count("latest.north") == 3 end, 2)
+  s:eventually("the others hear the north", function() return s:count("latest.north") == 3 end, { timeout = 2 })
 end)

@@ -28,7 +28,7 @@ settings:on("update", function(name, old, new)
   print(("%s is %s now, it was %s"):format(name, new, old))
 end)
 
-assert(node:ready(60))
+assert(node:ready { timeout = 60 })
 assert(shipping:subscribe("shipped", function(by, sku, customer)
   print(("%s shipped %s to %s"):format(by, sku, customer))
 end))

@@ -1,5 +1,6 @@
 --- Other programs, without holding the loop: `holt.process`. No shell is involved, so arguments stay what they are.
 -- @module holt.process
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -41,17 +42,21 @@ local function until_end(self, text, err)
   return nil, err
 end
 
-function Pipe:read(most, timeout)
+function Pipe:read(most, opts)
+  most, opts = arguments.skip_optional(most, opts)
+  local timeout = arguments.unwrap_timeout("pipe:read", opts)
   return until_end(self, options.pass(self.stream.read, self.stream, most, timeout))
 end
 
-function Pipe:read_line(timeout)
+function Pipe:read_line(opts)
+  local timeout = arguments.unwrap_timeout("pipe:read_line", opts)
   return until_end(self, options.pass(self.stream.read_line, self.stream, timeout))
 end
 
 Pipe.lines = loop.lines
 
-function Pipe:write(text, timeout)
+function Pipe:write(text, opts)
+  local timeout = arguments.unwrap_timeout("pipe:write", opts)
   local ok, err = options.pass(self.stream.write, self.stream, text, timeout)
   if not ok then
     return nil, err
@@ -69,7 +74,8 @@ end
 local Child = {}
 Child.__index = Child
 
-function Child:wait(timeout)
+function Child:wait(opts)
+  local timeout = arguments.unwrap_timeout("child:wait", opts)
   local code, signal = options.pass(self.process.wait, self.process, timeout)
   if not code then
     return errors.fail("timeout", ("%s is still running after %g s"):format(self.name, timeout))

@@ -44,10 +44,12 @@ local function read(method, ...)
 end
 
 ---@param most? integer
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return string|nil
 ---@return holt.Error?
-function M:read(most, timeout)
+function M:read(most, opts)
+  most, opts = arguments.skip_optional(most, opts)
+  local timeout = arguments.unwrap_timeout("holt.stdin:read", opts)
   check_self(self, "read")
   if type(most) == "string" then
     arguments.refuse("holt.stdin:read", "it takes a number of bytes, not a format; for a line use holt.stdin:read_line()")
@@ -55,10 +57,11 @@ function M:read(most, timeout)
   return read("read", most, timeout)
 end
 
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return string|nil
 ---@return holt.Error?
-function M:read_line(timeout)
+function M:read_line(opts)
+  local timeout = arguments.unwrap_timeout("holt.stdin:read_line", opts)
   check_self(self, "read_line")
   return read("read_line", timeout)
 end

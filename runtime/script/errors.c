@@ -138,6 +138,23 @@ uint64_t holt_lua_check_seconds(lua_State *L, int index) {
   return (uint64_t)ceil(seconds * 1000.0 - 1e-6);
 }
 
+uint64_t holt_lua_opt_timeout(lua_State *L, int index, const char *what, uint64_t default_ms) {
+  if (lua_istable(L, index)) {
+    for (lua_pushnil(L); lua_next(L, index); lua_pop(L, 1)) {
+      const char *name = luaL_tolstring(L, -2, NULL);
+      if (strcmp(name, "timeout") != 0)
+        luaL_error(L, "%s: unknown option '%s'; there are: timeout", what, name);
+      lua_pop(L, 1);
+      bool is_seconds = lua_type(L, -1) == LUA_TNUMBER && lua_tonumber(L, -1) >= 0;
+      if (!is_seconds)
+        luaL_error(L, "%s: option 'timeout' must be a number of seconds that is not negative", what);
+    }
+    lua_getfield(L, index, "timeout");
+    lua_replace(L, index);
+  }
+  return lua_isnoneornil(L, index) ? default_ms : holt_lua_check_seconds(L, index);
+}
+
 /* --- Protected calls ------------------------------------------------------------------------------ */
 
 int holt__failure(lua_State *L) {

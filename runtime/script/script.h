@@ -262,6 +262,9 @@ void holt_lua_mark_err(lua_State *L);
 void holt_lua_set_finalizer(lua_State *L, lua_CFunction finalize);
 /* A finite number of seconds, not negative, as milliseconds (rounded up); raises a misuse error otherwise. */
 uint64_t holt_lua_check_seconds(lua_State *L, int index);
+/* The same for the time-out of the call `what`: { timeout = seconds }, the seconds alone, or nothing. A table
+ * at `index`, which is positive, is replaced by its seconds. */
+uint64_t holt_lua_opt_timeout(lua_State *L, int index, const char *what, uint64_t default_ms);
 
 /* --- Ending --------------------------------------------------------------------------------------- */
 

@@ -49,7 +49,7 @@ describe("bad input", function()
     it("an unknown option is told with the nearest one", function()
       local code, said = run(nodes.write("option.lua", "require('holt').node { listn = ':1' }"))
       assert.same(1, code)
-      assert.matches("option%.lua:1: holt%.node: unknown option 'listn', did you mean 'listen'%?$", said)
+      assert.matches("option%.lua:1: holt%.node: unknown option 'listn', did you mean 'listen'%? There are: [%l_, ]+$", said)
     end)
 
     it("an unknown flag, verb or value is told with exit code 2", function()

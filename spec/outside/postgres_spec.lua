@@ -172,6 +172,17 @@ describe("holt.postgres", function()
     assert.equal("2", numbers())
   end)
 
+  it("rolls a transaction back at its time-out, within a statement and between two", function()
+    local one = client(nil, { pool = 1, timeout = 3600 })
+    for _, stall in ipairs { function(tx) tx:query("select pg_sleep(3000)") end, function() holt.sleep(0.3) end } do
+      assert.equal("timeout", code_of(one:transaction(function(tx)
+        tx:execute("insert into t values (1)")
+        stall(tx)
+      end, { timeout = 0.2 })))
+      assert.equal(0, #one:query("select * from t"))
+    end
+  end)
+
   it("commits a transaction whole, or not at all", function()
     local one = client(nil, { pool = 1 })
     local function with(n, f)

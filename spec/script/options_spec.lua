@@ -11,10 +11,11 @@ describe("options", function()
     insecure = { "boolean" },
     handler = { "function" },
   }
+  local ALL = "handler, insecure, listen, name, overflow, retries, timeout"
 
   for _, case in ipairs({
-    { { nmae = "x" }, "unknown option 'nmae', did you mean 'name'?" },
-    { { tiemout = 1 }, "unknown option 'tiemout', did you mean 'timeout'?" },
+    { { nmae = "x" }, "unknown option 'nmae', did you mean 'name'? There are: " .. ALL },
+    { { tiemout = 1 }, "unknown option 'tiemout', did you mean 'timeout'? There are: " .. ALL },
     {
       { zzz = 1 },
       "unknown option 'zzz'; there are: handler, insecure, listen, name, overflow, retries, timeout",
@@ -60,7 +61,8 @@ describe("options", function()
     end)
     assert.is_false(ok)
     local line = debug.getinfo(1, "l").currentline - 3
-    assert.equal(("spec/script/options_spec.lua:%d: api: unknown option 'nmae', did you mean 'name'?"):format(line), message)
+    assert.equal(("spec/script/options_spec.lua:%d: api: unknown option 'nmae', did you mean 'name'? There are: %s"):format(line, ALL),
+      message)
   end)
 
   it("find no nearest word for one that resembles none", function()

@@ -30,6 +30,15 @@ local M = {
 ---@type fun(name: string, seconds: number)
 function M.limit_read() end
 
+---Before a local read with a time-out of its own: wait that long for the state. A client's read waits at its member instead.
+---@type fun(node: holt.Node, timeout: number): boolean|nil, holt.Error?
+function M.await_state(node, timeout)
+  if core.cluster_has_state(node) then
+    return true
+  end
+  return core.cluster_wait(node, "state", timeout)
+end
+
 ---Run the body of a transaction by `run(t, body, is_optimistic)`, on one state. Gives its result, or nil and why its reads have failed.
 ---@type fun(series: holt.Series, run: function, t: holt.TxnRun, body: function, is_optimistic?: boolean): any, holt.Error?
 function M.attempt(_, run, t, body, is_optimistic)

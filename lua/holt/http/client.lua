@@ -154,7 +154,7 @@ local function pull(call, method)
         return nil, err
       end
     elseif not await(call) then
-      return fail(call, "timeout", ("not finished within %g s (option 'timeout')"):format(call.timeout))
+      return fail(call, "timeout", ("not finished within %g s (option 'timeout')"):format(call.read_timeout or call.timeout))
     elseif not call.transfer then
       return fail(call, "closed", "the response was closed")
     end
@@ -187,14 +187,15 @@ function Response:json()
   return json.keep_lists(value)
 end
 
-function Response:read()
+function Response:read(opts)
   local call = streams[self] or error("response:read: this needs the option stream = true; the body is response.body", 2)
   if gates[call.number] then
     error("response:read: another task is reading this response", 2)
   elseif not call.transfer then
     return nil, call.err
   end
-  call.deadline = core.now() + call.timeout
+  call.read_timeout = arguments.timeout_option("response:read", opts) or call.timeout
+  call.deadline = core.now() + call.read_timeout
   local piece, err = pull(call, "take")
   if not piece then
     call.err = err

@@ -58,9 +58,10 @@ end
 
 ---Send; a failure resets the connection. Up to PIECE bytes go out as one, whatever other tasks send.
 ---@param text string
+---@param timeout? number
 ---@return true|nil, holt.Error?
-function Connection:write(text)
-  local timeout = self.server.settings.write_timeout
+function Connection:write(text, timeout)
+  timeout = timeout or self.server.settings.write_timeout
   for at = 1, text == "" and 1 or #text, PIECE do
     local ok, err = self.stream:write(#text <= PIECE and text or text:sub(at, at + PIECE - 1), timeout)
     if not ok then

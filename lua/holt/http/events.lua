@@ -11,7 +11,7 @@ local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 
 local HEAD = "Content-Type: text/event-stream\r\nCache-Control: no-cache, no-transform\r\nConnection: close\r\n"
-local SEND_RULES = { event = { "string" }, id = { "string|integer" } }
+local SEND_RULES = { event = { "string" }, id = { "string|integer" }, timeout = { "seconds" } }
 local QUIET = 15 -- seconds between two comments, which keep proxies from closing the connection
 
 ---@class holt.EventStream
@@ -19,8 +19,8 @@ local Stream = {}
 Stream.__index = Stream
 
 -- In one piece, as several tasks may send.
-local function write(connection, text)
-  if connection.stream:write(text, connection.server.settings.write_timeout) then
+local function write(connection, text, timeout)
+  if connection.stream:write(text, timeout or connection.server.settings.write_timeout) then
     return true
   end
   connection.stream:close(true)
@@ -28,12 +28,12 @@ local function write(connection, text)
 end
 
 -- The empty text ends the stream.
-local function write_body(self, text)
+local function write_body(self, text, timeout)
   if self.is_over then
     return errors.fail("closed", "the stream has ended with its handler")
   end
   self.is_over = text == ""
-  return write(self.connection, self.is_chunked and responses.chunk(text) or text)
+  return write(self.connection, self.is_chunked and responses.chunk(text) or text, timeout)
 end
 
 function Stream:send(value, opts)
@@ -41,8 +41,9 @@ function Stream:send(value, opts)
   for name, field in pairs(options.check("stream:send", opts, SEND_RULES)) do
     if string.find(field, "%c") then
       error(("stream:send: option '%s' has a line break or a control character"):format(name), 2)
+    elseif name ~= "timeout" then
+      lines[#lines + 1] = name .. ": " .. field
     end
-    lines[#lines + 1] = name .. ": " .. field
   end
   local text, err = value, nil
   if type(value) ~= "string" then
@@ -53,7 +54,7 @@ function Stream:send(value, opts)
   end
   lines[#lines + 1] = "data: " .. text:gsub("\r\n?", "\n"):gsub("\n", "\ndata: ") .. "\n\n"
   self.connection:breathe()
-  return write_body(self, table.concat(lines, "\n"))
+  return write_body(self, table.concat(lines, "\n"), opts and opts.timeout)
 end
 
 ---Set the client's last event id without an event.

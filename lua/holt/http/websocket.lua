@@ -6,6 +6,7 @@
 -- - A silent client is pinged after half of `idle_timeout`, and cut after all of it.
 -- @module holt.http.websocket
 local Connection = require("holt.http.connection")
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
@@ -35,9 +36,9 @@ local function closed(self)
   return errors.fail("closed", ("the WebSocket is closed (%d)"):format(self.code))
 end
 
-local function write(self, bytes)
+local function write(self, bytes, timeout)
   local _ <close> = self.turns:acquire()
-  local ok, is_sent = pcall(self.connection.write, self.connection, bytes)
+  local ok, is_sent = pcall(self.connection.write, self.connection, bytes, timeout)
   if ok and is_sent then
     return true
   end
@@ -92,7 +93,8 @@ local function read(self)
   over(self, ABNORMAL)
 end
 
-function Socket:receive(timeout)
+function Socket:receive(opts)
+  local timeout = arguments.unwrap_timeout("socket:receive", opts)
   while not self.inbox[self.at] do
     if self.code then
       return closed(self)
@@ -115,7 +117,9 @@ function Socket:messages()
   end
 end
 
-function Socket:send(value, is_binary)
+function Socket:send(value, is_binary, opts)
+  is_binary, opts = arguments.skip_optional(is_binary, opts)
+  local timeout = arguments.timeout_option("socket:send", opts)
   local text, err = value, nil
   if type(value) ~= "string" then
     text, err = json.encode(value)
@@ -127,7 +131,7 @@ function Socket:send(value, is_binary)
   if self.code then
     return closed(self)
   end
-  return write(self, self.framer:frame((is_binary or not utf8.len(text)) and "binary" or "text", text))
+  return write(self, self.framer:frame((is_binary or not utf8.len(text)) and "binary" or "text", text), timeout)
 end
 
 function Socket:close(code, reason)

@@ -3,6 +3,7 @@
 -- A job that is canceled while it runs keeps its key until its holder *lets go*: any ack or nack does that, though it is refused.
 -- A holder that has learnt of the end in another way sets `must_let_go`, and sends a nack when its work has stopped.
 -- @module holt.jobs.job
+local arguments = require("holt.util.arguments")
 local clock = require("holt.cluster.clock")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
@@ -463,6 +464,7 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function Job:extend(seconds, opts)
+  seconds, opts = arguments.skip_optional(seconds, opts)
   seconds = seconds or self.visibility
   if type(seconds) ~= "number" or seconds <= 0 or seconds ~= seconds then
     error("job:extend: expected a number of seconds above 0, got " .. tostring(seconds), 2)

@@ -210,9 +210,9 @@ end
 ---@param key string
 ---@return integer|nil number
 ---@return holt.Error? err
-function M.first_of(self, key)
+function M.first_of(self, key, opts)
   arguments.expect("queue:first_of", key, "string")
-  local number, err = core.queue_first_of_key(self.node, self.name, key)
+  local number, err = object.read_tolerantly(self, "first_of", opts, core.queue_first_of_key, self.node, self.name, key)
   return number or nil, err
 end
 
@@ -220,9 +220,9 @@ end
 ---@param id string
 ---@return number|nil seconds
 ---@return holt.Error? err
-function M.remembers(self, id)
+function M.remembers(self, id, opts)
   arguments.expect("queue:remembers", id, "string")
-  local left_ms, err = core.queue_remembers(self.node, self.name, id)
+  local left_ms, err = object.read_tolerantly(self, "remembers", opts, core.queue_remembers, self.node, self.name, id)
   return M.seconds(left_ms), err
 end
 

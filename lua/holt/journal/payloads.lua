@@ -37,7 +37,7 @@ local function codec_conflict(box, given)
   local was = schema and "has a schema" or ("has the codec '%s'"):format(kept)
   local wanted = type(given.codec) == "string" and ("the codec '%s'"):format(given.codec) or given.codec and "a codec" or "a schema"
   return errors.new("option_conflict", ("this journal %s: it cannot be opened with %s in its place"):format(was, wanted), {
-    hint = "leave that out, or bring its entries into a new folder: holt journal export --db OLD | holt journal import - --db NEW "
+    hint = "leave that out, or bring its entries into a new folder: holt journal export --data OLD | holt journal import - --data NEW "
       .. (given.codec and "--codec NAME" or "--schema FILE"),
   })
 end
@@ -55,8 +55,8 @@ local function conflict(box, name, schema)
   if problems then
     return errors.new("schema_conflict", ("journal '%s': the schema %s conflicts with the schema that its entries were "
       .. "written with: %s"):format(name, schema.name, problems), {
-        hint = ("`holt journal check %s --db FOLDER --name %s` names the first entry concerned; with --accept it takes the schema, if that "
-          .. "reads all entries"):format(schema.name, name),
+        hint = ("`holt journal check %s --data FOLDER --name %s` names the first entry concerned; with --accept it takes the schema, if "
+          .. "that reads all entries"):format(schema.name, name),
       })
   end
 end

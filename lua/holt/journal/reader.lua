@@ -308,7 +308,9 @@ end
 ---The next entry. Waits for one with `follow`; nil at the end. Raises an error table when an entry cannot be read or
 ---decoded: `err.position` tells which, and the next call goes on behind it.
 ---@return holt.Entry|nil
-function Reader:next()
+function Reader:next(opts)
+  local timeout = opts and arguments.timeout_option("reader:next", opts)
+  local deadline = timeout and core.now() + timeout
   if self.follow then
     scope.await_active()
   end
@@ -333,7 +335,13 @@ function Reader:next()
     if not found then
       if err and (err.code ~= "closed" or not self.follow) then
         error(err, 0)
-      elseif err or not self.follow or not core.journal_wait(self.log[1], self.position) then
+      elseif err or not self.follow then
+        break
+      end
+      local has_more, why = core.journal_wait(self.log[1], self.position, deadline and math.max(0, deadline - core.now()))
+      if not has_more and why and why.code == "timeout" then
+        return errors.fail("timeout", ("no entry came within %g s"):format(timeout))
+      elseif not has_more then
         break
       end
     end

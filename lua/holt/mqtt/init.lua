@@ -39,7 +39,7 @@ local RULES = settings.rules({
 local DEFAULTS = { timeout = 5, session_expiry = 7 * 86400, version = "5", keepalive = 60, buffer_max = 10000, buffer_bytes = 16 << 20 }
 local WILL_RULES = { topic = { "string" }, payload = { "string" }, qos = QOS, retain = { "boolean" } }
 local PUBLISH_RULES = { qos = QOS, retain = { "boolean" }, wait = { "boolean" }, timeout = { "seconds" } }
-local SUBSCRIBE_RULES = { qos = QOS, group = { "string" } }
+local SUBSCRIBE_RULES = { qos = QOS, group = { "string" }, timeout = { "seconds" } }
 local GRACE = 1 -- seconds for what is published after the drain of a stop
 
 ---@class holt.MqttLink
@@ -96,10 +96,11 @@ function Client:publish(topic, payload, given)
   return counted(self, (opts.wait == false and out.put or out.send)(out, message, opts.timeout or self.settings.timeout))
 end
 
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err
-function Client:flush(timeout)
+function Client:flush(opts)
+  local timeout = arguments.unwrap_timeout("mqtt:flush", opts)
   refuse_if("mqtt:flush", timeout ~= nil and options.problem("timeout", timeout, PUBLISH_RULES.timeout))
   local out = self.link.publisher
   if out:flush(timeout or self.settings.timeout) then
@@ -141,7 +142,7 @@ local function subscribe(self, intake, opts, node)
     return nil, select(2, counted(self, nil))
   end
   self.intakes[intake] = true
-  local ok, err = counted(self, self.link.subscriber:add(intake, node))
+  local ok, err = counted(self, self.link.subscriber:add(intake, node, opts.timeout))
   if not ok then
     return nil, err
   end

@@ -385,15 +385,16 @@ local INTAKE = scope.kind({
 ---Add a subscription to the running code's scope, and wait for the broker's answer if one can come.
 ---@param intake table The first fields of holt.MqttIntake.
 ---@param node? holt.Node
+---@param timeout? number
 ---@return true|nil ok
 ---@return holt.Error? err
-function Subscriber:add(intake, node)
+function Subscriber:add(intake, node, timeout)
   intake.subscriber, intake.state, intake.answered = self, "noted", core.gate()
   intake.identifier = core.checksum(0, intake.filter) % IDENTIFIER_MAX + 1
   scope.add(INTAKE, intake, node)
   if intake.state == "active" and not (self.current and self.current == core.current()) then
     intake.is_awaited = true
-    intake.answered:wait(self.settings.timeout)
+    intake.answered:wait(timeout or self.settings.timeout)
     intake.is_awaited = false
   end
   if intake.err then

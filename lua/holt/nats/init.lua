@@ -154,7 +154,8 @@ local function flush(line, timeout)
   return nil, err or line.dialer.problem or line:error("timeout", "no answer within %g s", timeout)
 end
 
-function Client:flush(timeout)
+function Client:flush(opts)
+  local timeout = arguments.unwrap_timeout("nats:flush", opts)
   check("nats:flush", timeout ~= nil and options.problem("timeout", timeout, { "seconds" }))
   if self.is_closed then
     return fail(self)

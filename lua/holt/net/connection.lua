@@ -60,6 +60,9 @@ end
 ---@param default? number
 ---@return number|nil
 local function seconds(name, timeout, default)
+  if type(timeout) == "table" then
+    return arguments.timeout("connection:" .. name, timeout) or default
+  end
   if timeout ~= nil and not (type(timeout) == "number" and timeout >= 0) then -- luacheck: ignore 581
     arguments.refuse("connection:" .. name, "the time-out must be a number of seconds, got %s", tostring(timeout))
   end
@@ -107,6 +110,7 @@ end
 --- Reading -------------------------------------------------------------------------------------------------------------
 
 function Connection:read(most, timeout)
+  most, timeout = arguments.skip_optional(most, timeout)
   if most ~= nil then
     check_count("read", most, 1)
   end
@@ -212,13 +216,14 @@ function M.secure(self, plan, timeout, context)
   return true
 end
 
-function Connection:start_tls(given)
+function Connection:start_tls(given, opts)
   local what = "connection:start_tls"
+  local timeout = arguments.timeout_option(what, opts)
   if self.secured or given == false or given ~= nil and given ~= true and type(given) ~= "table" and self.host then
     arguments.refuse(what, "%s", self.secured and "the connection has TLS already" or "expected a table of options")
   end
   local plan = self.host and tls.check_client(what, given or true, self.host) or tls.check_server(what, given or true)
-  return M.secure(self, plan --[[@as holt.TlsPlan]], self.timeout)
+  return M.secure(self, plan --[[@as holt.TlsPlan]], timeout or self.timeout)
 end
 
 function Connection:tls()

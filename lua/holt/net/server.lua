@@ -6,6 +6,7 @@
 -- - Draining: the port closes. A read that waits for a new request fails, so that the handler ends.
 -- @module holt.net.server
 local Connection = require("holt.net.connection")
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
@@ -295,8 +296,9 @@ SERVER = scope.kind({
 
 --- Servers -------------------------------------------------------------------------------------------------------------
 
----@param timeout? number
-function Server:accept(timeout)
+---@param opts? holt.Timeout
+function Server:accept(opts)
+  local timeout = arguments.unwrap_timeout("server:accept", opts)
   if self.handler then
     error("server:accept: this server has a handler, which gets its connections", options.script_level())
   end

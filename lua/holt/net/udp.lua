@@ -268,10 +268,11 @@ end
 ---@param self holt.UdpSocketState
 ---@param data string
 ---@param to? string
+---@param timeout number
 ---@return true|nil
 ---@return holt.Error?
-local function send(self, data, to)
-  local timeout, target, err = self.settings.timeout or TIMEOUT, nil, nil
+local function send(self, data, to, timeout)
+  local target, err
   local port, deadline = self.port, core.now() + timeout
   local near = port.near[to] or port.older_near[to] -- before a wait, in which the peer may ask another address
   if to then
@@ -299,9 +300,12 @@ end
 
 ---@param data string
 ---@param to? string
+---@param opts? { timeout?: number }
 ---@return true|nil
 ---@return holt.Error?
-function Socket:send(data, to)
+function Socket:send(data, to, opts)
+  to, opts = arguments.skip_optional(to, opts)
+  local timeout = arguments.timeout_option("socket:send", opts) or self.settings.timeout or TIMEOUT
   arguments.string("socket:send", "data", data)
   if not self.peer then
     arguments.string("socket:send", "address to send to", to)
@@ -309,7 +313,7 @@ function Socket:send(data, to)
     arguments.refuse("socket:send", "this socket sends only to %s; leave the address out", self.peer)
   end
   local port = self.port
-  local ok, err = send(self, data, to)
+  local ok, err = send(self, data, to, timeout)
   if ok then
     port.sent, port.row.sent = port.sent + 1, port.row.sent + 1
     return true
@@ -318,10 +322,11 @@ function Socket:send(data, to)
   return nil, err
 end
 
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return string|nil
 ---@return string|holt.Error
-function Socket:receive(timeout)
+function Socket:receive(opts)
+  local timeout = arguments.unwrap_timeout("socket:receive", opts)
   if timeout ~= nil and options.problem("timeout", timeout, CONNECT_RULES.timeout) then
     arguments.refuse("socket:receive", "the time-out must be a number of seconds that is not negative")
   elseif self.handler then

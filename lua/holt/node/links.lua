@@ -153,7 +153,7 @@ end
 
 ---Wait until this node and all that it is connected with know each other's subscriptions.
 function Node:flush(timeout)
-  arguments.timeout("node:flush", timeout)
+  timeout = arguments.timeout("node:flush", timeout)
   local deadline = core.now() + (timeout or self.cluster_settings.request_timeout)
   while self:is_open() and M.is_dialling(self) do
     if core.now() >= deadline then
@@ -170,7 +170,7 @@ function Node:ready(timeout)
   if self.cluster_settings.has_cluster then
     return cluster.methods.ready(self, timeout)
   end
-  arguments.timeout("node:ready", timeout)
+  timeout = arguments.timeout("node:ready", timeout)
   local deadline = core.now() + (timeout or READY_TIMEOUT)
   while self:is_open() do
     local missing, lost = unlinked(self), given_up(self)

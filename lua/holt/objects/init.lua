@@ -1,5 +1,6 @@
 --- The methods of a node that open shared objects, locks and schedules. Loading this registers them with the cluster.
 -- @module holt.objects
+local arguments = require("holt.util.arguments")
 local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
@@ -174,24 +175,24 @@ function Node:semaphore(name, limit, opts)
 end
 
 ---Set a new end for a lock that any node has detached. False: its lease has ended.
-function Node:extend_lock(name, lease, ttl)
+function Node:extend_lock(name, lease, ttl, opts)
   check_lock(self, "extend_lock", name)
   if type(ttl) ~= "number" or ttl ~= ttl or ttl <= 0 then
     error("node:extend_lock: expected a number of seconds above 0, got " .. tostring(ttl), 2)
   end
-  return require("holt.objects.lock").change_detached(self, name, lease, ttl)
+  return require("holt.objects.lock").change_detached(self, name, lease, ttl, arguments.timeout_option("node:extend_lock", opts))
 end
 
 ---Release a lock that any node has detached. False: its lease has ended.
-function Node:release_lock(name, lease)
+function Node:release_lock(name, lease, opts)
   check_lock(self, "release_lock", name)
-  return require("holt.objects.lock").change_detached(self, name, lease)
+  return require("holt.objects.lock").change_detached(self, name, lease, nil, arguments.timeout_option("node:release_lock", opts))
 end
 
 ---The names of the nodes that hold a lock or semaphore.
-function Node:holders(name)
+function Node:holders(name, opts)
   check_lock(self, "holders", name)
-  return require("holt.objects.lock").holders(self, name)
+  return require("holt.objects.lock").holders(self, name, arguments.timeout_option("node:holders", opts))
 end
 
 local transactions -- The module is loaded by the first transaction.

@@ -6,6 +6,7 @@
 -- - A stop gives a place back only after the task that took it has ended or was canceled.
 -- - A reload: the new run shares a lease of the former top level if it asks for it. The lease is released with the last of its handles.
 -- @module holt.objects.lock
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
@@ -168,13 +169,16 @@ local function let_go(hold, timeout)
 end
 
 ---Release the lock: the next waiting task gets it. False if it was already lost or released.
+---@param opts? { timeout?: number }
 ---@return boolean|nil
 ---@return holt.Error? err
-function Lock:close()
-  return let_go(self.hold)
+function Lock:close(opts)
+  return let_go(self.hold, arguments.timeout_option("lock:close", opts))
 end
 
-Lock.__close = Lock.close
+function Lock:__close()
+  let_go(self.hold)
+end
 
 ---Stop renewing the lock without releasing it: another process holds it from now on.
 ---@return string lease For `node:extend_lock` and `node:release_lock`.
@@ -193,7 +197,7 @@ end
 
 local function tell_lost(hold, code, why)
   local lease, taker = hold.lease, hold.taker
-  local err = errors.new(code, ("lock '%s' is lost: %s"):format(lease.name, why))
+  local err = errors.new(code, ("lock '%s' is lost: %s"):format(lease.name, why), { is_lost = true })
   if not hold.events:fire("lost", err) and not taker.wants_cancel and code ~= "closed" then
     core.log("warn", lease.node.name .. ": " .. err.message)
   end
@@ -289,7 +293,7 @@ local function held(door, ticket, fence, since, opts)
     return fail_ending(door.label)
   elseif core.now() >= since + opts.ttl then
     release_later(door, ticket)
-    return errors.fail("timeout", ("lock '%s': the answer came after its %g s were over"):format(door.label, opts.ttl))
+    return errors.fail("timeout", ("lock '%s': the answer came after its %g s were over"):format(door.label, opts.ttl), { is_lost = true })
   end
   local lease = {
     door = door,
@@ -551,27 +555,35 @@ end
 ---@param name string
 ---@param lease string
 ---@param ttl? number
+---@param timeout? number
 ---@return boolean|nil
 ---@return holt.Error? err
-function M.change_detached(node, name, lease, ttl)
+function M.change_detached(node, name, lease, ttl, timeout)
   local ticket, err = leases.read(node, "lock", name, lease)
   if not ticket then
     return nil, err
   end
   local door = enter(node, name)
   local _ <close> = defer(leave, door)
-  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } })
+  return object.change(door, "lock", ttl and OP.renew or OP.release, { timeout = timeout }, { numbers = { ticket, ttl and ms(ttl) } })
 end
 
 ---The names of the nodes that hold it, as this member, or the member of this client, knows them.
 ---@param node holt.Node
 ---@param name string
+---@param timeout? number
 ---@return string[]|nil
 ---@return holt.Error? err
-function M.holders(node, name)
+function M.holders(node, name, timeout)
+  if timeout then
+    local ok, err = node.backend.await_state(node, timeout)
+    if not ok then
+      return nil, err
+    end
+  end
   local door = enter(node, name)
   local _ <close> = defer(leave, door)
-  return node.backend.holders(door[1])
+  return node.backend.holders(door[1], timeout)
 end
 
 object.finish(Lock, "lock", "fence")

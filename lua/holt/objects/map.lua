@@ -1,6 +1,7 @@
 --- Shared maps: `node:map(name)`. Writes are linearizable and go through the log from any member; reads are local,
 -- or linearizable where asked.
 -- @module holt.objects.map
+local arguments = require("holt.util.arguments")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
@@ -63,6 +64,10 @@ end
 -- Whether there are options besides the time-out, which the plain write supports.
 local function is_plain(self, opts)
   return not self.ttl and (type(opts) ~= "table" or not (opts.ttl or opts.fence or opts.with_revision ~= nil))
+end
+
+local function plain_timeout(self, what, opts)
+  return opts ~= nil and options.check(what, opts, SET_RULES).timeout or patience(self.timeout)
 end
 
 -- A write that is not plain: true and the previous value, or false and the present value.
@@ -150,7 +155,7 @@ function Map:set(key, value, opts, extra)
   if not is_plain(self, opts) then
     return write_more(self, "set", opts, key, value)
   end
-  return write(self[1], OP.set, object.timeout(self, "set", opts), key, value)
+  return write(self[1], OP.set, plain_timeout(self, "map:set", opts), key, value)
 end
 
 ---Put it there if nothing is: true, or false and what is there.
@@ -160,7 +165,7 @@ function Map:insert(key, value, opts)
   if not is_plain(self, opts) then
     return write_more(self, "insert", opts, key, value)
   end
-  return write(self[1], OP.insert, object.timeout(self, "insert", opts), key, value)
+  return write(self[1], OP.insert, plain_timeout(self, "map:insert", opts), key, value)
 end
 
 ---Put it there if `expected` is there: true, or false and what is there.
@@ -192,6 +197,7 @@ end
 ---Let an entry expire `ttl` seconds from the present; 0: never. The default is the map's own `ttl`. False if there is no entry.
 function Map:touch(key, ttl, opts)
   check_key(self, "touch", key)
+  ttl, opts = arguments.skip_optional(ttl, opts)
   ttl = ttl or self.ttl or 0
   if type(ttl) ~= "number" or ttl ~= ttl or ttl < 0 then
     error(("map:touch: expected a number of seconds, got %s"):format(tostring(ttl)), 2)
@@ -200,9 +206,9 @@ function Map:touch(key, ttl, opts)
 end
 
 ---In how many seconds an entry expires; nil: never, or there is no entry.
-function Map:ttl_of(key)
+function Map:ttl_of(key, opts)
   check_key(self, "ttl_of", key)
-  local left, err = core.object_ttl(self[1], key)
+  local left, err = object.read_tolerantly(self, "ttl_of", opts, core.object_ttl, self[1], key)
   return left or nil, err
 end
 

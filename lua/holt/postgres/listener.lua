@@ -18,7 +18,7 @@ local values = require("holt.postgres.values")
 
 local M = {}
 
-local RULES = { on_gap = { "function" } }
+local RULES = { on_gap = { "function" }, timeout = { "seconds" } }
 local CHANNEL_BYTES_MAX = 63 -- the server cuts longer names
 local PAUSE_MIN = 0.05 -- seconds between two attempts, also while the pool is connected
 local FINAL = { unsupported = true, remote_error = true } -- as a refused login is
@@ -234,7 +234,7 @@ function M.new(pool, siblings, channels, f, given)
   end
   local line = siblings[self] and not self.is_heir and (self.line or open_line(self, false))
   if line then
-    line.decided:wait(pool.timeout)
+    line.decided:wait(given and given.timeout or pool.timeout)
   end
   if not siblings[self] then
     core.sleep(0)

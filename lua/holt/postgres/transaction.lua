@@ -15,6 +15,7 @@ local M = {}
 local RULES = {
   isolation = { "string", values = { "read committed", "repeatable read", "serializable" } },
   read_only = { "boolean" },
+  timeout = { "seconds" },
 }
 local BATCH = 1000 -- rows of one FETCH
 local ENDS = { commit = true, ["end"] = true, abort = true }
@@ -25,6 +26,7 @@ local ENDS = { commit = true, ["end"] = true, abort = true }
 ---@field package task? lightuserdata
 ---@field package failure? holt.Error Why it cannot commit.
 ---@field package undo? string Behind a pooler, once a statement has changed the session.
+---@field package limit? holt.PostgresLimit
 ---@field package cursors integer
 local Transaction = {}
 Transaction.__index = Transaction
@@ -37,6 +39,17 @@ function M.check_outside(pool)
   local pools = open[core.current() or M]
   if pools and pools[pool] then
     error("within db:transaction use its argument, as in tx:query(…); db would run outside the transaction", options.script_level())
+  end
+end
+
+---@alias holt.PostgresLimit { timeout: number, deadline: number } The option `timeout` of a transaction.
+
+---A statement ends no later than its transaction must.
+---@param call holt.PostgresCall
+---@param limit? holt.PostgresLimit
+local function shorten(call, limit)
+  if limit and limit.deadline < call.deadline then
+    call.timeout, call.deadline = limit.timeout, limit.deadline
   end
 end
 
@@ -60,7 +73,10 @@ local function send(self, call, is_commit)
       return nil, self.failure
     end
     return pool:fail(connection.answer and "canceled" or "timeout", "a statement was given up; the transaction is rolled back")
+  elseif self.limit and core.now() >= self.limit.deadline then
+    return pool:fail("timeout", "the transaction has not ended in time (option 'timeout'), and is rolled back")
   end
+  shorten(call, self.limit)
   -- COMMIT into a connection that is known to be closed would be `unknown` without need.
   if is_commit and not connection.conn:is_quiet() and not connection:try("", call.deadline) then
     return pool:fail("connection_reset", "the connection is lost; the transaction is rolled back")
@@ -131,11 +147,13 @@ end
 
 ---@param lease holt.PostgresLease
 ---@param opts holt.PostgresTransactionOptions
+---@param limit? holt.PostgresLimit
 ---@return holt.PostgresConnection|nil
 ---@return holt.Error? err
-local function begin(lease, opts)
+local function begin(lease, opts, limit)
   local sql = ("BEGIN%s%s"):format(opts.isolation and " ISOLATION LEVEL " .. opts.isolation or "", opts.read_only and " READ ONLY" or "")
   local call = statement.new("db:transaction", lease.pool, sql)
+  shorten(call, limit)
   while true do
     local connection, refusal = lease:acquire(call.deadline, call.timeout)
     if not connection then
@@ -191,15 +209,16 @@ function M.run(pool, f, given)
   end
   local opts = options.check("db:transaction", given, RULES)
   M.check_outside(pool)
+  local limit = opts.timeout and { timeout = opts.timeout, deadline = core.now() + opts.timeout }
   local lease <close> = pool:lease()
-  local connection, err = begin(lease, opts)
+  local connection, err = begin(lease, opts, limit)
   if not connection then
     return nil, err
   end
   local task = core.current()
   open[task or M] = open[task or M] or {}
   open[task or M][pool] = true
-  local self <close> = setmetatable({ pool = pool, connection = connection, task = task, cursors = 0 }, Transaction)
+  local self <close> = setmetatable({ pool = pool, connection = connection, task = task, cursors = 0, limit = limit }, Transaction)
   return finish(self, connection, pcall(f, self))
 end
 

@@ -1,5 +1,6 @@
 --- Requests to the store of a remote map: the request goes into the log, and its task waits until the answer is committed.
 -- @module holt.remote_map.ask
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -45,7 +46,8 @@ local function unanswered(self, question)
   local text = "its store has not answered in time (every member that may lead needs the store): "
     .. "the operation may have been done, or may yet be; err:outcome(timeout) waits for the answer"
   local _, err = object.fail(self, "unknown", text)
-  err.outcome = function(_, timeout)
+  err.outcome = function(_, opts)
+    local timeout = arguments.unwrap_timeout("err:outcome", opts)
     question.deadline, question.is_missed = core.now() + (timeout or self.timeout), true
     return await(self, question)
   end
@@ -128,7 +130,8 @@ function M.ask(self, method, verb, texts, opts, shape)
   local err = results[1] == nil and results[2]
   if errors.is(err) and err.outcome and not question.index then -- it is unknown whether the request is in the log
     local outcome = err.outcome
-    err.outcome = function(of, timeout)
+    err.outcome = function(of, given)
+      local timeout = arguments.unwrap_timeout("err:outcome", given)
       question.deadline, question.is_missed = core.now() + (timeout or self.timeout), true
       return outcome(of, timeout)
     end

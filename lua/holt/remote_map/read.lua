@@ -88,7 +88,7 @@ end
 
 ---Wait until all earlier operations, from any member, are done.
 function RemoteMap:sync(timeout)
-  arguments.timeout("remote_map:sync", timeout)
+  timeout = arguments.timeout("remote_map:sync", timeout)
   return ask(self, "sync", "sync", {}, { timeout = timeout })
 end
 

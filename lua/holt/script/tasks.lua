@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
@@ -184,9 +185,11 @@ end
 
 ---Run functions side by side and wait for all of them. The first that raises makes all others be canceled.
 ---@param functions function[]
+---@param opts? { timeout?: number }
 ---@return any[]|nil results The first result of each, by its place; `n` tells how many functions there were.
 ---@return holt.Error? err What the first failure raised.
-function M.all(functions)
+function M.all(functions, opts)
+  local timeout = arguments.timeout_option("holt.all", opts)
   local left = check_functions("holt.all", functions)
   local results, failure, gate = { n = left }, nil, core.gate()
   if left == 0 then
@@ -203,8 +206,9 @@ function M.all(functions)
       gate:open()
     end
   end)
-  gate:wait()
-  if failure then
+  if not gate:wait(timeout) then
+    return errors.fail("timeout", ("holt.all: %d of %d functions have not ended within %g s"):format(left, results.n, timeout))
+  elseif failure then
     return nil, failure
   end
   return results
@@ -212,9 +216,11 @@ end
 
 ---Run functions side by side; the first to end wins, the others are canceled.
 ---@param functions function[]
+---@param opts? { timeout?: number }
 ---@return integer|nil winner The place of the function that ended first.
 ---@return any ... Its results, or the error when it raised.
-function M.race(functions)
+function M.race(functions, opts)
+  local timeout = arguments.timeout_option("holt.race", opts)
   if check_functions("holt.race", functions) == 0 then
     error("holt.race: needs at least one function", 2)
   end
@@ -225,7 +231,10 @@ function M.race(functions)
       gate:open()
     end
   end)
-  gate:wait()
+  gate:wait(timeout)
+  if not outcome then
+    return errors.fail("timeout", ("holt.race: no function has ended within %g s"):format(timeout))
+  end
   return table.unpack(outcome, 1, outcome.n)
 end
 

@@ -5,6 +5,7 @@ if _VERSION ~= "Lua 5.4" then
   require("holt") -- it says which Lua is needed
 end
 
+local arguments = require("holt.util.arguments")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
@@ -83,12 +84,13 @@ end
 ---Wait until `check()` gives something true, and return that.
 ---@param what string What is waited for, for the failure.
 ---@param check fun(): any
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return any
 ---@overload fun(check: function, timeout?: number, describe?: fun(): string): any
-function M.wait_until(what, check, timeout)
+function M.wait_until(what, check, opts)
+  local timeout = arguments.unwrap_timeout("test.wait_until", opts)
   if type(what) == "function" then
-    return wait_unnamed(what, check, timeout)
+    return wait_unnamed(what, arguments.unwrap_timeout("test.wait_until", check), opts)
   end
   return waiting.until_true(check, timeout, function()
     return ("waited %s until %s"):format(waiting.seconds(timeout), what)

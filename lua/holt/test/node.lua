@@ -1,5 +1,6 @@
 --- One node in a process of its own: start it, ask it, wait for it, kill it, start it again.
 -- @module holt.test.node
+local arguments = require("holt.util.arguments")
 local control = require("holt.control")
 local core = require("holt.core")
 local folder = require("holt.test.folder")
@@ -170,9 +171,10 @@ end
 
 ---Run Lua code in the node, and return what it returns. The globals of the script, `node` and `holt` are there.
 ---@param code string An expression, or statements.
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return any ...
-function Node:eval(code, timeout)
+function Node:eval(code, opts)
+  local timeout = arguments.unwrap_timeout("node:eval", opts)
   local list, problem = self:request({ op = "eval", code = code }, timeout)
   if not list then
     waiting.fail(("eval in node %s: %s\n%s"):format(self.name, problem, code))
@@ -225,9 +227,10 @@ end
 
 ---Wait until Lua code in the node gives something true, and return that.
 ---@param condition string|fun(node: holt.test.Node): any Code as for `eval`; or a function, which runs here.
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return any
-function Node:wait_for(condition, timeout)
+function Node:wait_for(condition, opts)
+  local timeout = arguments.unwrap_timeout("node:wait_for", opts)
   return waiting.until_true(function()
     if type(condition) == "function" then
       return condition(self)
@@ -242,8 +245,9 @@ end
 
 ---Wait until exactly this many of its links are up.
 ---@param count integer
----@param timeout? number
-function Node:wait_links(count, timeout)
+---@param opts? holt.Timeout
+function Node:wait_links(count, opts)
+  local timeout = arguments.unwrap_timeout("node:wait_links", opts)
   local up
   waiting.until_true(function()
     up = self:eval("local up = 0 for _, peer in ipairs(node:status().peers) do up = up + (peer.up and 1 or 0) end return up")

@@ -1,5 +1,6 @@
 --- Programs that a spec starts: their output, their signals, their end.
 -- @module holt.test.program
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local folder = require("holt.test.folder")
 local lists = require("holt.util.lists")
@@ -208,10 +209,11 @@ function Program:describe_end()
 end
 
 ---Wait until it has ended and all its output is here. Processes that it leaves behind are not waited for.
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return integer code
 ---@return string? signal
-function Program:wait(timeout)
+function Program:wait(opts)
+  local timeout = arguments.unwrap_timeout("program:wait", opts)
   local code, signal = self.process:wait(timeout or waiting.timeout)
   if not code then
     waiting.fail(("%s: waited %s for its end; it is still running"):format(self.name, waiting.seconds(timeout)))
@@ -275,9 +277,10 @@ end
 
 ---Wait until it has printed something.
 ---@param pattern string A Lua pattern.
----@param timeout? number
+---@param opts? holt.Timeout
 ---@return string match Or the first capture.
-function Program:wait_output(pattern, timeout)
+function Program:wait_output(pattern, opts)
+  local timeout = arguments.unwrap_timeout("program:wait_output", opts)
   return waiting.until_true(function()
     local found = self:output():match(pattern)
     if not found and not self:is_running() then

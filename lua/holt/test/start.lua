@@ -1,5 +1,6 @@
 --- Starts nodes for a spec: one, or those of a topology.
 -- @module holt.test.start
+local arguments = require("holt.util.arguments")
 local config = require("holt.node.config")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
@@ -338,7 +339,7 @@ end
 ---Wait until everything that was emitted has been handled everywhere, and each cluster is of one mind.
 ---@param timeout? number
 function M.settle(timeout)
-  settle.wait(M.running, timeout)
+  settle.wait(M.running, arguments.unwrap_timeout("settle", timeout))
 end
 
 for _, class in ipairs({ node.Node, group.Group }) do

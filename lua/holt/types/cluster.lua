@@ -48,16 +48,16 @@ local Node = {}
 
 ---At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each dialled address. An
 ---address that was given up (`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
----@param timeout? number Seconds. Default 30.
+---@param options? holt.Timeout Default time-out: 30.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, closed
-function Node:ready(timeout) end
+function Node:ready(options) end
 
 ---Leave the cluster; a leader hands over first. The node stays open. Its reads and writes return an error until `join`.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, invalid, closed
-function Node:leave(timeout) end
+function Node:leave(options) end
 
 ---Dial members, and join the cluster again.
 ---@param addresses string|string[]
@@ -66,16 +66,16 @@ function Node:leave(timeout) end
 function Node:join(addresses) end
 
 ---Wait until this node has all writes that were acknowledged before this call, on any member.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, closed
-function Node:barrier(timeout) end
+function Node:barrier(options) end
 
 ---Wait until this node has applied all entries that it knows to be committed, without asking other nodes.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed
-function Node:applied(timeout) end
+function Node:applied(options) end
 
 ---The members: `name`, `id`, `address`, `role`, `self`, `leader`, `linked`, `can_lead`; at the leader also `match`, `lag`, `last_heard`.
 ---At a member also `clock_offset` and `clock_wrong`, once they are measured.
@@ -99,10 +99,10 @@ function Node:role() end
 
 ---The cluster's time of day, in seconds since 1970; outside a cluster, the node's own clock. It waits only until the node has first
 ---reached its cluster.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return number|nil time
 ---@return holt.Error? err no_quorum, closed
-function Node:time(timeout) end
+function Node:time(options) end
 
 ---Hand leadership to the named member, or to the best candidate.
 ---@param name? string
@@ -214,22 +214,25 @@ function Node:semaphore(name, limit, options) end
 ---@param name string
 ---@param lease string From `lock:detach`.
 ---@param ttl number
+---@param options? { timeout?: number }
 ---@return boolean|nil is_held
 ---@return holt.Error? err invalid, no_quorum, unknown, timeout, closed
-function Node:extend_lock(name, lease, ttl) end
+function Node:extend_lock(name, lease, ttl, options) end
 
 ---Release a detached lock. False if its lease has ended.
 ---@param name string
 ---@param lease string From `lock:detach`.
+---@param options? { timeout?: number }
 ---@return boolean|nil was_held
 ---@return holt.Error? err invalid, no_quorum, unknown, timeout, closed
-function Node:release_lock(name, lease) end
+function Node:release_lock(name, lease, options) end
 
 ---The names of the nodes that hold a lock or a semaphore, as far as this member knows. A client asks its member.
 ---@param name string
+---@param options? { timeout?: number }
 ---@return string[]|nil names
 ---@return holt.Error? err no_quorum, timeout, denied, closed
-function Node:holders(name) end
+function Node:holders(name, options) end
 
 ---Run `body(t)` as an atomic transaction. The body must not wait, and may run several times.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
@@ -256,10 +259,10 @@ function Office:close() end
 local Shared = {}
 
 ---Wait until this node has the object's state, and `initial` is written.
----@param timeout? number Seconds. Default: the request time-out.
+---@param options? holt.Timeout Default time-out: the request time-out.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, closed
-function Shared:ready(timeout) end
+function Shared:ready(options) end
 
 ---Like `on`, for the next event only.
 ---@param name string
@@ -309,9 +312,10 @@ function Container:clear(options) end
 
 ---A snapshot as a table: `kind`, `name`, `revision`, and `entries` (map, record), `items`, `head` and `tail` (queue), or `subscriptions`
 ---(emitter). Its further fields: docs/reference/export-format.md.
+---@param options? holt.ReadOptions
 ---@return table|nil content
 ---@return holt.Error? err no_quorum, timeout, closed
-function Container:export() end
+function Container:export(options) end
 
 ---Write the result of `export` in one step. This adds to a map or record, and replaces the jobs of a queue. A leased job becomes ready.
 ---Listeners are told only with `events = true`.
@@ -479,9 +483,10 @@ function Map:touch(key, ttl, options) end
 
 ---Seconds until an entry expires; nil if it never does, or is absent.
 ---@param key any
+---@param options? holt.ReadOptions
 ---@return number|nil seconds
 ---@return holt.Error? err closed
-function Map:ttl_of(key) end
+function Map:ttl_of(key, options) end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
 ---`resync` it first returns the current entries instead.

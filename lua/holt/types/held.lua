@@ -184,9 +184,10 @@ function Lock:is_held() end
 function Lock:on(name, f) end
 
 ---Release the lock. `<close>` does this too. False if it was already lost or released.
+---@param options? { timeout?: number }
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, unknown, timeout
-function Lock:close() end
+function Lock:close(options) end
 
 ---Stop renewing the lock without releasing it: another process holds it from now on, until its `ttl` is over.
 ---@return string lease The lease, for `node:extend_lock` and `node:release_lock` at any node, and for the HTTP API.
@@ -242,9 +243,10 @@ function Counter:set(value, options) end
 function Counter:get(options) end
 
 ---The counter as plain values: `kind`, `name`, `revision` and `number`.
+---@param options? holt.ReadOptions
 ---@return table|nil content
 ---@return holt.Error? err no_quorum, timeout, closed
-function Counter:export() end
+function Counter:export(options) end
 
 ---Set the number to what `export` returned. Listeners are told only with `events = true`.
 ---@param given table

@@ -27,16 +27,16 @@ local stdin = {}
 
 ---The next bytes, once they arrive; nil at the end.
 ---@param most? integer
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil piece
 ---@return holt.Error? err timeout, buffer_full
-function stdin:read(most, timeout) end
+function stdin:read(most, options) end
 
 ---Wait for a line, and return it without its LF (a CR stays); nil at the end.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil line
 ---@return holt.Error? err timeout, buffer_full
-function stdin:read_line(timeout) end
+function stdin:read_line(options) end
 
 ---Iterate over the lines. Errors are raised.
 ---@return fun(): string|nil
@@ -74,15 +74,17 @@ function holt.on_stop(f) end
 
 ---Run functions side by side and wait for all. If one raises an error, the others are canceled, and the error is returned.
 ---@param functions function[]
+---@param options? { timeout?: number } At the time-out the functions are canceled. Default: no limit.
 ---@return table|nil results A list of their first results, with `n`.
 ---@return holt.Error? err
-function holt.all(functions) end
+function holt.all(functions, options) end
 
 ---Run functions side by side until the first returns or raises; the others are canceled.
 ---@param functions function[]
+---@param options? { timeout?: number } At the time-out the functions are canceled. Default: no limit.
 ---@return integer|nil winner The index of that function.
 ---@return any ... Its results, or the error.
-function holt.race(functions) end
+function holt.race(functions, options) end
 
 ---The origin of the event or request in a handler of `node:on` or `node:serve`; nil elsewhere.
 ---@return holt.Event event
@@ -132,10 +134,10 @@ function holt.run() end
 local Task = {}
 
 ---Wait for a task to end. An error that the task raised is returned, with `traceback`.
----@param timeout? number Seconds. Default: no limit.
+---@param options? holt.Timeout Default time-out: no limit.
 ---@return true|nil ok
 ---@return any ... Its results; or the error: timeout, canceled.
-function Task:join(timeout) end
+function Task:join(options) end
 
 ---Raise the error `canceled` in the task, where it waits or at its next wait. False if it has ended.
 ---@return boolean
@@ -207,7 +209,7 @@ holt.log = log
 ---@field hint? string What to try next, if the message does not say it.
 ---@field node? string The other node that failed.
 ---@field cause? any The underlying error or value.
----@field is_lost? boolean With `timeout`: the lease of a job has ended.
+---@field is_lost? boolean The lease of a job or lock has ended, so a repeat cannot succeed. A mere time-out lacks this field.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
 ---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
@@ -215,7 +217,10 @@ holt.log = log
 ---@field done? integer The entries that a bulk write had written before it failed.
 ---@field undelivered? integer From `node:close`: events that were not acknowledged, counted for each peer.
 ---@field hash? string From `log:emit`: the entry that was written.
----@field outcome? fun(self: holt.Error, timeout?: number): any, any With `unknown`: wait for the result of the write.
+---@field outcome? fun(self: holt.Error, options?: holt.Timeout): any, any With `unknown`: wait for the result of the write.
+
+---The options of a call that waits: `{ timeout = seconds }`. The seconds alone mean the same.
+---@alias holt.Timeout { timeout?: number }|number
 
 ---Functions to make and read error tables.
 ---@class holt.Errors

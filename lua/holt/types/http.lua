@@ -61,9 +61,10 @@ local Response = {}
 function Response:json() end
 
 ---The next piece of a streamed body, or nil at its end.
+---@param options? { timeout?: number } Default: that of the request. A time-out closes the response.
 ---@return string|nil piece
 ---@return holt.Error? err timeout, connection_reset, closed
-function Response:read() end
+function Response:read(options) end
 
 ---Give up the rest of a streamed body. `<close>` does this too.
 function Response:close() end
@@ -207,10 +208,10 @@ function Request:form() end
 local Socket = {}
 
 ---Wait for the next message.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil message
 ---@return boolean|holt.Error is_binary Or the error: closed, timeout.
-function Socket:receive(timeout) end
+function Socket:receive(options) end
 
 ---Iterate over the messages, until the socket is closed.
 ---@return fun(): string|nil
@@ -219,9 +220,10 @@ function Socket:messages() end
 ---Send a text, or any other value as JSON. Bytes that are not UTF-8 go as a binary message. Waits for a slow client.
 ---@param value any
 ---@param is_binary? boolean
+---@param options? { timeout?: number } It replaces the server's `write_timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err closed, codec
-function Socket:send(value, is_binary) end
+function Socket:send(value, is_binary, options) end
 
 ---Close it.
 ---@param code? integer Default 1000.
@@ -234,7 +236,7 @@ local Stream = {}
 
 ---Send a text, or any other value as JSON. Waits for a slow client.
 ---@param value any
----@param options? { event?: string, id?: string|integer }
+---@param options? { event?: string, id?: string|integer, timeout?: number } `timeout` replaces the server's `write_timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err closed, codec
 function Stream:send(value, options) end

@@ -118,8 +118,9 @@ function Queue:reserve_many(count, options) end
 function Queue:attach(lease) end
 
 ---The name of this handle's dead letter queue; nil if jobs are tried forever.
+---@param options? { timeout?: number }
 ---@return string|nil name
-function Queue:dead_letter_queue() end
+function Queue:dead_letter_queue(options) end
 
 ---@class holt.WorkOptions
 ---@field workers? integer Jobs that run at once. Default 1.
@@ -191,15 +192,17 @@ function Queue:retry(options) end
 
 ---The number of the job that is first in line for a key; nil if the key has no job.
 ---@param key string
+---@param options? holt.ReadOptions
 ---@return integer|nil number
 ---@return holt.Error? err no_quorum, timeout, closed
-function Queue:first_of(key) end
+function Queue:first_of(key, options) end
 
 ---Seconds for which the queue still refuses an id; 0 for an unknown id.
 ---@param id string
+---@param options? holt.ReadOptions
 ---@return number|nil seconds
 ---@return holt.Error? err no_quorum, timeout, closed
-function Queue:remembers(id) end
+function Queue:remembers(id, options) end
 
 ---One job, in any state; nil if there is none. An id that was given to `put` also finds the job's dead letter.
 ---@param id string|integer Its id, or the number that `put` returned.

@@ -186,10 +186,10 @@ function Log:verify(options) end
 function Log:compact() end
 
 ---Wait until the journal is open.
----@param timeout? number Seconds.
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err closed
-function Log:ready(timeout) end
+function Log:ready(options) end
 
 ---The addresses that are dialled at each start, because this node was linked to them once.
 ---@return string[] addresses
@@ -205,8 +205,10 @@ function Log:close() end
 local Reader = {}
 
 ---The next entry; nil at the end. With `follow` it waits.
+---@param options? { timeout?: number } The reader stays open after a time-out. Default: no limit.
 ---@return holt.Entry|nil entry
-function Reader:next() end
+---@return holt.Error? err timeout
+function Reader:next(options) end
 
 ---End reading. False if already closed.
 ---@return boolean

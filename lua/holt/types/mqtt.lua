@@ -50,14 +50,15 @@ local Mqtt = {}
 function Mqtt:publish(topic, payload, options) end
 
 ---Wait until the buffer is empty.
----@param timeout? number Seconds. Default: the client's.
+---@param options? holt.Timeout Default time-out: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err timeout
-function Mqtt:flush(timeout) end
+function Mqtt:flush(options) end
 
 ---@class holt.MqttSubscribeOptions
 ---@field qos? 0|1 Default 1.
 ---@field group? string Subscribers with the same group share the messages. Default: none.
+---@field timeout? number Seconds to wait for the broker's answer. Default: the client's.
 
 ---Run `f` for each message that the filter covers. Waits for the broker's answer; if the broker is away, it subscribes later.
 ---@param filter string

@@ -89,10 +89,10 @@ function Nats:subscribe(pattern, f, options) end
 
 ---Wait until the server has received all messages and subscriptions of this client. It may also return a connection error.
 ---`unknown` means that a connection broke with messages since the last flush.
----@param timeout? number Seconds. Default: the client's.
+---@param options? holt.Timeout Default time-out: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err unknown, permission, limit, timeout, closed
-function Nats:flush(timeout) end
+function Nats:flush(options) end
 
 ---Send the entries of a journal to a JetStream stream: in order, each once, even across restarts.
 ---@param log holt.Log

@@ -74,10 +74,10 @@ holt.net = net
 local Server = {}
 
 ---Wait for a connection, on a server without a handler.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return holt.Connection|nil connection
 ---@return holt.Error? err timeout, closed
-function Server:accept(timeout) end
+function Server:accept(options) end
 
 ---How many connections its handlers have now.
 ---@return integer
@@ -100,36 +100,36 @@ local Connection = {}
 
 ---The next bytes, once they arrive.
 ---@param most? integer
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil bytes
 ---@return holt.Error? err end_of_stream, timeout, connection_reset, closed
-function Connection:read(most, timeout) end
+function Connection:read(most, options) end
 
 ---Wait for `count` bytes.
 ---@param count integer
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil bytes
 ---@return holt.Error? err end_of_stream, timeout, too_large, connection_reset, closed
-function Connection:read_exactly(count, timeout) end
+function Connection:read_exactly(count, options) end
 
 ---Wait for a whole line, and return it without its "\n" or "\r\n".
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil line
 ---@return holt.Error? err end_of_stream, timeout, too_large, connection_reset, closed
-function Connection:read_line(timeout) end
+function Connection:read_line(options) end
 
 ---Wait for a delimiter, and return the bytes in front of it.
 ---@param delimiter string
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil bytes
 ---@return holt.Error? err end_of_stream, timeout, too_large, connection_reset, closed
-function Connection:read_until(delimiter, timeout) end
+function Connection:read_until(delimiter, options) end
 
 ---Wait for the end of the stream, and return all bytes.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil bytes
 ---@return holt.Error? err timeout, too_large, connection_reset, closed
-function Connection:read_all(timeout) end
+function Connection:read_all(options) end
 
 ---Iterate over the lines. The loop ends at `end_of_stream` and `closed`, and raises other errors.
 ---@return fun(): string|nil
@@ -137,10 +137,10 @@ function Connection:lines() end
 
 ---Send bytes, and wait until the system has taken them. A time-out resets the connection. Writes of several tasks are not interleaved.
 ---@param bytes string
----@param timeout? number
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err timeout, connection_reset, closed
-function Connection:write(bytes, timeout) end
+function Connection:write(bytes, options) end
 
 ---Close the sending half after earlier writes: the other side reads the end of the stream, and can still answer.
 ---@return true|nil ok
@@ -148,10 +148,11 @@ function Connection:write(bytes, timeout) end
 function Connection:shutdown() end
 
 ---Begin TLS: as the client if this side has connected, else as the server. A failure closes the connection.
----@param options? table The option `tls` of `connect` or of `listen`.
+---@param tls? table The option `tls` of `connect` or of `listen`.
+---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_tls, wrong_authority, wrong_name, expired, no_certificate
-function Connection:start_tls(options) end
+function Connection:start_tls(tls, options) end
 
 ---What the TLS handshake has settled; nil without TLS.
 ---@return holt.TlsInfo|nil

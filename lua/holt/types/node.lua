@@ -96,10 +96,10 @@ local Node = {}
 
 ---Wait until this node and all connected nodes know each other's subscriptions. It waits neither for events under way nor for
 ---nodes that are away.
----@param timeout? number Seconds. Default `request_timeout`.
+---@param options? holt.Timeout Default time-out: `request_timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed
-function Node:flush(timeout) end
+function Node:flush(options) end
 
 ---Send an event to all other nodes that listen to its subject. The node's own handlers do not run. Waits while a linked peer is busy. If a
 ---peer (`err.node`) takes nothing for a second, the error is `stalled`, and the other peers got the event.

@@ -34,9 +34,11 @@ function holt.postgres(url, options) end
 ---@class holt.PostgresTransactionOptions
 ---@field isolation? "read committed"|"repeatable read"|"serializable" Default: the server's.
 ---@field read_only? boolean The server refuses writes.
+---@field timeout? number Seconds for the whole transaction; each statement also keeps its own time-out. Default: no limit.
 
 ---@class holt.PostgresListenOptions
 ---@field on_gap? fun() Runs when it listens again after a lost connection: notifications may be missing.
+---@field timeout? number Seconds to wait until it listens. Default: the client's.
 
 ---@class holt.PostgresStatus
 ---@field connections integer The open connections of the pool.

@@ -94,10 +94,10 @@ function Node:remote_map(name, options) end
 local RemoteMap = {}
 
 ---Wait until all earlier operations of all members are done.
----@param timeout? number Seconds.
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, closed
-function RemoteMap:sync(timeout) end
+function RemoteMap:sync(options) end
 
 ---After `store_lost`: accept the loss, and continue with the entries that the store has. Listeners get `resync`.
 ---@param options? { timeout?: number, fence?: integer }

@@ -131,22 +131,22 @@ function Scenario:always(name, predicate) end
 ---Fail unless the predicate is true once in that time. Does not wait.
 ---@param name string
 ---@param predicate fun(): any, string?
----@param within? number Default 120.
-function Scenario:eventually(name, predicate, within) end
+---@param options? holt.Timeout Default time-out: 120.
+function Scenario:eventually(name, predicate, options) end
 
 ---Like `eventually`, but waits, and returns the predicate's result.
 ---@param name string
 ---@param predicate fun(): any, string?
----@param within? number Default 120.
+---@param options? holt.Timeout Default time-out: 120.
 ---@return any
-function Scenario:wait_until(name, predicate, within) end
+function Scenario:wait_until(name, predicate, options) end
 
 ---Wait until the output of the node matches, and return the match.
 ---@param node string|integer
 ---@param pattern string
----@param within? number Default 120.
+---@param options? holt.Timeout Default time-out: 120.
 ---@return string
-function Scenario:wait_output(node, pattern, within) end
+function Scenario:wait_output(node, pattern, options) end
 
 ---Record the calls on a map, record or queue, with transactions and jobs, and judge them at the end. Call it before the nodes run.
 ---@param name string

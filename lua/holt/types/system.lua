@@ -63,10 +63,10 @@ holt.process = process
 local Child = {}
 
 ---Wait for its end. Read its pipes first: a program waits while they are full.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return holt.Exit|nil exit
 ---@return holt.Error? err timeout
-function Child:wait(timeout) end
+function Child:wait(options) end
 
 ---Send it a signal.
 ---@param signal? string|integer Default "TERM".
@@ -83,16 +83,16 @@ local Pipe = {}
 
 ---The next bytes, once they arrive; nil at the end.
 ---@param most? integer
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil piece
 ---@return holt.Error? err timeout, closed
-function Pipe:read(most, timeout) end
+function Pipe:read(most, options) end
 
 ---Wait for a line, and return it without its LF (a CR stays); nil at the end.
----@param timeout? number
+---@param options? holt.Timeout
 ---@return string|nil line
 ---@return holt.Error? err timeout, buffer_full, closed
-function Pipe:read_line(timeout) end
+function Pipe:read_line(options) end
 
 ---Iterate over the lines. Errors are raised.
 ---@return fun(): string|nil
@@ -100,10 +100,10 @@ function Pipe:lines() end
 
 ---Write, and wait while the program does not read.
 ---@param text string
----@param timeout? number
+---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed, connection_reset
-function Pipe:write(text, timeout) end
+function Pipe:write(text, options) end
 
 ---Close it: for `stdin`, the end of the input.
 function Pipe:close() end

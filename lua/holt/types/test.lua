@@ -27,8 +27,8 @@ function test.run(script, options) end
 function test.start(options) end
 
 ---Wait until every event has been handled by all nodes, the members of each cluster agree, and their clients have caught up.
----@param timeout? number Seconds. Default 10.
-function test.settle(timeout) end
+---@param options? holt.Timeout Default time-out: 10.
+function test.settle(options) end
 
 ---Define a spec that runs `f` on simulated nodes, once for each seed.
 ---@param name string
@@ -90,10 +90,10 @@ function test.stop_all() end
 ---In `test.wait_until(check, timeout, describe)`, the optional function `describe` returns the message of the failure.
 ---@param what string What the spec waits for. The failure names it.
 ---@param check fun(): any
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return any value
 ---@overload fun(check: function, timeout?: number, describe?: fun(): string): any
-function test.wait_until(what, check, timeout) end
+function test.wait_until(what, check, options) end
 
 ---@class holt.TestRunOptions
 ---@field name? string Default: n1, n2 and so on.
@@ -154,10 +154,10 @@ function Program:close_input() end
 function Program:describe_end() end
 
 ---Wait until it has ended. If a signal killed it, `code` is 128 plus the signal's number, as in a shell.
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return integer code
 ---@return string? signal
-function Program:wait(timeout) end
+function Program:wait(options) end
 
 ---End it as a crash does (SIGKILL).
 ---@return integer code
@@ -178,9 +178,9 @@ function Program:resume() end
 
 ---Wait until it has printed something.
 ---@param pattern string A Lua pattern.
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return string match The match, or its first capture.
-function Program:wait_output(pattern, timeout) end
+function Program:wait_output(pattern, options) end
 
 ---A node in a process of its own.
 ---@class holt.TestNode: holt.TestProgram
@@ -197,9 +197,9 @@ function Node:address() end
 
 ---Run Lua in the node. `node`, `holt` and the globals of the script are there.
 ---@param code string An expression, or statements.
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return any ... What the code returns.
-function Node:eval(code, timeout) end
+function Node:eval(code, options) end
 
 ---Emit an event from this node.
 ---@param subject string
@@ -213,14 +213,14 @@ function Node:status() end
 
 ---Wait until Lua code in the node returns something true, and return that.
 ---@param condition string|fun(node: holt.TestNode): any Code as for `eval`, or a function that runs in the spec.
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return any value
-function Node:wait_for(condition, timeout) end
+function Node:wait_for(condition, options) end
 
 ---Wait until exactly this many of its links are up.
 ---@param count integer
----@param timeout? number Seconds. Default 10.
-function Node:wait_links(count, timeout) end
+---@param options? holt.Timeout Default time-out: 10.
+function Node:wait_links(count, options) end
 
 ---Run a verb of `holt` on this node: `ada:holt("get", "stock", "apple")`.
 ---@param verb string
@@ -248,8 +248,8 @@ function Node:delay(seconds, other) end
 function Node:throttle(rate, other) end
 
 ---The same as `test.settle`.
----@param timeout? number Seconds. Default 10.
-function Node:settle(timeout) end
+---@param options? holt.Timeout Default time-out: 10.
+function Node:settle(options) end
 
 ---Several nodes, by name and in order: `nodes.ada`, `nodes[1]`. Each function acts on all its nodes.
 ---@class holt.TestGroup
@@ -277,9 +277,9 @@ function Group:restart() end
 
 ---Run Lua in each node.
 ---@param code string
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return table<string, any> values The first value that each returns, by name.
-function Group:eval(code, timeout) end
+function Group:eval(code, options) end
 
 ---Emit an event from each node.
 ---@param subject string
@@ -288,15 +288,15 @@ function Group:emit(subject, ...) end
 
 ---Wait until the code returns something true in each node.
 ---@param condition string|fun(node: holt.TestNode): any
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return table<string, any> values The values by name.
-function Group:wait_for(condition, timeout) end
+function Group:wait_for(condition, options) end
 
 ---Wait until each node has printed something.
 ---@param pattern string A Lua pattern.
----@param timeout? number Seconds. Default 10.
+---@param options? holt.Timeout Default time-out: 10.
 ---@return table<string, string> matches The matches by name.
-function Group:wait_output(pattern, timeout) end
+function Group:wait_output(pattern, options) end
 
 ---End the links between this group and other nodes, and refuse new ones until `heal`.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
@@ -318,7 +318,7 @@ function Group:delay(seconds, other) end
 function Group:throttle(rate, other) end
 
 ---The same as `test.settle`.
----@param timeout? number Seconds. Default 10.
-function Group:settle(timeout) end
+---@param options? holt.Timeout Default time-out: 10.
+function Group:settle(options) end
 
 return test

@@ -55,15 +55,16 @@ local UdpSocket = {}
 ---Send one datagram. `true` says that the system has taken it, not that it arrives.
 ---@param data string Up to 65507 bytes.
 ---@param to? string The address, for a socket that listens.
+---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err too_large, bad_address, unknown_host, unreachable, timeout, closed
-function UdpSocket:send(data, to) end
+function UdpSocket:send(data, to, options) end
 
 ---Wait for a datagram.
----@param timeout? number Default: no limit.
+---@param options? holt.Timeout Default time-out: no limit.
 ---@return string|nil data
 ---@return string|holt.Error from The sender's address; or the error: timeout, connection_refused, closed.
-function UdpSocket:receive(timeout) end
+function UdpSocket:receive(options) end
 
 ---Its counters. They last through a reload.
 ---@return holt.UdpStatus

@@ -42,7 +42,7 @@ return {
   needs_tls = "Start this node with --keys FILE; `holt keys issue NAME` makes the file.",
   no_certificate = "Start this node with --keys FILE; `holt keys issue NAME` makes the file.",
   no_memory = "End other programs, or give the node more memory. A member then recovers by itself.",
-  no_peer = "The event had no peer to go to. Call node:ready(timeout) before you emit.",
+  no_peer = "The event had no peer to go to. Call node:ready() before you emit.",
   no_quorum = "Nothing was done. Start the missing members.",
   no_responder = "Check the subject, and start a node that serves it.",
   no_tls = "Start the other node with --keys FILE too. While a cluster moves to TLS, use --accept-plain.",
@@ -60,7 +60,7 @@ return {
   revoked = "If the node is to return, `holt keys issue NAME` makes a new certificate.",
   rolled_back = "A data folder was replaced by an older copy of itself. Keep all folders; docs/run/backup.md says how to continue.",
   schema = "A value does not fit the schema, or the schema itself is wrong. The message names the place.",
-  schema_conflict = "Add fields instead of changing them. Or run `holt journal check NEW.proto --db FOLDER`, which names the first "
+  schema_conflict = "Add fields instead of changing them. Or run `holt journal check NEW.proto --data FOLDER`, which names the first "
     .. "affected entry; --accept takes a schema that reads all entries.",
   script_error = "The message names the file and the line.",
   self_connect = "The address is the node's own, and counts as reached.",
@@ -68,11 +68,12 @@ return {
   store_lost = "A remote map's store was wiped, or is an older copy. map:resume() continues with what it has; map:clear() empties it.",
   stuck = "The run has used up its attempts, its code does not fit its records, or it has passed a limit. "
     .. "`holt workflow get NAME ID` says why; then use `holt workflow retry` or `holt workflow cancel`.",
-  timeout = "The operation may still have been done. Repeat it only if doing it twice is harmless.",
+  timeout = "The operation may still have been done. Repeat it only if doing it twice is harmless. With err.is_lost, the lease of a "
+    .. "job or lock has ended instead: stop that work.",
   too_many_files = "Raise the limit (ulimit -n, LimitNOFILE=), or use fewer links.",
   too_large = "An event is limited by frame_max, and an entry by max_entry_bytes. Send the data in pieces, or send where it can be "
     .. "fetched.",
-  unknown = "The write may have been done, or may yet be. err:outcome(timeout) waits for the answer.",
+  unknown = "The write may have been done, or may yet be. err:outcome() waits for the answer.",
   unknown_host = "Check the spelling and the name server.",
   unreachable = "Check address, network and firewall. After node:close, err.undelivered events were not acknowledged: call node:ready "
     .. "before you emit, or raise drain_timeout.",

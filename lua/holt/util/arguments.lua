@@ -4,6 +4,8 @@ local options = require("holt.util.options")
 
 local M = {}
 
+local WAIT_RULES = { timeout = { "seconds" } }
+
 ---@param what string The function: "holt.hex.encode"
 ---@param format string
 ---@param ... any
@@ -49,14 +51,51 @@ function M.handler(what, f)
   end
 end
 
+---The seconds of `{ timeout = seconds }`. Any other value is returned unchecked.
 ---@param what string
----@param timeout any
+---@param given any
+---@return any timeout
+function M.unwrap_timeout(what, given)
+  if type(given) == "table" then
+    return options.check(what, given, WAIT_RULES).timeout
+  end
+  return given
+end
+
+---The arguments of a call that has an optional argument before its options. The options may stand in its place.
+---@param optional any
+---@param opts any
+---@return any optional
+---@return any opts
+function M.skip_optional(optional, opts)
+  if type(optional) == "table" and opts == nil then
+    return nil, optional
+  end
+  return optional, opts
+end
+
+---The time-out of a call that has no other option.
+---@param what string
+---@param given any `{ timeout = seconds }`, the seconds alone, or nil.
 ---@return number|nil timeout
-function M.timeout(what, timeout)
+function M.timeout(what, given)
+  local timeout = M.unwrap_timeout(what, given)
   if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
     M.refuse(what, "the timeout must be a number of seconds, got %s", tostring(timeout))
   end
   return timeout
+end
+
+---The same for a call that only warns of a wrong argument, and takes no bare seconds.
+---@param what string
+---@param given any
+---@return number|nil timeout
+function M.timeout_option(what, given)
+  if type(given) == "table" and not getmetatable(given) then
+    return options.tolerate(what, given, WAIT_RULES).timeout
+  end
+  options.surplus(what, given)
+  return nil
 end
 
 return M

@@ -52,13 +52,28 @@ function M.nearest(word, known)
   return nil
 end
 
+-- The known word that was probably meant: a near one, or the only one that adds a prefix.
+local function meant(word, known)
+  local longer = lists.filter(known, function(name) return name:sub(-#word - 1) == "_" .. word end)
+  return M.nearest(word, known) or not longer[2] and longer[1]
+end
+
+local function unknown_option(name, known)
+  local near, all = meant(name, known), table.concat(known, ", ")
+  if near then
+    return ("unknown option '%s', did you mean '%s'? There are: %s"):format(name, near, all)
+  elseif known[1] then
+    return ("unknown option '%s'; there are: %s"):format(name, all)
+  end
+  return ("unknown option '%s'; it takes none"):format(name)
+end
+
 ---The end of a message about a word that is not known: the nearest known word, or else all of them.
 ---@param word string
 ---@param known string[]
 ---@return string
 function M.suggest(word, known)
-  local longer = lists.filter(known, function(name) return name:sub(-#word - 1) == "_" .. word end) -- a forgotten prefix
-  local near = M.nearest(word, known) or not longer[2] and longer[1]
+  local near = meant(word, known)
   return near and (", did you mean '%s'?"):format(near) or "; there are: " .. table.concat(known, ", ")
 end
 
@@ -191,7 +206,7 @@ function M.problems(options, rules)
       if type(name) ~= "string" then
         return ("options are named; %s is not a name"):format(describe(name))
       end
-      return ("unknown option '%s'%s"):format(name, next(rules) and M.suggest(name, lists.keys(rules)) or "; it takes none")
+      return unknown_option(name, lists.keys(rules))
     end
     local problem = M.problem(name, options[name], rule)
     if problem then

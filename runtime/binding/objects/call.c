@@ -304,7 +304,7 @@ int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction re
 
 /* outcome(err, timeout): upvalues as fail_with_outcome pushes them */
 static int l_outcome(lua_State *L) {
-  uint64_t timeout_ms = lua_isnoneornil(L, 2) ? 5000 : holt_lua_check_seconds(L, 2);
+  uint64_t timeout_ms = holt_lua_opt_timeout(L, 2, "err:outcome", 5000);
   lua_settop(L, 0);
   lua_pushvalue(L, lua_upvalueindex(1)); /* to place 1, for call_finish */
   bool is_object = lua_toboolean(L, lua_upvalueindex(2));

@@ -323,7 +323,7 @@ static int join_finish(lua_State *L, struct holt_wait *wait) {
 
 static int l_task_join(lua_State *L) {
   struct lua_task *self = check_task(L);
-  uint64_t timeout_ms = check_timeout(L, 2);
+  uint64_t timeout_ms = holt_lua_opt_timeout(L, 2, "task:join", UINT64_MAX);
   if (self->has_ended) return push_outcome(L, self);
   if (holt_task_current(self->script) == self->task)
     return luaL_argerror(L, 1, "a task cannot join itself: it would wait for ever");

@@ -22,6 +22,9 @@ return {
 
   readers = reads,
   limit_read = snapshots.limit,
+  await_state = function()
+    return true
+  end,
   attempt = function(...)
     local results, err = snapshots.attempt(...)
     return results and results[1], err

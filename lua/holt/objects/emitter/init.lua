@@ -311,6 +311,7 @@ end
 ---Take a listener away, or all of that event. The last one withdraws this node from that event, and from no other.
 function Emitter:unsubscribe(event, f, opts)
   check_event("unsubscribe", event)
+  f, opts = arguments.skip_optional(f, opts)
   local timeout = object.timeout(self, "unsubscribe", opts)
   if self.closed or not self.listeners[event] then
     return fail_unsubscribed(self, event)

@@ -112,6 +112,8 @@ function M.prepare(self, method, opts, level)
   local began, ok, err = core.now(), true, nil
   if opts.linearizable and not self.closed then
     ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.cap_timeout(self.timeout))
+  elseif opts.timeout and not self.closed then
+    ok, err = self.node.backend.await_state(self.node, opts.timeout)
   end
   if not ok then
     return nil, err
@@ -132,7 +134,15 @@ function M.read(self, method, opts, read, ...)
   return read(...)
 end
 
----The same for an iterator, which raises.
+---As `read`, for a method that only warns of wrong options.
+function M.read_tolerantly(self, method, opts, read, ...)
+  if opts ~= nil then
+    opts = options.tolerate(self.kind .. ":" .. method, opts, M.READ_RULES)
+  end
+  return M.read(self, method, opts, read, ...)
+end
+
+---As `prepare`, for an iterator, which raises.
 function M.must_prepare(self, method, opts, level)
   must(M.prepare(self, method, opts, 1 + (level or 0)))
 end

@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local kinds = require("holt.objects.object.kinds")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
+local unwrap_timeout = require("holt.util.arguments").unwrap_timeout
 
 local M = {}
 
@@ -273,7 +274,8 @@ function M.run(self, list, timeout, shape, is_silent, is_whole, fence)
   local function failed(err, first, last)
     local ask = err.outcome
     if ask then
-      err.outcome = function(of, seconds)
+      err.outcome = function(of, opts)
+        local seconds = unwrap_timeout("err:outcome", opts)
         local deadline = core.now() + (seconds or self.timeout)
         local ok, done, answers = ask(of, seconds)
         if not ok then

@@ -1,5 +1,6 @@
 --- The `s` of a simulated spec. Its methods are described in lua/holt/types/sim.lua.
 -- @module holt.test.sim.scenario
+local arguments = require("holt.util.arguments")
 local changes = require("holt.test.sim.changes")
 local deploys = require("holt.test.sim.changes.deploys")
 local dice = require("holt.test.sim.dice")
@@ -136,9 +137,9 @@ function methods.eval(run, name, code, ...)
   elseif run.checking or node.state == "down" then
     return unreachable(node)
   end
-  local starts, arguments = node.starts, table.pack(...)
+  local starts, values = node.starts, table.pack(...)
   local result = run:ask(node, microseconds(patience(run)), function(id)
-    return request(code, "eval", id, code, table.unpack(arguments, 1, arguments.n))
+    return request(code, "eval", id, code, table.unpack(values, 1, values.n))
   end)
   if result then
     return returned(node, table.unpack(result, 1, result.n))
@@ -202,11 +203,11 @@ function methods.always(run, name, predicate)
 end
 
 function methods.eventually(run, name, predicate, within)
-  add_check(run, name, predicate, within or patience(run))
+  add_check(run, name, predicate, arguments.unwrap_timeout("s:eventually", within) or patience(run))
 end
 
 function methods.wait_until(run, name, predicate, within)
-  local check = add_check(run, name, predicate, within or patience(run))
+  local check = add_check(run, name, predicate, arguments.unwrap_timeout("s:wait_until", within) or patience(run))
   run:wait(math.maxinteger, function() return check.value end)
   return check.value
 end
@@ -218,7 +219,7 @@ function methods.wait_output(run, name, pattern, within)
     local found = text ~= searched and text:match(pattern)
     searched = text
     return found
-  end, within)
+  end, arguments.unwrap_timeout("s:wait_output", within))
 end
 
 function methods.ready(run)
