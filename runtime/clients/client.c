@@ -69,6 +69,10 @@ static void enter(struct holt_client *c, enum holt__client_state state) {
 
 /* --- Its cluster --------------------------------------------------------------------------------------- */
 
+const char *holt_client_cluster_name(const struct holt_client *client) {
+  return client->told_name;
+}
+
 /* A restored or recovered cluster waits for a round in which the client's own has had no leader: it may be a
  * copy. A foreign one needs a given address, and a round without any member of the client's own. */
 static bool accepts(const struct holt_client *c, uint64_t id) {
@@ -159,6 +163,7 @@ static bool on_state(struct holt_client *c, struct holt_reader *in) {
 static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   bool has_session = holt_read_u8(in) != 0,
        is_other = c->cluster_id != 0 && c->cluster_id != c->view.cluster_id;
+  if (holt_reader_left(in) > 0) holt_read_text8(in, c->told_name); /* A member of 0.3 sends no name. */
   if (in->failed || c->state != HOLT__WAITING || c->view.cluster_id == 0) return false;
   if (is_other) change_cluster(c, c->view.cluster_id);
   c->cluster_id = c->view.cluster_id;

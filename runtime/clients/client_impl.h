@@ -50,6 +50,7 @@ struct holt_client {
   uint64_t attempt;  /* when it began to say MOVING; 0: it stays */
   uint64_t released; /* the last attempt that a member has answered */
   /* Its cluster. */
+  char told_name[256];          /* Its name as a member has told it, or "". */
   uint64_t cluster_id, home_id; /* home_id: the cluster that it has left for a foreign one; 0: none */
   uint64_t answered_ms, led_ms; /* when it last had a member of its cluster; one with a leader */
   uint64_t loyalty_ms, probe_ms;

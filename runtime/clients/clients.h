@@ -52,6 +52,8 @@ void holt_client_notify(struct holt_client *client, struct holt_buf question);
 /* Wait until the client has a session, so that the members know its name by holt_cluster_self. */
 void holt_client_await_session(struct holt_client *client, struct holt_cluster_request *request,
                                uint64_t timeout_ms);
+/* The name of the cluster as a member has told it, or "". Returned: valid until the next message. */
+const char *holt_client_cluster_name(const struct holt_client *client);
 /* Take or drop a pin. A client with pins stays at its member when that asks it to move. */
 void holt_client_pin(struct holt_client *client, bool is_pinned);
 

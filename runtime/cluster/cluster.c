@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/log.h"
 #include "cluster/agreed.h"
 #include "cluster/checkup.h"
 #include "cluster/clock.h"
@@ -21,6 +22,7 @@
 #include "cluster/requests/requests.h"
 #include "cluster/storage/storage.h"
 #include "cluster/time/agreement.h"
+#include "jobs/clash.h"
 
 enum { TICK_MS = 20, DEADLINES_MAX = 256, BACKLOG_MAX = 65536 };
 
@@ -48,13 +50,22 @@ struct holt_cluster_config holt_cluster_defaults(void) {
 
 /* --- What Raft asks for -------------------------------------------------------------------------------- */
 
-/* The process that has appended an entry logs its dead letters: no other member does, and no replay. */
+static void log_id_clash(void *arg, const char *queue, uint64_t id) {
+  const struct holt_cluster *c = arg;
+  holt_log(HOLT_LOG_WARN,
+           "%s: queue '%s' has jobs without an id, and ids of digits alone such as \"%llu\": "
+           "two jobs can have the same job.id; give these ids a prefix, such as \"order-\"",
+           c->node_name, queue, (unsigned long long)id);
+}
+
+/* The process that has appended an entry logs its warnings: no other member does, and no replay. */
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
   struct holt__drive *drive = c->drive;
   holt_collections_set_replaying(c->machine.collections, holt__catch_up_is_replay(c, entry->index));
-  holt_collections_on_dead(c->machine.collections,
-                           entry->term == drive->led_term ? holt__log_dead_letter : NULL, c);
+  bool is_own = entry->term == drive->led_term;
+  holt_collections_on_id_clash(c->machine.collections, is_own ? log_id_clash : NULL, c);
+  holt_collections_on_dead(c->machine.collections, is_own ? holt__log_dead_letter : NULL, c);
   holt__machine_apply(&c->machine, entry, &drive->applied);
   drive->deadlines += drive->applied.deadlines;
   holt__clock_applied(c);

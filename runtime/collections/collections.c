@@ -11,6 +11,9 @@
 #include "collections/kind.h"
 #include "collections/range_read.h"
 
+/* Only the epoch of a restore leads to such a revision. A state before version 5 has no other trace of it. */
+#define RESTORED_REVISION (UINT64_C(1) << 40)
+
 /* --- Life ---------------------------------------------------------------------------------------------- */
 
 struct holt_collections *holt_collections_new(void) {
@@ -28,6 +31,7 @@ void holt_collections_set_version(struct holt_collections *c, uint8_t version) {
   bool is_fifth = c->version < 5 && version >= 5;
   c->version = version;
   if (is_fifth) holt__quota_recount(c);
+  if (is_fifth && c->revision >= RESTORED_REVISION) holt__floors_raise_all(&c->floors, c->revision);
   if (!is_third) return;
   c->version_3_at = c->fences.last = c->revision;
   for (size_t i = 0; i < c->count; i++)
@@ -52,6 +56,7 @@ bool holt_collections_free_some(struct holt_collections *c) {
   holt_tree_bury(&c->watches, &c->grave);
   holt_tree_bury(&c->catalog, &c->grave);
   holt_tree_bury(&c->origins, &c->grave);
+  holt_tree_bury(&c->floors.by_name, &c->grave);
   if (c->grave.count > 0) return true;
   holt__fences_free(&c->fences);
   free(c->objects);
@@ -101,6 +106,7 @@ uint64_t holt__object_hash(const struct holt_object *object) {
 uint64_t holt_collections_hash(const struct holt_collections *c) {
   if (c->version < 3) return c->hash;
   uint64_t counters = holt_hash_u64(c->made ^ holt_hash_u64(c->fences.last ^ holt_hash_u64(c->version_3_at)));
+  counters += c->floors.common + c->floors.hash;
   return c->hash + c->fences.locks.hash + holt_hash_u64(c->fences.jobs.hash) + counters;
 }
 
@@ -245,6 +251,9 @@ static void destroy(struct holt__run *run, struct holt_object *object, const str
   if (was_there || object->tree.count > 0) holt__run_tell(run, object, HOLT_CHANGE_CLEAR, NULL, NULL);
   if (was_there) holt__run_tell(run, object, HOLT_CHANGE_DESTROY, NULL, NULL);
   holt__finalizer_detach(run, object, 0);
+  holt__finalizer_reschedule(run, object, 0);
+  if (object->kind == HOLT_KIND_QUEUE && run->c->version >= 5)
+    holt__floor_raise(&run->c->floors, object->name, object->tail);
   holt__object_end(run->c, object);
   run->objects[op->object] = NULL;
   run->uses[op->object] = 0;

@@ -166,7 +166,7 @@ enum holt_op {
                      * held back for that time, because an import may bring these jobs back */
   HOLT_OP_IDENTIFY, /* job, count, origin number or HOLT_JOB_NONE, time; worker id -> DONE: the next `count`
                      * jobs that the command pushes or puts back get the numbers from `job` on, if these are
-                     * free. The time of HOLT_OP_REPLACE begins again */
+                     * free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it ends */
   HOLT_OPS
 };
 

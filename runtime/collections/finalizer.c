@@ -81,6 +81,15 @@ void holt__finalizer_note(struct holt_object *object, const struct holt_item *it
     holt_item_drop(holt_tree_remove(&object->to_finalize, holt_item_key(item)));
 }
 
+void holt__finalizer_reschedule(struct holt__run *run, const struct holt_object *object, uint64_t delay_ms) {
+  struct holt_collections *c = run->c;
+  for (struct holt__batch *batch = c->batches; batch; batch = batch->next) {
+    if (batch->due_ms <= c->now_ms || strcmp(batch->name, object->name) != 0) continue;
+    holt__batch_postpone(c, batch, c->now_ms + delay_ms);
+    run->has_batch = true;
+  }
+}
+
 void holt__finalizer_detach(struct holt__run *run, struct holt_object *object, uint64_t delay_ms) {
   struct holt_collections *c = run->c;
   if (c->version < 5 || object->to_finalize.count == 0) return;

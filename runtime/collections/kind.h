@@ -127,6 +127,8 @@ bool holt__item_is(const struct holt_item *item, struct holt_buf value);
 void holt__finalizer_note(struct holt_object *object, const struct holt_item *item, int sign);
 /* The object is about to be emptied: such items become a batch that is due in `delay_ms`. */
 void holt__finalizer_detach(struct holt__run *run, struct holt_object *object, uint64_t delay_ms);
+/* The batches of this name that are held back become due after `delay_ms`. */
+void holt__finalizer_reschedule(struct holt__run *run, const struct holt_object *object, uint64_t delay_ms);
 /* Finalize a bounded number of items that are due. Returns how many. */
 uint32_t holt__finalizer_run(struct holt__run *run);
 /* UINT64_MAX: there is no batch. */

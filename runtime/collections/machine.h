@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/map.h"
 #include "collections/collections.h"
+#include "collections/floors.h"
 #include "collections/quota.h"
 
 enum { DIG_NODES = 256, DIG_OBJECTS = 64 }; /* one piece of freeing */
@@ -55,6 +56,7 @@ struct holt_collections {
   uint64_t made, ended;         /* objects so far: the next number; those that have ended at this member */
   uint64_t version_3_at;        /* the revision at which version 3 began; UINT64_MAX before */
   struct holt__fences fences;
+  struct holt__floors floors;
   struct holt_map by_name; /* hash of the name -> the first object of that hash */
   uint64_t hash;           /* sum over all items and objects: order does not matter */
   uint64_t bytes;          /* sum over all objects: quota.c */
@@ -71,6 +73,8 @@ struct holt_collections {
   void *name_arg;
   holt_dead_cb on_dead;
   void *dead_arg;
+  void (*on_id_clash)(void *arg, const char *queue, uint64_t id); /* see jobs/clash.h */
+  void *id_clash_arg;
   uint8_t version;
   struct holt__past *past; /* a ring */
   size_t past_first, past_count, past_cap;

@@ -9,7 +9,8 @@
  * cluster, so that every member can read the snapshot.
  *
  * From version 5 on the batches of finalizer.c follow the objects, and the head counts them as such. Each:
- * BATCH_MARK u64, kind u8, name text8, due_ms, items, each u64; then its items. */
+ * BATCH_MARK u64, kind u8, name text8, due_ms, items, each u64; then its items. The floors of floors.h stand
+ * between the head and the first object. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -62,6 +63,7 @@ static void write_head(struct holt_writer *out, const struct holt_collections *c
   holt_write_u64(out, c->version_3_at);
   holt_write_u64(out, c->made);
   holt__fences_write(&c->fences, out);
+  if (c->version >= 5) holt__floors_write(&c->floors, out);
 }
 
 static void write_object_head(struct holt_writer *out, const struct holt_object *object, uint8_t version) {
@@ -211,7 +213,7 @@ size_t holt_frozen_read(struct holt_frozen *frozen, uint8_t *out, size_t cap) {
 struct holt_restore {
   struct holt_collections *c;
   struct holt_writer kept; /* bytes of a thing that is not whole yet */
-  bool has_head;
+  bool has_head, needs_floors;
   uint64_t objects_left, hash, made;
   uint64_t items_left[HOLT_SIDES + 1]; /* of the object: in its tree, then in its sides */
   struct holt_object *object;
@@ -252,8 +254,15 @@ static int take_head(struct holt_restore *restore, struct holt_reader *in) {
     if (rc != 0) return rc;
   }
   restore->has_head = true;
+  restore->needs_floors = version >= 5;
   restore->c->version = (uint8_t)version;
   return 0;
+}
+
+static int take_floors(struct holt_restore *restore, struct holt_reader *in) {
+  int rc = holt__floors_read(&restore->c->floors, in);
+  restore->needs_floors = rc != 0;
+  return rc;
 }
 
 static int take_batch(struct holt_restore *restore, struct holt_reader *in) {
@@ -339,6 +348,7 @@ static int take_item(struct holt_restore *restore, struct holt_reader *in) {
 /* Take one thing off the front. HOLT_EAGAIN: it is not whole yet. HOLT_EEOF: nothing more is expected. */
 static int take_one(struct holt_restore *restore, struct holt_reader *in) {
   if (!restore->has_head) return take_head(restore, in);
+  if (restore->needs_floors) return take_floors(restore, in);
   if (tree_left(restore) >= 0) return take_item(restore, in);
   return restore->objects_left > 0 ? take_object(restore, in) : HOLT_EEOF;
 }
@@ -361,7 +371,7 @@ int holt_restore_feed(struct holt_restore *restore, struct holt_buf piece) {
 int holt_restore_finish(struct holt_restore *restore, struct holt_collections **out) {
   bool is_whole =
       restore->has_head && tree_left(restore) < 0 && restore->objects_left == 0 && restore->kept.len == 0;
-  if (!is_whole) return HOLT_EPROTOCOL;
+  if (!is_whole || restore->needs_floors) return HOLT_EPROTOCOL;
   restore->c->made = restore->made;
   if (holt_collections_hash(restore->c) != restore->hash) return HOLT_EPROTOCOL;
   *out = restore->c;

@@ -39,6 +39,12 @@ void holt__flow_put(struct holt_object *queue) {
   if (flow_of(queue)->use == HOLT_USE_UNKNOWN) queue->flow->use = HOLT_USE_JOBS;
 }
 
+bool holt__flow_clash(struct holt_object *queue) {
+  bool is_first = !flow_of(queue)->has_id_clash;
+  queue->flow->has_id_clash = true;
+  return is_first;
+}
+
 void holt__flow_taken(const struct holt_collections *c, struct holt_object *queue,
                       const struct holt__job *job, enum holt_queue_use use) {
   holt__flow_stir(c, queue);

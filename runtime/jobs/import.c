@@ -61,7 +61,10 @@ enum { NUMBER, COUNT, ORIGIN, DELAY_MS }; /* The numbers of HOLT_OP_IDENTIFY. */
 
 static void identify(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   run->prefix = *op;
-  holt__purge_postpone(run, queue, op->numbers[DELAY_MS]);
+  if (op->numbers[COUNT] == 0)
+    holt__finalizer_reschedule(run, queue, 0);
+  else
+    holt__purge_postpone(run, queue, op->numbers[DELAY_MS]);
   holt__run_answer(run, true, NULL);
 }
 

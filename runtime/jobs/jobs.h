@@ -200,6 +200,7 @@ struct holt_queue_flow {
   struct holt_job_times runs;  /* from the reserve until the lease ended, in any way but a cancel */
   uint64_t stirred_ms;         /* the last time that workers acted, or that jobs became free for them */
   enum holt_queue_use use;
+  bool has_id_clash; /* It has been reported: see clash.h. */
 };
 
 /* Returned: never NULL; borrowed until the next command. */

@@ -4,7 +4,7 @@
  *
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
- *               result.c, store.c, name.c
+ *               result.c, store.c, clash.c, name.c
  *   life cycle  state.c, hold.c, reply.c, options.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
@@ -16,9 +16,9 @@
 #include "collections/kind.h"
 #include "jobs/jobs.h"
 
-enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS, HOLT__MORE };        /* places in sides */
-enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US };      /* places in numbers */
-enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
+enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS, HOLT__MORE };                 /* places in sides */
+enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US, HOLT__ID_USE }; /* places in numbers */
+enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 };          /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
 enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 19 };
@@ -235,6 +235,8 @@ void holt__index_restored(struct holt_collections *c, struct holt_object *queue,
 /* Jobs may have become free for workers: the time without a worker begins anew. */
 void holt__flow_stir(const struct holt_collections *c, struct holt_object *queue);
 void holt__flow_put(struct holt_object *queue);
+/* Note a clash of ids. True: it is the first. */
+bool holt__flow_clash(struct holt_object *queue);
 /* A ready job is about to be leased or popped. */
 void holt__flow_taken(const struct holt_collections *c, struct holt_object *queue,
                       const struct holt__job *job, enum holt_queue_use use);
@@ -313,6 +315,9 @@ bool holt__id_is_duplicate(const struct holt_object *queue, uint8_t version, str
 void holt__id_claim(struct holt__run *run, struct holt_object *queue, struct holt_buf id);
 /* A job enters the queue: give an alias to it, or to the job whose number is its id. */
 void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
+/* clash.c: the queue has a job without an id, or a job whose id is the digits of `id`. */
+void holt__clash_note_unnamed(struct holt__run *run, struct holt_object *queue);
+void holt__clash_note_digits(struct holt__run *run, struct holt_object *queue, uint64_t id);
 
 /* An attempt of `job->holder` begins; it ends with `job->error`. The caller stores and closes the job.
  * `begin` takes the name of the worker out of `job->dead`: see HOLT_OP_RESERVE. */
@@ -383,6 +388,9 @@ void holt__job_offer(struct holt__run *run, struct holt_object *queue, const str
 void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
 /* Take the number for a new job. */
 uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue);
+/* The number that the next job gets. `tail` is 0 until the first job, which the option `initial` relies on.
+ */
+uint64_t holt__job_next_number(const struct holt_collections *c, const struct holt_object *queue);
 /* The next job gets at least this number. */
 void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_t next);
 /* The queue of that name, unless the name is `own`; NULL: none. If no object has the name and `options` is

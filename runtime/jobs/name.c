@@ -89,6 +89,7 @@ static void displace(struct holt__run *run, struct holt_object *queue, struct ho
   if (number >= queue->tail) return;
   struct holt__job other;
   if (holt__job_find(queue, holt_buf(NULL, 0), number, &other) && other.id.len == 0) {
+    holt__clash_note_unnamed(run, queue); /* The job may be from before version 5. */
     rename_job(run, queue, &other);
   }
   holt__job_close(&other);
@@ -105,7 +106,7 @@ bool holt__id_is_duplicate(const struct holt_object *queue, uint8_t version, str
 void holt__id_claim(struct holt__run *run, struct holt_object *queue, struct holt_buf id) {
   uint64_t number = number_in_alias(id);
   if (run->c->version < 4 || number == HOLT_JOB_NONE) return;
-  if (number == queue->tail) holt__job_skip_to(run, queue, number + 1);
+  if (number == holt__job_next_number(run->c, queue)) holt__job_skip_to(run, queue, number + 1);
   struct holt__id known;
   if (!holt__id_load(queue, id, &known)) return;
   struct holt__job other;
@@ -113,6 +114,15 @@ void holt__id_claim(struct holt__run *run, struct holt_object *queue, struct hol
     rename_job(run, queue, &other);
   }
   holt__job_close(&other);
+}
+
+static void note_id(struct holt__run *run, struct holt_object *queue, struct holt_buf id) {
+  if (id.len == 0) {
+    holt__clash_note_unnamed(run, queue);
+    return;
+  }
+  uint64_t number = number_in(id);
+  if (number != HOLT_JOB_NONE) holt__clash_note_digits(run, queue, number);
 }
 
 void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
@@ -126,6 +136,7 @@ void holt__job_name(struct holt__run *run, struct holt_object *queue, struct hol
              is_taken(queue, holt_buf(digits, write_digits(digits, job->number)))) {
     give_alias(run, queue, job);
   }
+  if (job->from.len == 0) note_id(run, queue, job->id);
   bool is_pinned = job->worker_id.len > 0 && job->from.len == 0;
   if (is_pinned && holt__is_same(job->worker_id, address_of(job, digits))) job->worker_id.len = 0;
 }

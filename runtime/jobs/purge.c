@@ -35,6 +35,7 @@ static void clear(struct holt__run *run, struct holt_object *queue, const struct
 
 static void replace(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__finalizer_detach(run, queue, op->numbers[0]);
+  holt__finalizer_reschedule(run, queue, op->numbers[0]); /* An earlier import may have stopped halfway. */
   clear(run, queue, op);
   holt__job_skip_to(run, queue, op->numbers[1]);
 }

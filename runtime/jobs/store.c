@@ -42,7 +42,12 @@ void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const 
   if (job->tenant.len == 0) holt__turn_leave(run, queue, job->tenant, key, job->state == HOLT_JOB_LEASED);
 }
 
+uint64_t holt__job_next_number(const struct holt_collections *c, const struct holt_object *queue) {
+  return queue->tail > 0 ? queue->tail : holt__floor_of(&c->floors, queue->name);
+}
+
 uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
+  if (queue->tail == 0) holt__job_skip_to(run, queue, holt__job_next_number(run->c, queue));
   holt__run_open(run, queue);
   uint64_t number = queue->tail++;
   holt__run_shut(run, queue);
@@ -51,6 +56,8 @@ uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
 
 void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_t next) {
   if (next <= queue->tail) return;
+  uint64_t lowest = holt__job_next_number(run->c, queue);
+  if (next < lowest) next = lowest;
   holt__run_open(run, queue);
   queue->head += next - queue->tail;
   queue->tail = next;

@@ -34,7 +34,9 @@ static void welcome(struct holt_server *s, struct holt__connection *conn) {
       !holt_cluster_is_session_of(s->end.cluster, conn->session, holt_link_name(conn->channel.link)))
     conn->session = 0;
   holt__connection_enter(conn, HOLT__WELCOMED);
-  holt_write_u8(holt__to_client(conn, HOLT__M_WELCOME), conn->session != 0);
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_WELCOME);
+  holt_write_u8(out, conn->session != 0);
+  holt_write_text8(out, s->name);
 }
 
 /* Tell all clients what has changed in the cluster. */

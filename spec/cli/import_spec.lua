@@ -70,6 +70,19 @@ describe("holt import", function()
     end
   end)
 
+  it("sends the replies of replaced jobs with its last step", function()
+    local a = start("a")
+    a:eval([[
+      q = node:queue("q")
+      assert(node:txn(function(t) for i = 1, 1000 do t:push(q, i) end end))
+      assert(q:put("in the second step", { reply = "r" }))
+    ]])
+    local exported = must(on(a, "export", "q"))
+    a:eval("assert(q:put('x', { id = 'lost', reply = 'r' }))")
+    must(import(a, { exported }))
+    assert.same({ "lost", 0 }, a:eval("{ node:queue('r'):pop().id, (node:queue('r'):size()) }"))
+  end)
+
   it("takes back an export of objects whose names are not UTF-8", function()
     local a, b = start("a"), start("b")
     a:eval([[assert(node:map("m\xff\\x41"):set("k", 1) and node:queue("q\xfe"):push(2) and node:counter("plain"):set(3))]])

@@ -73,6 +73,19 @@ describe("objects of each kind, state and codec", function()
     assert.equal(2, (carry.start("a", path("a")):eval(code)))
   end)
 
+  it("give no job the id of a job that the backup lacks, also in a queue that was unused or absent", function()
+    local a = carry.start("a")
+    a:eval("assert(node:queue('unused'):configure { attempts = 3 })")
+    must(on(a, "backup", path("early.backup")))
+    must(holt("restore", path("early.backup"), path("b")))
+    local b = carry.start("b", path("b"))
+    for _, name in ipairs({ "unused", "absent" }) do
+      local code = ("local queue = node:queue(%q) assert(queue:put('x')) return queue:reserve().id"):format(name)
+      assert.equal("0", (a:eval(code)))
+      assert.not_equal("0", (b:eval(code)))
+    end
+  end)
+
   it("are kept by a recovery", function()
     filled("a"):kill()
     must(holt("recover", path("a"), "--yes"))

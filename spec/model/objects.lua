@@ -32,6 +32,7 @@ end
 local function reset(object)
   object.exists, object.may_exist, object.fence = false, false, nil
   object.entries = {} -- of a map: by key
+  object.floor = math.max(object.floor or 0, object.next or 0) -- of a queue: the number of its first job
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
   object.results = {} -- of a queue with `keep`: by number, and by id
   object.options = {} -- of a queue: those that only `configure` stores
@@ -317,6 +318,7 @@ end
 
 ---A job that comes back with its old `number` uses up a new number too.
 local function enter(world, queue, job, number)
+  queue.next = math.max(queue.next, queue.floor)
   job.queue, job.number, job.turn = queue, number or queue.next, next_turn(world)
   job.worker_id = job.worker_id or job.id or tostring(job.number)
   queue.results[given_id(job) or false], queue.results[job.number] = nil, nil

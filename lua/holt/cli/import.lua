@@ -31,6 +31,7 @@ local NOTHING = string.pack(reading.ITEM, "create", "", "", 0, 0, "", "")
 ---@field spool? holt.Spool The steps; nil if the input is only checked.
 ---@field objects holt.ImportedObject[]
 ---@field largest table<holt.ImportedObject, table<string, { line: integer, item: string }>> For each sort of operation.
+---@field steps_left table<string, integer> The steps in the spool that are not sent yet, by the name of their object.
 ---@field entries integer
 ---@field wrong integer Lines.
 ---@field doubts integer Warnings.
@@ -45,6 +46,8 @@ Import.__index = Import
 function Import:end_step()
   if #self.items > 0 and self.spool and self.wrong == 0 then
     self.spool:add(string.pack("<I4s4s4", #self.objects, table.concat(self.lines), table.concat(self.items)))
+    local name = self.objects[#self.objects].name
+    self.steps_left[name] = (self.steps_left[name] or 0) + 1
   end
   self.items, self.lines, self.bytes = {}, {}, 0
 end
@@ -159,12 +162,14 @@ end
 ---@param action "try"|"write"
 ---@param of holt.ImportedObject
 ---@param items string
+---@param steps_left? integer How many further steps write this object.
 ---@return boolean has_answered
 ---@return table answer Or why there is none: { message, exit, code, is_unsure }.
-local function send(carrier, action, of, items)
+local function send(carrier, action, of, items, steps_left)
   items = of.version and without_new(items) or items
   local request = { name = of.name, kind = of.kind, options = core.to_base64(of.options), items = core.to_base64(items) }
   request.version, request.has_old_members = of.version, of.version == 2 or nil -- an older node reads the latter
+  request.steps_left = steps_left or 0
   local ok, answer = pcall(carrier.ask, carrier, action, request)
   if not ok and (type(answer) ~= "table" or not answer.exit) then
     error(answer, 0)
@@ -257,7 +262,9 @@ function Import:write(carrier)
     local function line(i)
       return (string.unpack("<i8", lines, 8 * i - 7))
     end
-    local ok, answer = send(carrier, "write", self.objects[place], items)
+    local of = self.objects[place]
+    self.steps_left[of.name] = self.steps_left[of.name] - 1
+    local ok, answer = send(carrier, "write", of, items, self.steps_left[of.name])
     if not ok then
       stop(answer.is_unsure and 6 or answer.exit, done(answer.code), "lines %d to %d: %s%s", line(1), line(#lines // 8), answer.message,
         answer.is_unsure and "; they may or may not have been imported" or "")
@@ -276,7 +283,7 @@ local function run(values, arguments)
   local file = (arguments[1] or "-") == "-" and io.stdin or transfer.must(io.open(arguments[1], "r"))
   local steps <close> = not values.check and spool.new() or nil
   local import = setmetatable({ spool = steps, objects = {}, largest = {}, entries = 0, wrong = 0, doubts = 0, items = {}, lines = {},
-    bytes = 0 }, Import)
+    bytes = 0, steps_left = {} }, Import)
   import:check(file, file == io.stdin and "standard input" or arguments[1], values.strict)
   local told = ("import: %d objects, %d entries"):format(#import.objects, import.entries)
   if values.check then

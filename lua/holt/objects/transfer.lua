@@ -190,12 +190,14 @@ function builders.count(op, list, _, _, number)
   table.move({ 1, op.set, false, false, { number } }, 1, 5, #list + 1, list)
 end
 
--- An import takes many commands. The jobs that it replaces send their replies when no job has come back for this time.
+-- An import takes many commands. The jobs that it replaces may come back, so their replies wait for its last command.
+-- A shell of 0.3 does not mark that command: then they wait until no job has come back for HOLD_REPLIES_MS.
 local HOLD_REPLIES_MS = 10000
+local HOLD_UNTIL_LAST_MS = 10 * 365 * 86400 * 1000
 
 function builders.clear(op, list, _, _, next_number)
   if op.replace and list.version >= 5 then
-    table.move({ 1, op.replace, false, false, { HOLD_REPLIES_MS, next_number } }, 1, 5, #list + 1, list)
+    table.move({ 1, op.replace, false, false, { list.hold_ms, next_number } }, 1, 5, #list + 1, list)
   else
     table.move({ 1, op.clear, false, false, false }, 1, 5, #list + 1, list)
   end
@@ -269,8 +271,13 @@ end
 -- One command with the items from `first` to `last`.
 local function command(step, first, last)
   local list, ops = { version = step.version, now = clock.now(step.node) }, object.ops(step.kind)
+  list.hold_ms = step.steps_left and HOLD_UNTIL_LAST_MS or HOLD_REPLIES_MS
   for i = first, last do
     builders[step.items[i][1]](ops, list, table.unpack(step.items[i], 2))
+  end
+  local is_last = step.steps_left == 0 and last == #step.items
+  if is_last and step.kind == "queue" then -- No further job comes back.
+    since(5, list, ops.identify, false, false, { 0, 0, core.constants.job.none, 0, "" })
   end
   return object.submit(step.node, core.now() + step.timeout, false, { step.box }, step.conditions, list)
 end
@@ -338,6 +345,7 @@ local function write_all(node, request, conditions)
     kind = request.kind,
     items = unpack_items(bytes),
     conditions = conditions,
+    steps_left = request.steps_left,
     version = request.has_old_members and 2 or request.version or 5,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }

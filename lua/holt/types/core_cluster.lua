@@ -91,6 +91,10 @@ function core.client_notify(node, bytes) end
 ---@param is_pinned boolean
 function core.client_pin(node, is_pinned) end
 
+---@param node holt.Node
+---@return string name As a member has told it to this client, or "".
+function core.client_cluster_name(node) end
+
 ---At a member: reply to the question of a client.
 ---@param node holt.Node
 ---@param connection integer

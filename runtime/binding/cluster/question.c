@@ -159,6 +159,13 @@ static int l_pin(lua_State *L) {
   return 0;
 }
 
+/* client_cluster_name(node) -> the name that a member has told this client, or "" */
+static int l_client_cluster_name(lua_State *L) {
+  struct holt_client *client = open_client(L);
+  lua_pushstring(L, client != NULL ? holt_client_cluster_name(client) : "");
+  return 1;
+}
+
 void holt__binding_questions(lua_State *L) {
   static const luaL_Reg functions[] = {{"client_reply", l_reply},
                                        {"client_is_choked", l_is_choked},
@@ -166,6 +173,7 @@ void holt__binding_questions(lua_State *L) {
                                        {"client_may_produce", l_may_produce},
                                        {"client_notify", l_notify},
                                        {"client_pin", l_pin},
+                                       {"client_cluster_name", l_client_cluster_name},
                                        {NULL, NULL}};
   lua_pushvalue(L, -2);
   lua_pushvalue(L, -2);

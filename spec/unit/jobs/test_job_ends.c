@@ -1,5 +1,8 @@
 /* Ends that take time: the replies of a purge, the holds of running jobs, and letters from before an upgrade.
  */
+#include <stdio.h>
+
+#include "collections/floors.h"
 #include "collections/quota.h"
 #include "collections/replica.h"
 
@@ -74,6 +77,33 @@ static void an_import_holds_replies_back_while_its_jobs_arrive(void **state) {
   replica_free(&r);
 }
 
+static void numbers_outlast_more_destroys_than_the_table_of_floors_holds(void **state) {
+  (void)state;
+  struct replica r = replica_new(5);
+  for (uint64_t life = 0; life < 2; life++) {
+    for (int i = 0; i <= HOLT__FLOORS_MAX; i++) {
+      char name[16];
+      snprintf(name, sizeof name, "q%d", i);
+      assert_int_equal(
+          result_number(replica_run(&r, HOLT_KIND_QUEUE, name, HOLT_OP_PUT, &NO_ARGS, 0, NULL), 0), life);
+      replica_run(&r, HOLT_KIND_QUEUE, name, HOLT_OP_DESTROY, &NO_ARGS, 0, NULL);
+    }
+    restart(&r);
+  }
+  replica_free(&r);
+}
+
+static void a_restored_state_of_version_4_numbers_from_its_epoch_after_the_upgrade(void **state) {
+  (void)state;
+  const uint64_t epoch = UINT64_C(1700000000000000);
+  struct replica r = replica_new(4);
+  r.revision = epoch;
+  restart(&r);
+  holt_collections_set_version(r.c, 5);
+  assert_int_equal(result_number(run(&r, HOLT_OP_PUT, &NO_ARGS), 0), epoch);
+  replica_free(&r);
+}
+
 static void a_hold_outlasts_clears_and_ends_with_its_lease_or_an_unreserve(void **state) {
   (void)state;
   for (int is_unreserved = 0; is_unreserved < 2; is_unreserved++) {
@@ -136,6 +166,8 @@ static void the_check_finds_a_damaged_queue(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_purge_sends_its_replies_in_steps_that_outlast_snapshots),
+      cmocka_unit_test(numbers_outlast_more_destroys_than_the_table_of_floors_holds),
+      cmocka_unit_test(a_restored_state_of_version_4_numbers_from_its_epoch_after_the_upgrade),
       cmocka_unit_test(an_import_holds_replies_back_while_its_jobs_arrive),
       cmocka_unit_test(a_hold_outlasts_clears_and_ends_with_its_lease_or_an_unreserve),
       cmocka_unit_test(a_letter_of_version_4_comes_back_with_a_new_number_that_it_then_keeps),
