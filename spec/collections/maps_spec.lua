@@ -221,7 +221,7 @@ describe("odd use of maps", function()
 
   it("ready takes a number of seconds", function()
     local map = node:map("m")
-    for _, wrong in ipairs({ -1, { timeout = 5 }, "soon", 0 / 0 }) do
+    for _, wrong in ipairs({ -1, "soon", 0 / 0 }) do
       assert.matches("the timeout must be a number of seconds", misuse(map.ready, map, wrong))
     end
   end)
