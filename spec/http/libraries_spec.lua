@@ -212,6 +212,18 @@ for language, driver in pairs(DRIVERS) do
       test.write("stop-" .. language, "")
       worker:wait_output("began last")
     end)
+
+    it("frees the key of a canceled job whose handler outlasts a stop", function()
+      open("left", "visibility = 3600")
+      local worker = start("work", "left", { drain = 0.2 })
+      nodes.n1:eval([[local queue = node:queue("left")
+        assert(queue:put({ sleep = 3600 }, { id = "ignores", key = "k" }) and queue:put({}, { id = "next", key = "k" }))]])
+      worker:wait_output("began ignores")
+      nodes.n1:eval("assert(node:queue('left'):cancel('ignores'))")
+      worker:wait_output("job ignores was canceled")
+      assert.equal(0, (worker:stop()))
+      assert.equal("ready", nodes.n1:eval("node:queue('left'):get('next').state"))
+    end)
   end)
 
   describe("a connection of the library for " .. language, function()

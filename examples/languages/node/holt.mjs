@@ -691,8 +691,9 @@ class Keeper {
 
   async run() {
     this.#take();
-    while ((this.#isTaking || this.#held.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
+    while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
       for (const lease of this.#held.values()) this.#tend(lease);
+      if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
       await sleep(TICK * 1000);
     }
     if (this.#reporting > 0) {
@@ -812,7 +813,7 @@ class Keeper {
     this.#cancel(lease, undefined, "was canceled while it ran");
   }
 
-  /** A handler has ended. If its job was canceled, the cluster refuses this step and frees the job's key. @param {string} text */
+  /** A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key. @param {string} text */
   async #letGo(text) {
     const lease = this.#revoked.get(text);
     if (!lease) return;

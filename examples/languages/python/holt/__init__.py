@@ -515,7 +515,6 @@ class _Lease:
         self.began = self.renewed = _now()
         self.due = self.renewed + (timeout or math.inf)
         self.is_renewing = False
-        self.is_revoked = False
 
 
 class Worker:
@@ -529,8 +528,9 @@ class Worker:
         self._reserve = {"wait": _POLL, "visibility": visibility, "worker": name}
         self._batches = _Batches()
         self._inbox: SimpleQueue[_Lease | None] = SimpleQueue()
-        self._changed = threading.Condition()  # guards the next four
+        self._changed = threading.Condition()  # guards the next five
         self._held: set[_Lease] = set()
+        self._revoked: set[_Lease] = set()  # of canceled jobs whose handlers still run
         self._running = 0  # handlers
         self._reporting = 0  # outcomes that the cluster has not confirmed
         self._cut_at = math.inf  # the end of `drain`, once the worker stops
@@ -615,8 +615,7 @@ class Worker:
             outcome = _GIVE_BACK if lease.job.signal.is_set() else self._call(lease)
             with self._changed:
                 self._running -= 1
-                if lease.is_revoked:
-                    self._report(lease, _GIVE_BACK)  # The cluster refuses it, and frees the job's key.
+                self._let_go(lease)
                 self._end(lease, outcome)
                 self._changed.notify_all()
 
@@ -635,9 +634,12 @@ class Worker:
 
     def _keep(self) -> None:
         with self._changed:
-            while (self._is_taking or self._held or self._reporting) and _now() < self._cut_at + _LEAVING:
+            while (self._is_taking or self._held or self._revoked or self._reporting) and _now() < self._cut_at + _LEAVING:
                 for lease in list(self._held):
                     self._tend(lease)
+                if _now() >= self._cut_at:
+                    for lease in list(self._revoked):
+                        self._let_go(lease)
                 self._changed.wait_for(lambda: self._held or self._is_stopping())
                 self._changed.wait_for(lambda: False, _TICK)
             if self._reporting:
@@ -680,8 +682,14 @@ class Worker:
     def _revoke(self, lease: _Lease) -> None:
         """The cluster has ended the lease. If its time is over too, `_tend` deals with it."""
         if lease in self._held and _now() < lease.renewed + lease.visibility:
-            lease.is_revoked = True
+            self._revoked.add(lease)
             self._cancel(lease, None, "was canceled while it ran")
+
+    def _let_go(self, lease: _Lease) -> None:
+        """A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key."""
+        if lease in self._revoked:
+            self._revoked.remove(lease)
+            self._report(lease, _GIVE_BACK)
 
     def _renewed(self, lease: _Lease, asked: float, answer: Future[Any]) -> None:
         with self._changed:
