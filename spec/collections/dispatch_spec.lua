@@ -44,6 +44,24 @@ describe("the dispatcher", function()
     end
   end)
 
+  for _, rates in ipairs({ { n1 = 0.2, c1 = 5 }, { n1 = 5, c1 = 0.2 }, { n1 = 4, c1 = 5 } }) do
+    local title = "keeps the pace of a member at %g and a client at %g jobs a second, without stored options"
+    test.sim(title:format(rates.n1, rates.c1), nodes(1, 1), function(s)
+      s:ready()
+      for _, name in ipairs({ "n1", "c1" }) do
+        s:eval(name, "queue = node:queue('own', { rate = ... }) assert(queue:options())", rates[name])
+      end
+      s:eval("n1", "assert(queue:destroy()) fill(100)")
+      local before = applied(s)
+      s:eval("n1", "queue:work(count)")
+      s:eval("c1", "queue:work(count)")
+      s:run(10)
+      local done = s:eval("n1", "done") + s:eval("c1", "done")
+      assert.near(46, done, 5)
+      assert.near(2 * done, applied(s) - before, 15) -- Each job takes a reserve and an ack.
+    end)
+  end
+
   test.sim("forgets the pace of a queue that is destroyed", nodes(1, 0), function(s)
     s:ready()
     s:eval("n1", "assert(queue:configure({ rate = 0.01 })) fill(2) queue:work(count)")

@@ -13,6 +13,7 @@ local M = {}
 ---@field package [3] holt.ReserveOutcome|"unused"
 ---@field package [4] integer
 ---@field package [5] number?
+---@field package [6] integer The rate of its handle.
 local Turn = {}
 Turn.__index = Turn
 
@@ -24,14 +25,15 @@ function Turn:report(outcome, taken, retry_after)
 end
 
 function Turn:__close()
-  self[1]:end_turn(self[2], self[3], self[4], self[5])
+  self[1]:end_turn(self[6], self[2], self[3], self[4], self[5])
 end
 
 ---@param dispatcher holt.Dispatcher
+---@param rate integer
 ---@param covered integer?
 ---@return holt.Turn
-local function new_turn(dispatcher, covered)
-  return setmetatable({ dispatcher, covered, "unused", 0, 0 }, Turn)
+local function new_turn(dispatcher, rate, covered)
+  return setmetatable({ dispatcher, covered, "unused", 0, 0, rate }, Turn)
 end
 
 ---@class holt.MemberWaits
@@ -64,7 +66,7 @@ function Waits:try()
     return nil
   end
   local verdict, covered = dispatcher:try(self.queue[1], self.rate, 1)
-  return verdict == "turn" and new_turn(dispatcher, covered) or nil
+  return verdict == "turn" and new_turn(dispatcher, self.rate, covered) or nil
 end
 
 ---Wait for a turn. There is none at the deadline, once the handle is closed, or when `is_over`.
@@ -81,7 +83,7 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
   local dispatcher = self.dispatcher or open(self)
   local verdict, covered = dispatcher:try(queue[1], self.rate, wanted, is_eager)
   if verdict == "turn" then
-    return new_turn(dispatcher, covered)
+    return new_turn(dispatcher, self.rate, covered)
   end
 
   local waiter <close> = dispatcher.waiters:push(self.spare or { party = "own", rate = self.rate, handle = queue })
@@ -95,11 +97,11 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
   if not covered then
     return nil
   elseif queue.closed or (is_over and is_over()) then
-    dispatcher:end_turn(covered, "unused", 0)
+    dispatcher:end_turn(self.rate, covered, "unused", 0)
     return nil
   end
   self.spare = waiter
-  return new_turn(dispatcher, covered)
+  return new_turn(dispatcher, self.rate, covered)
 end
 
 ---Whether a task whose wait is over should ask a last time. At a member only the log can tell.

@@ -4,6 +4,7 @@
 -- - There are at most as many turns as ready jobs. The jobs of a tenant at its limit do not count.
 -- - The queue is paused, or this member is stalled or has failed: there is no turn.
 -- - The queue has a rate: turns are an interval apart. A client gets several at once, with the interval at which to use them.
+-- - The queue has no stored options: as in the cluster, each waiter's own interval counts from the last turn of any waiter with a rate.
 -- - The cluster has throttled a reserve, because other members share the rate: the next turn comes later, and goes to the same party.
 -- - A turn is not used: it passes on. After a client's turn has lapsed, the member's own tasks come first.
 -- - A job came while Lua computed: the member's own tasks get one turn at a time, and one more with each job.
@@ -34,6 +35,7 @@ local now, queue_supply = core.now, core.queue_supply
 ---@field wanted integer The most items that it takes.
 ---@field rate integer Jobs in a thousand seconds by its handle. It holds while the queue has no stored options.
 ---@field key? string Of a client's grant.
+---@field interval? number Seconds between the turns of that grant.
 
 ---@class holt.Dispatcher
 ---@field waiters holt.WaitQueue Each is woken with the number of items that its turn covers.
@@ -50,6 +52,8 @@ local now, queue_supply = core.now, core.queue_supply
 ---@field package window number The most turns of the member's own tasks at a time.
 ---@field package rate integer
 ---@field package next_slot number When the rate allows the next turn.
+---@field package last_slot? number Of the last turn with a rate, as it was when `rate` changed.
+---@field package has_own_rates? boolean The queue has no stored options, so `rate` is that of one waiter.
 ---@field package has_leased? boolean The last turn of a task of this member has got an item.
 ---@field package favored? "own"|holt.Asker The party that gets the next turn.
 ---@field package alarm? holt.Gate It wakes the timer task, while that runs.
@@ -64,7 +68,26 @@ local dispatchers = setmetatable({}, { __mode = "k" })
 ---@param self holt.Dispatcher
 ---@param rate integer
 local function set_rate(self, rate)
+  if not self.has_own_rates then
+    self.last_slot = nil
+  elseif self.rate > 0 then
+    self.last_slot = self.next_slot > 0 and self.next_slot - self.interval or nil
+  end
   self.rate, self.interval, self.next_slot = rate, values.interval(rate), 0
+  if rate > 0 and self.last_slot then
+    self.next_slot = self.last_slot + self.interval
+  end
+end
+
+---The oldest waiter whose own rate is above the present one, or who has none.
+---@param self holt.Dispatcher
+---@return holt.DispatchWaiter|nil
+local function find_faster(self)
+  local waiter = self.waiters.first --[[@as holt.DispatchWaiter?]]
+  while waiter and values.interval(waiter.rate) >= self.interval do
+    waiter = waiter.after --[[@as holt.DispatchWaiter?]]
+  end
+  return waiter
 end
 
 ---@param self holt.Dispatcher
@@ -96,6 +119,20 @@ local function book_slots(self, waiter, count)
   return count
 end
 
+---@param self holt.Dispatcher
+---@param waiter holt.DispatchWaiter
+---@param count integer
+local function give_turn(self, waiter, count)
+  if waiter.party == OWN then
+    self.turns, self.covered = self.turns + 1, self.covered + count
+  else
+    self.grants:add(waiter.key, count)
+    waiter.interval = self.interval
+  end
+  self.favored = nil
+  self.waiters:wake(waiter, count)
+end
+
 ---Give all turns that may begin now. Returns what the remaining waiters wait for: a change of the queue or the end of a turn, the next
 ---slot of the rate, or something that has to be polled.
 ---@param self holt.Dispatcher
@@ -116,14 +153,16 @@ local function give_turns(self)
   elseif granted.lapses > 0 then
     supply = supply + granted:extra()
   end
+  self.has_own_rates = not stored_rate
+  local faster ---@type holt.DispatchWaiter? It passes a waiter whose slot has not come.
   while waiters.first do
     local room = supply - self.covered - granted.turns
     if room <= 0 then
       break
     end
-    local waiter = next_waiter(self)
+    local waiter = faster or next_waiter(self)
     if waiter.party == OWN and self.turns >= self.window then
-      break
+      return faster and "slot" or "change"
     end
     local count, rate = math.min(waiter.wanted, room), stored_rate or waiter.rate
     if rate ~= self.rate then
@@ -131,17 +170,16 @@ local function give_turns(self)
     end
     if rate > 0 or self.next_slot > 0 then
       count = book_slots(self, waiter, count)
-      if count == 0 then
+    end
+    if count > 0 then
+      faster = nil
+      give_turn(self, waiter, count)
+    else
+      faster = self.has_own_rates and find_faster(self) or nil
+      if not faster then
         return "slot"
       end
     end
-    if waiter.party == OWN then
-      self.turns, self.covered = self.turns + 1, self.covered + count
-    else
-      granted:add(waiter.key, count)
-    end
-    self.favored = nil
-    waiters:wake(waiter, count)
   end
   return "change"
 end
@@ -193,7 +231,7 @@ end
 ---@param type string
 local function on_change(self, type)
   if type == "clear" then -- The queue may have been destroyed, and its pace with it.
-    self.next_slot = 0
+    self.next_slot, self.last_slot = 0, nil
   end
   if type ~= "remove" then
     self:dispatch()
@@ -234,13 +272,17 @@ function Dispatcher:try(box, rate, wanted, is_eager)
 end
 
 ---A turn of one of the member's own tasks has ended.
+---@param rate integer Of its handle.
 ---@param covered integer
 ---@param outcome holt.ReserveOutcome|"unused"
 ---@param taken integer How many items it has got.
 ---@param retry_after? number
-function Dispatcher:end_turn(covered, outcome, taken, retry_after)
+function Dispatcher:end_turn(rate, covered, outcome, taken, retry_after)
   assert(self.turns > 0 and self.covered >= covered, "this turn has ended before")
   self.turns, self.covered = self.turns - 1, self.covered - covered
+  if rate ~= self.rate and self.has_own_rates then
+    set_rate(self, rate)
+  end
   self.has_leased = outcome == "leased"
   if self.has_leased then
     self.window = self.window + 1
@@ -259,10 +301,14 @@ end
 
 ---A client has used these turns, or does not need them.
 ---@param asker holt.Asker
+---@param rate integer Of its handle.
 ---@param id any
 ---@param retry_after? number Seconds for which the cluster holds the next job back; nil: the turns have got jobs.
-function Dispatcher:end_grant(asker, id, retry_after)
+function Dispatcher:end_grant(asker, rate, id, retry_after)
   if self.grants:remove(grants.key(asker, id)) and retry_after then
+    if rate ~= self.rate and self.has_own_rates then
+      set_rate(self, rate)
+    end
     self.next_slot = now() + math.min(retry_after, self.interval)
     if retry_after > 0 then
       self.favored = asker

@@ -41,7 +41,7 @@ function M.later.wait(asker, name, rate, id, wanted, waiting)
   })
   dispatcher:dispatch()
   local turns = waiter:wait()
-  return turns, nil, dispatcher.interval
+  return turns, nil, waiter.interval or 0
 end
 
 ---@param asker holt.Asker
@@ -53,7 +53,8 @@ function M.now.finish(asker, name, rate, id, retry_after)
   local dispatcher = dispatchers.find(asker.node, name, rate == POP)
   if dispatcher and asker:may_read(name, true) then
     local is_duration = type(retry_after) == "number" and retry_after >= 0
-    dispatcher:end_grant(asker, id, is_duration and retry_after or nil)
+    wait_queues.check_count(rate, POP)
+    dispatcher:end_grant(asker, math.max(rate, 0), id, is_duration and retry_after or nil)
   end
 end
 
