@@ -58,6 +58,14 @@ for kind, names in pairs({ members = { "n1", "n2", "n3" }, clients = { "c1", "c2
       assert.same(OLD, deploy(s, a, OLD))
     end)
 
+    scenario("are logged when they replace an operator's value", function(s)
+      s:eval(a, "assert(queue:configure({ rate = 0.5, attempts = 1 }))")
+      deploy(s, a, OLD)
+      assert.not_matches("this script changes", s:output(a))
+      deploy(s, a, { rate = 7, attempts = OLD.attempts })
+      assert.matches("this script changes [^\n]* stored: rate from 0.5 to 7\n", s:output(a))
+    end)
+
     scenario("leave an operator's values that an import has brought", function(s)
       s:eval(a, [[assert(queue:configure(...))
         local copy <close> = node:queue("copy")

@@ -132,6 +132,17 @@ function M.options(values)
   return given
 end
 
+---One stored value in the unit that a script uses.
+---@param name string
+---@param value any
+---@return any
+function M.shown(name, value)
+  if name == "dead" or name == "attempts" or name == "tenant_workers" then
+    return value
+  end
+  return thousandth(value)
+end
+
 ---The arguments of the operations `configure` that store these values.
 ---@param values holt.QueueValues
 ---@param is_whole? boolean They also remove all other options.

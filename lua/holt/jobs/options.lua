@@ -165,10 +165,26 @@ local function declare(queue)
   return true
 end
 
+---Log the stored values that a declaration has replaced, and those that it has left.
 ---@param queue holt.Queue
-local function tell_overridden(queue)
+---@param before holt.QueueFigures
+local function tell_overridden(queue, before)
   local figures = M.learn(queue)
-  local names = lists.keys(figures and differences(queue, figures) or {})
+  if not figures then
+    return
+  end
+  local kept, stored, replaced = differences(queue, figures), before.settings or {}, {}
+  for _, name in ipairs(lists.keys(differences(queue, before))) do
+    if stored[name] ~= nil and kept[name] == nil then
+      local old, new = values.shown(name, stored[name]), values.shown(name, queue.settings.own[name])
+      replaced[#replaced + 1] = ("%s from %s to %s"):format(name, old, new)
+    end
+  end
+  if replaced[1] then
+    local text = "%s: queue '%s': this script changes what an operator or an earlier script has stored: %s"
+    core.log("warn", text:format(queue.node.name, queue.name, table.concat(replaced, ", ")))
+  end
+  local names = lists.keys(kept)
   if names[1] then
     local text = "%s: queue '%s' keeps what an operator or another script has stored for: %s; `holt queue options` shows and changes that"
     core.log("info", text:format(queue.node.name, queue.name, table.concat(names, ", ")))
@@ -193,11 +209,12 @@ local function store_own(queue)
   ok, err = declare(queue)
   local code = err and err.code
   if code == "wrong_version" then
-    return write(queue, changes, core.now() + queue.timeout)
+    ok, err = write(queue, changes, core.now() + queue.timeout)
   elseif not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
     return true
-  elseif ok and next(changes) then
-    tell_overridden(queue)
+  end
+  if ok and next(changes) then
+    tell_overridden(queue, figures)
   end
   return ok, err
 end

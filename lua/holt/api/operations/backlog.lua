@@ -275,12 +275,17 @@ return {
     end,
   },
   object_queue_pause = {
-    method = "queue_pause", verb = "queue pause QUEUE", rights = { name = "write" }, errors = { "not_found" },
+    method = "queue_pause", verb = "queue pause QUEUE", rights = { name = "write", counted = "read" }, errors = { "not_found" },
     summary = "Pause a queue: no job can be reserved. With `is_over` resume it.",
-    request = schema.object({ name = NAME, is_over = schema.boolean("") }, "name"), answer = {},
+    request = schema.object({ name = NAME, is_over = schema.boolean(""),
+      with_counts = schema.boolean("Answer with the counts, if the caller may read them.") }, "name"), answer = {},
     run = function(call, request)
       local queue = call:find(request, QUEUE)
-      return (must(queue[request.is_over and "resume" or "pause"](queue, { timeout = call.timeout })))
+      local is_done = must(queue[request.is_over and "resume" or "pause"](queue, { timeout = call.timeout }))
+      if request.with_counts and call:may("counted", queue.name) then
+        return queue:counts({ timeout = call.timeout }) or is_done
+      end
+      return is_done
     end,
   },
 }

@@ -66,7 +66,7 @@ end
 ---@type holt.VerbText
 return {
   summary = "Print a queue's stored options. A flag first changes its option for all workers; the value none removes it. A script that "
-    .. "names the option stores its own value again at its next start or reload.",
+    .. "names the option stores its own value again only when that value changes.",
   examples = {
     { "holt queue options mail --node n1", "one option a line" },
     { "holt queue options mail --rate 10 --node n1", "at most ten jobs a second from now on" },

@@ -348,9 +348,15 @@ M.resume = {
   flags = { TENANT },
   prepare = function(request, values)
     request.is_over = not values.tenant or nil
+    request.with_counts = request.is_over
     return for_tenant("tenant_resume")(request, values)
   end,
-  show = verbs.silent,
+  show = function(answer, _, request)
+    local paused = type(answer) == "table" and paused_tenants(answer)
+    if paused then
+      term.say("queue '%s' is resumed, but these tenants stay %s; resume each with --tenant NAME", request.name, paused)
+    end
+  end,
 }
 
 return M
