@@ -254,6 +254,7 @@ static void destroy(struct holt__run *run, struct holt_object *object, const str
   holt__finalizer_reschedule(run, object, 0);
   if (object->kind == HOLT_KIND_QUEUE && run->c->version >= 5)
     holt__floor_raise(&run->c->floors, object->name, object->tail);
+  if (holt__kind(object->kind)->destroying) holt__kind(object->kind)->destroying(run, object);
   holt__object_end(run->c, object);
   run->objects[op->object] = NULL;
   run->uses[op->object] = 0;

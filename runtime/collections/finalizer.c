@@ -85,6 +85,7 @@ void holt__finalizer_reschedule(struct holt__run *run, const struct holt_object 
   struct holt_collections *c = run->c;
   for (struct holt__batch *batch = c->batches; batch; batch = batch->next) {
     if (batch->due_ms <= c->now_ms || strcmp(batch->name, object->name) != 0) continue;
+    if (holt__kind(batch->kind)->is_orphan(holt_tree_first(&batch->items))) continue;
     holt__batch_postpone(c, batch, c->now_ms + delay_ms);
     run->has_batch = true;
   }

@@ -57,6 +57,10 @@ struct holt__kind {
   bool (*is_leased)(const struct holt_object *object, struct holt_buf key, uint64_t fence);
   /* The item was in the object `name` when that was cleared or destroyed. */
   void (*finalize)(struct holt__run *run, const char *name, const struct holt_item *item);
+  /* The object is about to be destroyed: put what must outlast it into a batch. NULL: nothing. */
+  void (*destroying)(struct holt__run *run, struct holt_object *object);
+  /* Whether an item, or NULL, is of such a batch, which is never rescheduled. Needed with `finalize`. */
+  bool (*is_orphan)(const struct holt_item *item);
   /* Whether the arguments of an operation are valid; NULL: always. */
   bool (*is_fitting)(const struct holt__op *op);
   /* The deadline that was added with `ref` has expired, and is removed. */

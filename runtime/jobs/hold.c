@@ -5,20 +5,21 @@
  *
  *   'h' fence number, big-endian -> the end of the lease, its revision u64; key, tenant, each u16 + bytes
  *
- * The key of that item is the reference of its deadline. */
+ * The key of that item is the reference of its deadline.
+ *
+ * The holds of a destroyed queue are orphans. They wait in a batch (collections/finalizer.c) that is due when
+ * the last of their leases is over. A new queue of that name adopts them before it gets its first job. */
 #include "jobs/tenant.h"
 
-enum { REF_BYTES = 17 };
-
-static struct holt_buf ref_of(uint8_t out[REF_BYTES], uint64_t number, uint64_t fence) {
+struct holt_buf holt__hold_ref(uint8_t out[HOLT__HOLD_REF_BYTES], uint64_t number, uint64_t fence) {
   out[0] = HOLT__REF_HOLD;
   holt__position_key(out + 1, fence);
   holt__position_key(out + 9, number);
-  return holt_buf(out, REF_BYTES);
+  return holt_buf(out, HOLT__HOLD_REF_BYTES);
 }
 
 bool holt__hold_read(const struct holt_item *item, struct holt__hold *hold) {
-  if (!item || item->key_len != REF_BYTES) return false;
+  if (!item || item->key_len != HOLT__HOLD_REF_BYTES) return false;
   if (item->bytes[0] != HOLT__REF_HOLD) return false;
   struct holt_reader in = holt_reader(holt_item_value(item));
   hold->fence = holt__position_of(item->bytes + 1);
@@ -30,67 +31,135 @@ bool holt__hold_read(const struct holt_item *item, struct holt__hold *hold) {
   return !in.failed;
 }
 
-static void store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold) {
-  uint8_t room[REF_BYTES];
-  struct holt_buf ref = ref_of(room, hold->number, hold->fence);
+static struct holt_item *item_new(const struct holt__run *run, const struct holt__hold *hold) {
+  uint8_t room[HOLT__HOLD_REF_BYTES];
   struct holt_writer out = {0};
   holt_write_u64(&out, hold->until_ms);
   holt_write_u64(&out, hold->revision);
   holt__job_put_text(holt_writer_grow(&out, 2 + hold->key.len), hold->key);
   holt__job_put_text(holt_writer_grow(&out, 2 + hold->tenant.len), hold->tenant);
-  holt__run_side_put(run, queue, HOLT__MORE, ref, holt_buf(out.data, out.len));
+  struct holt_buf ref = holt__hold_ref(room, hold->number, hold->fence);
+  struct holt_item *item = holt_item_new(ref, holt_buf(out.data, out.len), run->revision);
   holt_writer_free(&out);
-  holt__due_add(run->c, queue, hold->until_ms, ref);
+  return item;
+}
+
+static void store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold) {
+  struct holt_item *item = item_new(run, hold);
+  holt__run_side_put(run, queue, HOLT__MORE, holt_item_key(item), holt_item_value(item));
+  holt__due_add(run->c, queue, hold->until_ms, holt_item_key(item));
+  holt_item_drop(item);
   if (hold->key.len > 0) holt__key_hold(run, queue, hold->key, hold->number);
   if (hold->tenant.len > 0) holt__tenant_count_hold(run, queue, hold->tenant, 1);
 }
 
-void holt__hold_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (run->c->version < 5 || !holt__job_blocks_others(job)) return;
+static struct holt__hold hold_of(const struct holt__job *job) {
   struct holt__hold hold = {.number = job->number,
                             .fence = job->fence,
                             .until_ms = job->due_ms,
                             .revision = job->record->revision,
                             .tenant = job->tenant};
   if (holt__job_is_ordered(job)) hold.key = job->key;
+  return hold;
+}
+
+/* The hold for the next job that blocks others. The cursor is in the queue's index. */
+static bool next_blocking(struct holt_cursor *cursor, const struct holt_tree *records,
+                          struct holt__hold *hold) {
+  const struct holt_item *item = holt_cursor_next(cursor);
+  if (!item || item->bytes[0] != HOLT__BLOCKING) return false;
+  struct holt_item *record = holt_tree_get(records, holt_buf(item->bytes + 1, 8));
+  struct holt__job job;
+  bool is_there = record && holt__job_read(record, &job);
+  HOLT_ASSERT(is_there);
+  job.record = record;
+  *hold = hold_of(&job);
+  return true;
+}
+
+/* --- Orphans -------------------------------------------------------------------------------------------- */
+
+/* The batch with the orphans of the queue's name, or NULL. */
+static struct holt__batch *find_orphans(const struct holt__run *run, const struct holt_object *queue) {
+  struct holt__hold hold;
+  for (struct holt__batch *batch = run->c->batches; batch; batch = batch->next) {
+    if (strcmp(batch->name, queue->name) != 0) continue;
+    if (holt__hold_read(holt_tree_first(&batch->items), &hold)) return batch;
+  }
+  return NULL;
+}
+
+static void add_orphan(struct holt__run *run, const struct holt_object *queue,
+                       const struct holt__hold *hold) {
+  struct holt__batch *batch = find_orphans(run, queue);
+  if (!batch) batch = holt__batch_new(run->c, queue->kind, queue->name, hold->until_ms);
+  if (hold->until_ms > batch->due_ms) holt__batch_postpone(run->c, batch, hold->until_ms);
+  holt__batch_put(run->c, batch, item_new(run, hold));
+}
+
+static void remove_orphan(struct holt__run *run, struct holt__batch *batch, struct holt_buf ref) {
+  holt__batch_remove(run->c, batch, ref);
+  if (batch->items.count > 0) return;
+  holt__batch_postpone(run->c, batch, run->c->now_ms); /* The finalizer frees an empty batch that is due. */
+  run->has_batch = true;
+}
+
+void holt__orphan_release(struct holt__run *run, const struct holt_object *queue, struct holt_buf ref) {
+  struct holt__batch *batch = find_orphans(run, queue);
+  if (batch && holt_tree_get(&batch->items, ref)) remove_orphan(run, batch, ref);
+}
+
+void holt__orphans_unreserve(struct holt__run *run, const struct holt_object *queue, uint64_t revision,
+                             uint64_t until_ms) {
+  struct holt__batch *batch = find_orphans(run, queue);
+  if (!batch) return;
+  struct holt_tree items = holt_tree_share(&batch->items);
+  struct holt_cursor cursor;
+  struct holt__hold hold;
+  holt_cursor_seek(&cursor, &items, holt_buf(NULL, 0));
+  while (holt__hold_read(holt_cursor_next(&cursor), &hold)) {
+    uint8_t room[HOLT__HOLD_REF_BYTES];
+    if (hold.revision == revision && hold.until_ms == until_ms)
+      remove_orphan(run, batch, holt__hold_ref(room, hold.number, hold.fence));
+  }
+  holt_tree_bury(&items, &run->c->grave);
+}
+
+void holt__holds_orphan(struct holt__run *run, struct holt_object *queue) {
+  if (run->c->version < 5) return;
+  struct holt_cursor cursor;
+  struct holt__hold hold;
+  holt_cursor_seek(&cursor, &queue->sides[HOLT__MORE], holt_buf((uint8_t[]){HOLT__REF_HOLD}, 1));
+  while (holt__hold_read(holt_cursor_next(&cursor), &hold)) add_orphan(run, queue, &hold);
+  holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
+  while (next_blocking(&cursor, &queue->sides[HOLT__JOBS], &hold)) add_orphan(run, queue, &hold);
+}
+
+void holt__holds_adopt(struct holt__run *run, struct holt_object *queue) {
+  struct holt__batch *batch = find_orphans(run, queue);
+  struct holt__hold hold;
+  while (batch && holt__hold_read(holt_tree_first(&batch->items), &hold)) {
+    uint8_t room[HOLT__HOLD_REF_BYTES];
+    if (hold.until_ms > run->c->now_ms) store(run, queue, &hold);
+    remove_orphan(run, batch, holt__hold_ref(room, hold.number, hold.fence));
+  }
+}
+
+/* --- Beginning ------------------------------------------------------------------------------------------ */
+
+void holt__hold_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  if (run->c->version < 5 || !holt__job_blocks_others(job)) return;
+  struct holt__hold hold = hold_of(job);
   store(run, queue, &hold);
 }
 
-void holt__hold_end(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
-  struct holt_item *item = holt_tree_get(&queue->sides[HOLT__MORE], ref);
-  struct holt__hold hold;
-  if (!holt__hold_read(item, &hold)) return;
-  holt_item_hold(item);
-  holt__due_remove(run->c, queue, hold.until_ms, holt_item_key(item));
-  holt__run_side_take(run, queue, HOLT__MORE, holt_item_key(item));
-  if (hold.tenant.len > 0) holt__tenant_count_hold(run, queue, hold.tenant, -1);
-  if (hold.key.len > 0) {
-    holt__key_release(run, queue, hold.key);
-    holt__job_unblock_next(run, queue, hold.key);
-  }
-  holt_item_drop(item);
-}
-
-void holt__hold_release(struct holt__run *run, struct holt_object *queue, uint64_t number, uint64_t fence) {
-  uint8_t room[REF_BYTES];
-  holt__hold_end(run, queue, ref_of(room, number, fence));
-}
-
-void holt__hold_unreserve(struct holt__run *run, struct holt_object *queue, uint64_t revision,
-                          uint64_t until_ms) {
-  uint8_t from[9] = {[8] = HOLT__REF_HOLD};
+void holt__holds_begin(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
+                       const struct holt_tree *records) {
+  if (run->c->version < 5) return;
   struct holt_cursor cursor;
-  holt__position_key(from, until_ms);
-  holt_cursor_seek(&cursor, &queue->due, holt_buf(from, sizeof from));
-  for (const struct holt_item *due; (due = holt_cursor_next(&cursor)) != NULL;) {
-    if (memcmp(due->bytes, from, sizeof from) != 0) return;
-    struct holt_buf ref = holt_buf(due->bytes + 8, due->key_len - 8);
-    struct holt__hold hold;
-    if (holt__hold_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), &hold) && hold.revision == revision) {
-      holt__hold_end(run, queue, ref);
-      holt_cursor_seek(&cursor, &queue->due, holt_buf(from, sizeof from)); /* A batch may have more. */
-    }
-  }
+  struct holt__hold hold;
+  holt_cursor_seek(&cursor, index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
+  while (next_blocking(&cursor, records, &hold)) store(run, queue, &hold);
 }
 
 void holt__holds_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side) {

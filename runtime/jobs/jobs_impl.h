@@ -5,7 +5,7 @@
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c
- *   life cycle  state.c, hold.c, reply.c, options.c, end.c
+ *   life cycle  hold.c, state.c, hold_end.c, reply.c, options.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
@@ -426,7 +426,7 @@ void holt__job_disarm(struct holt_collections *c, struct holt_object *queue, str
 /* The invariant of one job, in constant time. Returned: a static text that says what is wrong, or NULL. */
 const char *holt__job_fault(const struct holt_object *queue, const struct holt__job *job);
 
-/* --- hold.c --------------------------------------------------------------------------------------------- */
+/* --- hold.c, hold_end.c --------------------------------------------------------------------------------- */
 
 struct holt__hold {
   uint64_t number, fence, until_ms;
@@ -434,6 +434,10 @@ struct holt__hold {
   struct holt_buf key, tenant;
 };
 
+enum { HOLT__HOLD_REF_BYTES = 17 };
+
+/* The key of a hold's item, in `out`. */
+struct holt_buf holt__hold_ref(uint8_t out[HOLT__HOLD_REF_BYTES], uint64_t number, uint64_t fence);
 /* The hold borrows from the item. False: that is NULL, damaged, or something else. */
 bool holt__hold_read(const struct holt_item *item, struct holt__hold *hold);
 /* A job is ended by force. It leaves a hold if it blocks others. */
@@ -444,6 +448,17 @@ void holt__hold_end(struct holt__run *run, struct holt_object *queue, struct hol
 void holt__hold_release(struct holt__run *run, struct holt_object *queue, uint64_t number, uint64_t fence);
 void holt__hold_unreserve(struct holt__run *run, struct holt_object *queue, uint64_t revision,
                           uint64_t until_ms);
+/* Each running job leaves a hold. `index` and `records` are those of the queue before it was cleared. */
+void holt__holds_begin(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
+                       const struct holt_tree *records);
+/* The queue is about to be destroyed: its holds, and those of its running jobs, become orphans. */
+void holt__holds_orphan(struct holt__run *run, struct holt_object *queue);
+/* The queue is about to get a job: it takes over the orphans of its name. */
+void holt__holds_adopt(struct holt__run *run, struct holt_object *queue);
+/* These remove orphans of the queue's name, if there are any. */
+void holt__orphan_release(struct holt__run *run, const struct holt_object *queue, struct holt_buf ref);
+void holt__orphans_unreserve(struct holt__run *run, const struct holt_object *queue, uint64_t revision,
+                             uint64_t until_ms);
 /* The queue was cleared: put back the holds of `side`, which is what sides[HOLT__MORE] was before. */
 void holt__holds_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side);
 void holt__hold_restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item);

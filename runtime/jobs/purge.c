@@ -4,22 +4,6 @@
  * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
 #include "jobs/jobs_impl.h"
 
-/* `index` and `records` are those of the queue before it was cleared. */
-static void hold_leases(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
-                        const struct holt_tree *records) {
-  struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
-  for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL;) {
-    if (item->bytes[0] != HOLT__BLOCKING) return;
-    struct holt_item *record = holt_tree_get(records, holt_buf(item->bytes + 1, 8));
-    struct holt__job job;
-    bool is_there = record && holt__job_read(record, &job);
-    HOLT_ASSERT(is_there);
-    job.record = record;
-    holt__hold_begin(run, queue, &job);
-  }
-}
-
 static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_tree index = holt_tree_share(&queue->index);
   struct holt_tree records = holt_tree_share(&queue->sides[HOLT__JOBS]);
@@ -27,7 +11,7 @@ static void clear(struct holt__run *run, struct holt_object *queue, const struct
   holt__options_clear_rest(run, queue, op);
   if (run->is_silent) holt__result_tell(run, queue, HOLT_JOB_NONE); /* Nobody has heard of the clear. */
   holt__holds_keep(run, queue, &more);
-  hold_leases(run, queue, &index, &records);
+  holt__holds_begin(run, queue, &index, &records);
   holt_tree_bury(&index, &run->c->grave);
   holt_tree_bury(&records, &run->c->grave);
   holt_tree_bury(&more, &run->c->grave);
@@ -41,6 +25,8 @@ static void replace(struct holt__run *run, struct holt_object *queue, const stru
 }
 
 void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record) {
+  struct holt__hold orphan;
+  if (holt__hold_read(record, &orphan)) return; /* Its lease is over. */
   struct holt__job job;
   if (!holt__job_read(record, &job)) return;
   holt__job_end(run, NULL, &job, (struct holt__end){.how = HOLT__END_PURGE, .purged_queue = name});

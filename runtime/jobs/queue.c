@@ -106,6 +106,11 @@ static const struct holt__op_type PUSH = {
     {.name = "push", .op = HOLT_OP_PUSH, .fields = HOLT_HAS_VALUE, .version = 1}, push};
 static const struct holt__op_type POP = {{.name = "pop", .op = HOLT_OP_POP, .version = 1}, pop};
 
+static bool is_hold(const struct holt_item *item) {
+  struct holt__hold hold;
+  return holt__hold_read(item, &hold);
+}
+
 static bool has_work(const struct holt_object *queue) {
   return queue->tree.count > 0 || queue->sides[HOLT__JOBS].count > 0;
 }
@@ -163,6 +168,8 @@ const struct holt__kind holt_queue_kind = {
     .estimate = holt__growth_estimate,
     .is_leased = holt__job_is_leased,
     .finalize = holt__purge_finalize,
+    .destroying = holt__holds_orphan,
+    .is_orphan = is_hold,
     .is_fitting = is_fitting,
     .due = holt__queue_due,
     .restored = restored,

@@ -128,6 +128,7 @@ void holt__job_move(struct holt__run *run, struct holt_object *queue, struct hol
 }
 
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  if (run->c->batches) holt__holds_adopt(run, queue);
   holt__job_name(run, queue, job);
   if (holt__job_is_ordered(job)) holt__key_join(run, queue, job);
   holt__index_age(queue, job->since_ms, 1);

@@ -74,6 +74,37 @@ describe("the function of a running job", function()
     end)
   end
 
+  for way, code in pairs({
+    ["is destroyed and begins anew"] = "assert(queue:destroy() and queue:put('next', { key = 'k' }))",
+    ["handle is closed before a cancel"] = "queue:close() " .. CANCEL,
+  }) do
+    it("whose queue " .. way .. " is canceled at once, and keeps the key until it has ended", function()
+      virtual(1, function(s, a)
+        s:eval(a, OPEN .. PUT_TWO .. [[queue:work(function(body)
+          if body == "first" then pcall(holt.sleep, 600) holt.sleep(3) end
+          note(body)
+        end)]])
+        s:run(1)
+        s:eval(a, code .. " node:queue('q'):work(note)")
+        s:run(4)
+        assert.same({ "first", "next" }, s:eval(a, "seen"))
+      end)
+    end)
+  end
+
+  for way, code in pairs({ ["without a cancel"] = "", ["before it has heard of a cancel"] = CANCEL }) do
+    it("lets go of the key by an explicit ack " .. way, function()
+      virtual(1, function(s, a)
+        s:eval(a, OPEN .. PUT_TWO .. ([[queue:work({ workers = 2 }, function(body, job)
+          if body == "first" then %s job:ack() holt.sleep(3) end
+          note(body)
+        end)]]):format(code))
+        s:run(4)
+        assert.same({ "next", "first" }, s:eval(a, "seen"))
+      end)
+    end)
+  end
+
   for _, code in ipairs({
     "queue:attach(job:detach()):ack()",
     "job:ack({ timeout = 0 })",
@@ -107,6 +138,17 @@ describe("the function of a running job", function()
 end)
 
 describe("a canceled job that was reserved by hand", function()
+  it("is not held though its handle is closed", function()
+    virtual(1, function(s, a)
+      s:eval(a, OPEN .. PUT_TWO .. "job = queue:reserve() queue:close()")
+      s:run(1)
+      assert.is_true(s:eval(a, "job:is_held()"))
+      s:eval(a, CANCEL)
+      s:run(0.3)
+      assert.is_false(s:eval(a, "job:is_held()"))
+    end)
+  end)
+
   for _, code in ipairs({ "job:ack()", "job:fail()", "job:extend() or job:nack()", "node:txn(function(t) t:ack(job) end)" }) do
     it("is not held, and frees its key at " .. code, function()
       virtual(1, function(s, a)

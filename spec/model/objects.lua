@@ -36,7 +36,7 @@ local function reset(object)
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
   object.results = {} -- of a queue with `keep`: by number, and by id
   object.options = {} -- of a queue: those that only `configure` stores
-  object.holds = {} -- of a queue: the leases of removed jobs whose workers have not let go
+  object.holds = object.holds or {} -- of a queue: the leases of removed jobs whose workers have not let go
   object.lines, object.paused_tenants = {}, {}
   object.sum = 0 -- of a counter
 end

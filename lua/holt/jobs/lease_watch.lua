@@ -17,6 +17,9 @@ local M = {}
 local PAUSE = 0.1 -- seconds between two waits
 local WAIT_MIN, WAIT_MAX = 10, 86400 -- seconds of one wait; it grows with the leases, so that a long job leaves its node quiet
 
+---@type table<holt.Queue, true> Their nodes have forgotten these handles, but they may still have a task.
+local closed_handles = setmetatable({}, { __mode = "k" })
+
 ---The number of a job, and the fence of its lease.
 ---@alias holt.LeaseKey integer[]
 
@@ -149,16 +152,30 @@ end
 ---@param job table
 function M.start(job)
   local queue = job.queue
-  if not queue.closed then
+  if core.node_is_open(queue.node) then
     queue.lease_watch = core.go_uncounted(watch, queue, job.fence)
   end
 end
 
----The handle was closed.
+---The handle was closed. Its jobs go on, and all of them need the task now, because a closed handle cannot read the state.
 ---@param queue holt.Queue
-function M.stop(queue)
-  if queue.lease_watch then
+function M.on_close(queue)
+  closed_handles[queue] = true
+  local is_needed = next(queue.leases) ~= nil and core.node_is_open(queue.node)
+  if is_needed and not queue.lease_watch then
+    queue.lease_watch = core.go_uncounted(watch, queue, math.maxinteger)
+  elseif queue.lease_watch and not is_needed then
     queue.lease_watch:cancel()
+  end
+end
+
+---The node has closed, and so have all its handles.
+---@param node holt.Node
+function M.on_node_close(node)
+  for queue in pairs(closed_handles) do
+    if queue.node == node and queue.lease_watch then
+      queue.lease_watch:cancel()
+    end
   end
 end
 

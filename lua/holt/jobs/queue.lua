@@ -85,7 +85,7 @@ function Queue:close()
   self.job_waits:wake_all()
   self.settings.closing:open()
   results.dismiss(self)
-  lease_watch.stop(self)
+  lease_watch.on_close(self)
   if self.twin then
     self.twin:close()
   end

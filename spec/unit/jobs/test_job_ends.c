@@ -163,6 +163,31 @@ static void the_check_finds_a_damaged_queue(void **state) {
   replica_free(&r);
 }
 
+static void a_hold_outlasts_destroys_and_snapshots_and_leaves_nothing_behind(void **state) {
+  (void)state;
+  const struct holt_op_args keyed = {.texts = {TEXT("k")}};
+  struct replica r = replica_new(5);
+  uint64_t bytes = holt_collections_bytes(r.c);
+  run(&r, HOLT_OP_PUT, &keyed);
+  reserve(&r);
+  for (int round = 0; round < 2; round++) {
+    run(&r, HOLT_OP_DESTROY, &NO_ARGS);
+    restart(&r);
+    run(&r, HOLT_OP_REPLACE, &NO_ARGS);
+    run(&r, HOLT_OP_DESTROY, &NO_ARGS);
+    reserve(&r);
+    assert_null(holt_collections_find(r.c, "q"));
+    run(&r, HOLT_OP_PUT, &keyed);
+    assert_int_equal(holt_collections_find(r.c, "q")->tree.count, 0);
+  }
+  run(&r, HOLT_OP_DESTROY, &NO_ARGS);
+  r.now_ms += LEASE_MS;
+  holt_collections_advance(r.c, ++r.revision, r.now_ms);
+  assert_int_equal(holt_collections_bytes(r.c), bytes);
+  assert_int_equal(holt_collections_due_ms(r.c), UINT64_MAX);
+  replica_free(&r);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_purge_sends_its_replies_in_steps_that_outlast_snapshots),
@@ -170,6 +195,7 @@ int main(void) {
       cmocka_unit_test(a_restored_state_of_version_4_numbers_from_its_epoch_after_the_upgrade),
       cmocka_unit_test(an_import_holds_replies_back_while_its_jobs_arrive),
       cmocka_unit_test(a_hold_outlasts_clears_and_ends_with_its_lease_or_an_unreserve),
+      cmocka_unit_test(a_hold_outlasts_destroys_and_snapshots_and_leaves_nothing_behind),
       cmocka_unit_test(a_letter_of_version_4_comes_back_with_a_new_number_that_it_then_keeps),
       cmocka_unit_test(the_check_finds_a_damaged_queue),
   };
