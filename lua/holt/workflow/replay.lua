@@ -4,17 +4,15 @@
 -- The function runs in a coroutine of its own, in which nothing may wait. A call without a finished record yields. The worker does what
 -- the call asks for, adds the record and resumes; or it drops the coroutine, which no `pcall` of the function can prevent.
 -- @module holt.workflow.replay
-local arguments = require("holt.util.arguments")
-local checks = require("holt.workflow.checks")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local history = require("holt.workflow.calls.history")
 local options = require("holt.util.options")
 local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
 
 local M = {}
 
-local WAIT_RULES = { timeout = { "seconds" } }
-local WORDS = { step = "step", txn = "transaction", sleep = "sleep", wait = "wait", child = "child", job = "job", undo = "undo" }
 local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 
 ---What a run does next. Beside the kinds of steps: `join`, `again`; `abandon` its open children and jobs; `end`; `raised`; `stuck`.
@@ -48,217 +46,21 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 local Replay = {}
 Replay.__index = Replay
 
-local Run, Branch = {}, {}
-Run.__index = Run
-
---- Inside the function ------------------------------------------------------------------------------------------------
-
----@param w table
----@param method string
----@return holt.workflow.Replay
-local function enter(w, method)
-  if getmetatable(w) ~= Run then
-    error(("%s is a method: call it with a colon, w:%s(…)"):format(method, method), 3)
-  elseif coroutine.running() ~= w.replay.thread then
-    arguments.refuse("w:" .. method, "only the workflow's function itself can call this; a step, a task or another coroutine cannot")
-  end
-  return w.replay
-end
-
--- Claim the name of a call, and give its record.
----@param self holt.workflow.Replay
----@param method string
----@param call holt.workflow.Call
----@return holt.workflow.Record|nil
-local function visit(self, method, call)
-  local name = checks.name("w:" .. method, "the name of a step", call.name)
-  if self.used[name] then
-    arguments.refuse("w:" .. method, "this run has used the name '%s' already; in a loop, add the number of the round to the name", name)
-  end
-  local record = self.run.records[name]
-  self.used[name], call.label = true, name
-  if record and record.kind ~= call.kind then
-    coroutine.yield({ kind = "stuck", is_misfit = true,
-      error = ("'%s' is recorded as a %s, but the code has it as a %s"):format(name, WORDS[record.kind], WORDS[call.kind]) })
-  end
-  return record
-end
-
----@param self holt.workflow.Replay
----@param label string
-local function heed_cancel(self, label)
-  if self.is_canceled then -- the function has caught the error
-    coroutine.yield(false)
-  elseif self.run.head.canceled_at == label then
-    self.is_canceled = true
-    error(errors.new("canceled", self.run.head.cancel), 0)
-  end
-end
-
--- The record of a call, once the call has finished. The call of a child or job has finished when that has begun.
----@param w table
----@param method string
----@param call holt.workflow.Call
----@return holt.workflow.Record
-local function recorded(w, method, call)
-  local self = enter(w, method)
-  local record = visit(self, method, call)
-  self.unvisited = self.unvisited - (record and 1 or 0)
-  while not (record and (record.ended or record.id)) or self.is_canceled do
-    heed_cancel(self, call.label)
-    coroutine.yield(call)
-    record = self.run.records[call.name]
-  end
-  return record
-end
-
----@param record holt.workflow.Record
----@return any ...
-local function results_of(record)
-  if record.error then
-    return nil, record.error
-  end
-  return store.unpack(record.value)
-end
-
-for _, kind in ipairs({ "step", "txn" }) do
-  Run[kind] = function(self, name, f)
-    enter(self, kind)
-    arguments.expect("w:" .. kind, f, "function", "a name and a function")
-    return results_of(recorded(self, kind, { kind = kind, name = name, f = f }))
-  end
-end
-
----@param name string
----@param f function
-function Run:undo(name, f)
-  local replay, call = enter(self, "undo"), { kind = "undo", name = name, f = f }
-  arguments.expect("w:undo", f, "function", "a name and a function")
-  replay.undone = replay.undone + (visit(replay, "undo", call) and 1 or 0)
-  replay.undos[#replay.undos + 1], call.label = call, nil
-end
-
----@param name string
----@param seconds number
-function Run:sleep(name, seconds)
-  enter(self, "sleep")
-  if type(seconds) ~= "number" or seconds ~= seconds then
-    arguments.refuse("w:sleep", "expected a name and a number of seconds, got %s", tostring(seconds))
-  end
-  recorded(self, "sleep", { kind = "sleep", name = name, seconds = seconds })
-end
-
----@param name string
----@param signals? string|table A name, a list of names, or the options.
----@param opts? { timeout?: number }
----@return string|nil signal
----@return any value
-function Run:wait(name, signals, opts)
-  enter(self, "wait")
-  if type(signals) == "table" and signals.timeout and not signals[1] and opts == nil then
-    signals, opts = nil, signals --[[@as any]]
-  end
-  local list = type(signals) == "table" and signals or { signals == nil and name or signals }
-  for i = 1, math.max(1, #list) do
-    checks.name("w:wait", "the name of a signal", list[i])
-  end
-  local timeout = options.check("w:wait", opts, WAIT_RULES).timeout
-  local record = recorded(self, "wait", { kind = "wait", name = name, signals = list, seconds = timeout })
-  return record.signal, store.unpack(record.value)
-end
-
----@param w table
----@param method string
----@param call holt.workflow.Call
----@return holt.Branch
-local function branch(w, method, call)
-  call.options = checks.start_options("w:" .. method, call.options, false)
-  local record = recorded(w, method, call)
-  table.insert(w.replay.branches, call)
-  return setmetatable({ id = record.id, call = call, replay = w.replay }, Branch)
-end
-
----@param name string
----@param workflow holt.Workflow
----@param input? any
----@param opts? holt.StartOptions
----@return holt.Branch
-function Run:start(name, workflow, input, opts)
-  checks.handle("w:start", workflow, "workflow", enter(self, "start").run.store.node)
-  return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
-end
-
-for _, method in ipairs({ "put", "job" }) do
-  Run[method] = function(self, name, queue, body, opts)
-    checks.handle("w:" .. method, queue, "queue", enter(self, method).run.store.node)
-    arguments.refuse_if("w:" .. method, body == nil and "the body of the job is nil; for an empty body, pass holt.null")
-    local begun = branch(self, method, { kind = "job", name = name, target = queue, input = body, options = opts })
-    if method == "put" then
-      return begun
-    end
-    return self:join(begun)
-  end
-end
-
--- Those of these children and jobs that have not ended.
----@param self holt.workflow.Replay
----@param calls holt.workflow.Call[]
----@return holt.workflow.Call[]
-local function still_open(self, calls)
-  local open = {}
-  for _, call in ipairs(calls) do
-    open[#open + 1] = not self.run.records[call.name].ended and call or nil
-  end
-  return open
-end
-
----@param given table
----@return any result
----@return string? why
-function Run:join(given)
-  local replay, is_list, calls = enter(self, "join"), type(given) == "table" and getmetatable(given) == nil, {}
-  for i, each in ipairs(is_list and given or { given or false }) do
-    if getmetatable(each) ~= Branch or each.replay ~= replay then
-      arguments.refuse("w:join", "expected what w:start or w:put of this run has returned, or a list of that; got %s", type(each))
-    end
-    calls[i] = each.call
-  end
-  repeat
-    for _, call in ipairs(replay.run.head.canceled_at and calls or {}) do -- the cancel has ended them meanwhile
-      heed_cancel(replay, "\0" .. call.name)
-    end
-    local open = still_open(replay, calls)
-    if open[1] then
-      coroutine.yield({ kind = "join", name = open[1].name, label = "\0" .. open[1].name, branches = open })
-    end
-  until not open[1]
-  local results = {}
-  for i, call in ipairs(calls) do
-    local record = replay.run.records[call.name]
-    if record.error then
-      return nil, is_list and ("%s: %s"):format(call.name, record.error) or record.error
-    end
-    local result = store.unpack(record.value)
-    results[i] = result == nil or result
-  end
-  if is_list then
-    return results
-  end
-  return results[1]
-end
+local Run = history.Run
+tables.assign(Run, (require("holt.workflow.calls.branches")))
+tables.assign(Run, (require("holt.workflow.calls.steps")))
+tables.assign(Run, (require("holt.workflow.calls.waits")))
 
 ---@param input? any
 function Run:again(input)
-  local replay = enter(self, "again")
+  local replay = history.enter(self, "again")
   while true do
-    heed_cancel(replay, "\0")
+    history.heed_cancel(replay, "\0")
     coroutine.yield({ kind = "again", label = "\0", input = input })
   end
 end
 
 options.count_arguments(Run, "w")
-
---- Outside ------------------------------------------------------------------------------------------------------------
 
 ---"file:line" of the place that the function has reached.
 ---@return string
@@ -296,7 +98,7 @@ end
 ---@param call holt.workflow.Call|holt.StepInfo
 ---@return string
 function M.words(call)
-  return WORDS[call.kind] and ("%s '%s'"):format(WORDS[call.kind], call.name) or call.kind == "again" and "w:again"
+  return history.WORDS[call.kind] and ("%s '%s'"):format(history.WORDS[call.kind], call.name) or call.kind == "again" and "w:again"
     or call.kind == "join" and ("the join of '%s'"):format(call.name) or call.kind == "raised" and "an error" or "its end"
 end
 
@@ -351,7 +153,7 @@ end
 ---@param ending holt.workflow.Call
 ---@return holt.workflow.Call
 local function unwind(self, ending)
-  self.branches = still_open(self, self.branches)
+  self.branches = history.still_open(self, self.branches)
   if self.branches[1] then
     return { kind = "abandon", branches = self.branches, state = ending.state }
   end

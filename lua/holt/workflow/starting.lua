@@ -1,0 +1,143 @@
+--- Starting and signalling runs, alone or in a transaction.
+-- @module holt.workflow.starting
+local checks = require("holt.workflow.checks")
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local producer = require("holt.workflow.producer")
+local quota = require("holt.cluster.quota")
+local requests = require("holt.workflow.requests")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+---@class holt.workflow.Handle
+local Workflow = { internal = {} }
+
+local NEW_ID_MAX = 255
+local ID_MAX = core.constants.limit.job_text
+local WAIT_RULES = { timeout = { "seconds" } }
+local SIGNAL_RULES = { ["t:signal"] = { id = { "string" } }, ["workflow:signal"] = tables.merged(WAIT_RULES, { id = { "string" } }) }
+
+---@param self holt.workflow.Handle
+---@param what string
+---@param id any
+---@param input any
+---@return holt.workflow.Head|nil
+---@return holt.Error? err
+local function new_head(self, what, id, input)
+  checks.name(what, "an id", id, NEW_ID_MAX)
+  local bytes, err = store.pack(input)
+  return bytes and { input = bytes, started = clock.now(self.node), version = self.version }, err
+end
+
+---@param ok boolean|nil
+---@param err any
+---@return boolean|nil
+---@return holt.Error? err
+local function started(ok, err)
+  if ok or err.code == "contended" then
+    return ok == true
+  end
+  return object.later(err, started)
+end
+
+---@param id string
+---@param input? any
+---@param opts? holt.StartOptions
+---@return boolean|nil
+---@return holt.Error? err
+function Workflow:start(id, input, opts)
+  local head, err = new_head(self, "workflow:start", id, input)
+  opts = checks.start_options("workflow:start", opts, true)
+  if not head then
+    return nil, err
+  elseif producer.needs_member(self, "write") then
+    local of_run = tables.merged(opts)
+    of_run.timeout = nil
+    return producer.write(self, "start", { run = id, value = head.input, version = self.version, options = of_run, timeout = opts.timeout })
+  end
+  local timeout = clock.await(self.node, opts.timeout)
+  head.started = clock.now(self.node)
+  local is_started, problem = started(self.node:txn(function(t)
+    store.expect_none(t, self.store, id)
+    store.start(t, self.store, id, head, opts)
+  end, { optimistic = true, timeout = timeout }))
+  if quota.is_refusal(problem) and store.find(self.store, id) then
+    return false
+  end
+  return is_started, problem
+end
+
+---@param self holt.workflow.Handle
+---@param t holt.Txn
+---@param id string
+---@param input? any
+---@param opts? holt.StartOptions
+---@return boolean
+function Workflow.internal.start(self, t, id, input, opts)
+  local head, err = new_head(self, "t:start", id, input)
+  opts = checks.start_options("t:start", opts, false)
+  if not head then
+    return t:abort(err) --[[@as any]]
+  elseif store.exists(t, self.store, id) then
+    return false
+  end
+  store.start(t, self.store, id, head, opts)
+  return true
+end
+
+-- Check the arguments of a signal. Gives the part of a transaction that sends it.
+---@param self holt.workflow.Handle
+---@param what "t:signal"|"workflow:signal"
+---@param id any
+---@param name any
+---@param value any
+---@param opts any
+---@return fun(t: holt.Txn): boolean
+local function signalling(self, what, id, name, value, opts)
+  checks.name(what, "an id", id, ID_MAX)
+  checks.name(what, "the name of a signal", name)
+  local signal_id = options.check(what, opts, SIGNAL_RULES[what]).id
+  if signal_id then
+    checks.name(what, "option 'id'", signal_id)
+  end
+  local bytes, err = store.pack(value)
+  return function(t)
+    if not bytes then
+      return t:abort(err) --[[@as any]]
+    end
+    return store.signal(t, self.store, id, { name = name, value = bytes, at = clock.now(self.node) }, signal_id)
+  end
+end
+
+---Like a cancel, a signal may use the reserve of a full state, since it lets a run end.
+---@param id string
+---@param name string
+---@param value? any
+---@param opts? holt.SignalOptions
+---@return boolean|nil
+---@return holt.Error? err
+function Workflow:signal(id, name, value, opts)
+  local body = signalling(self, "workflow:signal", id, name, value, opts)
+  if producer.needs_member(self, "write") then
+    local bytes, err = store.pack(value)
+    if not bytes then
+      return nil, err
+    end
+    opts = opts or {}
+    return producer.write(self, "signal", { run = id, signal = name, value = bytes, options = { id = opts.id }, timeout = opts.timeout })
+  end
+  local _ <close> = quota.use_reserve()
+  return requests.change(self, opts and opts.timeout, body)
+end
+
+---@param self holt.workflow.Handle
+---@param t holt.Txn
+---@param ... any
+---@return boolean
+function Workflow.internal.signal(self, t, ...)
+  return signalling(self, "t:signal", ...)(t)
+end
+
+return Workflow

@@ -1,0 +1,189 @@
+--- The writes of a worker. Each is a transaction that needs the lease of the run's job.
+-- @module holt.workflow.writes
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local figures = require("holt.workflow.figures")
+local replays = require("holt.workflow.replay")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local PAUSE = 0.1 -- seconds before the cluster is asked again
+local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
+
+M.SET_BACK = 5 -- seconds; a larger difference between two readings of the time shows that the clocks were set
+M.OPTIMISTIC = { optimistic = true }
+
+---A run while this node has its job.
+---@class holt.workflow.LeasedRun: holt.workflow.Run
+---@field job holt.Job
+---@field workflow holt.workflow.Handle
+---@field replay holt.workflow.Replay
+
+---Does a call. The second result is an error that ends the attempt; without one the replay is asked again.
+---@alias holt.workflow.Action fun(run: holt.workflow.LeasedRun, call: holt.workflow.Call): any, any
+
+-- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is sent again only when the
+-- cluster has said that what it had read was old.
+---@param job holt.Job
+---@param f fun(...): any, any
+---@param ... any
+---@return any result
+---@return any err
+function M.retrying(job, f, ...)
+  local result, err = f(...)
+  while result == nil and errors.is_transient(err) and job:is_held() do
+    core.sleep(PAUSE)
+    local is_open = err.outcome ~= nil
+    if is_open then
+      result, err = err:outcome(PAUSE)
+    end
+    if not is_open or result == false then
+      result, err = f(...)
+    end
+  end
+  return result, err
+end
+
+-- Read the run again. False, as from a write that must be decided anew.
+---@param run holt.workflow.LeasedRun
+---@return false|nil
+---@return holt.Error? err
+function M.refresh(run)
+  local present, err = M.retrying(run.job, store.load, run.store, run.id)
+  if not present then
+    return nil, err or store.not_found(run.store, run.id)
+  end
+  tables.assign(run, present)
+  return false
+end
+
+-- Run `body` in a transaction that needs the lease. With `is_guarded` it also needs the head as it was read: that is how a signal or a
+-- cancel is noticed without a read. False: an expectation was not met, and the run was read again.
+---@param run holt.workflow.LeasedRun
+---@param is_guarded boolean
+---@param body fun(t: holt.Txn)
+---@return integer|false|nil revision
+---@return any err
+---@return any? abortion What the body has given to `t:abort`.
+function M.commit(run, is_guarded, body)
+  local last ---@type any
+  local function guarded(t)
+    last = t
+    t:progress(run.job)
+    if is_guarded then
+      t:expect(run.store.runs, run.key, run.revision)
+    end
+    body(t)
+  end
+  local ok, err = M.retrying(run.job, function()
+    local is_done, problem = run.store.node:txn(guarded, M.OPTIMISTIC)
+    return is_done or last and rawequal(last.abortion, problem) or nil, problem -- else the abort may rest on an old state
+  end)
+  if ok and last.abortion then
+    return nil, nil, last.abortion
+  elseif not ok and is_guarded and err.code == "contended" then
+    return M.refresh(run)
+  end
+  return ok and (last.revision or 0), not ok and err or nil
+end
+
+-- Commit what no signal and no cancel can make wrong. `body` hears whether this is its second try.
+---@param run holt.workflow.LeasedRun
+---@param body fun(t: holt.Txn, is_again: boolean)
+---@return any ... As `commit`.
+function M.insist(run, body)
+  local ok, err, abortion = M.commit(run, true, function(t) body(t, false) end)
+  if ok == false then
+    return M.commit(run, false, function(t) body(t, true) end)
+  end
+  return ok, err, abortion
+end
+
+-- Commit changes of the head together with `body`.
+---@param run holt.workflow.LeasedRun
+---@param changes table False removes a field.
+---@param body? fun(t: holt.Txn)
+---@return any ... As `commit`.
+function M.change_head(run, changes, body)
+  local head = tables.merged(run.head)
+  for field, value in pairs(changes) do
+    head[field] = value or nil
+  end
+  local revision, err = M.commit(run, true, function(t)
+    t:set(run.store.runs, run.key, head)
+    if body then
+      body(t)
+    end
+  end)
+  if revision then
+    run.head, run.revision = head, revision
+  end
+  return revision, err
+end
+
+---@param run holt.workflow.LeasedRun
+---@param why string
+---@return any ...
+function M.stick(run, why)
+  return M.commit(run, true, function(t) t:fail(run.job, why) end)
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param problem string
+---@return any ...
+function M.stick_at(run, call, problem)
+  return M.stick(run, ("%s: %s: %s"):format(run.replay:line(), replays.words(call), problem))
+end
+
+---@param t holt.Txn
+---@param run holt.workflow.LeasedRun
+---@param due? number
+function M.snooze(t, run, due)
+  local left = due and math.max(0, due - clock.now(run.store.node)) or math.huge
+  if due and left > LONG and due >= clock.EARLIEST then
+    t:snooze(run.job, { at = due, at_most = left + M.SET_BACK })
+  else
+    t:snooze(run.job, left)
+  end
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return holt.workflow.Record
+function M.new_record(run, call)
+  local now, seconds, is_first = clock.now(run.store.node), call.seconds, run.count == 0
+  return { kind = call.kind, place = run.count + 1, began = now, version = is_first and run.version or nil,
+    keep = is_first and run.workflow.keep or nil, due = seconds and seconds < math.huge and now + seconds or nil, signals = call.signals }
+end
+
+---@param t holt.Txn
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+function M.write(t, run, call, record)
+  t:set(run.store.runs, run.key .. call.name, record)
+end
+
+-- Pass on the results of a commit; if it has written the record, note that.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@param ok any
+---@param err any
+---@return any ok
+---@return any err
+function M.noted(run, call, record, ok, err)
+  if ok then
+    store.note(run, call.name, record)
+    if call.f then
+      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, clock.now(run.store.node) - record.began))
+    end
+  end
+  return ok, err
+end
+
+return M
