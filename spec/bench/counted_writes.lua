@@ -45,6 +45,21 @@ function steps.batch()
   end))
 end
 
+local function three_steps(w, input)
+  for _, name in ipairs { "first", "second", "third" } do
+    w:step(name, function() return input end)
+  end
+end
+
+local workflow
+function steps.run()
+  left = left - 1
+  local id = "run-" .. left
+  workflow = workflow or node:workflow("counted", { workers = AT_ONCE }, three_steps)
+  assert(workflow:start(id, BODY))
+  assert(workflow:result(id, { wait = 600 }))
+end
+
 local step = steps[os.getenv("WORKLOAD")]
 if not step then -- counted_requests.js drives this workload
   node:http { listen = "127.0.0.1:17013", api = true }
