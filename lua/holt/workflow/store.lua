@@ -75,6 +75,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field key string Of its head.
 ---@field head holt.workflow.Head
 ---@field revision integer Of its head.
+---@field input string Packed.
 ---@field records table<string, holt.workflow.Record>
 ---@field count integer Of its records.
 ---@field bytes integer
@@ -214,7 +215,7 @@ function M.load(store, id)
     return nil, err
   end
   local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, records = {}, count = 0,
-    bytes = #first.value.input, version = first.value.version }
+    input = first.value.input, bytes = #first.value.input, version = first.value.version }
   for i = 2, #page.entries do
     M.note(run, page.entries[i].key:sub(#key + 1), page.entries[i].value)
   end
