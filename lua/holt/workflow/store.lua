@@ -40,6 +40,10 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@class holt.workflow.Head
 ---@field input string
 ---@field started number
+---@field tenant? string This field and the next three restore a job that was removed.
+---@field key? string
+---@field priority? integer
+---@field begins? number The time that the run was started for.
 ---@field version? integer Absent if the starter knew none: then the first record has it.
 ---@field round? integer How often `w:again` was called.
 ---@field parent? { workflow: string, id: string, name: string }
@@ -122,6 +126,7 @@ end
 local function head_key(id)
   return "open:" .. id .. "\0"
 end
+M.head_key = head_key
 
 ---@param id string
 ---@return string[] keys All that a head can have.
@@ -299,6 +304,8 @@ end
 ---@param head holt.workflow.Head
 ---@param opts holt.StartOptions
 function M.start(t, store, id, head, opts)
+  head.tenant, head.key, head.priority = opts.tenant, opts.key, opts.priority
+  head.begins = opts.at or opts.delay and head.started + opts.delay
   t:set(store.runs, head_key(id), head)
   t:put(store.jobs, head.started, M.put_options(id, opts))
 end
