@@ -214,15 +214,6 @@ local function zero()
   return 0
 end
 
----Seconds by which local time is ahead of UTC at a given time, by the system's time zone.
----@param time integer
----@return integer
-function M.local_offset(time)
-  local there, utc = os.date("*t", time), os.date("!*t", time)
-  local days = there.year ~= utc.year and (there.year > utc.year and 1 or -1) or there.yday - utc.yday
-  return days * DAY + (there.hour - utc.hour) * 3600 + (there.min - utc.min) * 60 + there.sec - utc.sec
-end
-
 ---The next due time after `after`, in seconds since 1970; nil: never.
 ---@param due holt.Due
 ---@param after number

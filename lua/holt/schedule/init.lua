@@ -452,12 +452,10 @@ end
 
 -- The function that gives the offset of the zone; nil for UTC.
 local function zone_of(name, level)
-  if name == nil or name == "utc" or name == "UTC" then
+  local offset_of, problem = zone.find(name or "utc")
+  if offset_of == zone.utc then
     return nil
-  elseif name == "local" then
-    return cron.local_offset
   end
-  local offset_of, problem = zone.load(name)
   return offset_of or error("node:every: option 'zone': " .. problem, level + 1)
 end
 

@@ -1,9 +1,11 @@
---- `holt.time`: the wall clock, and times as the text of RFC 3339. A time is seconds since 1970 UTC, without leap seconds.
+--- `holt.time`: the wall clock, the calendar, and times as text. A time is seconds since 1970 UTC, without leap seconds.
 -- @module holt.time
 local arguments = require("holt.util.arguments")
+local calendar = require("holt.time.calendar")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
+local zone_files = require("holt.time.zone")
 
 local M = {}
 
@@ -15,21 +17,80 @@ local MONTHS = { Jan = 1, Feb = 2, Mar = 3, Apr = 4, May = 5, Jun = 6, Jul = 7, 
 -- Hours ahead of UTC. These names have had one offset only, in all of the tz database; CST, IST, PST and others have had several.
 local ZONES = { Z = 0, z = 0, UTC = 0, GMT = 0, CET = 1, CEST = 2, EET = 2, EEST = 3, WAT = 1, CAT = 2, EAT = 3, PKT = 5, WIB = 7, WITA = 8,
   WIT = 9, HKT = 8, JST = 9, AWST = 8, AEST = 10, AEDT = 11, NZDT = 13, ADT = -3, EDT = -4, EST = -5, MDT = -6, AKDT = -8, AKST = -9 }
-local FORMAT_RULES = { digits = { "integer", min = 0, max = 6 }, offset = { "integer", min = 60 - DAY, max = DAY - 60 } }
+local FORMAT_RULES = { digits = { "integer", min = 0, max = 6 }, offset = { "integer", min = 60 - DAY, max = DAY - 60 },
+  zone = { "string" }, pattern = { "string" } }
+local AMOUNT = { "integer", min = -1000000, max = 1000000 }
+local ADD_RULES = { years = AMOUNT, months = AMOUNT, days = AMOUNT, zone = { "string" } }
+
+local zones = {} ---@type table<string, holt.Zone> Those that have been read.
 
 ---@return number
 function M.now()
   return core.wall()
 end
 
----Days from 1970-01-01 to a date. Years begin in March here, so leap days come last; the month may be 13.
----@param year integer
----@param month integer
----@param day integer
----@return integer
-function M.days_of(year, month, day)
-  year, month = year + (month - 3) // 12, (month - 3) % 12
-  return year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5 + day - 719469
+---@param what string The function, for the message.
+---@param name string
+---@return holt.Zone
+local function zone_of(what, name)
+  if not zones[name] then
+    local found, problem = zone_files.find(name)
+    arguments.refuse_if(what, problem and "option 'zone': " .. problem)
+    zones[name] = found
+  end
+  return zones[name]
+end
+
+---@param what string
+---@param time any
+---@param offset integer
+local function check_time(what, time, offset)
+  if type(time) ~= "number" or not (time + offset >= FIRST and time + offset < END) then -- luacheck: ignore 581
+    arguments.refuse(what, "expected seconds since 1970, within the years 0000 to 9999, got %s", math.type(time) and time or type(time))
+  end
+end
+
+---@param time number
+---@param given holt.TimeAddOptions
+---@return number
+function M.add(time, given)
+  local what = "holt.time.add"
+  check_time(what, time, 0)
+  arguments.expect(what, given, "table", "a time and a table such as { months = 1 }")
+  local opts = options.check(what, given, ADD_RULES)
+  local offset_of = zone_of(what, opts.zone or "utc")
+  local second = math.floor(time)
+  local clock = second + offset_of(second)
+  local months = math.floor(12 * (opts.years or 0) + (opts.months or 0))
+  local later = calendar.add_months(clock, months) + math.floor(opts.days or 0) * DAY
+  if later == clock then -- An hour that the clocks show twice must stay the one that it is.
+    return time
+  end
+  return calendar.time_of(later, offset_of) + (time - second)
+end
+
+---"+02:00"
+---@param offset integer
+---@param separator string
+---@return string
+local function offset_text(offset, separator)
+  local minutes = math.abs(offset) // 60
+  return ("%s%02d%s%02d"):format(offset < 0 and "-" or "+", minutes // 60, separator, minutes % 60)
+end
+
+---`os.date` knows only UTC and the system's zone, so the offset and the zone's name are filled in first.
+---@param pattern string
+---@param time number
+---@param offset integer
+---@param zone? string
+---@return string
+local function by_pattern(pattern, time, offset, zone)
+  local filled = pattern:gsub("%%(.)", { z = offset_text(offset, ""), Z = zone or offset_text(offset, ":") })
+  local is_valid, text = pcall(os.date, "!." .. filled, math.floor(time) + offset) -- The dot keeps "*t" a text.
+  if not is_valid then
+    arguments.refuse("holt.time.format", "option 'pattern' takes the conversions of os.date, such as %%Y-%%m-%%d; got '%s'", pattern)
+  end
+  return tostring(text):sub(2)
 end
 
 -- The first digits of a fraction. A float that stands for .123 may lie just below it, so plain truncation would give .122.
@@ -52,13 +113,20 @@ function M.format(time, given)
   if time == nil then
     time = core.wall()
   end
-  if type(time) ~= "number" or not (time + offset >= FIRST and time + offset < END) then -- luacheck: ignore 581
-    arguments.refuse(what, "expected seconds since 1970, within the years 0000 to 9999, got %s", math.type(time) and time or type(time))
-  elseif offset % 60 ~= 0 then
-    arguments.refuse(what, "option 'offset' is in seconds, and must be whole minutes, such as 2 * 3600; it is %d", offset)
+  if opts.zone then
+    arguments.refuse_if(what, opts.offset and "give the option 'zone' or 'offset', not both")
+    check_time(what, time, 0)
+    offset = zone_of(what, opts.zone)(math.floor(time)) // 60 * 60 -- RFC 3339 cannot write the seconds of some offsets before 1972.
   end
-  local t, minutes = os.date("!*t", math.floor(time) + offset), math.abs(offset) // 60
-  local zone = offset == 0 and "Z" or ("%s%02d:%02d"):format(offset < 0 and "-" or "+", minutes // 60, minutes % 60)
+  check_time(what, time, offset)
+  if offset % 60 ~= 0 then
+    arguments.refuse(what, "option 'offset' is in seconds, and must be whole minutes, such as 2 * 3600; it is %d", offset)
+  elseif opts.pattern then
+    arguments.refuse_if(what, opts.digits and "give the option 'pattern' or 'digits', not both")
+    return by_pattern(opts.pattern, time, offset, opts.zone)
+  end
+  local t = os.date("!*t", math.floor(time) + offset)
+  local zone = offset == 0 and "Z" or offset_text(offset, ":")
   return ("%04d-%02d-%02dT%02d:%02d:%02d%s%s"):format(t.year, t.month, t.day, t.hour, t.min, t.sec,
     fraction_of(time, math.floor(opts.digits or 3)), zone)
 end
@@ -119,10 +187,10 @@ local function read(given)
     return nil, "it must end with Z or an offset such as +02:00: this name does not tell the offset; set PostgreSQL's DateStyle to ISO"
   elseif not offset then
     return nil, "it must end with Z or an offset such as +02:00"
-  elseif month < 1 or month > 12 or day < 1 or M.days_of(year, month, day) >= M.days_of(year, month + 1, 1) then
+  elseif month < 1 or month > 12 or day < 1 or calendar.days_of(year, month, day) >= calendar.days_of(year, month + 1, 1) then
     return nil, "there is no such day"
   end
-  local time = M.days_of(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset
+  local time = calendar.days_of(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset
   if hour > 23 or minute > 59 or second > 60 or (second == 60 and time % DAY ~= 0) then
     return nil, "there is no such time of day"
   end

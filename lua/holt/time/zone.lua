@@ -3,7 +3,7 @@
 -- The C library knows one zone for the whole process, and changing `TZ` is unsafe while other threads run. A zone of this module is
 -- a pure function: a process may have many, and a simulation repeats.
 -- @module holt.time.zone
-local days_of = require("holt.time").days_of
+local days_of = require("holt.time.calendar").days_of
 local options = require("holt.util.options")
 
 local M = {}
@@ -209,6 +209,33 @@ function M.load(name)
   end
   local zone, problem = M.parse(bytes)
   return zone, problem and ("the time zone '%s' cannot be used: %s/%s %s"):format(name, folder, name, problem)
+end
+
+---Seconds by which local time is ahead of UTC at a given time, by the system's time zone.
+---@param time integer
+---@return integer
+local function local_offset(time)
+  local there, utc = os.date("*t", time), os.date("!*t", time)
+  local days = there.year ~= utc.year and (there.year > utc.year and 1 or -1) or there.yday - utc.yday
+  return days * DAY + (there.hour - utc.hour) * 3600 + (there.min - utc.min) * 60 + there.sec - utc.sec
+end
+
+---@type holt.Zone
+function M.utc()
+  return 0
+end
+
+---The same as `load`, for "utc" and "local" too.
+---@param name string
+---@return holt.Zone|nil
+---@return string? problem
+function M.find(name)
+  if name == "utc" or name == "UTC" then
+    return M.utc
+  elseif name == "local" then
+    return local_offset
+  end
+  return M.load(name)
 end
 
 return M

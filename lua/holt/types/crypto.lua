@@ -128,13 +128,21 @@ function hex.decode(text) end
 
 holt.hex = hex
 
----The wall clock, and times as text (RFC 3339).
+---The wall clock, the calendar, and times as text (RFC 3339).
 ---@class holt.Time
 local time = {}
 
 ---@class holt.TimeFormatOptions
 ---@field digits? integer Digits after the second, 0 to 6, cut and not rounded. Default 3.
 ---@field offset? integer Seconds ahead of UTC, in whole minutes. Default 0.
+---@field zone? string In place of `offset`: "utc", "local", or a name such as "Europe/Berlin".
+---@field pattern? string In place of RFC 3339: a pattern of `os.date`, such as "%Y-%m". `%Z` is the option `zone`, or else the offset.
+
+---@class holt.TimeAddOptions
+---@field years? integer
+---@field months? integer
+---@field days? integer They are added after the years and months. Each amount may be negative.
+---@field zone? string Whose calendar and clocks count: "utc", "local", or a name such as "Europe/Berlin". Without it, UTC.
 
 ---Seconds since 1970, with fractions. This clock can jump; measure durations with `holt.now`.
 ---@return number seconds
@@ -157,5 +165,12 @@ function time.format(seconds, options) end
 ---@return number|nil seconds Since 1970; an integer if the text has no fraction.
 ---@return holt.Error? err codec
 function time.parse(text) end
+
+---The same time of day, so many years, months and days later. A day that the month lacks becomes its last day. Where the clocks go back,
+---the result is the first of the two times; where they skip an hour, 02:30 becomes 03:30.
+---@param seconds number Since 1970, within the years 0000 to 9999.
+---@param amounts holt.TimeAddOptions
+---@return number seconds
+function time.add(seconds, amounts) end
 
 holt.time = time
