@@ -28,6 +28,7 @@ void holt_binding_open(lua_State *L) {
   holt_binding_rooms(L);
   holt_binding_views(L);
   holt_binding_defaults(L);
+  holt_binding_determinism(L);
   lua_pushvalue(L, -1);
   lua_rawsetp(L, LUA_REGISTRYINDEX, &core_key);
 }

@@ -158,6 +158,18 @@ function core.object_page(view, bytes) end
 ---@return any ...
 function core.unblockable(f, ...) end
 
+---The same, with the hooks of holt.workflow.determinism.
+---@param hooks table
+---@param f function
+---@param ... any
+---@return any ...
+function core.replaying(hooks, f, ...) end
+
+---For a `pairs` or `next` that is written in Lua: the hook that takes its place, if a workflow's function has called it.
+---@param name "pairs"|"next"
+---@return function|nil
+function core.order_hook(name) end
+
 ---@class holt.Box: userdata
 
 ---@param node holt.Node

@@ -4,7 +4,7 @@
 -- The function runs in a coroutine of its own, in which nothing may wait. A call without a finished record yields. The worker does what
 -- the call asks for, adds the record and resumes; or it drops the coroutine, which no `pcall` of the function can prevent.
 -- @module holt.workflow.replay
-local core = require("holt.core")
+local determinism = require("holt.workflow.determinism")
 local errors = require("holt.errors")
 local history = require("holt.workflow.calls.history")
 local options = require("holt.util.options")
@@ -41,6 +41,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field undone integer Records of the undos so far.
 ---@field undos holt.workflow.Call[]
 ---@field branches holt.workflow.Call[]
+---@field guessed_loops? integer[] See holt.workflow.unsorted.
 ---@field is_canceled? boolean
 ---@field ending? holt.workflow.Call
 local Replay = {}
@@ -168,7 +169,7 @@ end
 function Replay:next()
   local call = self.ending
   if not call then
-    local ok, value, why = core.unblockable(coroutine.resume, self.thread)
+    local ok, value, why = determinism.resume(self)
     if coroutine.status(self.thread) == "dead" or self.is_canceled then
       self.ending = ending_of(self, ok, value, why)
     elseif type(value) ~= "table" or not value.kind then

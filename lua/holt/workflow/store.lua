@@ -63,6 +63,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field place integer Records count from 1.
 ---@field version? integer The first record has the options `version` and `keep` of the first worker.
 ---@field keep? number
+---@field is_sorted? boolean Its worker sorts the keys of tables. If the first record says so, the others need not.
 ---@field is_awaited? boolean The end of this child or job wakes the run.
 ---@field lost? string Why the result of this job is missing.
 ---@field is_reported? boolean The run was stuck for that.
@@ -83,6 +84,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field records table<string, holt.workflow.Record>
 ---@field count integer Of its records.
 ---@field bytes integer
+---@field is_sorted? boolean As its first record.
 ---@field version? integer
 ---@field keep? number
 
@@ -205,6 +207,9 @@ function M.note(run, name, record)
   end
   run.bytes = run.bytes + #(record.value or "") - #(former and former.value or "")
   run.records[name], run.version, run.keep = record, run.version or record.version, run.keep or record.keep
+  if record.place == 1 then
+    run.is_sorted = record.is_sorted
+  end
 end
 
 ---An open run, or nil.

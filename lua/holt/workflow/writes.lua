@@ -157,6 +157,7 @@ end
 function M.new_record(run, call)
   local now, seconds, is_first = clock.now(run.store.node), call.seconds, run.count == 0
   return { kind = call.kind, place = run.count + 1, began = now, version = is_first and run.version or nil,
+    is_sorted = not run.is_sorted or nil,
     keep = is_first and run.workflow.keep or nil, due = seconds and seconds < math.huge and now + seconds or nil, signals = call.signals }
 end
 

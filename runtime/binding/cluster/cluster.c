@@ -5,6 +5,7 @@
 
 #include "binding/cluster/quota.h"
 #include "binding/objects/object_impl.h"
+#include "binding/script/determinism.h"
 #include "clients/clients.h"
 #include "collections/catalog.h"
 
@@ -188,6 +189,7 @@ static int l_status(lua_State *L) {
 
 /* cluster_time(node) -> seconds since 1970, state. Without an open cluster it is the node's own clock. */
 static int l_time(lua_State *L) {
+  holt__note_read(L, "clock");
   static const char *const STATES[] = {"unknown", "partial", "agreed"};
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
   struct holt_time_of_day time = {.state = HOLT_TIME_AGREED};

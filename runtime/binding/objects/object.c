@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
+#include "binding/script/determinism.h"
 #include "clients/clients.h"
 
 #define CHANGES_MAX 100000 /* that wait to be told to one handle, when it does not say */
@@ -14,6 +15,7 @@
 
 /* Upvalue 1 of every function here is the metatable of the box. */
 struct lua_object *holt__check_object(lua_State *L, int index) {
+  holt__note_read(L, "object");
   struct lua_object **box = lua_touserdata(L, index);
   if (box != NULL && lua_getmetatable(L, index)) {
     bool is_ours = lua_rawequal(L, -1, lua_upvalueindex(1));

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "binding/outside/outside.h"
+#include "binding/script/determinism.h"
 
 #define HASH             "holt.hash"
 #define RANDOM_BYTES_MAX (16 << 20)
@@ -102,6 +103,7 @@ static int l_is_same_secret(lua_State *L) {
 
 /* random_bytes(count) -> bytes: ChaCha20 under a new key from the env */
 static int l_random_bytes(lua_State *L) {
+  holt__note_read(L, "chance");
   lua_Integer count = luaL_checkinteger(L, 1);
   luaL_argcheck(L, count >= 0 && count <= RANDOM_BYTES_MAX, 1, "0 to 16 MiB were expected");
   luaL_Buffer bytes;

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/binding.h"
+#include "binding/script/determinism.h"
 
 /* --- log and errors ------------------------------------------------------------------------------- */
 
@@ -105,6 +106,7 @@ static int l_is_collector_incremental(lua_State *L) {
 }
 
 static int l_random(lua_State *L) {
+  holt__note_read(L, "chance");
   lua_pushinteger(L, (lua_Integer)holt_env_random(holt_script_env(holt_script_of(L))));
   return 1;
 }
@@ -117,6 +119,7 @@ static int l_skew_wall(lua_State *L) {
 }
 
 static int l_wall(lua_State *L) {
+  holt__note_read(L, "clock");
   lua_pushnumber(L, holt_env_wall_s(holt_script_env(holt_script_of(L))));
   return 1;
 }

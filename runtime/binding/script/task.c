@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
+#include "binding/script/determinism.h"
 
 #define TASK_TYPE "holt.task"
 #define GATE_TYPE "holt.gate"
@@ -93,6 +94,7 @@ static int l_chore(lua_State *L) {
 }
 
 static int l_now(lua_State *L) {
+  holt__note_read(L, "clock");
   uint64_t now_ns = holt_env_clock_ns(holt_script_env(holt_script_of(L)));
   lua_pushnumber(L, (lua_Number)now_ns / 1e9);
   return 1;

@@ -25,7 +25,7 @@ end
 
 -- A sequence comes first and in order, as the array part of a table does in Lua; the seed shuffles all other keys.
 local function order_keys(host)
-  local keys_of, first, own_pairs = host.keys, host.first, pairs
+  local keys_of, first, own_pairs, order_hook = host.keys, host.first, pairs, core.order_hook
   local walks = setmetatable({}, WEAK) -- of `next`, by table
   local lengths = setmetatable({}, WEAK) -- the longest sequence that `next` has seen: removing keys must not change the order of the rest
 
@@ -54,10 +54,18 @@ local function order_keys(host)
     elseif type(t) ~= "table" then
       error(("bad argument #1 to 'for iterator' (table expected, got %s)"):format(type(t)), 2)
     end
+    local sorted = order_hook("pairs")
+    if sorted then
+      return sorted(t)
+    end
     return walk(t, sequence_of(t, 0)), t, nil
   end
 
   function next(t, key)
+    local sorted = order_hook("next")
+    if sorted and type(t) == "table" then
+      return sorted(t, key)
+    end
     local present = key ~= nil and walks[t]
     if key == nil then
       key = first(t, length_for_next(t))
@@ -192,6 +200,18 @@ local function seed_chance(seed)
   end
 end
 
+-- A module may have one function under several names.
+local function least_name(before, module_name, name)
+  local module = package.loaded[module_name]
+  local f = type(module) == "table" and rawget(module, name)
+  for key, value in next, f and module or {} do
+    if rawequal(value, f) and type(key) == "string" and key < name then
+      name = key
+    end
+  end
+  return before .. name
+end
+
 -- Lua names a function after the first module that has it, in the order of a hash table; and a failed job sends its traceback.
 local function steady_tracebacks()
   local traceback = debug.traceback
@@ -206,7 +226,7 @@ local function steady_tracebacks()
     if type(text) ~= "string" then
       return text
     end
-    return (text:gsub("(: in function ')[%w_.]*%.", "%1"):gsub("(bad argument #%d+ to ')[%w_.]*%.", "%1"))
+    return (text:gsub("(: in function ')([%w_.]*)%.([%w_]*)", least_name):gsub("(bad argument #%d+ to ')[%w_.]*%.", "%1"))
   end
 end
 
