@@ -411,7 +411,8 @@ end
 ---@return integer[] numbers
 ---@return string[] texts
 function M.fail_args(job, why)
-  return { job.number, job.fence }, { text_of(errors.is(why) and why.message or why, ERROR_MAX), "", M.letters_of(job.queue) }
+  local traceback = text_of(job.raised, TRACEBACK_MAX)
+  return { job.number, job.fence }, { text_of(errors.is(why) and why.message or why, ERROR_MAX), traceback, M.letters_of(job.queue) }
 end
 
 ---The job becomes a dead letter now, whatever attempts it has left.

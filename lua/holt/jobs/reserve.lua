@@ -253,8 +253,16 @@ function M.work(self, opts, f)
   end
   opts = options.check("queue:work", opts, WORK_RULES)
   arguments.expect("queue:work", f, "function", "a function that does a job")
-  local request = { visibility = opts.visibility }
-  local settings = { count = opts.workers or 1, timeout = opts.timeout }
+  return M.hire(self, { count = opts.workers or 1, timeout = opts.timeout }, { visibility = opts.visibility }, f)
+end
+
+---Start workers whose reserves send `request`.
+---@param self holt.Queue
+---@param settings holt.WorkerSettings
+---@param request holt.ReserveRequest
+---@param f fun(body: any, job: holt.Job): ...
+---@return holt.Workers
+function M.hire(self, settings, request, f)
   return workers.new(self, settings, f, function(is_over)
     return only_job(lease_in_turn(self, request, math.huge, is_over))
   end, function(finished, result)

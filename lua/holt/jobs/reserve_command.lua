@@ -42,6 +42,7 @@ local now = core.now
 ---@field visibility? number By default that of the handle's policy.
 ---@field timeout? number
 ---@field worker? string
+---@field attempts? integer In place of the limit of the handle's policy; 0: none.
 
 ---@param err holt.Error
 ---@return holt.ReserveAnswer
@@ -132,7 +133,8 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
 
   local asked, taken = now(), queue.taken
   local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, queue[1], timeout, recall_after, dead_box, request.count,
-    request.repeats, visibility_ms, policy.attempts, policy.min, policy.max, policy.rate, text, ack_op, value, number, fence, problem)
+    request.repeats, visibility_ms, request.attempts or policy.attempts, policy.min, policy.max, policy.rate, text,
+    ack_op, value, number, fence, problem)
   if not has_returned then
     local raised = bytes --[[@as any]]
     if type(raised) == "table" and raised.cause then

@@ -33,8 +33,15 @@ local FULL_DELAY = 1 -- seconds until a job comes again that found the state ful
 local LEAVING = 1 -- the most seconds for giving a job back
 local NEVER <const> = math.huge
 local LONG = 0.1 -- seconds; after a job that took longer, other queues of this process may ask first
+local OVERDUE = "it did not end within %g s (option 'timeout')"
 
 local by_task, is_news = jobs.by_task, failures.is_news
+local worker_of_task = {}
+
+---@class holt.WorkerSettings
+---@field count integer
+---@field timeout? number
+---@field report_failure? fun(job: any, why: any): true|nil, holt.Error? Ends a failed attempt, in place of `job:nack`.
 
 ---@class holt.Workers
 ---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
@@ -134,19 +141,23 @@ end
 ---How the function of a job has ended. With "done" comes its result, and with the others an error.
 ---@alias holt.JobOutcome "done"|"failed"|"raised"
 
-local function report(job, outcome, value)
+local function report(self, job, outcome, value)
   if outcome == "done" then
     return jobs.ack(job, job.is_kept and { result = value } or nil)
   elseif quota.is_refusal(value) then
     return jobs.give_back(job, nil, FULL_DELAY)
   end
-  return job:nack({ error = errors.is(value) and value.message or value })
+  local why = errors.is(value) and value.message or value
+  if self.report_failure then
+    return self.report_failure(job, why)
+  end
+  return job:nack({ error = why })
 end
 
 -- Report the outcome, and try again while the lease is valid.
-local function settle(job, outcome, value)
+local function settle(self, job, outcome, value)
   repeat
-    local ok, err = report(job, outcome, value)
+    local ok, err = report(self, job, outcome, value)
     if not ok and err.outcome then
       ok = err:outcome(math.max(0, job.ends - core.now()))
     end
@@ -212,7 +223,7 @@ local function call(self, worker, job)
   by_task[worker.current] = job
   local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
   worker.is_inside, by_task[worker.current] = false, nil
-  if timeout and core.limit_run() then
+  if worker.due ~= NEVER and core.limit_run() then
     worker.is_canceled, worker.is_overdue = true, true
   end
   pieces.finish()
@@ -274,7 +285,7 @@ end
 local function fail(self, worker, job, outcome, err)
   local is_cut = self.is_left or is_ended_by_signal(worker, err)
   if worker.is_overdue then
-    outcome, err = "raised", errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
+    outcome, err = "raised", errors.new("timeout", OVERDUE:format(worker.timeout))
   end
   if outcome == "raised" and not self.is_left and not is_cancellation(err) then
     tell_raised(self.queue, job, err)
@@ -289,7 +300,7 @@ local function fail(self, worker, job, outcome, err)
     if outcome == "failed" then
       tell_failed(self.queue, job, err)
     end
-    settle(job, outcome, err)
+    settle(self, job, outcome, err)
   end
 end
 
@@ -301,7 +312,7 @@ local function acknowledge(self, worker, job, result)
       return following, err
     end
   end
-  settle(job, "done", result)
+  settle(self, job, "done", result)
 end
 
 -- Do one job. Returns what `acknowledge` returns.
@@ -369,6 +380,7 @@ end
 local function work(self, worker)
   local _ <close> = quota.use_reserve()
   worker.current, worker.cancel = core.current(), core.canceler()
+  worker_of_task[worker.current] = worker
   repeat
     local ok, err = pcall(scope.as_work, take_all, self, worker)
     release(self, worker)
@@ -377,11 +389,12 @@ local function work(self, worker)
       pcall(core.sleep, PAUSE)
     end
   until ok
+  worker_of_task[worker.current] = nil
   leave(self)
 end
 
 local function hire(self)
-  local worker = { renewal = core.renewal(self.queue[1], self.lost), lost = self.lost }
+  local worker = { renewal = core.renewal(self.queue[1], self.lost), lost = self.lost, pool = self }
   function worker.note_raised(value)
     worker.job.raised = errors.is(value) and value.code == "script_error" and value.traceback or debug.traceback(nil, 2)
     return value
@@ -404,6 +417,58 @@ local function succeed(self, formers)
       scope.await_formers(formers, self.count - i, self.is_over)
     end
     hire(self)
+  end
+end
+
+--- For a function that does its job in steps --------------------------------------------------------------------------
+
+---The worker whose function calls this.
+---@return table
+function M.current()
+  return assert(worker_of_task[core.current()])
+end
+
+---Whether a stop, a reload or a close waits for this worker.
+---@param worker table
+---@return boolean
+function M.is_draining(worker)
+  return worker.pool.is_stopped == true
+end
+
+---Whether this error is the cancellation of the worker's function.
+---@param worker table
+---@param err any
+---@return boolean
+function M.has_caught_cancel(worker, err)
+  return is_own_cancellation(worker, err)
+end
+
+---Let the function go on without a time-out. If its time was over, the function answers for that.
+---@param worker table
+---@return string|nil overdue The message, if its time was over.
+function M.stop_timeout(worker)
+  if worker.due == NEVER then
+    return nil
+  end
+  local is_overdue = core.limit_run() or worker.is_overdue
+  worker.due, worker.is_overdue = NEVER, false
+  if is_overdue then
+    pcall(core.sleep, 0) -- This takes a cancellation that came too late for the step.
+    return OVERDUE:format(worker.timeout)
+  end
+end
+
+---Let the function's time-out count from the present.
+---@param worker table
+---@param seconds? number In place of the option `timeout`.
+function M.restart_timeout(worker, seconds)
+  local timeout = seconds or worker.pool.timeout
+  if timeout then
+    worker.timeout, worker.due = timeout, core.now() + timeout
+    core.limit_run(worker.due)
+  end
+  if seconds then
+    worker.pool.limit_changed:open()
   end
 end
 
@@ -497,7 +562,7 @@ local WORKER = scope.kind({
 })
 
 ---@param queue holt.Queue
----@param settings { count: integer, timeout?: number }
+---@param settings holt.WorkerSettings
 ---@param f fun(body: any, job: holt.Job): ...
 ---@param lease fun(is_over: fun(): boolean): holt.Job|nil, holt.Error|nil Waits for a job, until is_over.
 ---@param lease_after fun(finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
@@ -505,7 +570,7 @@ local WORKER = scope.kind({
 function M.new(queue, settings, f, lease, lease_after)
   local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
     lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
-    limit_changed = core.gate() }, Workers)
+    limit_changed = core.gate(), report_failure = settings.report_failure }, Workers)
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end

@@ -15,7 +15,7 @@ local Txn = {}
 ---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.
 ---@field visibility? number As for a queue.
----@field timeout? number Seconds that a run may work without a wait.
+---@field timeout? number Seconds that one attempt of a step may take. Default: no limit.
 ---@field rate? number Runs that begin or continue in a second.
 ---@field per_tenant? { workers?: integer, rate?: number } As for a queue.
 
@@ -149,7 +149,7 @@ function Workflow:runs(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:counts(options) end
 
----Stop this node's workers, and wait until their runs end or reach a wait. False if already closed.
+---Stop this node's workers, and wait until the steps under way are recorded. False if already closed.
 ---@return boolean
 function Workflow:close() end
 
@@ -174,29 +174,47 @@ function Txn:signal(workflow, id, name, value, options) end
 ---@class holt.Run
 ---@field id string
 ---@field version integer The workflow's `version` when the run began.
+---@field tenant? string The `tenant` that the run was started with.
 local Run = {}
 
 ---A child or a job, for `w:join`.
 ---@class holt.Branch
 ---@field id string
 
----Run `f()` at least once, record what it returns, and return that. After an error or `nil, err` the step is retried.
+---For one step, in place of the workflow's options. They may also follow the function.
+---@class holt.StepOptions
+---@field attempts? integer Failed attempts until the run is stuck.
+---@field backoff? number|{ min?: number, max?: number } As for a queue.
+---@field timeout? number Seconds that one attempt may take.
+
+---What the function of a step gets, if it declares a parameter for it.
+---@class holt.Step
+---@field key string An idempotency key of 32 hex digits. It is the same for each attempt, and differs between steps, rounds and runs.
+---@field attempt integer Counts from 1, and again from 1 after `workflow:retry`.
+
+---Run `f(step)` at least once, record what it returns, and return that. After an error or `nil, err` the step is retried.
 ---@param name string
----@param f fun(): ...
+---@param options? holt.StepOptions
+---@param f fun(step: holt.Step): ...
 ---@return any ...
-function Run:step(name, f) end
+---@overload fun(self: holt.Run, name: string, f: (fun(step: holt.Step): ...), options?: holt.StepOptions): ...
+function Run:step(name, options, f) end
 
 ---Run a transaction exactly once, and return what its body returns. After `t:abort(err)` it returns `nil` and the text of `err`.
 ---After an error or `nil, err` nothing is written, and the transaction is retried.
 ---@param name string
----@param body fun(t: holt.Txn): ...
+---@param options? holt.StepOptions
+---@param body fun(t: holt.Txn, step: holt.Step): ...
 ---@return any ...
-function Run:txn(name, body) end
+---@overload fun(self: holt.Run, name: string, body: (fun(t: holt.Txn, step: holt.Step): ...), options?: holt.StepOptions): ...
+function Run:txn(name, options, body) end
 
----Run `f()` as a step if the run fails or is canceled. The newest undo runs first.
+---Run `f(step)` as a step if the run fails or is canceled. The newest undo runs first. `f` may call `w:step`, `w:txn` and `w:job`.
 ---@param name string
----@param f fun(): ...
-function Run:undo(name, f) end
+---@param options? holt.StepOptions
+---@param f fun(step: holt.Step): ...
+---@overload fun(self: holt.Run, name: string, f: (fun(step: holt.Step): ...), options?: holt.StepOptions)
+function Run:undo(name, options, f) end
 
 ---Wait this many seconds.
 ---@param name string

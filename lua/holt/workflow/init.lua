@@ -2,11 +2,13 @@
 -- public calls of queues, maps and transactions. store.lua has the data, replay.lua the `w` of a function, and worker.lua does its calls.
 -- @module holt.workflow
 local arguments = require("holt.util.arguments")
+local attempts = require("holt.workflow.attempts")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
 local rehearsal = require("holt.workflow.rehearsal")
 local replies = require("holt.workflow.replies")
+local reserve = require("holt.jobs.reserve")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -68,7 +70,8 @@ object.finish(Workflow, "workflow", "store")
 ---@param self holt.workflow.Handle
 ---@param count integer
 local function hire(self, count)
-  self.workers[1] = self.store.jobs:work({ workers = count }, function(_, job)
+  local settings = { count = count, report_failure = attempts.report_failure }
+  self.workers[1] = reserve.hire(self.store.jobs, settings, { attempts = 0 }, function(_, job)
     return worker.work(self, job)
   end)
   self.workers[2] = self.node:queue(store.names(self.name).replies):work({ workers = REPLY_WORKERS }, function(reply, job)

@@ -189,7 +189,7 @@ end
 ---@return holt.workflow.Replay
 function M.new(f, run)
   local self = setmetatable({ f = f, run = run, used = {}, unvisited = run.count, undone = 0, undos = {}, branches = {} }, Replay)
-  local w = setmetatable({ id = run.id, version = run.version, replay = self }, Run)
+  local w = setmetatable({ id = run.id, version = run.version, tenant = run.tenant, replay = self }, Run)
   self.thread = coroutine.create(function()
     return f(w, (store.unpack(run.head.input)))
   end)

@@ -4,20 +4,22 @@
 -- - The run must wait: the job is snoozed, in a transaction that depends on the entry which the awaited signal or end would change. So no
 --   wake-up is lost.
 -- - A step fails, or the function raises an error: the attempt of the job has failed. Each write begins the count of attempts anew.
+-- - A stop, reload or close waits for the worker: it records the step under way, and gives the job back before the next one.
 -- - The run cannot go on: its job becomes a dead letter.
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
 -- - A member runs a release without workflows: the run waits, because that cluster could not record every step.
 -- @module holt.workflow.worker
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
+local crashes = require("holt.workflow.crashes")
 local defer = require("holt.util.defer")
-local errors = require("holt.errors")
 local fit = require("holt.workflow.fit")
 local queue_options = require("holt.jobs.options")
 local rehearsal = require("holt.workflow.rehearsal")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
 local M = {}
@@ -25,7 +27,7 @@ local M = {}
 local UPGRADE = 1 -- seconds between two checks whether all members are upgraded
 local NO_TIME = 0.05 -- seconds for which a node puts a run off while it does not know the cluster's time
 local LATEST = { linearizable = true, timeout = 1 }
-local WAITS_IN_TXN = "its body calls something that waits; read and write through `t`, as in t:set(map, key, value), or use w:step"
+local BEGINS_WORK = { step = true, txn = true, undo = true, child = true, job = true } -- A worker that drains leaves these calls.
 
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = tables.merged(
@@ -35,35 +37,16 @@ local ACTIONS = tables.merged(
   (require("holt.workflow.actions.waits"))
 )
 
--- Do a call that runs a function of the script. An error that this raises gets the name of the step.
----@type holt.workflow.Action
-local function perform_named(run, call)
-  local has_returned, ok, err = xpcall(ACTIONS[call.kind], function(raised)
-    local is_error = errors.is(raised)
-    if is_error and raised.code == "canceled" then
-      return raised
-    end
-    local text = is_error and (raised.code == "cannot_block" and call.kind == "txn" and WAITS_IN_TXN or raised.message)
-      or errors.text(raised)
-    text = ("%s: %s%s"):format(replays.words(call), text:find(":%d+: ") and "" or run.replay:line() .. ": ", text)
-    return errors.new(is_error and raised.code or "script_error", text, { cause = raised, traceback = debug.traceback(nil, 2) })
-  end, run, call)
-  if not has_returned then
-    error(ok, 0)
-  end
-  return ok, err
-end
-
 ---@type holt.workflow.Action
 local function perform(run, call)
   local is_new = call.name and call.kind ~= "join" and call.kind ~= "undo" and not run.records[call.name]
   if call.label and run.head.cancel then
     return writes.change_head(run, { canceled_at = call.label, awaited = false })
-  elseif is_new and (run.count >= store.RECORDS_MAX or run.bytes > store.RUN_MAX) then
+  elseif is_new and not call.undo and (run.count >= store.RECORDS_MAX or run.bytes > store.RUN_MAX) then
     return writes.stick_at(run, call, ("a run has at most %d steps and %d MiB; split it into children, or start over with w:again")
       :format(store.RECORDS_MAX, store.RUN_MAX >> 20))
   end
-  return (call.f and perform_named or ACTIONS[call.kind])(run, call)
+  return ACTIONS[call.kind](run, call)
 end
 
 ---@param workflow holt.workflow.Handle
@@ -120,12 +103,20 @@ function M.work(workflow, job)
     return nil, select(2, fit.give_way(workflow, job, run.version))
   end
   run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
+  run.worker, run.perform, run.tenant = workers.current(), perform, job.tenant
+  err = crashes.review(run)
+  if err or job.is_over then
+    return nil, err
+  end
   run.replay = replays.new(workflow.f, run)
   local _ <close> = not run.head.cancel and defer(heed_late_cancel, run) or nil
   repeat
     local call = run.replay:next()
     if core.is_simulated then
       rehearsal.check_repeatable(run.replay, call)
+    end
+    if BEGINS_WORK[call.kind] and workers.is_draining(run.worker) then
+      return nil, select(2, writes.give_back(job, 0))
     end
     err = select(2, perform(run, call))
   until err or job.is_over

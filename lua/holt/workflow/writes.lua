@@ -18,7 +18,9 @@ M.OPTIMISTIC = { optimistic = true }
 
 ---A run while this node has its job.
 ---@class holt.workflow.LeasedRun: holt.workflow.Run
----@field job holt.Job
+---@field job holt.workflow.Job
+---@field worker table Of holt.jobs.worker.
+---@field perform holt.workflow.Action Does a call of any kind.
 ---@field workflow holt.workflow.Handle
 ---@field replay holt.workflow.Replay
 
@@ -45,6 +47,15 @@ function M.retrying(job, f, ...)
     end
   end
   return result, err
+end
+
+---End the lease without spending an attempt.
+---@param job holt.Job
+---@param delay number Seconds until the run is ready again.
+---@return any ok
+---@return any err
+function M.give_back(job, delay)
+  return M.retrying(job, job.snooze, job, delay)
 end
 
 -- Read the run again. False, as from a write that must be decided anew.
@@ -155,10 +166,18 @@ end
 ---@param call holt.workflow.Call
 ---@return holt.workflow.Record
 function M.new_record(run, call)
-  local now, seconds, is_first = clock.now(run.store.node), call.seconds, run.count == 0
-  return { kind = call.kind, place = run.count + 1, began = now, version = is_first and run.version or nil,
-    is_sorted = not run.is_sorted or nil,
-    keep = is_first and run.workflow.keep or nil, due = seconds and seconds < math.huge and now + seconds or nil, signals = call.signals }
+  local now = clock.now(run.store.node)
+  local record = { kind = call.kind, place = run.count + 1, began = now, signals = call.signals, undo = call.undo }
+  if run.count == 0 then
+    record.version, record.keep = run.version, run.workflow.keep
+  end
+  if not run.is_sorted then
+    record.is_sorted = true
+  end
+  if call.seconds and call.seconds < math.huge then
+    record.due = now + call.seconds
+  end
+  return record
 end
 
 ---@param t holt.Txn

@@ -1,72 +1,243 @@
 --- What a worker does for the calls that run a function of the script: steps, transactions and undos.
 -- @module holt.workflow.actions.steps
 local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local crashes = require("holt.workflow.crashes")
 local errors = require("holt.errors")
+local options = require("holt.util.options")
+local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
+local undoing = require("holt.workflow.undoing")
+local unrecorded = require("holt.workflow.unrecorded")
+local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
----@type table<string, holt.workflow.Action>
-local ACTIONS = {}
+local KEY_BYTES = 16
+local NONE = {}
+local WAITS_IN_TXN = "its body calls something that waits; read and write through `t`, as in t:set(map, key, value), or use w:step"
 
--- Fill a record with the results of a step's function. Else give the failure, or why the run is stuck.
+---How the function of a step has ended. "failed" comes with the error of the attempt, and "unrecordable" with why the run is stuck.
+---@alias holt.workflow.StepOutcome "done"|"failed"|"unrecordable"
+
+--- The function -------------------------------------------------------------------------------------------------------
+
+-- Other systems remember these keys, so every release must derive the same ones. The time of the start tells the runs of one id apart.
+---@param run holt.workflow.LeasedRun
+---@param name string
+---@return string
+local function key_of(run, name)
+  local started_ms = math.floor(run.head.started * 1000 + 0.5)
+  local identity = string.pack("<zzzi8i8", run.store.name, run.id, name, started_ms, run.head.round or 0)
+  return core.to_hex(core.digest("sha256", identity):sub(1, KEY_BYTES))
+end
+
+-- The last argument of a step's function, or nothing. A function of Lua or holt, such as os.time, would take it for something else.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param place integer Of the parameter.
+---@return holt.Step ...
+local function argument_for(run, call, place)
+  if debug.getinfo(call.f, "u").nparams >= place and not options.is_own(call.f) then
+    return { key = key_of(run, call.name), attempt = run.job.attempts }
+  end
+end
+
+-- Fill a record with the results of a step's function.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@param record holt.workflow.Record
 ---@param ... any
----@return holt.Error|string|nil failure
----@return string|nil problem
+---@return holt.workflow.StepOutcome
+---@return any why
 local function fill(run, call, record, ...)
   local first, why = ...
-  if first == nil and why ~= nil then
-    local text = ("%s: %s"):format(replays.words(call), errors.is(why) and why.message or store.text_of(why))
-    return errors.is(why) and errors.new(why.code, text) or text
+  if why and not first and workers.has_caught_cancel(run.worker, why) then
+    error(why, 0)
+  elseif first == nil and errors.is(why) then
+    return "failed", errors.new(why.code, ("%s: %s"):format(replays.words(call), why.message))
+  elseif first == nil and why ~= nil then
+    return "failed", ("%s: %s"):format(replays.words(call), store.text_of(why))
   end
   record.ended = clock.now(run.store.node)
-  if call.kind ~= "undo" then
-    local bytes, err = store.pack(...)
-    record.value = bytes
-    return nil, err and "its result: " .. err.message
+  if call.kind == "undo" then
+    return "done"
   end
-end
-
-function ACTIONS.step(run, call)
-  local record = writes.new_record(run, call)
-  local failure, problem = fill(run, call, record, call.f())
-  if problem then
-    local _, err = writes.insist(run, function(t)
-      t:fail(run.job, ("%s: %s: %s"):format(run.replay:line(), replays.words(call), problem))
-    end)
-    return nil, err
-  elseif failure then
-    return nil, failure
+  local bytes, err = store.pack(...)
+  if err then
+    return "unrecordable", "its result: " .. err.message
   end
-  return writes.noted(run, call, record, writes.insist(run, function(t) writes.write(t, run, call, record) end))
+  record.value = bytes
+  return "done"
 end
 
-function ACTIONS.undo(run, call)
-  return ACTIONS.step(run, call)
+-- The error of an attempt whose function has raised this. It names the step.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param raised any
+---@return holt.Error
+local function error_of(run, call, raised)
+  local code, text = "script_error", errors.text(raised)
+  if errors.is(raised) then
+    code, text = raised.code, raised.message
+  end
+  if code == "canceled" then
+    return raised
+  elseif code == "cannot_block" and call.kind == "txn" then
+    text = WAITS_IN_TXN
+  end
+  if not text:find(":%d+: ") then
+    text = ("%s: %s"):format(run.replay:line(), text)
+  end
+  return errors.new(code, ("%s: %s"):format(replays.words(call), text), { cause = raised, traceback = debug.traceback(nil, 2) })
 end
 
-function ACTIONS.txn(run, call)
-  local record, failure, problem = writes.new_record(run, call), nil, nil
+-- Call `f(run, call, record)` in protected mode, under the step's time-out.
+---@param f function
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@return string outcome That of `f`, or "raised".
+---@return any why
+local function attempt(f, run, call, record)
+  workers.restart_timeout(run.worker, (call.step_options or NONE).timeout)
+  local has_returned, outcome, why = xpcall(f, function(raised) return error_of(run, call, raised) end, run, call, record)
+  local overdue = workers.stop_timeout(run.worker)
+  if overdue and (not has_returned or outcome == "failed") then
+    return "raised", errors.new("timeout", ("%s: %s"):format(replays.words(call), overdue))
+  elseif not has_returned then
+    return "raised", outcome
+  end
+  return outcome, why
+end
+
+local function call_step(run, call, record)
+  return fill(run, call, record, call.f(argument_for(run, call, 1)))
+end
+
+-- A transaction writes its record itself, and is then "recorded". After `t:abort` it is "done", and its record has the error.
+---@return holt.workflow.StepOutcome|"recorded"
+---@return any why
+local function call_txn(run, call, record)
+  local outcome, why
   local ok, err, abortion = writes.insist(run, function(t)
-    failure, problem = nil, nil
-    failure, problem = fill(run, call, record, call.f(t))
-    if failure or problem then
-      t:abort(failure or problem)
+    outcome = "done" -- An abort by the body leaves this function.
+    outcome, why = fill(run, call, record, call.f(t, argument_for(run, call, 2)))
+    if outcome ~= "done" then
+      t:abort(why)
     end
     writes.write(t, run, call, record)
   end)
-  if abortion and problem then
-    return writes.stick_at(run, call, problem)
-  elseif abortion and failure then
-    return nil, failure
-  elseif abortion then
+  if ok then
+    return "recorded"
+  elseif not abortion then
+    return "failed", err
+  elseif outcome == "done" then
     record.ended, record.value, record.error = clock.now(run.store.node), nil, store.text_of(abortion)
-    ok, err = writes.insist(run, function(t) writes.write(t, run, call, record) end)
+  end
+  return outcome, why
+end
+
+--- Before and after it ------------------------------------------------------------------------------------------------
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param problem string
+---@return nil
+---@return any err
+local function stick(run, call, problem)
+  local why = ("%s: %s: %s"):format(run.replay:line(), replays.words(call), problem)
+  local _, err = writes.insist(run, function(t) t:fail(run.job, why) end)
+  return nil, err
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@return any ok
+---@return any err
+local function write_record(run, call, record)
+  local function body(t)
+    writes.write(t, run, call, record)
+  end
+  local ok, err = writes.insist(run, body)
+  if err and quota.is_refusal(err) then
+    ok, err = unrecorded.hold(run, call, function() return writes.insist(run, body) end)
+  end
+  if err and err.code == "too_large" then
+    return stick(run, call, "its result: " .. err.message)
   end
   return writes.noted(run, call, record, ok, err)
 end
 
-return ACTIONS
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@param outcome string
+---@param why any
+---@return any ok
+---@return any err
+local function conclude(run, call, record, outcome, why)
+  if outcome == "done" then
+    return write_record(run, call, record)
+  elseif outcome == "recorded" then
+    return writes.noted(run, call, record, true, nil)
+  elseif outcome == "unrecordable" then
+    return stick(run, call, why)
+  elseif outcome == "raised" then
+    error(why, 0)
+  end
+  return nil, why
+end
+
+---@type holt.workflow.Action
+local function step(run, call)
+  local record = writes.new_record(run, call)
+  return conclude(run, call, record, attempt(call_step, run, call, record))
+end
+
+---@type holt.workflow.Action
+local function txn(run, call)
+  local record = writes.new_record(run, call)
+  return conclude(run, call, record, attempt(call_txn, run, call, record))
+end
+
+---@type holt.workflow.Action
+local function undo(run, call)
+  local record = writes.new_record(run, call)
+  local inner, _ <close> = undoing.begin(run, call)
+  local outcome, why = attempt(call_step, run, call, record)
+  if inner.state == "left" then
+    return conclude(run, call, record, inner.is_raised and "raised" or "failed", inner.error)
+  end
+  local has_failed = outcome ~= "done" and not workers.has_caught_cancel(run.worker, why)
+  if has_failed and undoing.has_failed_call(run, call) then
+    return undoing.stick(run, call, why)
+  end
+  record.place = run.count + 1 -- The calls inside the undo have added records.
+  return conclude(run, call, record, outcome, why)
+end
+
+-- An action that begins only under a lease that is held, and whose failure is judged by the options of its call.
+---@param action holt.workflow.Action
+---@return holt.workflow.Action
+local function under_lease(action)
+  return function(run, call)
+    local job = run.job
+    job.step_options = call.step_options
+    local problem = job.excused and crashes.note_limit(run, (call.step_options or NONE).attempts)
+    if problem then
+      return nil, problem
+    elseif not job:is_held() then
+      return writes.give_back(job, 0)
+    end
+    local ok, err = action(run, call)
+    if ok then
+      job.step_options = nil
+      workers.restart_timeout(run.worker)
+    end
+    return ok, err
+  end
+end
+
+return { step = under_lease(step), txn = under_lease(txn), undo = under_lease(undo) }

@@ -2,34 +2,96 @@
 -- @module holt.workflow.calls.steps
 local arguments = require("holt.util.arguments")
 local history = require("holt.workflow.calls.history")
+local options = require("holt.util.options")
+local queue_values = require("holt.jobs.option_values")
 local store = require("holt.workflow.store")
 
 local Run = {}
 
----@param record holt.workflow.Record
----@return any ...
-local function results_of(record)
-  if record.error then
-    return nil, record.error
+local RULES = { attempts = queue_values.RULES.attempts, backoff = queue_values.RULES.backoff, timeout = queue_values.RULES.timeout }
+
+---@class holt.workflow.Call
+---@field step_options? holt.StepOptions
+---@field w? table Of an undo: the `w` that its function may call.
+---@field undo? string The undo that makes this call.
+
+---@class holt.workflow.Record
+---@field undo? string The undo that has made this call.
+
+---@class holt.workflow.Replay
+---@field inner_counts? table<string, integer> For each undo, the number of records of the calls inside it.
+
+---@param what string
+---@param opts any
+---@param is_last boolean They follow the function. What is no option there is ignored with a warning, as any surplus argument is.
+---@return holt.StepOptions
+local function check_options(what, opts, is_last)
+  if is_last and type(opts) ~= "table" then
+    options.surplus(what, opts)
+    return {}
   end
-  return store.unpack(record.value)
+  local check = is_last and options.tolerate or options.check
+  opts = check(what, opts, RULES)
+  arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
+  return opts
+end
+
+---@param kind "step"|"txn"|"undo"
+---@param name any
+---@param opts any
+---@param f any
+---@return holt.workflow.Call
+local function new_call(kind, name, opts, f)
+  local is_last = type(opts) == "function" or f == nil
+  if is_last then
+    opts, f = f, opts
+  end
+  if type(f) ~= "function" then
+    arguments.expect("w:" .. kind, f, "function", "a name and a function")
+  end
+  local call = { kind = kind, name = name, f = f }
+  if opts ~= nil then
+    call.step_options = check_options("w:" .. kind, opts, is_last)
+  end
+  return call
 end
 
 for _, kind in ipairs({ "step", "txn" }) do
-  Run[kind] = function(self, name, f)
+  Run[kind] = function(self, name, opts, f)
     history.enter(self, kind)
-    arguments.expect("w:" .. kind, f, "function", "a name and a function")
-    return results_of(history.recorded(self, kind, { kind = kind, name = name, f = f }))
+    local record = history.recorded(self, kind, new_call(kind, name, opts, f))
+    if record.error then
+      return nil, record.error
+    end
+    return store.unpack(record.value)
   end
 end
 
+---@param records table<string, holt.workflow.Record>
+---@return table<string, integer>
+local function count_inner(records)
+  local counts = {}
+  for _, record in pairs(records) do
+    if record.undo then
+      counts[record.undo] = (counts[record.undo] or 0) + 1
+    end
+  end
+  return counts
+end
+
 ---@param name string
----@param f function
-function Run:undo(name, f)
-  local replay, call = history.enter(self, "undo"), { kind = "undo", name = name, f = f }
-  arguments.expect("w:undo", f, "function", "a name and a function")
-  replay.undone = replay.undone + (history.visit(replay, "undo", call) and 1 or 0)
-  replay.undos[#replay.undos + 1], call.label = call, nil
+---@param opts any
+---@param f any
+function Run:undo(name, opts, f)
+  local replay = history.enter(self, "undo")
+  local call = new_call("undo", name, opts, f)
+  if history.visit(replay, "undo", call) then
+    replay.undone = replay.undone + 1
+  end
+  replay.inner_counts = replay.inner_counts or count_inner(replay.run.records)
+  replay.undone = replay.undone + (replay.inner_counts[name] or 0)
+  call.w, call.label = self, nil
+  table.insert(replay.undos, call)
 end
 
 return Run

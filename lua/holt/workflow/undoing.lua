@@ -1,0 +1,153 @@
+--- The calls of `w` inside an undo: `w:step`, `w:txn` and `w:job`.
+--
+-- An undo runs in the worker's task, as a step does, so it may wait for anything. Each call of `w` in it is replayed in a coroutine of
+-- its own, and has a record that names the undo. If the call fails its attempt or must wait for a job, an error leaves the undo, which
+-- is later called again from its top.
+-- @module holt.workflow.undoing
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local history = require("holt.workflow.calls.history")
+local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
+local workers = require("holt.jobs.worker")
+local writes = require("holt.workflow.writes")
+
+local M = {}
+
+local METHODS = { "step", "txn", "job" }
+
+---One call of an undo's function.
+---@class holt.workflow.Undoing
+---@field run holt.workflow.LeasedRun
+---@field undo holt.workflow.Call
+---@field state "running"|"calling"|"left" With "calling" a call of `w` is under way. With "left" the function's results do not count.
+---@field error? any With "left": why the attempt has failed. Without an error the run waits.
+---@field is_raised? boolean That error was raised, not returned.
+
+---@param self holt.workflow.Undoing
+local function leave(self)
+  self.state = "left"
+  error(errors.new("canceled", ("undo '%s' stops here, and is called again later"):format(self.undo.name)), 0)
+end
+
+---@param self holt.workflow.Undoing
+---@param asked holt.workflow.Call
+local function perform(self, asked)
+  local run, undo = self.run, self.undo
+  local call = tables.merged(asked, { undo = undo.name })
+  call.label = nil -- No cancel ends an undo.
+  if call.f and undo.step_options then
+    call.step_options = tables.merged(undo.step_options, call.step_options)
+  end
+  self.state = "calling"
+  local has_returned, raised, err = pcall(run.perform, run, call)
+  if not has_returned then
+    self.is_raised, err = true, raised
+  end
+  if err or run.job.is_over then
+    self.error = err
+    leave(self)
+  end
+  self.state = "running"
+  run.job.step_options = undo.step_options
+  workers.restart_timeout(run.worker, undo.step_options and undo.step_options.timeout)
+end
+
+---@param self holt.workflow.Undoing
+---@param method function
+---@param ... any
+---@return any ...
+local function replay_call(self, method, ...)
+  local thread = coroutine.create(method)
+  local replay = setmetatable({ thread = thread, is_canceled = false, branches = {} }, { __index = self.run.replay })
+  local w = setmetatable({ replay = replay }, history.Run)
+  local results = table.pack(core.unblockable(coroutine.resume, thread, w, ...))
+  while coroutine.status(thread) ~= "dead" do
+    perform(self, results[2])
+    results = table.pack(core.unblockable(coroutine.resume, thread))
+  end
+  if not results[1] then
+    error(results[2], 0)
+  end
+  return table.unpack(results, 2, results.n)
+end
+
+---@param w table
+local function withdraw_methods(w)
+  for _, name in ipairs(METHODS) do
+    w[name] = nil
+  end
+end
+
+---Let the running task call `w` for this undo, until the guard is closed.
+---@param run holt.workflow.LeasedRun
+---@param undo holt.workflow.Call
+---@return holt.workflow.Undoing
+---@return holt.Guard
+function M.begin(run, undo)
+  local self = { run = run, undo = undo, state = "running" }
+  local thread = coroutine.running()
+  for _, name in ipairs(METHODS) do
+    local method = history.Run[name]
+    undo.w[name] = function(w, ...)
+      local is_from_undo = coroutine.running() == thread and self.state ~= "calling"
+      if w ~= undo.w or not is_from_undo then
+        return method(w, ...) -- The method refuses the call.
+      elseif self.state == "left" then
+        leave(self)
+      end
+      return replay_call(self, method, ...)
+    end
+  end
+  return self, defer(withdraw_methods, undo.w)
+end
+
+---@param record holt.workflow.Record
+---@param undo holt.workflow.Call
+---@return boolean
+local function is_failed_call(record, undo)
+  return record.undo == undo.name and record.error ~= nil
+end
+
+---Whether a job of this undo has failed, or a transaction of it was aborted.
+---@param run holt.workflow.LeasedRun
+---@param undo holt.workflow.Call
+---@return boolean
+function M.has_failed_call(run, undo)
+  for _, record in pairs(run.records) do
+    if is_failed_call(record, undo) then
+      return true
+    end
+  end
+  return false
+end
+
+---Leave the run stuck, since a further attempt would only replay the failed calls. Their records and dead letters are removed, so a
+---retry of the run makes these calls again.
+---@param run holt.workflow.LeasedRun
+---@param undo holt.workflow.Call
+---@param why any
+---@return any ...
+function M.stick(run, undo, why)
+  local names = lists.keys(run.records)
+  table.sort(names, function(a, b) return run.records[a].place < run.records[b].place end)
+  return writes.insist(run, function(t)
+    local removed = 0
+    for _, name in ipairs(names) do
+      local record = run.records[name]
+      if is_failed_call(record, undo) then
+        removed = removed + 1
+        t:discard(run.store.runs, run.key .. name)
+        if record.kind == "job" then
+          t:cancel(run.store.node:queue(record.target), record.id)
+        end
+      elseif removed > 0 then
+        t:set(run.store.runs, run.key .. name, tables.merged(record, { place = record.place - removed }))
+      end
+    end
+    t:fail(run.job, why)
+  end)
+end
+
+return M
