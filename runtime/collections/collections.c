@@ -10,6 +10,7 @@
 #include "collections/catalog.h"
 #include "collections/kind.h"
 #include "collections/range_read.h"
+#include "collections/workflow.h"
 
 /* Only the epoch of a restore leads to such a revision. A state before version 5 has no other trace of it. */
 #define RESTORED_REVISION (UINT64_C(1) << 40)
@@ -291,18 +292,20 @@ void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf
 
 /* --- Conditions ---------------------------------------------------------------------------------------- */
 
-static bool is_leased(const struct holt_object *object, const struct holt__condition *condition) {
+static bool is_leased(struct holt__run *run, const struct holt_object *object,
+                      const struct holt__condition *condition) {
   if (!object) return false;
+  if (holt__workflow_owns(object, ".jobs")) run->is_of_workflow = true;
   const struct holt__kind *kind = holt__kind(object->kind);
   return kind->is_leased && kind->is_leased(object, condition->key, condition->revision);
 }
 
-static bool holds(const struct holt__run *run, const struct holt__condition *condition) {
+static bool holds(struct holt__run *run, const struct holt__condition *condition) {
   const struct holt_object *object = run->objects[condition->object];
   if (condition->type == HOLT_IF_UNCHANGED) return (object ? object->revision : 0) == condition->revision;
   if (condition->type == HOLT_IF_FENCE)
     return !object || holt__fence_admits(run->c, object, condition->revision);
-  if (condition->type == HOLT_IF_LEASED) return is_leased(object, condition);
+  if (condition->type == HOLT_IF_LEASED) return is_leased(run, object, condition);
   if (condition->type == HOLT_IF_RANGE)
     return holt_range_read_holds(object ? &object->tree : &(struct holt_tree){0}, condition->value);
   int64_t sum;
@@ -399,7 +402,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.answer = answer;
   run.leased_bytes = 0;
   run.extra_results = 0;
-  run.is_silent = run.was_done = run.has_batch = false;
+  run.is_silent = run.was_done = run.has_batch = run.is_of_workflow = false;
   run.added = UINT64_MAX;
   run.prefix.op = 0;
   uint32_t at = 0;

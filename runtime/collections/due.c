@@ -7,10 +7,13 @@
 #include <string.h>
 
 #include "collections/kind.h"
+#include "collections/workflow.h"
 
 enum {
   PIECE = 256
 }; /* deadlines that expire with one entry: a few milliseconds. All members must use the same number */
+
+enum { TRIM_MS = 100 }; /* If no entry comes for so long, the leader writes one to trim ended runs. */
 
 static uint64_t read_be(const uint8_t *bytes, int len) {
   uint64_t value = 0;
@@ -65,11 +68,17 @@ static uint64_t first_deadline_ms(const struct holt_collections *c) {
   return first ? read_be(first->bytes, 8) : UINT64_MAX;
 }
 
-uint64_t holt_collections_due_ms(const struct holt_collections *c) {
+static uint64_t next_due_ms(const struct holt_collections *c) {
   uint64_t deadline_ms = first_deadline_ms(c);
   if (!c->batches) return deadline_ms;
   uint64_t batch_ms = holt__finalizer_due_ms(c);
   return batch_ms < deadline_ms ? batch_ms : deadline_ms;
+}
+
+uint64_t holt_collections_due_ms(const struct holt_collections *c) {
+  uint64_t due_ms = next_due_ms(c);
+  if (!c->may_have_ended_runs || !holt__ended_need_trim(c)) return due_ms;
+  return due_ms < c->now_ms + TRIM_MS ? due_ms : c->now_ms + TRIM_MS;
 }
 
 uint64_t holt_collections_now_ms(const struct holt_collections *c) {
@@ -96,5 +105,7 @@ uint32_t holt_collections_advance(struct holt_collections *c, uint64_t revision,
   if (now_ms > c->now_ms) c->now_ms = now_ms;
   if (c->past_from == UINT64_MAX) c->past_from = revision - 1;
   c->revision = revision;
-  return holt_collections_due_ms(c) <= c->now_ms ? meet(c, revision) : 0;
+  uint32_t met = next_due_ms(c) <= c->now_ms ? meet(c, revision) : 0;
+  if (c->may_have_ended_runs) met += holt__ended_trim(c, revision);
+  return met;
 }

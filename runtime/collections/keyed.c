@@ -4,6 +4,7 @@
  * Entries of a map may expire: sides[ENDS] has the time under the same key, eight bytes, and there is a
  * deadline for the same time. sides[HOLT_SIDE_INITIAL] has the keys that the option `initial` has named. */
 #include "collections/kind.h"
+#include "collections/workflow.h"
 
 enum { ENDS = 0 };
 
@@ -18,6 +19,7 @@ static void last(struct holt__run *run, struct holt_object *object, struct holt_
   if (object->sides[ENDS].count == 0) return;
   uint64_t ends_ms = holt_object_ends_ms(object, key);
   if (ends_ms == 0) return;
+  holt__ended_remove(run->c, object, key);
   holt__due_remove(run->c, object, ends_ms, key);
   holt__run_side_take(run, object, ENDS, key);
 }
@@ -34,17 +36,20 @@ static void touch(struct holt__run *run, struct holt_object *object, const struc
   holt_put_u64(ends, run->c->now_ms + ttl_ms);
   holt__run_side_put(run, object, ENDS, op->key, holt_buf(ends, sizeof ends));
   holt__due_add(run->c, object, run->c->now_ms + ttl_ms, op->key);
+  holt__ended_add(run->c, object, op->key);
 }
 
 static void expire(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
+  holt__ended_remove(run->c, object, key);
   holt__run_side_take(run, object, ENDS, key);
   holt__run_take(run, object, key, HOLT_CHANGE_EXPIRE);
 }
 
 static void restored(struct holt_collections *c, struct holt_object *object, int side,
                      const struct holt_item *item) {
-  if (side == ENDS && item->value_len == 8)
-    holt__due_add(c, object, holt_get_u64(holt_item_value(item).data), holt_item_key(item));
+  if (side != ENDS || item->value_len != 8) return;
+  holt__due_add(c, object, holt_get_u64(holt_item_value(item).data), holt_item_key(item));
+  holt__ended_add(c, object, holt_item_key(item));
 }
 
 /* --- Operations ---------------------------------------------------------------------------------------- */

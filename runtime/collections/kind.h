@@ -19,6 +19,7 @@ struct holt__run {
   uint32_t extra_results;     /* in the answer, beyond one for each operation */
   size_t leased_bytes;        /* of the jobs in the answer */
   bool has_batch;             /* The command has left items to finalize. */
+  bool is_of_workflow;        /* The command needs the lease of a run of a workflow. */
   uint64_t added;             /* The number of the last item that an operation has added to a queue. */
   struct holt__op prefix; /* An earlier operation that modifies later ones. Its `op` is 0 if there is none. */
   struct holt_object *objects[HOLT_COMMAND_OBJECTS_MAX]; /* NULL: it does not exist */

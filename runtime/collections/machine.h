@@ -76,7 +76,8 @@ struct holt_collections {
   void (*on_id_clash)(void *arg, const char *queue, uint64_t id); /* see jobs/clash.h */
   void *id_clash_arg;
   uint8_t version;
-  struct holt__past *past; /* a ring */
+  bool may_have_ended_runs; /* False saves workflow.c a search. It may differ between members. */
+  struct holt__past *past;  /* a ring */
   size_t past_first, past_count, past_cap;
   struct holt_map past_dropped; /* lineage -> the revision of its last change that was dropped */
   uint64_t past_dropped_from;   /* … among the changes after this revision */
@@ -175,6 +176,8 @@ void holt__quota_recount(struct holt_collections *c);
 struct holt__run;
 bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view);
 bool holt__quota_is_exceeded(const struct holt_collections *c);
+/* The size of the state at which half of the reserve is used. */
+uint64_t holt__quota_half_reserve(const struct holt_collections *c);
 /* Whether so many more bytes leave half of the reserve free. */
 bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t bytes);
 /* The state grows by up to `bytes` in a way that cannot be refused: move the reserve above that. */

@@ -238,9 +238,12 @@ bool holt__quota_is_exceeded(const struct holt_collections *c) {
   return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes;
 }
 
+uint64_t holt__quota_half_reserve(const struct holt_collections *c) {
+  return reserve_begin(c->quota) + c->quota.max_bytes / RESERVE_SHARE / 2;
+}
+
 bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t bytes) {
-  uint64_t limit = reserve_begin(c->quota) + c->quota.max_bytes / RESERVE_SHARE / 2;
-  return c->quota.max_bytes == 0 || c->bytes + bytes <= limit;
+  return c->quota.max_bytes == 0 || c->bytes + bytes <= holt__quota_half_reserve(c);
 }
 
 void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes) {

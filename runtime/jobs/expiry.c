@@ -1,4 +1,5 @@
 /* expiry.c - what happens in a queue when a deadline expires, or a time of day comes. */
+#include "jobs/admission.h"
 #include "jobs/tenant.h"
 
 enum { PIECE = 1024 }; /* jobs that one entry makes ready. All members must use the same number */
@@ -30,6 +31,9 @@ void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct ho
     break;
   case HOLT__REF_HOLD:
     holt__hold_end(run, queue, ref);
+    break;
+  case HOLT__REF_PERMIT:
+    holt__admission_release(run, queue, holt__position_of(ref.data + 1));
     break;
   case HOLT__REF_ID:
     holt__id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));

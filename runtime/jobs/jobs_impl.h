@@ -4,7 +4,7 @@
  *
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
- *               result.c, store.c, clash.c, name.c
+ *               result.c, store.c, clash.c, name.c, admission.c
  *   life cycle  hold.c, state.c, hold_end.c, reply.c, options.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
@@ -21,6 +21,7 @@ enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US, HOLT__ID_USE }; /* place
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 };          /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
+enum { HOLT__FRONT = 0 }; /* The place of the ready jobs that go before all others of their line. */
 enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 19 };
 /* The first byte of the reference of a deadline. The number of a job follows HOLT__DUE_JOB. */
 enum { HOLT__REF_HOLD = 'h', HOLT__REF_ID = 'i', HOLT__DUE_JOB = 'j', HOLT__REF_RESULT = 'k' };

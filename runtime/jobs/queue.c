@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "collections/queue_kind.h"
+#include "jobs/admission.h"
 #include "jobs/tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
@@ -87,6 +88,7 @@ static void restored(struct holt_collections *c, struct holt_object *queue, int 
     holt__result_restored(c, queue, item);
     holt__options_restored(c, queue, item);
     holt__tenant_restored(c, queue, item);
+    holt__admission_restored(c, queue, item);
     holt__hold_restored(c, queue, item);
   }
   holt__index_restored(c, queue, side, item);

@@ -8,7 +8,8 @@
  *
  * Ready jobs of one priority are in the order of their numbers. From version 4 on, a job that comes again
  * after a failed attempt or a delay is requeued: it goes behind all jobs that are there. Otherwise a few jobs
- * that keep failing would occupy every worker. */
+ * that keep failing would occupy every worker. The runs of a workflow have another order: admission.c. */
+#include "jobs/admission.h"
 #include "jobs/jobs_impl.h"
 
 static const struct move {
@@ -85,7 +86,10 @@ static bool needs_record(const struct holt__job *job) {
 
 static void make_ready(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                        bool requeues) {
-  if (requeues && run->c->version >= 4) {
+  if (holt__queue_has_runs(run->c, queue) && holt__admission_goes_first(run, job)) {
+    job->behind = HOLT__FRONT;
+    job->requeued_at = run->revision;
+  } else if (requeues && run->c->version >= 4) {
     job->behind = queue->tail - 1;
     job->requeued_at = run->revision;
   } else if (job->position != 0) {

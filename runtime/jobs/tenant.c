@@ -12,6 +12,7 @@
  *
  * Each of these values begins with a deadline, or 0; its key is the reference of that deadline. */
 #include "jobs/tenant.h"
+#include "jobs/admission.h"
 
 enum {
   FAILING = 0,    /* the place in `counts` that no state has */
@@ -135,6 +136,8 @@ static void settle(struct holt__run *run, struct holt_object *queue, struct tena
     holt__turn_rotate(run, queue, tenant->name, turn_in(stored), false);
     holt__turn_rotate(run, queue, tenant->name, turn, true);
   }
+  if (holt__queue_has_runs(run->c, queue))
+    holt__turn_note_front(run, queue, tenant->name, turn_in(stored), turn);
   save(run, queue, tenant);
   if (fields[HELD_BACK] < stored[HELD_BACK] && available_of(fields) > available_of(stored)) {
     holt__flow_stir(run->c, queue);

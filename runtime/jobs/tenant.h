@@ -5,7 +5,7 @@
 #include "jobs/jobs_impl.h"
 
 /* The first byte of a key in sides[HOLT__MORE], and of the deadline of that item. */
-enum { HOLT__TENANT_PAUSE = 'p', HOLT__TENANT = 't', HOLT__ROTATION = 'u' };
+enum { HOLT__FRONT_ROTATION = 'b', HOLT__TENANT_PAUSE = 'p', HOLT__TENANT = 't', HOLT__ROTATION = 'u' };
 /* Places in tallies: the ready jobs that the limits of their tenants hold back; the paused tenants. */
 enum { HOLT__HELD_BACK = HOLT_TALLIES - 2, HOLT__PAUSED_TENANTS };
 
@@ -31,6 +31,10 @@ void holt__turn_rotate(struct holt__run *run, struct holt_object *queue, struct 
 bool holt__turn_has_rounds(const struct holt_object *queue);
 /* The ready item that a reserve gets, borrowed; NULL: none. */
 struct holt_item *holt__turn_next(const struct holt_object *queue);
+/* The same among the jobs at HOLT__FRONT. It needs `note_front` after each change of a tenant. */
+struct holt_item *holt__turn_next_front(const struct holt_object *queue);
+void holt__turn_note_front(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
+                           struct holt__turn before, struct holt__turn now);
 
 /* --- tenant.c -------------------------------------------------------------------------------------- */
 

@@ -14,7 +14,8 @@
  *   't' tenant rank         -> the turn of a tenant's line u64
  *   't' tenant ready key    -> nothing: a job of the line; its key begins with the rank
  *   'u' rank                -> struct round
- *   'u' rank turn           -> the name of the tenant: the rotation; the turn is big-endian */
+ *   'u' rank turn           -> the name of the tenant: the rotation; the turn is big-endian
+ *   'b' rank turn           -> the same for the tenants with a job at HOLT__FRONT, in a workflow's queue */
 #include "jobs/tenant.h"
 
 enum { ROUND_KEY_BYTES = 2, TURN_KEY_BYTES = 10, ROUND_BYTES = 24 };
@@ -188,4 +189,75 @@ struct holt_item *holt__turn_next(const struct holt_object *queue) {
 
 uint64_t holt_queue_available(const struct holt_object *queue) {
   return queue->tree.count - queue->tallies[HOLT__HELD_BACK];
+}
+
+/* --- Jobs at the front of their lines ------------------------------------------------------------------ */
+
+static bool is_front(struct holt_buf ready_key) {
+  return ready_key.len >= 8 && holt__position_of(ready_key.data) << 8 >> 8 == HOLT__FRONT;
+}
+
+/* The ready key of the first job of a line; no bytes if it has none. */
+static struct holt_buf first_key(const struct holt_object *queue, struct holt_buf tenant, uint8_t rank) {
+  const struct holt_item *listed = first_listed(queue, tenant, rank);
+  size_t at = HOLT__TENANT_KEY_HEAD + tenant.len;
+  return listed ? holt_buf(listed->bytes + at, listed->key_len - at) : NOTHING;
+}
+
+/* The ready key of the tenant's best job at the front of a line; no bytes if it has none. */
+static struct holt_buf front_of_tenant(const struct holt_object *queue, struct holt_buf tenant) {
+  uint8_t room[HOLT__TENANT_KEY_MAX];
+  for (int rank = 0; rank <= UINT8_MAX; rank++) {
+    struct holt_buf key =
+        holt__tenant_key(room, HOLT__TENANT, tenant, holt_buf(&(uint8_t){(uint8_t)rank}, 1));
+    const struct holt_item *line = holt__seek(&queue->sides[HOLT__MORE], key, key.len - 1);
+    if (!line) break;
+    rank = line->bytes[key.len - 1];
+    struct holt_buf first = first_key(queue, tenant, (uint8_t)rank);
+    if (is_front(first)) return first;
+  }
+  return NOTHING;
+}
+
+/* The same for plain jobs, with the turn of their line. */
+static struct holt_buf front_of_plain(const struct holt_object *queue, struct holt__turn *turn) {
+  struct holt_cursor cursor;
+  for (int rank = 0; holt__job_seek_rank(&cursor, &queue->tree, &rank); rank++) {
+    struct round round;
+    struct holt_buf first = holt_item_key(holt_cursor_next(&cursor));
+    if (round_load(queue, (uint8_t)rank, &round)) first = first_key(queue, PLAIN, (uint8_t)rank);
+    *turn = (struct holt__turn){round.plain_turn, (uint8_t)rank};
+    if (is_front(first)) return first;
+  }
+  return NOTHING;
+}
+
+static struct holt_buf front_key(uint8_t out[TURN_KEY_BYTES], struct holt__turn turn) {
+  out[0] = HOLT__FRONT_ROTATION;
+  out[1] = turn.rank;
+  holt__position_key(out + ROUND_KEY_BYTES, turn.number);
+  return holt_buf(out, TURN_KEY_BYTES);
+}
+
+void holt__turn_note_front(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
+                           struct holt__turn before, struct holt__turn now) {
+  uint8_t room[TURN_KEY_BYTES];
+  struct holt_buf key = front_key(room, before);
+  if (holt_tree_get(&queue->sides[HOLT__MORE], key)) holt__run_side_take(run, queue, HOLT__MORE, key);
+  if (now.number != 0 && front_of_tenant(queue, tenant).len > 0)
+    holt__run_side_put(run, queue, HOLT__MORE, front_key(room, now), tenant);
+}
+
+struct holt_item *holt__turn_next_front(const struct holt_object *queue) {
+  uint8_t room[TURN_KEY_BYTES];
+  struct holt__turn plain_turn = {0};
+  struct holt_buf key = front_of_plain(queue, &plain_turn);
+  front_key(room, plain_turn);
+  const struct holt_item *first = holt__seek(&queue->sides[HOLT__MORE], holt_buf(room, 1), 1);
+  if (first) {
+    bool is_earlier = memcmp(first->bytes, room, sizeof room) < 0;
+    if (is_earlier || key.len == 0) key = front_of_tenant(queue, holt_item_value(first));
+    HOLT_ASSERT(key.len > 0);
+  }
+  return key.len > 0 ? holt_tree_get(&queue->tree, key) : NULL;
 }

@@ -1,6 +1,7 @@
 /* work.c - the operations of producers and workers: put, reserve, ack, nack, extend, progress. */
 #include <string.h>
 
+#include "jobs/admission.h"
 #include "jobs/tenant.h"
 
 enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
@@ -72,12 +73,14 @@ static bool fits_answer(const struct holt__run *run, const struct holt_item *rea
 }
 
 static void reserve_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_item *first = holt__turn_next(queue);
+  bool has_runs = holt__queue_has_runs(run->c, queue);
+  struct holt_item *first = has_runs ? holt__admission_next(run->c, queue) : holt__turn_next(queue);
   if (first && !fits_answer(run, first)) first = NULL;
   if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
+  if (has_runs) holt__admission_take(run, queue, &job);
   job.attempts++;
   job.fence = holt__fence_next(run);
   job.due_ms = holt__job_after(run, op->numbers[0]);

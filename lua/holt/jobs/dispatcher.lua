@@ -2,7 +2,7 @@
 -- clients wait for a turn, oldest first. A turn allows one reserve. Turns are advice: the log decides each reserve, and enforces limits.
 --
 -- - There are at most as many turns as ready jobs. The jobs of a tenant at its limit do not count.
--- - The queue is paused, or this member is stalled or has failed: there is no turn.
+-- - The queue is paused, the quota holds its runs, or this member is stalled or has failed: there is no turn.
 -- - The queue has a rate: turns are an interval apart. A client gets several at once, with the interval at which to use them.
 -- - The queue has no stored options: as in the cluster, each waiter's own interval counts from the last turn of any waiter with a rate.
 -- - The cluster has throttled a reserve, because other members share the rate: the next turn comes later, and goes to the same party.
@@ -21,7 +21,7 @@ local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local POLL = 0.25 -- seconds between two checks for what no change announces: a resume, a new rate, better health
+local POLL = 0.25 -- seconds between two checks for what no change announces: a resume, a new rate, more room, better health
 local IN_FLIGHT = 0.25 -- seconds of a rate for which the member's own reserves may be under way
 local GRANT_SPAN = 0.1 -- seconds of a rate that one grant to a client may cover
 local SLACK = core.constants.job.rate_slack_ms / 2000 -- seconds: half of what the cluster lets a job be early

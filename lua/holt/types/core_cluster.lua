@@ -465,7 +465,8 @@ function core.object_past(box, since, prefix) end
 ---@class holt.QueueFigures
 ---@field name string Only from `queue_figures`.
 ---@field ready integer
----@field available? integer Of those, the jobs that no limit of their tenant holds back.
+---@field available? integer Of those, the jobs that neither a limit of their tenant nor the quota holds back.
+---@field holds_new_runs? boolean It is the queue of a workflow, and the quota lets no new run begin now.
 ---@field waiting integer
 ---@field delayed integer
 ---@field leased integer

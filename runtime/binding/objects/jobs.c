@@ -9,6 +9,7 @@
 #include "collections/catalog.h"
 #include "jobs/declared.h"
 #include "jobs/origins.h"
+#include "jobs/supply.h"
 
 #define VIEW "holt.queue_view"
 
@@ -157,7 +158,13 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
                          bool with_letters) {
   uint64_t counts[HOLT_JOB_STATES], now_ms = holt_cluster_clock_ms(cluster);
   lua_createtable(L, 0, 16);
-  set_flow(L, queue, holt_queue_unattended_ms(holt_cluster_collections(cluster), queue, now_ms));
+  const struct holt_collections *objects = holt_cluster_collections(cluster);
+  uint64_t supply = holt_queue_supply(objects, queue);
+  set_flow(L, queue, supply > 0 ? holt_queue_unattended_ms(objects, queue, now_ms) : 0);
+  if (holt_queue_holds_new_runs(objects, queue)) {
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, "holds_new_runs");
+  }
   lua_newtable(L);
   holt_queue_count(queue, counts, with_letters ? set_letters : NULL, &(struct origins){L, queue});
   lua_setfield(L, -2, "letters");
@@ -165,7 +172,7 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   struct holt_queue_summary summary;
   holt_queue_summarize(queue, now_ms, &summary);
   set_integer(L, "failing", summary.failing);
-  set_integer(L, "available", holt_queue_available(queue));
+  set_integer(L, "available", supply);
   set_integer(L, "failures", summary.failures);
   set_integer(L, "age_ms", summary.age_ms);
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);

@@ -7,6 +7,7 @@
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "jobs/jobs.h"
+#include "jobs/supply.h"
 
 enum { RECALL_LOOK_MS = 20, JOBS_VERSION = 2, RECALL_VERSION = 4 };
 #define FOR_EVER_MS ((uint64_t)1 << 50)
@@ -183,7 +184,8 @@ static int l_queue_supply(lua_State *L) {
   if (lua_toboolean(L, 2)) return push_supply(L, "open", queue->tree.count);
   uint64_t jobs = holt_queue_available(queue);
   if (jobs == 0) return push_supply(L, "open", 0);
-  if (queue->numbers[HOLT_QUEUE_PAUSED] != 0) return push_supply(L, "stopped", 0);
+  if (cluster != NULL) jobs = holt_queue_supply(holt_cluster_collections(cluster), queue);
+  if (jobs == 0 || queue->numbers[HOLT_QUEUE_PAUSED] != 0) return push_supply(L, "stopped", 0);
   struct holt_queue_settings stored;
   holt_queue_settings(queue, &stored);
   push_supply(L, "open", jobs);

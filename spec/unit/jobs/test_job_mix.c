@@ -4,10 +4,11 @@
 #include "collections/quota.h"
 #include "collections/replica.h"
 
-enum { SEEDS = 10, STEPS = 1500, LEASES = 4, FAR_MS = 100000 };
+enum { SEEDS = 20, STEPS = 1500, LEASES = 4, FAR_MS = 100000 };
 
 struct mix {
   struct holt_rand rand;
+  const char *queues[4]; /* The first is the one under test. */
   struct replica replayed, loaded;
   struct lease {
     const char *queue;
@@ -15,7 +16,6 @@ struct mix {
   } leases[LEASES];
 };
 
-static const char *const QUEUES[] = {"q", "q", "q", "dead"};
 static const char *const TENANTS[] = {"", "", "a", "b", "ab"};
 static const char *const KEYS[] = {"", "", "", "k", "l"};
 static const char *const IDS[] = {"", "", "", "", "", "x", "2", "5", "9", "20", "holt.job.5", "holt.job.9"};
@@ -29,8 +29,8 @@ static void assert_same(const struct mix *m) {
   assert_int_equal(holt_collections_bytes(m->loaded.c), holt_collections_bytes(m->replayed.c));
   assert_int_equal(holt_collections_due_ms(m->loaded.c), holt_collections_due_ms(m->replayed.c));
   assert_int_equal(holt_collections_limit_ms(m->loaded.c), holt_collections_limit_ms(m->replayed.c));
-  const struct holt_object *loaded = holt_collections_find(m->loaded.c, "q");
-  const struct holt_object *replayed = holt_collections_find(m->replayed.c, "q");
+  const struct holt_object *loaded = holt_collections_find(m->loaded.c, m->queues[0]);
+  const struct holt_object *replayed = holt_collections_find(m->replayed.c, m->queues[0]);
   if (loaded) assert_int_equal(holt_queue_available(loaded), holt_queue_available(replayed));
 }
 
@@ -59,7 +59,7 @@ static void load(struct mix *m) {
 }
 
 static void put_with_reply(struct mix *m, const char *queue, struct holt_op_args args) {
-  struct holt_op_args reply = {.texts = {ONE_OF(QUEUES)}};
+  struct holt_op_args reply = {.texts = {ONE_OF(m->queues)}};
   replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
   replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
   assert_same(m);
@@ -124,15 +124,16 @@ static void steer(struct mix *m, const char *queue) {
 
 static void work_off(struct mix *m) {
   for (int refused = 0; refused < 5;) {
-    struct holt_result job = run(m, "q", HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {500}}, 0);
+    struct holt_result job =
+        run(m, m->queues[0], HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {500}}, 0);
     refused = job.is_done ? 0 : refused + 1;
     if (job.is_done)
-      run(m, "q", HOLT_OP_ACK,
+      run(m, m->queues[0], HOLT_OP_ACK,
           (struct holt_op_args){.numbers = {result_number(job, 0), result_number(job, 1)}}, 0);
     else
       pass(m, FAR_MS);
   }
-  const struct holt_object *queue = holt_collections_find(m->replayed.c, "q");
+  const struct holt_object *queue = holt_collections_find(m->replayed.c, m->queues[0]);
   if (!queue) return;
   struct holt_queue_summary summary;
   holt_queue_summarize(queue, m->replayed.now_ms, &summary);
@@ -144,13 +145,15 @@ static void work_off(struct mix *m) {
 static void members_agree_and_nothing_stays_behind(void **state) {
   (void)state;
   for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-    struct mix *m = &(struct mix){.replayed = replica_new(5), .loaded = replica_new(5)};
+    const char *name = seed <= SEEDS / 2 ? "q" : "workflow.w.jobs";
+    struct mix *m = &(struct mix){
+        .queues = {name, name, name, "dead"}, .replayed = replica_new(5), .loaded = replica_new(5)};
     holt_rand_seed(&m->rand, seed);
     holt_collections_set_quota(m->replayed.c, (struct holt_quota){.max_bytes = seed % 2 * 20000});
     for (int step = 0; step < STEPS; step++) {
       static void (*const ACTS[])(struct mix *, const char *) = {produce, produce, work, work, steer};
       if (step % 20 == 0) load(m);
-      ACTS[BELOW(5)](m, QUEUES[BELOW(4)]);
+      ACTS[BELOW(5)](m, m->queues[BELOW(4)]);
       pass(m, BELOW(20));
     }
     work_off(m);

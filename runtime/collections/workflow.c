@@ -1,0 +1,114 @@
+/* workflow.c - near the quota, ended runs give up their input and steps. From version 5 on.
+ *
+ * The machine does this, so it needs no worker and no rights, and makes room before a write is refused. An
+ * ended run is an entry "done:" ID or "failed:" ID that expires. The index of its map lists it until it is
+ * trimmed: the revision of the entry, big-endian, and then its key.
+ *
+ * All members must use the same numbers and rules: a change needs a new version of the cluster. */
+#include "collections/workflow.h"
+
+#include <string.h>
+
+#include "collections/catalog.h"
+#include "collections/ended_run.h"
+#include "collections/estimate.h"
+
+enum {
+  TRIM_PERCENT = 70, /* It is below the level of the alert, so ended runs alone rarely raise that. */
+  PIECE = 256,       /* So many runs are trimmed with one entry of the log. */
+  REVISION_BYTES = 8,
+};
+
+static const char PREFIX[] = "workflow.";
+
+bool holt__workflow_name_ends(const char *name, const char *suffix) {
+  if (strncmp(name, PREFIX, strlen(PREFIX)) != 0) return false;
+  const char *own = name + strlen(PREFIX);
+  const char *dot = memchr(own, '.', strlen(own));
+  return dot && strcmp(dot, suffix) == 0;
+}
+
+/* --- The index ----------------------------------------------------------------------------------------- */
+
+static bool begins_with(struct holt_buf key, const char *prefix) {
+  return key.len >= strlen(prefix) && memcmp(key.data, prefix, strlen(prefix)) == 0;
+}
+
+static const struct holt_item *find_ended(const struct holt_object *map, struct holt_buf key) {
+  if (!holt__workflow_owns(map, ".runs")) return NULL;
+  if (!begins_with(key, "done:") && !begins_with(key, "failed:")) return NULL;
+  return holt_tree_get(&map->tree, key);
+}
+
+static void set_listed(struct holt_collections *c, struct holt_object *map, const struct holt_item *entry,
+                       bool is_listed) {
+  struct holt_writer room = {0};
+  holt__position_key(holt_writer_grow(&room, REVISION_BYTES), entry->revision);
+  holt_write_bytes(&room, entry->bytes, entry->key_len);
+  struct holt_buf key = holt_buf(room.data, room.len);
+  struct holt_item *now = is_listed ? holt_item_new(key, holt_buf(NULL, 0), 0) : NULL;
+  struct holt_item *old = now ? holt_tree_put(&map->index, now) : holt_tree_remove(&map->index, key);
+  map->listed_bytes += holt__item_bytes(now) - holt__item_bytes(old);
+  holt__quota_count(c, map);
+  holt_item_drop(old);
+  holt_writer_free(&room);
+}
+
+void holt__ended_add(struct holt_collections *c, struct holt_object *map, struct holt_buf key) {
+  const struct holt_item *entry = find_ended(map, key);
+  if (!entry || !holt__ended_run_is_whole(holt_item_value(entry))) return;
+  set_listed(c, map, entry, true);
+  c->may_have_ended_runs = true;
+}
+
+void holt__ended_remove(struct holt_collections *c, struct holt_object *map, struct holt_buf key) {
+  const struct holt_item *entry = find_ended(map, key);
+  if (entry) set_listed(c, map, entry, false);
+}
+
+/* --- Trimming ------------------------------------------------------------------------------------------ */
+
+bool holt__ended_need_trim(const struct holt_collections *c) {
+  if (!c->may_have_ended_runs || c->version < 5) return false;
+  return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes / 100 * TRIM_PERCENT;
+}
+
+/* The map that has the oldest listed run, or NULL. */
+static struct holt_object *find_oldest(struct holt_collections *c) {
+  struct holt_object *map = NULL, *found = NULL;
+  const struct holt_item *oldest = NULL;
+  while ((map = holt_catalog_next(c, HOLT_KIND_MAP, PREFIX, map)) != NULL) {
+    const struct holt_item *first = holt_tree_first(&map->index);
+    if (!first) continue;
+    if (oldest && memcmp(first->bytes, oldest->bytes, REVISION_BYTES) >= 0) continue;
+    oldest = first;
+    found = map;
+  }
+  return found;
+}
+
+/* The entry keeps its expiry. */
+static void trim_first(struct holt__run *run, struct holt_object *map) {
+  const struct holt_item *listed = holt_tree_first(&map->index);
+  struct holt_buf key = holt_buf(listed->bytes + REVISION_BYTES, listed->key_len - REVISION_BYTES);
+  const struct holt_item *entry = holt_tree_get(&map->tree, key);
+  HOLT_ASSERT(entry);
+  struct holt_writer value = {0};
+  holt__ended_run_trim(holt_item_value(entry), &value);
+  set_listed(run->c, map, entry, false);
+  holt__run_put(run, map, holt_item_key(entry), holt_buf(value.data, value.len));
+  holt_writer_free(&value);
+}
+
+uint32_t holt__ended_trim(struct holt_collections *c, uint64_t revision) {
+  uint32_t count = 0;
+  for (; count < PIECE && holt__ended_need_trim(c); count++) {
+    struct holt_object *map = find_oldest(c);
+    if (!map) {
+      c->may_have_ended_runs = false;
+      break;
+    }
+    trim_first(&(struct holt__run){.c = c, .revision = revision}, map);
+  }
+  return count;
+}
