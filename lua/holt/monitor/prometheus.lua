@@ -223,9 +223,10 @@ end
 ---@param node holt.Node
 ---@param rules holt.Rules
 local function put_workflow_figures(out, node, rules)
-  local name, ended, times = "holt_workflow_step_duration_seconds", {}, {}
+  local name, ended, times, unread = "holt_workflow_step_duration_seconds", {}, {}, {}
   for workflow, done in pairs(figures.of(node)) do
     local label = metric.label("workflow", workflow)
+    unread[label] = { done.unread or 0 }
     for state, count in pairs(done.ended) do
       ended[('%s,state="%s"'):format(label, state)] = { count }
     end
@@ -238,6 +239,7 @@ local function put_workflow_figures(out, node, rules)
     end
   end
   put(out, { { "workflow_ended_runs_total", 1, "Runs that this node has ended, by state. Sum over nodes." } }, ended)
+  put(out, { { "workflow_unread_signals_total", 1, "Signals that no wait had taken when their run ended. Sum over nodes." } }, unread)
   if next(times) then
     metric.put_head(out, name, "histogram", "Steps, transactions and undos that this node has recorded. Sum over nodes.")
   end

@@ -14,6 +14,8 @@ M.BOUNDS = { 0.001, 0.005, 0.025, 0.1, 0.25, 1, 2.5, 10, 60, 600 }
 ---@class holt.WorkflowFigures
 ---@field ended table<string, integer> Runs, by state.
 ---@field steps table<string, holt.Buckets> By the label of the step.
+---@field unread? integer Signals that no wait had taken when their runs ended.
+---@field next_warning? number When the log may warn of such signals again.
 ---@field labels integer How many labels `steps` has.
 
 local by_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, holt.WorkflowFigures>>
@@ -68,6 +70,17 @@ end
 function M.ended(node, workflow, state)
   local ended = figures_of(node, workflow).ended
   ended[state] = ended[state] + 1
+end
+
+---The node has ended a run that had signals in its inbox.
+---@param node holt.Node
+---@param workflow string
+---@param count integer
+---@return holt.WorkflowFigures
+function M.unread(node, workflow, count)
+  local figures = figures_of(node, workflow)
+  figures.unread = (figures.unread or 0) + count
+  return figures
 end
 
 return M

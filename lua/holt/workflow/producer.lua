@@ -2,6 +2,7 @@
 -- The other side is holt.backend.server.producers.
 -- @module holt.workflow.producer
 local ask = require("holt.backend.client.ask")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local store = require("holt.workflow.store")
@@ -35,6 +36,22 @@ function M.needs_member(workflow, right)
   return workflow.node.backend.only_produces(workflow.node, workflow.store.runs.name, right)
 end
 
+---Whether this node is a client whose member would act for it. The time is agreed once all members are upgraded.
+---@param workflow holt.workflow.Handle
+---@return boolean
+function M.may_ask_member(workflow)
+  local node = workflow.node ---@type any
+  if not node.backend.readers or clock.state(node) ~= "agreed" then
+    return false
+  end
+  for _, name in pairs(store.names(workflow.name)) do
+    if node.own_rules and not node.own_rules:allow("produce", name) then
+      return false
+    end
+  end
+  return true
+end
+
 ---@param workflow holt.workflow.Handle
 ---@param question string
 ---@param request holt.workflow.ProducerRequest
@@ -51,6 +68,17 @@ local function timeout_of(workflow, given)
   return given or workflow.node.cluster_settings.request_timeout
 end
 
+---Whether an error proves that the write is not done. A member that denies a repeated request has not looked for its receipt.
+---@param err holt.Error
+---@param is_repeated boolean
+---@return boolean
+local function is_refusal(err, is_repeated)
+  if is_repeated and err.code == "denied" then
+    return false
+  end
+  return REFUSALS[err.code] == true
+end
+
 ---Start or signal a run. If the answer is `unknown`, `err:outcome` repeats the request.
 ---@param workflow holt.workflow.Handle
 ---@param question "start"|"signal"
@@ -59,12 +87,12 @@ end
 ---@return holt.Error? err
 function M.write(workflow, question, request)
   local last_repeat = core.now() + REPEAT_MAX
-  local function attempt(_, timeout)
+  local function attempt(earlier, timeout)
     request.timeout = math.min(timeout_of(workflow, timeout), last_repeat - core.now())
     local answer, err
     if request.timeout > 0 then
       answer, err = ask_member(workflow, question, request)
-      if answer ~= nil or REFUSALS[err.code] then
+      if answer ~= nil or is_refusal(err, earlier ~= nil) then
         return answer, err
       end
     end

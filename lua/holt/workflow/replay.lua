@@ -22,6 +22,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field label? string Names the place at which a cancel can be raised.
 ---@field f? function
 ---@field seconds? number
+---@field at? number
 ---@field signals? string[]
 ---@field target? any A workflow or a queue.
 ---@field input? any

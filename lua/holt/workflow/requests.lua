@@ -22,7 +22,7 @@ end
 -- Commit a change of a run, and give what its body returns. A read that fails inside the body gives `nil, err` too.
 ---@param self holt.workflow.Handle
 ---@param timeout? number
----@param body fun(t: holt.Txn): boolean
+---@param body fun(t: holt.Txn): any
 ---@return any value
 ---@return holt.Error? err
 function M.change(self, timeout, body)

@@ -1,13 +1,11 @@
---- Starting and signalling runs, alone or in a transaction.
+--- Starting runs, alone or in a transaction.
 -- @module holt.workflow.starting
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
-local core = require("holt.core")
 local object = require("holt.objects.object")
-local options = require("holt.util.options")
 local producer = require("holt.workflow.producer")
 local quota = require("holt.cluster.quota")
-local requests = require("holt.workflow.requests")
+local signalling = require("holt.workflow.signalling")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -15,9 +13,6 @@ local tables = require("holt.util.tables")
 local Workflow = { internal = {} }
 
 local NEW_ID_MAX = 255
-local ID_MAX = core.constants.limit.job_text
-local WAIT_RULES = { timeout = { "seconds" } }
-local SIGNAL_RULES = { ["t:signal"] = { id = { "string" } }, ["workflow:signal"] = tables.merged(WAIT_RULES, { id = { "string" } }) }
 
 ---@param self holt.workflow.Handle
 ---@param what string
@@ -87,57 +82,7 @@ function Workflow.internal.start(self, t, id, input, opts)
   return true
 end
 
--- Check the arguments of a signal. Gives the part of a transaction that sends it.
----@param self holt.workflow.Handle
----@param what "t:signal"|"workflow:signal"
----@param id any
----@param name any
----@param value any
----@param opts any
----@return fun(t: holt.Txn): boolean
-local function signalling(self, what, id, name, value, opts)
-  checks.name(what, "an id", id, ID_MAX)
-  checks.name(what, "the name of a signal", name)
-  local signal_id = options.check(what, opts, SIGNAL_RULES[what]).id
-  if signal_id then
-    checks.name(what, "option 'id'", signal_id)
-  end
-  local bytes, err = store.pack(value)
-  return function(t)
-    if not bytes then
-      return t:abort(err) --[[@as any]]
-    end
-    return store.signal(t, self.store, id, { name = name, value = bytes, at = clock.now(self.node) }, signal_id)
-  end
-end
-
----Like a cancel, a signal may use the reserve of a full state, since it lets a run end.
----@param id string
----@param name string
----@param value? any
----@param opts? holt.SignalOptions
----@return boolean|nil
----@return holt.Error? err
-function Workflow:signal(id, name, value, opts)
-  local body = signalling(self, "workflow:signal", id, name, value, opts)
-  if producer.needs_member(self, "write") then
-    local bytes, err = store.pack(value)
-    if not bytes then
-      return nil, err
-    end
-    opts = opts or {}
-    return producer.write(self, "signal", { run = id, signal = name, value = bytes, options = { id = opts.id }, timeout = opts.timeout })
-  end
-  local _ <close> = quota.use_reserve()
-  return requests.change(self, opts and opts.timeout, body)
-end
-
----@param self holt.workflow.Handle
----@param t holt.Txn
----@param ... any
----@return boolean
-function Workflow.internal.signal(self, t, ...)
-  return signalling(self, "t:signal", ...)(t)
-end
+Workflow.signal = signalling.send
+Workflow.internal.signal = signalling.send_in
 
 return Workflow

@@ -5,6 +5,7 @@
 --   "open:" ID "\0"        its head
 --   "open:" ID "\0" NAME   the record of each step
 --
+-- A large input or inbox has further entries: see layout.lua.
 -- "receipt:" ID says for a while that the request of a producer's client with this id is done.
 --
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
@@ -13,6 +14,7 @@
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local layout = require("holt.workflow.layout")
 local lists = require("holt.util.lists")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
@@ -25,7 +27,6 @@ M.PREFIX = "workflow."
 M.RECORDS_MAX, M.VALUE_MAX, M.RUN_MAX = 1000, 64 << 10, 1 << 20
 M.RECEIPT_TTL = 300 -- seconds
 
-local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = 1000, 256 << 10, 100
 local ERROR_MAX, STEP_ERROR_MAX = 4000, 200 -- bytes; in the steps of a run that has ended
 local RECORD_BYTES = 100 -- beside its texts
 local ROLES = { runs = "runs", jobs = "jobs", ["jobs.dead"] = "dead", replies = "replies" }
@@ -47,7 +48,9 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field version? integer Absent if the starter knew none: then the first record has it.
 ---@field round? integer How often `w:again` was called.
 ---@field parent? { workflow: string, id: string, name: string }
----@field inbox? { name: string, value: string, at: number }[]
+---@field inbox? holt.workflow.Signal[]
+---@field may_split? boolean See layout.lua.
+---@field split? holt.workflow.Split
 ---@field signal_ids? string[]
 ---@field awaited? string[] The signals that wake the run.
 ---@field cancel? string Why the run is to be canceled.
@@ -64,6 +67,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field version? integer The first record has the options `version` and `keep` of the first worker.
 ---@field keep? number
 ---@field is_sorted? boolean Its worker sorts the keys of tables. If the first record says so, the others need not.
+---@field is_at? boolean `due` was given as a time of day.
 ---@field is_awaited? boolean The end of this child or job wakes the run.
 ---@field lost? string Why the result of this job is missing.
 ---@field is_reported? boolean The run was stuck for that.
@@ -225,9 +229,10 @@ function M.load(store, id)
   if not (page and first and first.key == key) then
     return nil, err
   end
+  local first_record = first.value.split and layout.join(page.entries) or 2
   local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, records = {}, count = 0,
     input = first.value.input, bytes = #first.value.input, version = first.value.version }
-  for i = 2, #page.entries do
+  for i = first_record, #page.entries do
     M.note(run, page.entries[i].key:sub(#key + 1), page.entries[i].value)
   end
   return run
@@ -327,36 +332,6 @@ local function open_head(t, store, id)
     t:abort(M.not_found(store, id))
   end
   return head and tables.merged(head)
-end
-
----@param t holt.Txn
----@param store holt.workflow.Store
----@param id string
----@param signal { name: string, value: string, at: number }
----@param signal_id? string
----@return boolean is_open
-function M.signal(t, store, id, signal, signal_id)
-  local head = open_head(t, store, id)
-  if not head or signal_id and lists.find(head.signal_ids or {}, signal_id) then
-    return head ~= nil
-  end
-  local inbox, bytes = lists.joined(head.inbox or {}, { signal }), 0
-  for _, each in ipairs(inbox) do
-    bytes = bytes + #each.name + #each.value
-  end
-  if #inbox > INBOX_MAX or bytes > INBOX_BYTES then
-    local text = "run '%s' of workflow '%s' has a full inbox (%d signals or %d KiB); send the signal again when the run has taken some"
-    t:abort(errors.new("limit", text:format(id, store.name, INBOX_MAX, INBOX_BYTES >> 10)))
-  end
-  head.inbox = inbox
-  if signal_id then
-    head.signal_ids = table.move(head.signal_ids or {}, 1, SIGNAL_IDS_MAX - 1, 2, { signal_id })
-  end
-  t:set(store.runs, head_key(id), head)
-  if lists.find(head.awaited or {}, signal.name) then
-    t:promote(store.jobs, id)
-  end
-  return true
 end
 
 ---Ask a run to undo its steps. If it is stuck, `revive` must follow.

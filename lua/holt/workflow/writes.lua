@@ -4,6 +4,7 @@ local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
+local layout = require("holt.workflow.layout")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -123,14 +124,15 @@ function M.change_head(run, changes, body)
   for field, value in pairs(changes) do
     head[field] = value or nil
   end
+  local written
   local revision, err = M.commit(run, true, function(t)
-    t:set(run.store.runs, run.key, head)
+    written = layout.write(t, run, head)
     if body then
       body(t)
     end
   end)
   if revision then
-    run.head, run.revision = head, revision
+    run.head, run.revision = written, revision
   end
   return revision, err
 end

@@ -3,11 +3,12 @@
 -- - It tells the codec and the options of a queue, and nothing about its jobs.
 -- - It starts and signals runs in place of the client, and reads how they have ended. The other side is holt.workflow.producer.
 -- @module holt.backend.server.producers
+local batches = require("holt.workflow.batches")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local kinds = require("holt.objects.object.kinds")
 local must = require("holt.util.must")
-local quota = require("holt.cluster.quota")
+local signalling = require("holt.workflow.signalling")
 local store = require("holt.workflow.store")
 
 local M = { now = {}, later = {} }
@@ -62,24 +63,24 @@ local function open_existing(asker, request)
   return asker.node:workflow(request.workflow)
 end
 
----Commit `write` once, also if the client repeats its request at another member.
+---A body of a transaction that does `write` once, also if the client repeats its request at another member.
 ---@param workflow any
 ---@param request holt.workflow.ProducerRequest
----@param write fun(t: holt.Txn): boolean Returns whether it has written anything.
----@return boolean has_written
-local function write_once(workflow, request, write)
+---@param write fun(t: holt.Txn, ...): boolean|nil, holt.Error? Returns whether it has written anything.
+---@return fun(t: holt.Txn, ...): boolean|nil, holt.Error?
+local function once(workflow, request, write)
   assert(#request.id <= REQUEST_ID_MAX, "not the id of a request")
   local runs, receipt = workflow.store.runs, store.receipt_key(request.id)
-  local _, has_written = must(workflow.node:txn(function(t)
+  return function(t, ...)
     if t:get(runs, receipt) then
       return true
-    elseif not write(t) then
-      return false
     end
-    t:set(runs, receipt, true, { ttl = store.RECEIPT_TTL })
-    return true
-  end, { optimistic = true, timeout = request.timeout }))
-  return has_written
+    local has_written, err = write(t, ...)
+    if has_written then
+      t:set(runs, receipt, true, { ttl = store.RECEIPT_TTL })
+    end
+    return has_written, err
+  end
 end
 
 ---@param asker holt.Asker
@@ -89,9 +90,11 @@ function M.later.start(asker, request)
   check_right(asker, request)
   local workflow = asker.node:workflow(request.workflow, { version = request.version })
   request.timeout = clock.await(asker.node, request.timeout)
-  return write_once(workflow, request, function(t)
+  local start = once(workflow, request, function(t)
     return t:start(workflow, request.run, (store.unpack(request.value)), request.options)
   end)
+  local _, is_new = must(asker.node:txn(start, { optimistic = true, timeout = request.timeout }))
+  return is_new
 end
 
 ---@param asker holt.Asker
@@ -99,10 +102,10 @@ end
 ---@return boolean is_open
 function M.later.signal(asker, request)
   local workflow = open_existing(asker, request)
-  local _ <close> = quota.use_reserve() -- A signal lets a run end.
-  return write_once(workflow, request, function(t)
-    return t:signal(workflow, request.run, request.signal, (store.unpack(request.value)), request.options)
-  end)
+  local value = store.unpack(request.value)
+  local message = must(signalling.message("t:signal", request.run, request.signal, value, request.options))
+  local send = once(workflow, request, function(_, inbox) return inbox:add(message) end)
+  return (must(batches.commit(workflow --[[@as any]], request.run, request.timeout, send)))
 end
 
 ---@param asker holt.Asker
