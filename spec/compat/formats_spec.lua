@@ -181,6 +181,25 @@ for _, source in ipairs({ "snapshot", "log" }) do
       assert.same({ 1, 21 }, node:queue(place .. "sums"):export().items)
     end)
 
+    it("has open runs that go on with their input, records and signals", function()
+      local flow <close> = node:workflow(place .. "runs", function(w, input)
+        local first = w:step("first", function() return "repeated" end)
+        w:wait("go", { at = 1e10 })
+        local seen = { input, first }
+        for i = 1, 3 do
+          table.insert(seen, (select(2, w:wait("note " .. i, "note"))))
+        end
+        return seen
+      end)
+      for _, size in ipairs({ 1, 5000 }) do
+        local id = "r" .. size
+        assert(flow:signal(id, "note", "twice", { id = "once" }))
+        assert(flow:signal(id, "note", "c"))
+        assert(flow:signal(id, "go"))
+        assert.same({ true, { ("x"):rep(size), "recorded", "a", "b", "c" } }, { flow:result(id, { wait = 20 }) })
+      end
+    end)
+
     it("gives one reply for each purged job", function()
       assert.equal(0, node:queue(place .. "purged"):size())
       assert.equal(1000, node:queue(place .. "replies"):size())

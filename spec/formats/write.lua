@@ -155,6 +155,24 @@ local function write_ranges(place)
   assert(runs == 3, runs)
 end
 
+-- The input and the signals of the large run are entries of their own.
+local function write_runs(place)
+  local flow = node:workflow(place .. "runs", function(w)
+    w:step("first", function() return "recorded" end)
+    w:wait("go", { at = 1e10 })
+  end)
+  for _, size in ipairs({ 1, 5000 }) do
+    local id = "r" .. size
+    assert(flow:start(id, ("x"):rep(size)))
+    repeat
+      holt.sleep(0.05)
+    until flow:get(id).state == "waiting"
+    assert(flow:signal(id, "note", "a", { id = "once" }))
+    assert(flow:signal(id, "note", "b"))
+  end
+  flow:close()
+end
+
 -- An entry of the log sends 256 replies of a purge, so a snapshot that the purge triggers still owes the others.
 local function write_purge(place, snapshot_threshold)
   local queue, replies = node:queue(place .. "purged"), node:queue(place .. "replies")
@@ -187,6 +205,7 @@ local function write_version_5(place, snapshot_threshold)
   write_batches(place)
   write_snooze(place)
   write_ranges(place)
+  write_runs(place)
   write_purge(place, snapshot_threshold)
   node:close()
 end

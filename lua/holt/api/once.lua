@@ -98,6 +98,29 @@ function M.commit(call, handle, answer, body, is_second)
   return nil, result
 end
 
+---Like `commit`, for a request with a key whose transaction has the writes of other requests too.
+---@param call holt.api.Call
+---@param commit fun(part: function): any, holt.Error? Runs `part(t, ...)` in the transaction, and gives what it returns.
+---@param write fun(t: holt.Txn, ...): table|nil, holt.Error? Gives the answer.
+---@return table answer
+function M.commit_part(call, commit, write)
+  local key, records = call.caller.key, records_of(call)
+  local result = must(commit(function(t, ...)
+    if t:get(records, key) then
+      return REPEATED
+    end
+    local answer, err = write(t, ...)
+    if answer then
+      t:set(records, key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
+    end
+    return answer, err
+  end))
+  if result == REPEATED then
+    error(REPEATED, 0)
+  end
+  return result
+end
+
 ---Whether the result of a write calls for another attempt. A record that is too large stays so, and its repeats get `unknown`.
 ---@param done boolean|nil
 ---@param err? any

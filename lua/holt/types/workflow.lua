@@ -216,15 +216,15 @@ function Run:txn(name, options, body) end
 ---@overload fun(self: holt.Run, name: string, f: (fun(step: holt.Step): ...), options?: holt.StepOptions)
 function Run:undo(name, options, f) end
 
----Wait this many seconds.
+---Wait this many seconds, or until `at`, in seconds since 1970.
 ---@param name string
----@param seconds number
-function Run:sleep(name, seconds) end
+---@param time number|{ at: number }
+function Run:sleep(name, time) end
 
----Take the oldest of these signals from the inbox, or wait for one. Returns its name and value, or nil after `timeout` seconds.
+---Take the oldest of these signals from the inbox, or wait for one. Returns its name and value, or nil if none was sent by the deadline.
 ---@param name string
 ---@param signals? string|string[] Default: `name`.
----@param options? { timeout?: number }
+---@param options? { timeout?: number, at?: number } The deadline, in seconds from now or since 1970. It may be in the past.
 ---@return string? signal
 ---@return any value
 function Run:wait(name, signals, options) end

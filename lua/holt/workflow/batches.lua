@@ -65,22 +65,25 @@ local function share(place, answers, err)
   return nil, own
 end
 
----@param workflow holt.workflow.Handle
+---The batch has the handle and the deadline of the caller that waits longest.
 ---@param id string
 ---@param queue holt.WaitQueue
-local function commit_waiting(workflow, id, queue)
-  local batch, deadline = { parts = {}, done = core.gate() }, 0
+local function commit_waiting(id, queue)
+  local batch, longest = { parts = {}, done = core.gate() }, queue.first
+  if not longest then
+    return
+  end
   local _ <close> = defer(batch.done.open, batch.done)
   while queue.first and #batch.parts < BATCH_MAX do
     local waiter = queue.first --[[@as table]]
     table.insert(batch.parts, waiter.part)
     waiter.place = #batch.parts
-    deadline = math.max(deadline, waiter.deadline)
+    if waiter.deadline > longest.deadline then
+      longest = waiter
+    end
     queue:wake(waiter, batch)
   end
-  if batch.parts[1] then
-    batch.answers, batch.err = commit(workflow, id, batch.parts, math.max(0, deadline - core.now()))
-  end
+  batch.answers, batch.err = commit(longest.workflow, id, batch.parts, math.max(0, longest.deadline - core.now()))
 end
 
 ---@param workflow holt.workflow.Handle
@@ -90,7 +93,7 @@ end
 ---@param part holt.workflow.BatchPart
 ---@return any ...
 local function await_batch(workflow, id, queue, timeout, part)
-  local waiter = { part = part, deadline = core.now() + timeout }
+  local waiter = { workflow = workflow, part = part, deadline = core.now() + timeout }
   local batch = queue:wait(waiter.deadline, waiter) ---@type holt.workflow.Batch|nil
   local subject = ("workflow '%s': the signal to run '%s'"):format(workflow.name, id)
   if not batch then
@@ -134,7 +137,7 @@ function M.commit(workflow, id, timeout, part)
     end
     core.go(function()
       local _ <close> = defer(pass_on)
-      commit_waiting(workflow, id, queue)
+      commit_waiting(id, queue)
     end)
   end
   local _ <close> = defer(pass_on)

@@ -8,6 +8,7 @@ local quota = require("holt.cluster.quota")
 local requests = require("holt.workflow.requests")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local unread = require("holt.workflow.unread")
 
 ---@class holt.workflow.Handle
 local Workflow = {}
@@ -43,6 +44,7 @@ local function terminate(self, id, reason, timeout)
     return nil, canceled
   end
   figures.ended(self.node, self.name, "canceled")
+  unread.report(run)
   store.sweep(run, canceled.is_done)
   return true
 end

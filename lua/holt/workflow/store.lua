@@ -384,6 +384,7 @@ end
 function M.finish(t, run, ending, keep)
   local store, head, now = run.store, run.head, clock.now(run.store.node)
   M.drop_records(t, run)
+  layout.drop(t, run)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,
     input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,

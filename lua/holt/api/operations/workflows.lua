@@ -1,14 +1,15 @@
 --- The operations that start, read and steer the runs of workflows. An id may have slashes, so no path has one; its field is `run`,
 -- because `id` numbers the requests of the control socket.
 -- @module holt.api.operations.workflows
+local batches = require("holt.workflow.batches")
 local calls = require("holt.api.call")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local options = require("holt.util.options")
 local producer = require("holt.workflow.producer")
-local quota = require("holt.cluster.quota")
 local schema = require("holt.api.schema")
+local signalling = require("holt.workflow.signalling")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local view = require("holt.workflow.view")
@@ -152,16 +153,21 @@ end
 ---@param request table
 ---@return table answer
 local function signal(call, request)
-  local workflow, answer = open(call, request), {}
-  if asks_member(call, workflow) then
-    local how = { id = request.signal_id, timeout = call.timeout }
+  local workflow, how = open(call, request), { id = request.signal_id, timeout = call.timeout }
+  if asks_member(call, workflow) or not call.caller.key then
     return { is_open = must(workflow:signal(request.run, request.signal, request.value, how)) }
   end
-  local _ <close> = quota.use_reserve() -- as in `workflow:signal`: a signal lets a run end
-  must(once.commit(call, workflow, answer, function(t)
-    answer.is_open = t:signal(workflow, request.run, request.signal, request.value, { id = request.signal_id })
-  end))
-  return answer
+  local message = must(signalling.message("workflow:signal", request.run, request.signal, request.value, how))
+  local function commit(part)
+    return batches.commit(workflow --[[@as any]], request.run, call.timeout, part)
+  end
+  return once.commit_part(call, commit, function(_, inbox)
+    local is_open, err = inbox:add(message)
+    if err then
+      return nil, err
+    end
+    return { is_open = is_open }
+  end)
 end
 
 ---@param call holt.api.Call

@@ -2,6 +2,7 @@
 -- @module holt.workflow.actions.ends
 local figures = require("holt.workflow.figures")
 local store = require("holt.workflow.store")
+local unread = require("holt.workflow.unread")
 local writes = require("holt.workflow.writes")
 
 ---@type table<string, holt.workflow.Action>
@@ -27,6 +28,7 @@ ACTIONS["end"] = function(run, call)
   end)
   if ok then
     figures.ended(run.store.node, run.store.name, call.state)
+    unread.report(run)
   end
   return ok, err
 end
