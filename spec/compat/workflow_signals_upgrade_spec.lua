@@ -66,7 +66,8 @@ describe("a run with a large input", function()
 end)
 
 -- Each step notes itself in the map `done`. Until `is_mended`, one step and one undo fail.
-local LEFT = MEMBER .. [[
+local LEFT = [[
+  node = require("holt").node { data = %q, request_timeout = 60, cluster = { members = 1 } }
   done, renders = node:map("done"), node:queue("renders")
   local function noting(w, name, needs_mend)
     return function()
@@ -98,7 +99,7 @@ local LEFT = MEMBER .. [[
 describe("runs that the last release has left", function()
   releases.one("HOLT_OLD", "waiting, stuck and half undone end rightly, and repeat no step", function(old, new)
     test.executable = old
-    local node = test.start { name = "m", script = LEFT, options = { data = test.folder() .. "/m" } }
+    local node = test.start { name = "m", script = LEFT:format(test.folder() .. "/m") }
     for id, state in pairs({ signal = "waiting", child = "waiting", job = "waiting", stuck = "stuck", undone = "stuck" }) do
       node:eval(("assert(flow:start(%q, ('x'):rep(5000)))"):format(id))
       node:wait_for(("flow:get(%q).state == %q"):format(id, state))

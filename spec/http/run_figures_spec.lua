@@ -52,6 +52,17 @@ end
 describe("the runs of a workflow", function()
   after_each(webs.close_all)
 
+  it("count the signals that no wait took", function()
+    local m = start("m", false)
+    m:eval([[
+      local deaf = node:workflow("deaf", function(w) return w:wait("end") end)
+      assert(deaf:start("d"))
+      for _, name in ipairs({ "a", "b", "end" }) do assert(deaf:signal("d", name)) end
+    ]])
+    m:wait_output("2 signals that no wait took")
+    assert.equal(2, select(2, next(series(m, "holt_workflow_unread_signals_total{"))))
+  end)
+
   it("count by state at a member, and with the times of their steps where they ran", function()
     local m = start("m", false)
     local c = start("c", true, { client = true, connect = m })

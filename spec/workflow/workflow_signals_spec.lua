@@ -1,7 +1,7 @@
 -- Many signals at once, large inputs and inboxes, and deadlines.
 local flows = require("spec.helper.flows")
 
--- luacheck: read globals holt node flow rush answers
+-- luacheck: globals holt node flow answers
 
 -- The run waits for "close", and then returns the size of its input and all votes. `rush` signals from many tasks at once.
 local POLL = [[
