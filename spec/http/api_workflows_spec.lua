@@ -152,7 +152,8 @@ for _, place in ipairs { "member", "client" } do
         if method then
           local fields = operation.request.properties
           local path = "/order" .. verb .. (method == "GET" and fields.run and "?run=a" or "")
-          local body = method == "POST" and { run = fields.run and "a", signal = fields.signal and "x" } or nil
+          local body = method ~= "GET"
+            and { run = fields.run and "a", signal = fields.signal and "x", options = fields.options and { rate = 1 } } or nil
           local rule = ("allow %s workflow.order.>"):format(method == "GET" and "read" or "write")
           refused(401, "Authorization", method, path, body, false)
           refused(403, rule, method, path, body, method == "GET" and "packer" or "support")

@@ -7,6 +7,7 @@ local objects = require("holt.cli.lib.objects")
 local runs = require("holt.cli.lib.runs")
 local schema = require("holt.api.schema")
 local show = require("holt.util.show")
+local steering = require("holt.cli.lib.run_steering")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
 
@@ -14,7 +15,7 @@ local print_json = verbs.print_json
 local AS_OBJECT = { "json", help = "print the answer as a JSON object" }
 local EXITS = { done = 0, failed = 1, canceled = 1, stuck = 1, running = 4, waiting = 4 }
 local LABELS = { run = "the id of the run", signal = "the name of the signal", signal_id = "--signal-id", key = "--key",
-  tenant = "--tenant", priority = "--priority", delay = "--delay", at = "--at", reason = "--reason" }
+  tenant = "--tenant", priority = "--priority", delay = "--delay", at = "--at", reason = "--reason", skip = "--skip" }
 
 ---@param lines string[]
 local function print_lines(lines)
@@ -80,8 +81,22 @@ local function show_if_ended(answer, values, request)
   return answer.is_open and 0 or 1
 end
 
+---With --tenant or --state, the request becomes one for a page of runs.
+---@param request table
+---@param values table
+---@param method string
+---@return string|nil problem
+local function select_runs(request, values, method)
+  local has_selection = values.tenant or values.state
+  if has_selection and request.run then
+    return "give either a RUN, or --tenant and --state"
+  elseif has_selection then
+    request.method, request.tenant, request.state = method, values.tenant, values.state
+  end
+end
+
 ---@type table<string, holt.VerbText>
-local texts = {}
+local texts = { pause = steering.pause, resume = steering.resume, options = steering.options }
 
 texts.list = {
   summary = "Print the workflows with their open runs. running: with a worker, or ready for one; waiting: for a time, a signal, a child, "
@@ -112,11 +127,19 @@ texts.runs = {
   },
   flags = {
     { "state", value = "STATE", values = api.by_name.workflow_runs.request.properties.state.enum, help = "only runs in this state" },
-    { "count", value = "N", help = "the most runs to print (100)", kind = "integer", min = 1 },
+    steering.TENANT,
+    { "after", value = "CURSOR", help = "continue a list; a full page names its cursor on standard error" },
+    { "limit", key = "count", value = "N", help = "the most runs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a run" },
   },
   show = function(answer, values, request)
-    if not answer.runs[1] then
+    if answer.runs[1] and not answer.cursor and (values.tenant or values.after) then
+      term.say("this node or its member runs an older holt, which has no --tenant and --after; restart it with this release")
+      return 1
+    elseif not answer.runs[1] and (values.tenant or values.after) then
+      term.say("workflow '%s' has no such run", request.name)
+      return 1
+    elseif not answer.runs[1] then
       term.say("workflow '%s' has no %s", request.name, values.state and values.state .. " run"
         or "open run; --state done, failed or canceled prints the runs that have ended")
       return 1
@@ -128,8 +151,8 @@ texts.runs = {
       print_lines(runs.list(answer.runs))
     end
     if answer.has_more then
-      term.say("these are the first %d runs; %s", #answer.runs,
-        #answer.runs < (values.count or 0) and "one answer holds no more" or "--count N prints more")
+      local more = answer.cursor and ("--after %s prints the next ones"):format(answer.cursor) or "--limit N prints more"
+      term.say("these are %s%d runs; %s", values.after and "" or "the first ", #answer.runs, more)
     end
   end,
 }
@@ -195,18 +218,29 @@ texts.signal = {
 }
 
 texts.cancel = {
-  summary = "Have a run undo its steps and end. Exit code 1 when the run has ended before, or there is none.",
+  summary = "Have a run undo its steps and end. Exit code 1 when the run has ended before, or there is none. With --tenant or "
+    .. "--state in place of RUN, cancel all such runs, and print how many.",
   examples = {
     { "holt workflow cancel booking b-17 --reason 'the customer asked' --node n1", "a worker runs its undos" },
     { "holt workflow cancel booking b-17 --force --node n1", "for a run whose undos cannot succeed" },
+    { "holt workflow cancel booking --tenant acme --node n1", "all open runs of a tenant" },
   },
   flags = {
+    steering.TENANT,
+    { "state", value = "STATE", values = api.by_name.workflow_cancel_page.request.properties.state.enum, help = "only runs in this state" },
     { "reason", value = "TEXT", help = "it becomes the run's error" },
     { "force", help = "end it at once: nothing is undone, and its children and jobs continue" },
     AS_OBJECT,
   },
-  prepare = check,
-  show = show_if_ended,
+  prepare = function(request, values)
+    if not (request.run or values.tenant or values.state) then
+      return "give a RUN, --tenant or --state; --state open cancels all runs"
+    end
+    return select_runs(request, values, "workflow_cancel_page") or check(request)
+  end,
+  show = function(answer, values, request)
+    return (request.run and show_if_ended or steering.show_count)(answer, values, request)
+  end,
 }
 
 texts.retry = {
@@ -214,15 +248,25 @@ texts.retry = {
   examples = {
     { "holt workflow retry booking --node n1", "all stuck runs, after you have fixed the cause" },
     { "holt workflow retry booking b-17 --node n1", "one of them" },
+    { "holt workflow retry booking --skip tax --node n1", "those with the step tax, which the code lacks after a rollback" },
   },
-  flags = { AS_OBJECT },
-  prepare = function(request)
-    request.method = request.run and "workflow_retry" or request.method
-    return check(request)
+  flags = {
+    steering.TENANT,
+    { "state", value = "STATE", values = api.by_name.workflow_retry_page.request.properties.state.enum,
+      help = "failing: runs that wait for their next attempt have it now" },
+    { "skip", value = "NAME", help = "pass over this record, which the code lacks" },
+    AS_OBJECT,
+  },
+  prepare = function(request, values)
+    request.skip = values.skip
+    if request.run then
+      request.method = "workflow_retry"
+    elseif values.skip then
+      request.method = "workflow_retry_page"
+    end
+    return select_runs(request, values, "workflow_retry_page") or check(request)
   end,
-  show = function(answer, values)
-    print_json(values.json and answer or answer.count)
-  end,
+  show = steering.show_count,
 }
 
 texts.result = {
@@ -254,8 +298,8 @@ texts.result = {
 local verb = {
   name = "workflow",
   usage = "holt workflow VERB [WORKFLOW] [RUN] [options]",
-  summary = "Inspect and manage the runs of workflows. Verbs: list, runs, get, start, signal, cancel, retry, result; "
-    .. "holt workflow VERB --help says more about one.",
+  summary = "Inspect and manage the runs of workflows. Verbs: list, runs, get, start, signal, cancel, retry, result, "
+    .. "pause, resume, options; holt workflow VERB --help says more about one.",
   examples = {
     { "holt workflow list --node n1", "how many runs are running, waiting and stuck, by workflow" },
     { "holt workflow start booking b-17 '{\"seat\": \"12A\"}' --node n1", "a run with the id b-17" },
@@ -265,7 +309,7 @@ local verb = {
   },
   flags = {},
   arguments = { min = 0, max = 1000, names = "VERB" },
-  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result" },
+  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result", "pause", "resume", "options" },
 }
 
 ---@param word string

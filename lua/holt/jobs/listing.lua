@@ -27,7 +27,7 @@ M.FILTERS = lists.joined(counts.STATES, { "failing" })
 local JOBS_RULES = tables.merged(lookup.GET_RULES, { state = { "string", values = M.FILTERS }, tenant = { "string" } })
 local PAGE_RULES = tables.merged(JOBS_RULES, { after = { "string" }, limit = { "integer", min = 1 } })
 local NO_CURSOR = "'after' is not the cursor of a page with this state; give the `cursor` of the previous page, and the same state"
-local NO_PAGES = "this client's member runs an older holt, which cannot list jobs in pages; update that member"
+M.NO_PAGES = "this client's member runs an older holt, which cannot list jobs in pages; update that member"
 
 --- Reading views ------------------------------------------------------------------------------------------------------
 
@@ -63,7 +63,7 @@ function Reader:add_source(name, state, filter)
   end
   table.insert(self.sources, { view = view, filter = filter, is_filtered = about.is_filtered, holder = filter.from and name })
   if filter.after and not about.is_filtered then
-    error(errors.new("wrong_version", NO_PAGES), 0)
+    error(errors.new("wrong_version", M.NO_PAGES), 0)
   end
 end
 
@@ -208,7 +208,7 @@ function M.page(self, opts)
   if not page then
     return nil, err
   elseif page.has_more and not page.cursor then
-    return errors.fail("wrong_version", NO_PAGES)
+    return errors.fail("wrong_version", M.NO_PAGES)
   end
   return page
 end

@@ -259,6 +259,21 @@ admin.extend(Queue) -- cancel, promote, get, jobs, page, counts, first_of, remem
 results.extend(Queue) -- result, results
 object.finish(Queue, "queue", "kind")
 
+-- A job of a workflow stands for a run, which must stay visible when an operator removes the job.
+---@param self table
+local function report_removals(self)
+  local function noted(result, ...)
+    local err = ...
+    if result or err and err.code == "unknown" then
+      require("holt.workflow.orphans").note_removal(self.node, self.name)
+    end
+    return result, ...
+  end
+  for _, method in ipairs({ "clear", "cancel", "pop" }) do
+    rawset(self, method, function(...) return noted(Queue[method](...)) end)
+  end
+end
+
 ---Get or create; returns at once.
 function M.new(node, name, given, level, fallback)
   given = options.check("node:queue", given, RULES)
@@ -281,6 +296,9 @@ function M.new(node, name, given, level, fallback)
   self.twin, self.lease_watch = false, false
   self.pop_waits = node.backend.queue_waits(self)
   self.job_waits = node.backend.queue_waits(self, (fallback or self.settings.own).rate or 0)
+  if name:find("^workflow%.") then
+    report_removals(self)
+  end
   if given.initial and #given.initial > 0 then
     initial.items(self, given.initial, level)
   end

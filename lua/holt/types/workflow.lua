@@ -57,12 +57,58 @@ function Node:workflows(options) end
 ---@class holt.RunSummary
 ---@field id string
 ---@field state holt.RunState
+---@field tenant? string
 ---@field version? integer
 ---@field started number Seconds since 1970, as all times of a run.
 ---@field ended? number
 ---@field error? string Why it has failed, was canceled or is stuck; or the error of its last attempt.
 
+---@alias holt.HoldKind "pause"|"limit"|"key"|"worker"|"code"|"quota"|"child"|"job"|"signal"|"time"|"backoff"|"stuck"
+
+---The one thing that holds an open run.
+---@class holt.RunHold
+---@field kind holt.HoldKind
+---@field text string The same in words.
+---@field tenant? string The tenant that is paused.
+---@field step? string The step that waits.
+---@field target? string The workflow or queue of `id`.
+---@field id? string The child, the job, or the run that has the key.
+
+---@class holt.RunListOptions: holt.ReadOptions
+---@field state? holt.RunState|"failing" Without it, the open runs. `failing` selects runs whose last attempt failed.
+---@field tenant? string Only the runs of this tenant.
+
+---@class holt.RunPageOptions: holt.RunListOptions
+---@field after? string The `cursor` of the previous page.
+---@field limit? integer The most runs of the page, in place of 100.
+
+---@class holt.RunPage
+---@field runs holt.RunSummary[]
+---@field has_more boolean
+---@field cursor? string The position after the last run.
+
+---@class holt.CancelOptions
+---@field reason? string It becomes the run's error.
+---@field force? boolean End the run at once: nothing is undone, and its children and jobs continue.
+---@field timeout? number Seconds to wait for the cluster, for each run.
+
+---@class holt.CancelSelection: holt.CancelOptions
+---@field tenant? string Only the runs of this tenant.
+---@field state? "open"|"running"|"waiting"|"stuck"|"failing" Only the runs in this state.
+
+---@class holt.RetryOptions
+---@field skip? string Pass over this record, which the code lacks. A selection takes only the runs that have it.
+---@field timeout? number Seconds to wait for the cluster, for each run.
+
+---@class holt.RetrySelection: holt.RetryOptions
+---@field tenant? string Only the runs of this tenant.
+---@field state? "stuck"|"failing" With `failing`, runs that wait for their next attempt have it now.
+
 ---@class holt.RunInfo: holt.RunSummary
+---@field held_by? holt.RunHold Absent while a worker has the run, and after its end.
+---@field key? string While the run is open.
+---@field priority? integer While the run is open.
+---@field is_trimmed? boolean The run has ended, and its input and steps were dropped to make room.
 ---@field workflow string
 ---@field input any
 ---@field result? any
@@ -108,19 +154,18 @@ function Workflow:start(id, input, options) end
 ---@return holt.Error? err not_found, too_large, limit, no_quorum, unknown, timeout, closed
 function Workflow:signal(id, name, value, options) end
 
----Tell a run to undo its steps and end. With `force` the run ends at once: nothing is undone, and its children and jobs continue. False if
----already ended.
----@param id string
----@param options? { reason?: string, force?: boolean, timeout?: number }
----@return boolean|nil
+---Tell a run to undo its steps and end. False if already ended. With a selection in place of the id, returns how many runs it canceled.
+---@param id string|holt.CancelSelection
+---@param options? holt.CancelOptions
+---@return boolean|integer|nil
 ---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:cancel(id, options) end
 
----Resume a stuck run; without an id, all stuck runs. Returns how many.
----@param id? string
----@param options? { timeout?: number }
+---Resume a stuck run, a selection, or without either all stuck runs. Returns how many.
+---@param id? string|holt.RetrySelection
+---@param options? holt.RetryOptions
 ---@return integer|nil
----@return holt.Error? err no_quorum, unknown, timeout, closed
+---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:retry(id, options) end
 
 ---Returns true and the run's result, or false and why the run failed or was canceled. Fails with `timeout` if the run does not end within
@@ -138,10 +183,41 @@ function Workflow:result(id, options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:get(id, options) end
 
----Iterate over the open runs, or the runs in `state`. `failing` selects runs whose last attempt failed.
----@param options? { state?: holt.RunState|"failing", linearizable?: boolean, timeout?: number }
+---Iterate over runs, by state and tenant.
+---@param options? holt.RunListOptions
 ---@return fun(): holt.RunSummary|nil
 function Workflow:runs(options) end
+
+---One page of the same list.
+---@param options? holt.RunPageOptions
+---@return holt.RunPage|nil
+---@return holt.Error? err invalid, no_quorum, timeout, closed, wrong_version
+function Workflow:page(options) end
+
+---Stop all workers from taking runs, or those of `tenant`, until `resume` or for `seconds`.
+---@param options? { tenant?: string, seconds?: number, timeout?: number }
+---@return true|nil
+---@return holt.Error? err no_quorum, unknown, timeout, closed
+function Workflow:pause(options) end
+
+---End the pause of the workflow, or of `tenant`.
+---@param options? { tenant?: string, timeout?: number }
+---@return true|nil
+---@return holt.Error? err no_quorum, unknown, timeout, closed
+function Workflow:resume(options) end
+
+---The options that are stored with the workflow: `attempts`, `backoff`, `visibility`, `timeout`, `rate` and `per_tenant`.
+---@param options? holt.ReadOptions
+---@return holt.StoredQueueOptions|nil
+---@return holt.Error? err no_quorum, timeout, closed
+function Workflow:options(options) end
+
+---Change stored options for all workers. `false` removes an option.
+---@param changes holt.QueueChanges
+---@param options? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err no_quorum, unknown, timeout, closed
+function Workflow:configure(changes, options) end
 
 ---How many runs are open.
 ---@param options? holt.ReadOptions

@@ -3,6 +3,7 @@
 -- @module holt.workflow
 local arguments = require("holt.util.arguments")
 local attempts = require("holt.workflow.attempts")
+local controls = require("holt.workflow.controls")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
@@ -19,7 +20,7 @@ local M = {}
 
 local NAME_MAX = 100
 local KEEP, WORKERS, REPLY_WORKERS = 86400, 16, 8
-local QUEUE_OPTIONS = { "attempts", "backoff", "visibility", "timeout", "rate", "per_tenant" }
+local QUEUE_OPTIONS = controls.OPTIONS
 local RULES = { version = { "integer", min = 1 }, keep = { "seconds", min = 1 }, workers = { "integer", min = 1 } }
 for _, name in ipairs(QUEUE_OPTIONS) do
   RULES[name] = queue_values.RULES[name]
@@ -43,7 +44,8 @@ local Workflow = { kind = "workflow" }
 Workflow.__index = Workflow
 
 tables.assign(Workflow, (require("holt.workflow.starting")))
-tables.assign(Workflow, (require("holt.workflow.steering")))
+tables.assign(Workflow, require("holt.workflow.steering").methods)
+tables.assign(Workflow, controls.methods)
 
 ---@return boolean
 function Workflow:close()

@@ -1,28 +1,23 @@
---- Runs as users see them: `get`, `result`, `runs` and `counts` of a workflow. The state of an open run is that of its job.
+--- Runs as users see them: `get`, `result` and `counts` of a workflow. The state of an open run is that of its job.
 -- @module holt.workflow.view
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local holds = require("holt.workflow.holds")
+local listing = require("holt.workflow.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local orphans = require("holt.workflow.orphans")
 local producer = require("holt.workflow.producer")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
 local M = {}
 
----The states of runs, and `failing`: what a list can be limited to.
-M.FILTERS = { "running", "waiting", "stuck", "failing", "done", "failed", "canceled" }
-
 local ID_MAX = core.constants.limit.job_text
-local STATES = { ready = "running", leased = "running", delayed = "waiting", waiting = "waiting", dead = "stuck" }
-local JOB_STATES = { running = { "leased", "ready" }, waiting = { "delayed", "waiting" }, stuck = { "dead" }, failing = { "failing" },
-  open = { "dead", "leased", "ready", "delayed", "waiting" } }
 local RESULT_RULES = tables.merged(object.READ_RULES, { wait = { "seconds" } })
-local RUNS_RULES = tables.merged(object.READ_RULES, { state = { "string", values = M.FILTERS } })
-local NO_JOB = "its job was removed from the queue; a retry puts it back"
 
 ---@param self holt.workflow.Store
 ---@param id string
@@ -75,80 +70,51 @@ local function mark_stuck(node, steps)
   end
 end
 
+---@param run holt.workflow.Run
+---@param job holt.JobInfo|nil
+---@return holt.RunInfo
+local function open_info(run, job)
+  local info, placement = info_of(run.store, run.id, run.head), job or run.head
+  info.version, info.steps, info.is_canceled = run.version, store.steps(run), run.head.cancel and true
+  info.tenant, info.key, info.priority = placement.tenant, placement.key, placement.priority or 0
+  if job then
+    info.state, info.error, info.attempts = listing.STATES[job.state], job.error, job.attempts
+  else
+    info.state, info.error = "stuck", orphans.ERROR
+  end
+  mark_stuck(run.store.node, info.steps)
+  info.held_by = holds.of(run, job, info)
+  return info
+end
+
 -- The job is read first, and twice if it is missing: a run that ends or starts between the reads is not taken for one without a job.
+---@param self holt.workflow.Store
+---@param id string
+---@param reading? holt.ReadOptions
+---@param is_second? boolean
+---@return holt.RunInfo|nil
+local function read(self, id, reading, is_second)
+  local job = must(self.jobs:get(id, reading --[[@as holt.JobReadOptions]]))
+  local run = must(store.load(self, id))
+  if run and (job or is_second) then
+    return open_info(run, job)
+  elseif run then
+    return read(self, id, reading, true)
+  end
+  local head = must(store.find(self, id))
+  if head and head.state then
+    return tables.assign(info_of(self, id, head), { tenant = head.tenant, is_trimmed = head.trimmed })
+  end
+  return nil
+end
+
 ---@param self holt.workflow.Store
 ---@param id string
 ---@param reading? holt.ReadOptions
 ---@return holt.RunInfo|nil
 ---@return holt.Error? err
 local function get(self, id, reading)
-  local info
-  for _ = 1, 2 do
-    local job, err = self.jobs:get(id, reading --[[@as holt.JobReadOptions]])
-    local run, head
-    if not err then
-      run, err = store.load(self, id)
-    end
-    if not (run or err) then
-      head, err = store.find(self, id)
-    end
-    if not run then
-      return head and head.state and info_of(self, id, head) or nil, err
-    end
-    info = tables.assign(info_of(self, id, run.head), { state = job and STATES[job.state] or "stuck", version = run.version,
-      steps = store.steps(run), is_canceled = run.head.cancel and true, attempts = job and job.attempts })
-    info.error = not job and NO_JOB or job and job.error
-    if job then
-      mark_stuck(self.node, info.steps)
-      break
-    end
-  end
-  return info
-end
-
----@param self holt.workflow.Store
----@param states string[] Of jobs.
----@param reading holt.ReadOptions
----@return fun(): holt.RunSummary|nil
-local function open_runs(self, states, reading)
-  local loops, place = {}, 1
-  for i, state in ipairs(states) do
-    loops[i] = self.jobs:jobs(tables.merged(i == 1 and reading or {}, { state = state }))
-  end
-  return function()
-    while loops[place] do
-      local job = loops[place]()
-      if job then
-        local run = store.load(self, job.id)
-        return { id = job.id, state = STATES[job.state], started = job.body, error = job.error, version = run and run.version }
-      end
-      place = place + 1
-    end
-  end
-end
-
--- Page by page, so that a loop that is left holds nothing.
----@param self holt.workflow.Store
----@param state string
----@param reading holt.ReadOptions
----@return fun(): holt.RunSummary|nil
-local function ended_runs(self, state, reading)
-  local range = { prefix = store.prefix_of(state), limit = 256 }
-  local page, at = assert(self.runs:page(tables.merged(range, reading))), 0
-  return function()
-    while page.entries[at + 1] or page.has_more do
-      if not page.entries[at + 1] then
-        page, at = assert(self.runs:page(tables.merged(range, { after = page.entries[at].key }))), 0
-      else
-        at = at + 1
-        local key, head = page.entries[at].key, page.entries[at].value
-        if head.state == state then
-          return { id = key:sub(#range.prefix + 1), state = state, started = head.started, ended = head.ended, error = head.error,
-            version = head.version }
-        end
-      end
-    end
-  end
+  return object.caught(pcall(read, self, id, reading))
 end
 
 -- Wait until the job of a run has left its queue. False: it is still there.
@@ -222,13 +188,7 @@ function M.extend(Workflow)
     return self:result(id, opts) -- It was retried or started a moment ago.
   end
 
-  ---@param opts? { state?: string, linearizable?: boolean, timeout?: number }
-  ---@return fun(): holt.RunSummary|nil
-  function Workflow:runs(opts)
-    opts = options.check("workflow:runs", opts, RUNS_RULES)
-    local states, reading = JOB_STATES[opts.state or "open"], { linearizable = opts.linearizable, timeout = opts.timeout }
-    return states and open_runs(self.store, states, reading) or ended_runs(self.store, opts.state, reading)
-  end
+  Workflow.runs, Workflow.page = listing.runs, listing.page
 
   ---@param opts? holt.ReadOptions
   ---@return holt.RunCounts|nil

@@ -3,13 +3,18 @@
 -- @module holt.api.operations.workflows
 local batches = require("holt.workflow.batches")
 local calls = require("holt.api.call")
+local controls = require("holt.workflow.controls")
+local listing = require("holt.workflow.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local options = require("holt.util.options")
 local producer = require("holt.workflow.producer")
+local queue_options = require("holt.api.operations.queue_options")
 local schema = require("holt.api.schema")
+local selections = require("holt.workflow.selection")
 local signalling = require("holt.workflow.signalling")
+local steering = require("holt.workflow.steering")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local view = require("holt.workflow.view")
@@ -29,6 +34,16 @@ end
 
 local NAME = schema.text("The name of the workflow: letters, digits, _ and -.", 100)
 local RUN = tables.merged(schema.bytes("The id of the run.", 1024), { minLength = 1 })
+local TENANT = schema.text("Only the runs of this tenant.", 255)
+local SKIP = schema.text("The name of a record that the code lacks, to pass over.", 200)
+local REASON = schema.text("It becomes the run's error.", 1000)
+local FORCE = schema.boolean("End it at once: nothing is undone, and its children and jobs continue.")
+local AFTER = schema.text("The `cursor` of the previous page.", 4096)
+local CURSOR = schema.text("Give it as `after` for the next page.")
+local PROGRESS = schema.object({ count = schema.integer("How many runs of this page were changed."), has_more = schema.boolean(""),
+  cursor = CURSOR }, "count", "has_more")
+local STORED = queue_options.queue_options.answer
+local CHANGES = schema.object(controls.own(queue_options.queue_configure.request.properties.options.properties))
 local RETRIED = schema.object({ count = schema.integer("How many runs were resumed.") }, "count")
 
 local OUTCOME = {
@@ -36,7 +51,7 @@ local OUTCOME = {
   error = schema.bytes("Why it has failed, was canceled or is stuck; or the error of its last attempt."),
 }
 local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."), ended = time("When it ended."),
-  version = schema.integer("The code version at its start.") })
+  version = schema.integer("The code version at its start."), tenant = schema.bytes("") })
 local RESULT = { description = "What the function of a run that is done has returned." }
 
 local STEP = schema.object({
@@ -49,7 +64,15 @@ local STEP = schema.object({
   is_stuck = schema.boolean("The child is stuck."),
 }, "name", "kind", "began")
 
+local HOLD = schema.object({
+  kind = schema.text("pause, limit, key, worker, code, quota, child, job, signal, time, backoff or stuck."), text = schema.bytes(""),
+  tenant = schema.bytes("The tenant that is paused."), step = schema.bytes("The step that waits."),
+  target = schema.bytes("The workflow or queue of `id`."), id = schema.bytes("The child, the job, or the run that has the key."),
+}, "kind", "text")
+
 local INFO = schema.object(tables.merged(SUMMARY, {
+  held_by = HOLD, key = schema.bytes(""), priority = schema.integer(""),
+  is_trimmed = schema.boolean("Its input and steps were dropped to make room."),
   workflow = schema.text(""), input = { description = "As it was given." },
   result = RESULT, attempts = schema.integer("Of the current step."), is_canceled = schema.boolean("The run is undoing its steps."),
   parent = schema.object({ workflow = schema.text(""), id = schema.bytes("") }, "workflow", "id"),
@@ -86,6 +109,10 @@ end
 local function open(call, request, may_be_new)
   if request.run and request.run:find("\0", 1, true) then
     fail("invalid", "the id of a run has no zero byte")
+  elseif request.skip and (request.skip == "" or request.skip:find("\0", 1, true)) then
+    fail("invalid", "'skip' is the name of a step, which is not empty and has no zero byte")
+  elseif request.tenant and schema.problem(request.tenant, TENANT, "tenant") then -- The shell's fields have no limits.
+    fail("invalid", "the name of a tenant has 1 to %d bytes", TENANT.maxLength)
   elseif not may_be_new then
     local is_there, err = pcall(call.find, call, { name = store.names(request.name).jobs, stale = request.stale }, QUEUE)
     if not is_there and err.code == "not_found" then
@@ -109,16 +136,11 @@ end
 
 ---@param call holt.api.Call
 ---@param request table
----@return { runs: holt.RunSummary[], has_more: boolean }
+---@return holt.RunPage
 local function list_runs(call, request)
-  local list, bytes = {}, 0
-  for run in open(call, request):runs(tables.merged(call:reading(request), { state = request.state })) do
-    if #list >= (request.count or 100) or bytes > ANSWER_BYTES then
-      return { runs = list, has_more = true }
-    end
-    list[#list + 1], bytes = run, bytes + #run.id + #(run.error or "")
-  end
-  return { runs = list, has_more = false }
+  local workflow = open(call, request) --[[@as any]]
+  local selection = { state = request.state, tenant = request.tenant, after = request.after, limit = request.count }
+  return listing.read_page(workflow.store, tables.merged(call:reading(request), selection), ANSWER_BYTES)
 end
 
 ---Whether this node is a producer's client. It cannot record an Idempotency-Key, so a request with one is left to be denied.
@@ -186,7 +208,7 @@ end
 ---@param request table
 ---@return table answer
 local function retry(call, request)
-  local count = must(open(call, request):retry(request.run, { timeout = call.timeout }))
+  local count = must(open(call, request):retry(request.run, { skip = request.skip, timeout = call.timeout }))
   if count == 0 and request.run then
     fail("not_found", "run '%s' of workflow '%s' is not stuck; its state is %s", request.run, request.name,
       find_run(call, request).state)
@@ -207,6 +229,69 @@ local function result(call, request)
   end) or must(view.outcome(open(call, request) --[[@as any]], request.run, call.timeout))
 end
 
+---@param call holt.api.Call
+---@param request table
+---@return holt.workflow.Progress
+local function cancel_page(call, request)
+  if not (request.tenant or request.state) then
+    fail("invalid", "give a tenant or a state; the state 'open' cancels all runs")
+  end
+  local workflow = open(call, request) --[[@as any]]
+  local how = { after = request.after }
+  if request.force and call.caller.may then -- A forced end is written into the parent's record.
+    function how.check(id)
+      local head = must(store.find(workflow.store, id))
+      if head and head.parent then
+        call:reach_workflow(head.parent.workflow)
+      end
+    end
+  end
+  return (must(steering.cancel_selected(workflow, tables.merged(request, { timeout = call.timeout }), how)))
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return holt.workflow.Progress
+local function retry_page(call, request)
+  if request.skip and request.state == "failing" then
+    fail("invalid", "'skip' is only for stuck runs")
+  end
+  local workflow = open(call, request) --[[@as any]]
+  return (must(steering.retry_selected(workflow, tables.merged(request, { timeout = call.timeout }), { after = request.after })))
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function read_options(call, request)
+  open(call, request)
+  local answer = queue_options.queue_options.run(call, { name = store.names(request.name).jobs, stale = request.stale })
+  answer.options = controls.own(answer.options)
+  return answer
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function configure(call, request)
+  local problem = controls.problem(request.name, request.options)
+  if problem then
+    fail("invalid", "%s", problem)
+  end
+  must(open(call, request):configure(request.options, { timeout = call.timeout }))
+  return read_options(call, { name = request.name, stale = true })
+end
+
+---@param method "pause"|"resume"
+---@return fun(call: holt.api.Call, request: table): table
+local function pausing(method)
+  return function(call, request)
+    local workflow = open(call, request)
+    must(workflow[method](workflow, { tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))
+    return read_options(call, { name = request.name, stale = true })
+  end
+end
+
 ---@type table<string, table>
 return {
   workflows = {
@@ -221,17 +306,18 @@ return {
   workflow_runs = {
     route = "GET /v1/workflows/{name}/runs", method = "workflow_runs", verb = "workflow runs WORKFLOW", rights = READS,
     errors = { "not_found" },
-    summary = "List the first 100 or `count` open runs, or the runs in one state. Gives `runs` and `has_more`.",
+    summary = "List a page of 100 or `count` open runs, or runs by state and tenant. Gives `runs`, `has_more` and `cursor`.",
     request = schema.object({ name = NAME, count = schema.integer("At most this many.", 1, 1000), stale = schema.STALE,
+      tenant = TENANT, after = AFTER,
       state = { type = "string", enum = lists.joined(STATES, { "failing" }), description = "Only runs in this state." } }, "name"),
-    answer = schema.object({ runs = schema.list("", schema.object(SUMMARY, "id", "state", "started")), has_more = schema.boolean("") },
-      "runs", "has_more"),
+    answer = schema.object({ runs = schema.list("", schema.object(SUMMARY, "id", "state", "started")), has_more = schema.boolean(""),
+      cursor = CURSOR }, "runs", "has_more"),
     run = list_runs,
   },
   workflow_run = {
     route = "GET /v1/workflows/{name}/run", method = "workflow_run", verb = "workflow get WORKFLOW RUN", rights = READS,
     errors = { "not_found" },
-    summary = "Read one run, with its steps and its inbox.",
+    summary = "Read one run, with its steps, its inbox, and what holds it.",
     request = schema.object({ name = NAME, run = RUN, stale = schema.STALE }, "name", "run"), answer = INFO, run = find_run,
   },
   workflow_result = {
@@ -272,18 +358,56 @@ return {
     run = signal,
   },
   workflow_cancel = {
-    route = "POST /v1/workflows/{name}/cancel", method = "workflow_cancel", verb = "workflow cancel WORKFLOW RUN", rights = WRITES,
+    route = "POST /v1/workflows/{name}/cancel", method = "workflow_cancel", verb = "workflow cancel WORKFLOW [RUN]", rights = WRITES,
     errors = { "not_found", "contended" },
     summary = "Have a run undo its steps and end. Gives `is_open`.",
-    request = schema.object({ name = NAME, run = RUN, reason = schema.text("It becomes the run's error.", 1000),
-      force = schema.boolean("End it at once: nothing is undone, and its children and jobs continue.") }, "name", "run"),
+    request = schema.object({ name = NAME, run = RUN, reason = REASON, force = FORCE }, "name", "run"),
     answer = schema.object({ is_open = schema.boolean("False: the run had ended before.") }, "is_open"),
     run = cancel,
   },
   workflow_retry = {
     route = "POST /v1/workflows/{name}/retry", method = "workflow_retry", rights = WRITES, errors = { "not_found", "contended" },
     summary = "Resume one stuck run. Gives `count`, which is 1.",
-    request = schema.object({ name = NAME, run = RUN }, "name", "run"), answer = RETRIED, run = retry,
+    request = schema.object({ name = NAME, run = RUN, skip = SKIP }, "name", "run"), answer = RETRIED, run = retry,
+  },
+  workflow_cancel_page = {
+    route = "POST /v1/workflows/{name}/cancel_page", method = "workflow_cancel_page", rights = WRITES,
+    errors = { "not_found", "contended" },
+    summary = "Cancel a page of the open runs of a tenant or state. Gives `count`, `has_more` and `cursor`.",
+    request = schema.object({ name = NAME, tenant = TENANT, after = AFTER, reason = REASON, force = FORCE,
+      state = { type = "string", enum = selections.STATES, description = "Only runs in this state." } }, "name"),
+    answer = PROGRESS, run = cancel_page,
+  },
+  workflow_retry_page = {
+    route = "POST /v1/workflows/{name}/retry_page", method = "workflow_retry_page", rights = WRITES, errors = { "not_found", "contended" },
+    summary = "Resume a page of the stuck or failing runs, of all tenants or of one. Gives `count`, `has_more` and `cursor`.",
+    request = schema.object({ name = NAME, tenant = TENANT, after = AFTER, skip = SKIP,
+      state = { type = "string", enum = steering.RETRY_STATES, description = "Default: stuck." } }, "name"),
+    answer = PROGRESS, run = retry_page,
+  },
+  workflow_pause = {
+    route = "POST /v1/workflows/{name}/pause", method = "workflow_pause", verb = "workflow pause WORKFLOW", rights = WRITES,
+    errors = { "not_found" },
+    summary = "Stop workers from taking runs, or those of one tenant, for `seconds` or until a resume.",
+    request = schema.object({ name = NAME, tenant = TENANT, seconds = schema.seconds("Default: until a resume.", 0) }, "name"),
+    answer = STORED, run = pausing("pause"),
+  },
+  workflow_resume = {
+    route = "POST /v1/workflows/{name}/resume", method = "workflow_resume", verb = "workflow resume WORKFLOW", rights = WRITES,
+    errors = { "not_found" },
+    summary = "End the pause of a workflow, or of one tenant.",
+    request = schema.object({ name = NAME, tenant = TENANT }, "name"), answer = STORED, run = pausing("resume"),
+  },
+  workflow_options = {
+    route = "GET /v1/workflows/{name}/options", method = "workflow_options", verb = "workflow options WORKFLOW", rights = READS,
+    errors = { "not_found" },
+    summary = "Read the options that are stored with a workflow, and whether it is paused.",
+    request = schema.object({ name = NAME, stale = schema.STALE }, "name"), answer = STORED, run = read_options,
+  },
+  workflow_configure = {
+    route = "PATCH /v1/workflows/{name}/options", method = "workflow_configure", rights = WRITES, errors = { "not_found" },
+    summary = "Change stored options of a workflow, all in one step. `false` removes an option.",
+    request = schema.object({ name = NAME, options = CHANGES }, "name", "options"), answer = STORED, run = configure,
   },
   workflow_retry_all = {
     route = "POST /v1/workflows/{name}/retry_all", method = "workflow_retry_all", verb = "workflow retry WORKFLOW [RUN]", rights = WRITES,

@@ -71,6 +71,12 @@ function M.list(runs)
     rows[i + 1] = { time_text(run.started), run.state, tostring(run.version or "-"), text(run.id),
       run.error and brief(text(run.error), 2 * BRIEF_MAX) or "" }
   end
+  if next(lists.pluck(runs, "tenant")) then
+    table.insert(rows[1], 5, "tenant")
+    for i, run in ipairs(runs) do
+      table.insert(rows[i + 1], 5, text(run.tenant or "-"))
+    end
+  end
   return M.aligned(rows)
 end
 
@@ -118,30 +124,45 @@ function M.remedy(workflow, id)
     M.command("workflow cancel", workflow, id))
 end
 
+---The command that ends a hold, or tells more about it.
+---@param run holt.RunInfo
+---@param hold holt.RunHold
+---@return string
+local function hold_remedy(run, hold)
+  if hold.kind == "pause" and hold.tenant then
+    return "; end that with: " .. M.command("workflow resume", run.workflow, "--tenant", hold.tenant)
+  elseif hold.kind == "pause" then
+    return "; end that with: " .. M.command("workflow resume", run.workflow)
+  elseif hold.kind == "limit" then
+    return "; see: " .. M.command("workflow options", run.workflow)
+  elseif hold.kind == "backoff" then
+    return "; try all such runs now with: " .. M.command("workflow retry", run.workflow, "--state", "failing")
+  elseif hold.id then
+    return "; see: " .. M.command(hold.kind == "job" and "queue get" or "workflow get", hold.target, hold.id)
+  end
+  return ""
+end
+
 ---Why an open run does not go on, and what to do.
 ---@param run holt.RunInfo
 ---@return string
 local function advice(run)
-  local open = lists.filter(run.steps, function(step) return not step.ended and awaited(run, step) ~= nil end)
-  local queue = ("workflow.%s.jobs"):format(run.workflow)
-  local last = lists.find_by(open, "is_stuck", true) or open[#open]
-  local has_signal = last and #lists.filter(run.inbox, function(signal) return lists.find(last.signals or {}, signal.name) end) > 0
+  local hold = run.held_by
+  local step = hold and lists.find_by(run.steps, "name", hold.step)
   if run.state == "stuck" and run.is_canceled then
     return ("The run is stuck in its cancel; fix the cause, then: %s; or end it without its undos: %s --force"):format(
       M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
   elseif run.state == "stuck" then
     return "The run is stuck; " .. M.remedy(run.workflow, run.id)
-  elseif run.state == "running" then
-    return "A worker has the run, or the run waits for one; see: " .. M.command("queue counts", queue)
-  elseif run.error then
-    return "The run waits for its next attempt; try now with: " .. M.command("queue promote", queue, run.id)
-  elseif has_signal then
-    return ("The run has its signal, and waits for a node with version %d or newer"):format(run.version)
-  elseif not last then
-    return "The run waits for its time, or for an earlier run of its key; see: " .. M.command("queue get", queue, run.id)
+  elseif step and awaited(run, step) then
+    local words, command = awaited(run, step)
+    return "The run " .. words .. (command and "; " .. command or "")
+  elseif hold then
+    return "The run is held: " .. text(hold.text) .. hold_remedy(run, hold)
+  elseif not run.priority then
+    return "This node runs an older holt, which does not tell what holds a run."
   end
-  local words, command = awaited(run, last)
-  return "The run " .. words .. (command and "; " .. command or "")
+  return "A worker has the run."
 end
 
 ---@param run holt.RunInfo
@@ -150,6 +171,8 @@ function M.describe(run)
   local fields, steps = {}, { { "step", "kind", "began", "took", "outcome" } }
   for _, field in ipairs({
     { "id", text(run.id) }, { "state", run.state .. (run.is_canceled and ", and being canceled" or "") },
+    { "tenant", run.tenant and text(run.tenant) }, { "key", run.key and text(run.key) },
+    { "trimmed", run.is_trimmed and "its input and steps were dropped to make room" },
     { "version", run.version and tostring(run.version) }, { "started", time_text(run.started) }, { "ended", time_text(run.ended) },
     { "parent", run.parent and run.parent.workflow .. " " .. text(run.parent.id) }, { "input", value_text(run.input) },
     { "result", value_text(run.result) }, { "attempts", run.error and run.attempts and tostring(run.attempts) },
