@@ -4,6 +4,7 @@
  * would have room to end. So:
  *
  * - A run that has begun goes to the front of its tenant's line, and is never held back.
+ * - After a failed attempt it does so only near the quota. Else failing runs could occupy every worker.
  * - A new run needs a permit. The number of permits shrinks with the room that is left.
  * - A permit is free when its run ends, or after some seconds, so runs that wait for days block nothing.
  * - While runs need permits, a child counts as begun, since its parent needs it in order to end.
@@ -40,7 +41,7 @@ static bool is_above(const struct holt_collections *c, uint64_t percent) {
   return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes / 100 * percent;
 }
 
-/* An import and a retry bring no fence, but the history or the error. */
+/* A retry brings no fence, but the history or the error. */
 static bool has_begun(const struct holt__job *job) {
   if (job->fence != 0 || job->attempts > 0) return true;
   return job->history.len > 0 || job->error.len > 0;
@@ -125,12 +126,14 @@ void holt__admission_restored(struct holt_collections *c, struct holt_object *qu
 /* --- The next run -------------------------------------------------------------------------------------- */
 
 bool holt__admission_goes_first(const struct holt__run *run, const struct holt__job *job) {
-  if (has_begun(job)) return true;
+  if (job->attempts > 0) return is_above(run->c, NEAR_PERCENT);
+  bool was_ready = job->record && job->since_ms != 0; /* This also tells a waiting run that was imported. */
+  if (was_ready || has_begun(job)) return true;
   bool is_child = run->is_of_workflow && !job->record;
   return is_child && is_above(run->c, LIMITED_PERCENT);
 }
 
-/* A begun run that became ready before version 5, or by an import, is not at the front of its line. */
+/* A begun run that became ready before version 5, or after a failure, may not be at the front. */
 static bool is_begun_item(const struct holt_object *queue, const struct holt_item *ready) {
   struct holt__job job;
   return holt__job_read_ready(&queue->sides[HOLT__JOBS], ready, &job) && has_begun(&job);

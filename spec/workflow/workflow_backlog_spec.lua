@@ -1,0 +1,162 @@
+-- Finishing goes before beginning: the order of runs, their admission near the quota, and what ended runs keep there.
+local flows = require("spec.helper.flows")
+
+local QUOTA, DAY = 256 << 10, 86400
+
+-- `fill` starts runs until the state is full, and returns their number. `step` has a result of so many bytes.
+local SCRIPT = [[
+  flow, parts, calls = node:workflow("flow"), node:workflow("part"), 0
+  function fill(tenants)
+    for i = 1, math.huge do
+      local ok, err = flow:start("r" .. i, i, { tenant = tenants and "t" .. i % tenants })
+      if not ok then return assert(err.code == "full", err) and i - 1 end
+    end
+  end
+  function step(w, name, bytes) w:step(name, function() calls = calls + 1 return ("x"):rep(bytes) end) end
+  function work(f, opts) node:workflow("flow", opts or { keep = 1 }, f) end
+  function open()
+    local counts = assert(flow:counts())
+    return counts.running + counts.waiting + counts.stuck
+  end
+]]
+
+-- Each run calls two steps.
+local BACKLOGS = {
+  { "grow between sleeps", [[work(function(w)
+      step(w, "a", 500) w:sleep("first", 0.5) step(w, "b", 3000) w:sleep("second", 0.5)
+    end)]] },
+  { "are kept for a day", [[work(function(w) step(w, "a", 500) w:sleep("nap", 0.1) step(w, "b", 500) end, {})]] },
+  { "wait for children of their own workflow", [[work(function(w, input)
+      step(w, "a", 500)
+      if input then w:join(w:start("child", flow)) end
+    end)]] },
+  { "wait for children of another workflow", [[
+    node:workflow("part", { keep = 1 }, function(w) w:sleep("nap", 0.5) step(w, "b", 1000) end)
+    work(function(w) step(w, "a", 500) w:join(w:start("child", parts)) end)]] },
+  { "fan out", [[
+    node:workflow("part", { keep = 1 }, function(w) w:sleep("nap", 0.1) end)
+    work(function(w, number)
+      step(w, "a", 10)
+      local children = {}
+      for i = 1, number <= 20 and 5 or 0 do children[i] = w:start("child " .. i, parts) end
+      w:join(children)
+      step(w, "b", 10)
+    end)]] },
+  { "fail once", [[
+    local tried = {}
+    work(function(w)
+      step(w, "a", 1000)
+      w:step("call", function() if not tried[w.id] then tried[w.id] = true return nil, "away" end end)
+      step(w, "b", 1000)
+    end, { keep = 1, backoff = 0.2 })]] },
+  { "wait for jobs", [[
+    local prints = node:queue("prints")
+    prints:work(function() holt.sleep(0.1) return true end)
+    work(function(w) step(w, "a", 500) w:job("print", prints, 1) step(w, "b", 2000) end)]] },
+}
+
+local function run_until(s, at, condition)
+  for _ = 1, 100 do
+    s:run(2)
+    if s:eval(at, condition) then
+      return
+    end
+  end
+  error(("%s does not hold: %d runs are open"):format(condition, s:eval(at, "open()")), 2)
+end
+
+for _, where in ipairs({ "member", "client" }) do
+  local function scenario(f)
+    flows["at_" .. where](SCRIPT, function(s, at)
+      s:eval("n1", ("assert(node:set_quota(%d))"):format(QUOTA))
+      f(s, at)
+    end)
+  end
+
+  describe("with workers at a " .. where, function()
+    for _, backlog in ipairs(BACKLOGS) do
+      it(("a full quota of runs that %s drains #slow"):format(backlog[1]), function()
+        scenario(function(s, at)
+          local count = s:eval(at, where == "client" and "fill(50)" or "fill()")
+          s:eval(at, backlog[2])
+          run_until(s, at, "open() == 0")
+          assert.equal(2 * count, s:eval(at, "calls"))
+        end)
+      end)
+    end
+
+    it("runs that wait for days do not hold up the others #slow", function()
+      scenario(function(s, at)
+        local count = s:eval(at, "fill()")
+        s:eval(at, [[work(function(w, i) step(w, "a", 10) if i <= 20 then w:sleep("week", 7 * 86400) end end)]])
+        run_until(s, at, "open() == 20")
+        assert.equal(count, s:eval(at, "calls"))
+      end)
+    end)
+
+    it("runs without room write nothing, say why, let begun runs pass, and begin when there is room #slow", function()
+      scenario(function(s, at)
+        local count = s:eval(at, "fill(30)")
+        s:eval(at, [[work(function(w) step(w, "a", 2000) w:wait("go") end)]])
+        s:run(100)
+        local index = s:eval("n1", "node:status().cluster.commit")
+        s:run(DAY)
+        assert.equal(assert(index), s:eval("n1", "node:status().cluster.commit"))
+        assert.equal("quota", s:eval(at, "flow:get('r100').held_by.kind"))
+        s:eval(at, "assert(flow:signal('r2', 'go'))")
+        assert.is_true((s:eval(at, "flow:result('r2', { wait = 1 })")))
+        s:eval("n1", "assert(node:set_quota(64 << 20))")
+        run_until(s, at, "calls == " .. count)
+      end)
+    end)
+
+    it("a begun run goes before the new runs of its tenant, and takes no other tenant's turn", function()
+      scenario(function(s, at)
+        s:eval(at, [[
+          for _, id in ipairs { "a1", "a2", "a3", "b1", "b2", "b3" } do flow:start(id, nil, { tenant = id:sub(1, 1) }) end
+          work(function(w)
+            w:step("first", function() did(w.id) holt.sleep(1) end)
+            if w.id ~= "a1" then return end
+            w:sleep("nap", 0.5)
+            w:step("second", function() did("a1 again") end)
+          end, { workers = 1 })]])
+        run_until(s, at, "open() == 0")
+        assert.same({ "a1", "b1", "a1 again", "b2", "a2", "b3", "a3" }, flows.done(s))
+      end)
+    end)
+
+    it("runs that keep failing do not keep a new run from beginning", function()
+      scenario(function(s, at)
+        s:eval(at, [[
+          for _, id in ipairs { "bad1", "bad2", "good" } do flow:start(id) end
+          work(function(w)
+            w:step("call", function() holt.sleep(1) return w.id == "good" or nil, "away" end)
+          end, { workers = 1, attempts = 100, backoff = { min = 0.01, max = 0.01 } })]])
+        assert.is_true((s:eval(at, "flow:result('good', { wait = 4 })")))
+      end)
+    end)
+
+    it("the oldest ended runs of any workflow give up input and steps, and keep the rest for `keep`", function()
+      scenario(function(s, at)
+        s:eval(at, [[
+          local closed = node:workflow("part", { keep = 40 }, function() return nil, "no" end)
+          work(function(w) step(w, "a", 1) return w.id end, { keep = 20 })
+          parts:start("p", ("x"):rep(20000), { tenant = "acme" })
+          parts:result("p", { wait = 5 })
+          closed:close()
+          for i = 1, 20 do
+            assert(flow:start("r" .. i, ("x"):rep(20000)))
+            assert(flow:result("r" .. i, { wait = 5 }))
+          end]])
+        local part, first, last = s:eval(at, "return parts:get('p'), flow:get('r1'), flow:get('r20')")
+        assert.same({ true, "failed", "no", "acme" }, { part.is_trimmed, part.state, part.error, part.tenant, part.input })
+        assert.same({ true, "r1", {} }, { first.is_trimmed, first.result, first.steps, first.input })
+        assert.same({ 20000, 1 }, { #last.input, #last.steps, last.is_trimmed })
+        s:run(15)
+        assert.is_false(s:eval(at, "flow:start('r1')"))
+        s:run(6)
+        assert.is_nil(s:eval(at, "flow:get('r1')"))
+      end)
+    end)
+  end)
+end
