@@ -16,7 +16,7 @@ local WORKFLOW = [[
 describe("a state that is full of runs", function()
   releases.one("HOLT_OLD", "is trimmed after the upgrade, and drained by an old worker", function(old, new)
     test.executable = old
-    local member = test.start { name = "m", script = MEMBER, options = { data = test.folder() .. "/m" } }
+    local member = test.start { name = "m", script = MEMBER, flags = { "--data", test.folder() .. "/m" } }
     member:wait_for("node:barrier(1)")
     member:eval(WORKFLOW)
     local count = member:eval([[
@@ -29,7 +29,7 @@ describe("a state that is full of runs", function()
     member:stop()
     test.executable = new
     member:restart()
-    member:wait_for("node:barrier(1) and node:workflow('orders'):get('ended').is_trimmed")
+    member:wait_for("node:barrier(1) and assert(node:workflow('orders'):get('ended')).is_trimmed")
 
     test.executable = old
     local worker = test.start { name = "c", script = CLIENT, connect = { member }, listen = false }

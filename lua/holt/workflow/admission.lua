@@ -1,30 +1,22 @@
 --- Whether the quota keeps a run from beginning. The cluster decides that: see runtime/jobs/admission.c.
 -- @module holt.workflow.admission
 local lookup = require("holt.jobs.lookup")
+local must = require("holt.util.must")
 
 local M = {}
 
 local HELD = "the cluster's quota has room for only a few new runs at a time; it begins when others have ended, or the quota is raised"
 
----@param job holt.JobInfo
----@return boolean
-local function was_tried(job)
-  return job.attempts > 0 or job.history ~= nil and #job.history > 0
-end
-
----@param store holt.workflow.Store
----@param job holt.JobInfo The job of a run.
+---Raises the error of a reader.
+---@param run holt.workflow.Run Its job is ready.
 ---@return string|nil why Nil if the quota does not hold the run.
----@return holt.Error? err
-function M.holds(store, job)
-  if job.state ~= "ready" or was_tried(job) then
+function M.holds(run)
+  local has_begun = run.count > 0 or run.head.round ~= nil
+  if has_begun then
     return nil
   end
-  local figures, err = lookup.prepare(store.jobs, "counts", {})
-  if figures and figures.holds_new_runs then
-    return HELD
-  end
-  return nil, err
+  local figures = must(lookup.prepare(run.store.jobs, "counts", {}))
+  return figures.holds_new_runs and HELD or nil
 end
 
 return M

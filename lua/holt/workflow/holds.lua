@@ -1,5 +1,6 @@
 --- Why an open run does not go on: the one thing that holds it.
 -- @module holt.workflow.holds
+local admission = require("holt.workflow.admission")
 local job_counts = require("holt.jobs.counts")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
@@ -22,10 +23,11 @@ local function pause_words(counts)
   return counts.resumes_in and ("is paused for %.0f s more"):format(counts.resumes_in) or "is paused"
 end
 
----@param self holt.workflow.Store
+---@param run holt.workflow.Run
 ---@param job holt.JobInfo
 ---@return holt.RunHold
-local function of_ready(self, job)
+local function of_ready(run, job)
+  local self, lack_of_room = run.store, admission.holds(run)
   local counts = must(self.jobs:counts())
   local stored = values.options(must(lookup.prepare(self.jobs, "options", {})).settings or {}) -- `jobs:options` may wait.
   local of_tenant = job.tenant and must(self.jobs:counts({ tenant = job.tenant }))
@@ -38,6 +40,8 @@ local function of_ready(self, job)
     return found
   elseif limits.workers and of_tenant.leased >= limits.workers then
     return hold("limit", "its tenant '%s' is at its limit of %d at once (per_tenant.workers)", job.tenant, limits.workers)
+  elseif lack_of_room then
+    return hold("quota", "%s", lack_of_room)
   elseif job_counts.lacks_worker(counts) then
     return hold("worker", "no worker has taken a run for %.0f s", counts.unattended)
   elseif limits.rate then
@@ -123,7 +127,7 @@ function M.of(run, job, info)
   elseif job.state == "leased" then
     return nil
   elseif job.state == "ready" then
-    return of_ready(run.store, job)
+    return of_ready(run, job)
   elseif job.state == "waiting" then
     return of_key(run.store, job)
   elseif job.error then

@@ -61,6 +61,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field value? string
 ---@field error? string
 ---@field steps? string Its records without their values.
+---@field trimmed? boolean It has lost its input and steps.
 
 ---@class holt.workflow.Record: holt.StepInfo
 ---@field place integer Records count from 1.
@@ -377,9 +378,10 @@ function M.drop_records(t, run)
 end
 
 ---Replace the entries of an open run with the one that is kept, and tell its parent. The caller ends its job.
+---Near the quota the cluster removes `input` and empties `steps`: see runtime/collections/workflow.c.
 ---@param t holt.Txn
 ---@param run holt.workflow.Run
----@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string }
+---@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string, tenant?: string }
 ---@param keep number
 function M.finish(t, run, ending, keep)
   local store, head, now = run.store, run.head, clock.now(run.store.node)
@@ -388,7 +390,7 @@ function M.finish(t, run, ending, keep)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,
     input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,
-    steps = core.msgpack_encode(M.steps(run, now)) }, { ttl = keep })
+    tenant = ending.tenant or run.tenant, steps = core.msgpack_encode(M.steps(run, now)) }, { ttl = keep })
   if head.parent then
     M.deliver(t, M.open(store.node, head.parent.workflow), head.parent, { target = store.name, id = run.id },
       { value = ending.value, error = ending.error })
