@@ -167,6 +167,8 @@ enum holt_op {
   HOLT_OP_IDENTIFY, /* job, count, origin number or HOLT_JOB_NONE, time; worker id -> DONE: the next `count`
                      * jobs that the command pushes or puts back get the numbers from `job` on, if these are
                      * free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it ends */
+  /* attempts, whether it has a back-off, its min, max; reply, dead -> as HOLT_OP_REPLY_TO: jobs/terms.h */
+  HOLT_OP_OWN,
   HOLT_OPS
 };
 

@@ -72,6 +72,9 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
     return put_job(e, target, op);
   case HOLT_OP_REPLY_TO: /* the job may have had no record */
     return e->follows_put ? 2 * HOLT__ITEM_BYTES + RECORD_BYTES + op->texts[0].len : 0;
+  case HOLT_OP_OWN:
+    if (!e->follows_put) return 0;
+    return 2 * HOLT__ITEM_BYTES + RECORD_BYTES + HOLT__TERMS_BYTES + op->texts[0].len + op->texts[1].len;
   case HOLT_OP_REMEMBER:
     return 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 32);
   case HOLT_OP_CONFIGURE:

@@ -131,9 +131,13 @@ static void reply_to(struct holt__run *run, struct holt_object *queue, const str
   struct holt__job job;
   bool is_done = load_added(run, queue, &job);
   if (is_done) {
+    struct holt_writer terms = {0};
+    if (op->op == HOLT_OP_OWN) holt__terms_write(&terms, op);
     job.reply = op->texts[0];
+    job.terms = holt_buf(terms.data, terms.len);
     holt__job_store(run, queue, &job);
     if (run->prefix.op == HOLT_OP_IDENTIFY) holt__purge_revoke(run, queue, &job);
+    holt_writer_free(&terms);
   }
   holt__job_close(&job);
   holt__run_answer(run, is_done, NULL);
@@ -180,6 +184,8 @@ const struct holt__op_type holt__op_skip_to = {
     {.name = "skip_to", .op = HOLT_OP_SKIP_TO, .numbers = 1, .version = 3}, skip_to};
 const struct holt__op_type holt__op_reply_to = {
     {.name = "reply_to", .op = HOLT_OP_REPLY_TO, .texts = 1, .version = 4}, reply_to};
+const struct holt__op_type holt__op_own = {
+    {.name = "own", .op = HOLT_OP_OWN, .numbers = 4, .texts = 2, .version = 5}, reply_to};
 const struct holt__op_type holt__op_recall = {
     {.name = "recall", .op = HOLT_OP_RECALL, .numbers = 2, .texts = 3, .version = 4}, recall};
 const struct holt__op_type holt__op_identify = {

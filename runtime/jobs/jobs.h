@@ -37,6 +37,7 @@ struct holt_job_info {
   uint64_t origin_number;    /* and its number there; HOLT_JOB_NONE: not known */
   struct holt_buf worker_id; /* The id that workers see, unless it is empty: see name.c. */
   struct holt_buf reply;     /* the queue that its end is reported to */
+  struct holt_buf terms;     /* See terms.h. */
   struct holt_buf history;   /* see holt_job_attempts, which also needs: */
   uint64_t now_ms;
 };

@@ -56,6 +56,7 @@ struct holt__job {
   uint8_t digits[HOLT__DIGITS_BYTES]; /* Room for `worker_id`. */
   struct holt_buf key, id, dead, error, traceback, from;
   struct holt_buf tenant, reply;
+  struct holt_buf terms; /* Only a job with a reply has them: see terms.h. */
   struct holt_buf body;
   struct holt_buf history;
   struct holt_item *written;        /* held: has `history` once that has changed */
@@ -302,6 +303,13 @@ bool holt__declaration_is_fitting(const struct holt__op *op);
 extern const struct holt__op_type holt__op_declare, holt__op_declare_back;
 extern const struct holt__op_type holt__op_configure, holt__op_pause_for;
 
+/* --- terms.c -------------------------------------------------------------------------------------------- */
+
+enum { HOLT__TERMS_BYTES = 26 }; /* What terms add to a record, beside the name in them. */
+void holt__terms_write(struct holt_writer *out, const struct holt__op *op);
+/* Let the terms of a job that is being leased replace the options of its queue. */
+void holt__terms_apply(struct holt__job *job);
+
 /* --- name.c, history.c, result.c, reply.c --------------------------------------------------------------- */
 
 /* The id that its workers see. It is borrowed from the job, or from `digits`. */
@@ -515,7 +523,7 @@ extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserv
     holt__op_nack, holt__op_extend, holt__op_finish, holt__op_fail, holt__op_progress, holt__op_snooze_at,
     holt__op_snooze_within; /* work.c */
 extern const struct holt__op_type holt__op_identify, holt__op_put_back, holt__op_recall, holt__op_reply_to,
-    holt__op_remember, holt__op_skip_to;                                             /* import.c */
+    holt__op_own, holt__op_remember, holt__op_skip_to;                               /* import.c */
 extern const struct holt__op_type holt__op_pause, holt__op_cancel, holt__op_promote; /* steer.c */
 extern const struct holt__op_type holt__op_retry, holt__op_retry_one;                /* letter.c */
 extern const struct holt__op_type holt__op_clear_queue, holt__op_replace;            /* purge.c */

@@ -5,6 +5,9 @@
  * had none: then its `worker_id` equals its `id`. */
 #include "jobs/jobs_impl.h"
 
+/* The letter of a job with terms waits so long for the decision of its owner. */
+static const uint64_t HELD_MS = UINT64_C(10) * 365 * 86400 * 1000;
+
 /* The letter borrows `digits`. */
 static void note_origin(struct holt__job *letter, const struct holt__job *job,
                         uint8_t digits[HOLT__DIGITS_BYTES]) {
@@ -26,8 +29,9 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
   }
   letter.record = NULL;
   letter.state = 0;
-  letter.dead = letter.reply = holt_buf(NULL, 0);
+  letter.dead = letter.reply = letter.terms = holt_buf(NULL, 0);
   letter.due_ms = letter.armed_ms = letter.fence = letter.holder = letter.since_ms = letter.position = 0;
+  if (job->terms.len > 0) letter.due_ms = holt__job_after(run, HELD_MS);
   letter.number = holt__job_number(run, letters);
   holt__job_admit(run, letters, &letter);
   holt__index_error(letters, &letter, run->revision);

@@ -17,9 +17,10 @@ static bool adds_job(uint8_t op) {
   }
 }
 
-/* HOLT_OP_REPLY_TO completes the put before it. */
+/* HOLT_OP_REPLY_TO and HOLT_OP_OWN complete the put before them. */
 static bool completes(const struct holt__op *op, const struct holt__op *previous) {
-  return op->op == HOLT_OP_REPLY_TO && adds_job(previous->op) && op->object == previous->object;
+  if (op->op != HOLT_OP_REPLY_TO && op->op != HOLT_OP_OWN) return false;
+  return adds_job(previous->op) && op->object == previous->object;
 }
 
 void holt_command_produces(struct holt_buf command, bool is_produced[HOLT_COMMAND_OBJECTS_MAX]) {

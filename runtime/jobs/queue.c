@@ -67,6 +67,9 @@ static bool is_fitting(const struct holt__op *op) {
     if (op->numbers[2] >= NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
     if (op->numbers[3] > HOLT__FAR_MS) return false;
     return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
+  case HOLT_OP_OWN:
+    if (op->numbers[0] > UINT32_MAX || op->texts[1].len > UINT8_MAX) return false;
+    return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
   case HOLT_OP_RETRY_ONE:
   case HOLT_OP_REPLY_TO:
     return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
@@ -142,6 +145,7 @@ const struct holt__kind holt_queue_kind = {
             [HOLT_OP_KEEP] = &holt__op_keep,
             [HOLT_OP_RECALL] = &holt__op_recall,
             [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
+            [HOLT_OP_OWN] = &holt__op_own,
             [HOLT_OP_REPLY_TO] = &holt__op_reply_to,
             [HOLT_OP_PROGRESS] = &holt__op_progress,
             [HOLT_OP_SNOOZE_AT] = &holt__op_snooze_at,

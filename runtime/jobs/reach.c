@@ -41,6 +41,8 @@ void holt_command_reach(struct holt_collections *c, struct holt_buf command,
     holt__op_next(&view, &op);
     if (op.op == HOLT_OP_FAIL && op.texts[2].len > 0) tell(&walk, op.texts[2]);
     if (op.op == HOLT_OP_DECLARE && op.texts[0].len > 0) tell(&walk, op.texts[0]);
+    if (op.op == HOLT_OP_OWN) tell(&walk, op.texts[0]);
+    if (op.op == HOLT_OP_OWN && op.texts[1].len > 0) tell(&walk, op.texts[1]);
     if (op.op == HOLT_OP_REPLY_TO || op.op == HOLT_OP_RETRY_ONE) tell(&walk, op.texts[0]);
     if (op.op != HOLT_OP_RESERVE && op.op != HOLT_OP_RETRY && op.op != HOLT_OP_CONFIGURE) continue;
     if (op.texts[0].len > 0)

@@ -14,7 +14,8 @@
  * queue for its reply, u16 + bytes; then the body, unless the job is ready.
  *
  * From version 5 on, WITH_IDENTITY may stand in place of the state. Then these precede the key: the state u8,
- * position, origin u64, and the worker id, u16 + bytes.
+ * position, origin u64, and the worker id, u16 + bytes. And the queue for the reply may be empty: then the
+ * terms and that queue follow, each u16 + bytes.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
@@ -82,6 +83,12 @@ static bool read_identity(const uint8_t **at, const uint8_t *end, struct holt__j
   return read_text(at, end, &job->worker_id);
 }
 
+static bool read_reply(const uint8_t **at, const uint8_t *end, struct holt__job *job) {
+  if (!read_text(at, end, &job->reply)) return false;
+  if (job->reply.len > 0) return true;
+  return read_text(at, end, &job->terms) && read_text(at, end, &job->reply);
+}
+
 bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   const uint8_t *at = holt_item_value(record).data, *end = at + record->value_len;
   if (record->key_len != PLACE_BYTES || record->value_len < AT_SINCE) return false;
@@ -121,9 +128,9 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
     at += 1 + job->tenant.len;
   }
   job->written = NULL;
-  job->history = job->reply = holt_buf(NULL, 0);
+  job->history = job->reply = job->terms = holt_buf(NULL, 0);
   if (has_history && !read_text(&at, end, &job->history)) return false;
-  if (has_reply && !read_text(&at, end, &job->reply)) return false;
+  if (has_reply && !read_reply(&at, end, job)) return false;
   job->body = holt_buf(at, (size_t)(end - at));
   return job->state >= HOLT_JOB_READY && job->state < HOLT_JOB_STATES;
 }
@@ -290,6 +297,14 @@ static uint8_t *put_identity(uint8_t *at, uint8_t state, const struct holt__job 
   return holt__job_put_text(at + 17, job->worker_id);
 }
 
+static uint8_t *put_reply(uint8_t *at, const struct holt__job *job) {
+  if (job->terms.len > 0) {
+    at = holt__job_put_text(at, holt_buf(NULL, 0));
+    at = holt__job_put_text(at, job->terms);
+  }
+  return holt__job_put_text(at, job->reply);
+}
+
 void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
   bool is_requeued = job->requeued_at != 0, has_times = is_requeued || job->since_ms != 0 || job->at_ms != 0;
   uint8_t flags = (has_times ? HAS_TIMES : 0) | (is_requeued ? IS_REQUEUED : 0);
@@ -308,6 +323,7 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
   if (job->reply.len > 0) {
     flags |= HAS_REPLY;
     text_bytes += 2 + job->reply.len;
+    if (job->terms.len > 0) text_bytes += 4 + job->terms.len;
   }
   bool has_identity = holt__job_has_identity(job);
   if (has_identity) text_bytes += HOLT__IDENTITY_BYTES + job->worker_id.len;
@@ -339,7 +355,7 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
     at = (uint8_t *)memcpy(at, job->tenant.data, job->tenant.len) + job->tenant.len;
   }
   if (job->history.len > 0) at = holt__job_put_text(at, job->history);
-  if (job->reply.len > 0) at = holt__job_put_text(at, job->reply);
+  if (job->reply.len > 0) at = put_reply(at, job);
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
 }
 

@@ -58,6 +58,7 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .traceback = job->traceback,
       .body = job->body,
       .reply = job->reply,
+      .terms = job->terms,
       .history = job->history,
       .now_ms = now_ms,
       .from = job->from};

@@ -89,6 +89,7 @@ static void reserve_one(struct holt__run *run, struct holt_object *queue, const 
   job.backoff_max_ms = op->numbers[3];
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
+  if (job.terms.len > 0) holt__terms_apply(&job);
   holt__history_begin(run, &job);
   bool is_kept = job.reply.len > 0 || holt__result_is_kept(queue);
   answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, is_kept);

@@ -234,6 +234,17 @@ function M.retry_many(node, holder, from, most, timeout)
   return counted(object.submit(node, deadline, false, { raw_box(node, holder, deadline) }, {}, ops))
 end
 
+---Cancel or promote a job of the queue `name`, whatever its codec.
+---@param node holt.Node
+---@param name string
+---@param method "cancel"|"promote"
+---@param id string|integer
+---@return boolean|nil done
+---@return holt.Error? err
+function M.steer(node, name, method, id)
+  return steer(node, name, OP[method], id, node.cluster_settings.request_timeout)
+end
+
 ---Add the methods for operators to a class of queues.
 ---@param Queue table
 function M.extend(Queue)

@@ -47,6 +47,10 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field origin_number? integer Of a dead letter: its number in that queue.
 ---@field worker_id? string The id that its workers have seen, if `put` did not give it or another job has it now.
 ---@field history? holt.Attempt[]
+---@field own_attempts? integer The run of a workflow owns the job, and allows so many attempts; 0: as for the queue.
+---@field own_backoff_min? number
+---@field own_backoff_max? number
+---@field own_dead? string Takes its dead letter if the queue names no other queue.
 
 ---@class holt.ExportedResult
 ---@field number integer Of its job.
@@ -124,6 +128,10 @@ M.RULES = {
   traceback = text(65535),
   from = text(255, true),
   reply = text(255, true),
+  own_attempts = whole(0, 0xFFFFFFFF),
+  own_backoff_min = seconds("seconds"),
+  own_backoff_max = seconds("seconds"),
+  own_dead = text(255, true),
   keep = seconds("seconds"),
   started = seconds("seconds since 1970"),
   duration = seconds("seconds"),
@@ -159,7 +167,7 @@ end
 
 ---The fields of a job besides its body, in the order of an export.
 M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
-  "traceback", "origin_number", "worker_id" }
+  "traceback", "origin_number", "worker_id", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead" }
 
 ---Seconds as milliseconds, rounded up unless the rest is an error of the float.
 ---@param value number|nil
@@ -232,6 +240,10 @@ function M.next_jobs(view, now)
       id = job.id,
       tenant = job.tenant,
       reply = job.reply,
+      own_attempts = job.own_attempts,
+      own_backoff_min = job.own_backoff_min_ms and job.own_backoff_min_ms / 1000,
+      own_backoff_max = job.own_backoff_max_ms and job.own_backoff_max_ms / 1000,
+      own_dead = job.own_dead,
       error = job.error,
       traceback = job.traceback,
       from = job.from,
@@ -317,9 +329,18 @@ end
 
 ---The operation that follows that one if the job has a reply, as { op, arguments }. Before version 4 it is refused.
 ---@param job holt.ExportedJob
+---@param version number Of the cluster.
 ---@return table|nil
-function M.reply_back(job)
-  return job.reply and job.reply ~= "" and { object.ops("queue").reply_to, { job.reply } } or nil
+function M.reply_back(job, version)
+  local op = object.ops("queue")
+  if not job.reply or job.reply == "" then
+    return nil
+  elseif not job.own_attempts or version < 5 then
+    return { op.reply_to, { job.reply } }
+  end
+  local has_backoff = job.own_backoff_min and 1 or 0
+  local min, max = M.ms(job.own_backoff_min), M.ms(job.own_backoff_max or job.own_backoff_min)
+  return { op.own, { job.own_attempts, has_backoff, min, max, job.reply, job.own_dead or "" } }
 end
 
 ---The stored options of a queue, and the time that is left of its pause, as an export has them.
@@ -624,7 +645,8 @@ function M.import_jobs(queue, given, version)
     elseif not identity and (job.number or 0) > expected and version >= 3 then
       list[#list + 1] = { op = op.skip_to, args = { job.number } }
     end
-    list[#list + 1], expected = { op = code, value = job.body, args = args, also = M.reply_back(job) }, (job.number or expected) + 1
+    list[#list + 1] = { op = code, value = job.body, args = args, also = M.reply_back(job, version) }
+    expected = (job.number or expected) + 1
     for _, attempt in ipairs(version >= 4 and job.history or NONE) do
       list[#list + 1] = { op = op.recall, args = M.recall(attempt, clock.now(queue.node)) }
     end

@@ -233,7 +233,7 @@ function builders.job(op, list, fields, body)
   end
   local code, args = contents.put_back(job, list.version, list.now)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
-  local reply = contents.reply_back(job)
+  local reply = contents.reply_back(job, list.version)
   if reply then
     table.move({ 1, reply[1], false, false, reply[2] }, 1, 5, #list + 1, list)
   end

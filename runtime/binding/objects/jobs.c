@@ -10,6 +10,7 @@
 #include "jobs/declared.h"
 #include "jobs/origins.h"
 #include "jobs/supply.h"
+#include "jobs/terms.h"
 
 #define VIEW "holt.queue_view"
 
@@ -64,6 +65,16 @@ static void push_result(lua_State *L, const struct holt_job_result *result) {
   set_integer(L, "keep_ms", result->left_ms);
 }
 
+static void set_terms(lua_State *L, const struct holt_job_info *job) {
+  struct holt_job_terms terms;
+  if (!holt_job_terms_read(job->terms, &terms)) return;
+  set_integer(L, "own_attempts", terms.attempts);
+  set_text(L, "own_dead", terms.dead);
+  if (!terms.has_backoff) return;
+  set_integer(L, "own_backoff_min_ms", terms.backoff_min_ms);
+  set_integer(L, "own_backoff_max_ms", terms.backoff_max_ms);
+}
+
 static void push_job(lua_State *L, const struct holt_job_info *job) {
   lua_createtable(L, 0, 8);
   push_text(L, job->body);
@@ -76,6 +87,7 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_text(L, "id", job->id);
   set_text(L, "tenant", job->tenant);
   set_text(L, "reply", job->reply);
+  set_terms(L, job);
   set_text(L, "from", job->from);
   set_text(L, "worker_id", job->worker_id);
   if (job->origin_number != HOLT_JOB_NONE) set_integer(L, "origin_number", job->origin_number);

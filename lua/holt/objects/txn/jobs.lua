@@ -14,7 +14,7 @@ local Txn = {}
 local OP, QUEUE, enter, is_job = object.ops("queue"), objects.QUEUE, objects.enter, jobs.is_job
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local ACK_RULES = { result = { "any" } }
-local PUT_AT_VERSION, RESULT_VERSION = 3, 4
+local PUT_AT_VERSION, RESULT_VERSION, TERMS_VERSION = 3, 4, 5
 
 --- Jobs that wait -----------------------------------------------------------------------------------------------------
 
@@ -209,4 +209,28 @@ function Txn.progress(t, job)
   draft:operate(place, OP.progress, on_result, nil, job.number, job.fence)
 end
 
-return { methods = Txn }
+--- Jobs with an owner -------------------------------------------------------------------------------------------------
+
+---Put a job with terms (runtime/jobs/terms.h). While a member is too old for them, it is an ordinary job with a reply.
+---@param t holt.TxnRun
+---@param handle table
+---@param item any
+---@param opts holt.PutOptions With the name of a queue as `reply`.
+---@param terms holt.QueueValues Its attempts, back-off and dead letter queue.
+---@return boolean has_terms
+local function put_owned(t, handle, item, opts, terms)
+  if objects.version(t) < TERMS_VERSION then
+    Txn.put(t, handle, item, opts)
+    return false
+  end
+  objects.want(t, TERMS_VERSION)
+  local draft, place = enter(t, handle, "put", QUEUE)
+  enter(t, puts.check(handle, "t:put", opts), "put", QUEUE)
+  draft:put(place, handle[1], item, puts.operation(handle, opts))
+  local has_backoff = terms.backoff_min and 1 or 0
+  local min, max = terms.backoff_min or 0, terms.backoff_max or 0
+  draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, opts.reply, terms.dead or "")
+  return true
+end
+
+return { methods = Txn, put_owned = put_owned }
