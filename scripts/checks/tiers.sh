@@ -18,7 +18,7 @@ slow=(
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"
   'spec/project/(docs|examples_faults|guide|install|kubernetes|layers|package|parts)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
-  'spec/compat/workflow_(backlog|loops)_spec.lua'
+  'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/workflow/workflow_(operations|planted|races)_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")

@@ -445,6 +445,10 @@ function core.object_past(box, since, prefix) end
 ---@field error? string
 ---@field traceback? string
 ---@field origin_number? integer
+---@field own_attempts? integer This field and the next three: see runtime/jobs/terms.h.
+---@field own_backoff_min_ms? integer
+---@field own_backoff_max_ms? integer
+---@field own_dead? string
 ---@field worker_id? string
 ---@field delay_ms? integer
 ---@field at_ms? integer

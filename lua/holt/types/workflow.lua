@@ -120,7 +120,7 @@ function Node:workflows(options) end
 
 ---@class holt.StepInfo
 ---@field name string
----@field kind "step"|"txn"|"sleep"|"wait"|"child"|"job"|"undo"
+---@field kind "step"|"txn"|"sleep"|"wait"|"child"|"job"|"each"|"undo"
 ---@field began number
 ---@field ended? number
 ---@field value? any Its first result, while the run is open.
@@ -131,6 +131,7 @@ function Node:workflows(options) end
 ---@field target? string The workflow of the child, or the queue of the job.
 ---@field id? string The child's or job's id.
 ---@field is_stuck? boolean The child is stuck.
+---@field counts? { begun: integer, done: integer, failed: integer, total?: integer } The items of `w:each`.
 
 ---What `node:workflow` returns.
 ---@class holt.Workflow
@@ -256,6 +257,45 @@ local Run = {}
 ---A child or a job, for `w:join`.
 ---@class holt.Branch
 ---@field id string
+---@field is_taken? boolean Another run had the child's `id`, so no child was started.
+
+---@class holt.BranchOptions
+---@field delay? number As for `queue:put`.
+---@field at? number As for `queue:put`.
+---@field priority? integer As for `queue:put`.
+---@field key? string As for `queue:put`.
+---@field tenant? string Default: the run's tenant.
+
+---@class holt.ChildOptions: holt.BranchOptions
+---@field id? string The child's id. If a run with this id is open or kept, no child starts, and the join fails.
+
+---@class holt.BranchJobOptions: holt.BranchOptions
+---@field attempts? integer Replaces the queue's option for this job.
+---@field backoff? number|{ min?: number, max?: number } Replaces the queue's option for this job.
+---@field timeout? number Seconds from when the job is due until it is canceled, and has failed. It covers all attempts.
+
+---The options of `w:start` or `w:put` apply to each item.
+---@class holt.EachOptions: holt.BranchJobOptions
+---@field limit? integer Items that are open at once, up to 1000. Default 100.
+---@field failures? number Items that may fail before the call fails. Default 0.
+---@field collect? fun(t: holt.Txn, outcome: holt.ItemOutcome): ... Takes effect exactly once for each item that has ended.
+---@field id? fun(item: any, index: integer): string For children only.
+---@field key? string|fun(item: any, index: integer): string
+---@field tenant? string|fun(item: any, index: integer): string
+
+---@class holt.ItemOutcome
+---@field index integer
+---@field item any
+---@field id string The child's or job's id.
+---@field result? any
+---@field error? string Why it has failed.
+---@field is_taken? boolean It has failed because another run had its id.
+---@field lost? string Why the result of a job that is done is missing.
+
+---@class holt.EachSummary
+---@field done integer
+---@field failed integer
+---@field errors string[] The first ten.
 
 ---For one step, in place of the workflow's options. They may also follow the function.
 ---@class holt.StepOptions
@@ -309,7 +349,7 @@ function Run:wait(name, signals, options) end
 ---@param name string
 ---@param workflow holt.Workflow
 ---@param input? any
----@param options? holt.StartOptions
+---@param options? holt.ChildOptions
 ---@return holt.Branch
 function Run:start(name, workflow, input, options) end
 
@@ -317,13 +357,13 @@ function Run:start(name, workflow, input, options) end
 ---@param name string
 ---@param queue holt.Queue
 ---@param body any
----@param options? holt.StartOptions
+---@param options? holt.BranchJobOptions
 ---@return holt.Branch
 function Run:put(name, queue, body, options) end
 
----Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. With a list, waits for all, and returns a
----list of results, or `nil` and the first error in list order.
----@param branches holt.Branch|holt.Branch[]
+---Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. With a table, waits for all, and returns
+---their results under the same keys, or `nil` and the first error: in the order of numeric keys, and then of the branches' names.
+---@param branches holt.Branch|table<any, holt.Branch>
 ---@return any result
 ---@return string? why
 function Run:join(branches) end
@@ -332,10 +372,19 @@ function Run:join(branches) end
 ---@param name string
 ---@param queue holt.Queue
 ---@param body any
----@param options? holt.StartOptions
+---@param options? holt.BranchJobOptions
 ---@return any result
 ---@return string? why
 function Run:job(name, queue, body, options) end
+
+---Start a child or put a job for each item, and wait for all. Returns `nil` and why if more than `failures` items have failed.
+---@param name string
+---@param target holt.Workflow|holt.Queue
+---@param items any[]|fun(cursor: any): any[]|nil, any A list, or a function that returns a page of items and the next page's cursor.
+---@param options? holt.EachOptions
+---@return holt.EachSummary|nil
+---@return string? why
+function Run:each(name, target, items, options) end
 
 ---Restart the run with this input and the current version. Records and undos are dropped, the inbox stays. It does not return.
 ---@param input? any

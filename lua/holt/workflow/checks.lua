@@ -11,6 +11,8 @@ local PUT_RULES = { delay = { "seconds" }, at = { "seconds" }, priority = { "int
   tenant = { "string" } }
 local START_RULES = tables.merged(PUT_RULES, { timeout = { "seconds" } })
 
+M.PUT_RULES, M.NEW_ID_MAX = PUT_RULES, 255
+
 ---@param what string The function, for the message.
 ---@param words string What the text is.
 ---@param text any

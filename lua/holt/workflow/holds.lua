@@ -120,8 +120,9 @@ end
 ---@param run holt.workflow.Run
 ---@param job holt.JobInfo|nil
 ---@param info holt.RunInfo
+---@param others holt.StepInfo[] The awaited branches that are no steps.
 ---@return holt.RunHold|nil
-function M.of(run, job, info)
+function M.of(run, job, info, others)
   if not job or job.state == "dead" then
     return hold("stuck", "it waits for a retry or a cancel")
   elseif job.state == "leased" then
@@ -133,7 +134,7 @@ function M.of(run, job, info)
   elseif job.error then
     return hold("backoff", "an attempt has failed, and the next one is in %.0f s", job.delay or 0)
   end
-  local step = awaited_step(run, info.steps)
+  local step = awaited_step(run, others[1] and others or info.steps)
   if not step then
     return hold("time", "it was started for a later time")
   elseif has_signal(step, info) then

@@ -4,6 +4,7 @@
 -- The function runs in a coroutine of its own, in which nothing may wait. A call without a finished record yields. The worker does what
 -- the call asks for, adds the record and resumes; or it drops the coroutine, which no `pcall` of the function can prevent.
 -- @module holt.workflow.replay
+local abandonment = require("holt.workflow.branches.abandonment")
 local determinism = require("holt.workflow.determinism")
 local errors = require("holt.errors")
 local history = require("holt.workflow.calls.history")
@@ -26,7 +27,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field signals? string[]
 ---@field target? any A workflow or a queue.
 ---@field input? any
----@field options? holt.StartOptions
+---@field options? any Of a child, a job or a fan-out.
 ---@field branches? holt.workflow.Call[] The calls that began children and jobs which have not ended.
 ---@field state? "done"|"failed"|"canceled"
 ---@field value? string
@@ -155,9 +156,9 @@ end
 ---@param ending holt.workflow.Call
 ---@return holt.workflow.Call
 local function unwind(self, ending)
-  self.branches = history.still_open(self, self.branches)
-  if self.branches[1] then
-    return { kind = "abandon", branches = self.branches, state = ending.state }
+  local abandon = abandonment.next(self, ending.state --[[@as any]])
+  if abandon then
+    return abandon
   end
   while self.undos[1] and self.run.records[self.undos[#self.undos].name] do
     self.undos[#self.undos] = nil

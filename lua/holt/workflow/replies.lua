@@ -1,27 +1,112 @@
---- The replies of the jobs that runs have put.
+--- The worker of a workflow's queue of replies. The queue has the ends of the jobs that runs have put, their timers, and orders to
+-- settle their dead letters.
 -- @module holt.workflow.replies
+local admin = require("holt.jobs.admin")
+local core = require("holt.core")
+local links = require("holt.workflow.branches.links")
+local lookup = require("holt.jobs.lookup")
+local must = require("holt.util.must")
 local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+local timers = require("holt.workflow.branches.timers")
 local writes = require("holt.workflow.writes")
 
 local M = {}
 
----Write the end of a job of `w:put` into the record of its run.
----@param workflow holt.workflow.Handle
+local CANCELED = "it was canceled" -- This is the error in the reply of a canceled job.
+
+-- The record of a job, unless its run has ended or begun anew.
+---@param t holt.Txn
+---@param self holt.workflow.Store
+---@param branch { target: string, id: string }
+---@return holt.workflow.Record|nil
+---@return string? key
+local function record_of(t, self, branch)
+  local id, name = store.parent_of(branch.id)
+  local key = id and store.head_key(id) .. name
+  local record = key and t:get(self.runs, key)
+  if links.is_record_of(record, branch) then
+    return record, key
+  end
+end
+
+---@param reply holt.JobResult
+---@param record holt.workflow.Record|nil
+---@return holt.workflow.Outcome
+local function outcome_of(reply, record)
+  if record and record.is_late and reply.error == CANCELED then
+    return { error = ("it did not end within %g s (option 'timeout')"):format(record.timeout) }
+  elseif reply.state ~= "done" then
+    return { error = reply.error or "no reason was given" }
+  elseif reply.error then
+    return { lost = reply.error }
+  end
+  local value, err = store.pack(reply.result)
+  return { value = value, lost = err and err.message }
+end
+
+---@param self holt.workflow.Store
 ---@param reply holt.JobResult|{ queue: string }
 ---@param job holt.Job
 ---@return any ...
-function M.take(workflow, reply, job)
-  local job_id = tostring(reply.id)
-  local id, name = store.parent_of(job_id)
-  local value, err = store.pack(reply.result)
-  local outcome = reply.state ~= "done" and { error = reply.error or "no reason was given" }
-    or (reply.error or err) and { lost = reply.error or assert(err).message } or { value = value }
-  return workflow.node:txn(function(t)
-    if id and name then
-      store.deliver(t, workflow.store, { id = id, name = name }, { target = reply.queue, id = job_id }, outcome)
+local function deliver(self, reply, job)
+  local branch = { target = reply.queue, id = tostring(reply.id) }
+  local id, name = store.parent_of(branch.id)
+  if not (id and name) then
+    return
+  end
+  return self.node:txn(function(t)
+    local record = record_of(t, self, branch)
+    local may_have_letter = reply.state ~= "done" and reply.error ~= CANCELED
+    store.deliver(t, self, { id = id, name = name }, branch, outcome_of(reply, record))
+    if not record or record.timeout then
+      timers.stop(t, self, branch)
+    end
+    if not record and may_have_letter then
+      links.settle(t, store.replies(self), branch --[[@as any]], "promote")
     end
     t:ack(job)
   end, writes.OPTIMISTIC)
+end
+
+-- Cancel a job whose time-out is over. Only its reply ends its record, so a job that was done first counts as done.
+---@param self holt.workflow.Store
+---@param branch { target: string, id: string }
+---@return any ...
+local function expire(self, branch)
+  if not must(core.queue_job(self.node, branch.target, lookup.address(branch.id))) then
+    return
+  end
+  must(self.node:txn(function(t)
+    local record, key = record_of(t, self, branch)
+    if record then
+      t:set(self.runs, key, tables.merged(record, { is_late = true }))
+    end
+  end))
+  return admin.steer(self.node, branch.target, "cancel", branch.id)
+end
+
+---@param self holt.workflow.Store
+---@param order { letter: string, queue: string, fate: "cancel"|"promote" }
+---@return any ...
+local function settle(self, order)
+  local letter, holder = lookup.find_letter(self.node, order.queue, order.letter)
+  if letter and holder then
+    return admin.steer(self.node, holder, order.fate, letter.number)
+  end
+end
+
+---@param workflow holt.workflow.Handle
+---@param body any
+---@param job holt.Job
+---@return any ...
+function M.take(workflow, body, job)
+  if type(body) == "number" then
+    return expire(workflow.store, timers.job_of(job.id))
+  elseif body.letter then
+    return settle(workflow.store, body)
+  end
+  return deliver(workflow.store, body, job)
 end
 
 return M

@@ -12,7 +12,7 @@ local tables = require("holt.util.tables")
 ---@class holt.workflow.Handle
 local Workflow = { internal = {} }
 
-local NEW_ID_MAX = 255
+local NEW_ID_MAX = checks.NEW_ID_MAX
 
 ---@param self holt.workflow.Handle
 ---@param what string

@@ -15,6 +15,7 @@ local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local layout = require("holt.workflow.layout")
+local links = require("holt.workflow.branches.links")
 local lists = require("holt.util.lists")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
@@ -37,6 +38,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field name string
 ---@field runs holt.Map
 ---@field jobs holt.Queue
+---@field replies? holt.Queue Once `replies` has opened it.
 
 ---@class holt.workflow.Head
 ---@field input string
@@ -89,6 +91,8 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field input string Packed.
 ---@field records table<string, holt.workflow.Record>
 ---@field count integer Of its records.
+---@field items? table<string, holt.workflow.Record> Of the `w:each` under way. They do not count as records.
+---@field has_branches? boolean
 ---@field bytes integer
 ---@field is_sorted? boolean As its first record.
 ---@field version? integer
@@ -117,7 +121,7 @@ end
 ---@param name string
 ---@return string
 function M.branch_id(run, name)
-  local escaped = name:gsub("[%%/#~]", function(char) return ("%%%02X"):format(char:byte()) end)
+  local escaped = name:gsub("[%%/#~\0]", function(char) return ("%%%02X"):format(char:byte()) end)
   return ("%s/%s/%s%s"):format(run.store.name, run.id, escaped, run.head.round and "#" .. run.head.round or "")
 end
 
@@ -194,6 +198,13 @@ function M.open(node, name, queue_options)
   return { node = node, name = name, runs = node:map(names.runs, MAP_OPTIONS), jobs = node:queue(names.jobs, queue_options) }
 end
 
+---@param store holt.workflow.Store
+---@return holt.Queue
+function M.replies(store)
+  store.replies = store.replies or store.node:queue(M.names(store.name).replies)
+  return store.replies
+end
+
 ---@param name string
 ---@param counts holt.JobCounts
 ---@return holt.RunCounts
@@ -207,6 +218,13 @@ end
 ---@param name string
 ---@param record holt.workflow.Record
 function M.note(run, name, record)
+  if record.each then
+    run.items = run.items or {}
+    run.items[name] = record
+    return
+  elseif record.target then
+    run.has_branches = true
+  end
   local former = run.records[name]
   if not former then
     run.count, run.bytes = run.count + 1, run.bytes + #run.key + #name + RECORD_BYTES
@@ -258,7 +276,7 @@ function M.steps(run, ended)
   local steps = {}
   for name, record in pairs(run.records) do
     local step = { name = name, kind = record.kind, began = record.began, ended = record.ended, error = record.error, due = record.due,
-      signals = record.signals, signal = record.signal, target = record.target, id = record.id }
+      signals = record.signals, signal = record.signal, target = record.target, id = record.id, counts = record.counts }
     if ended then
       step.ended, step.error = step.ended or not step.id and ended or nil, step.error and show.cut(step.error, STEP_ERROR_MAX)
     else
@@ -351,27 +369,23 @@ function M.cancel(t, store, id, reason)
   return head ~= nil
 end
 
----Write the end of a child or job into the record of its parent, unless the parent has ended or begun anew. Each has its own record,
----so many can end together.
+---Tell a run of the end of its child or job.
 ---@param t holt.Txn
 ---@param store holt.workflow.Store The parent's.
 ---@param parent { id: string, name: string }
 ---@param branch { target: string, id: string }
 ---@param outcome holt.workflow.Outcome
 function M.deliver(t, store, parent, branch, outcome)
-  local key = head_key(parent.id) .. parent.name
-  local record = t:get(store.runs, key)
-  if record and not record.ended and record.id == branch.id and record.target == branch.target then
-    t:set(store.runs, key, tables.merged(record, outcome, { ended = not outcome.lost and clock.now(store.node) or nil }))
-    if record.is_awaited then
-      t:promote(store.jobs, parent.id)
-    end
-  end
+  links.deliver(t, store, parent.id, head_key(parent.id) .. parent.name, branch, outcome)
 end
 
 ---@param t holt.Txn
 ---@param run holt.workflow.Run
-function M.drop_records(t, run)
+---@param how "done"|"failed"|"canceled"|"again" How the round has ended.
+function M.drop_records(t, run, how)
+  if run.has_branches then
+    links.end_round(t, run, M.replies(run.store), how)
+  end
   for name in pairs(run.records) do
     t:discard(run.store.runs, run.key .. name)
   end
@@ -385,7 +399,7 @@ end
 ---@param keep number
 function M.finish(t, run, ending, keep)
   local store, head, now = run.store, run.head, clock.now(run.store.node)
-  M.drop_records(t, run)
+  M.drop_records(t, run, ending.state)
   layout.drop(t, run)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,

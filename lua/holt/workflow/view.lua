@@ -4,6 +4,7 @@ local checks = require("holt.workflow.checks")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local holds = require("holt.workflow.holds")
+local links = require("holt.workflow.branches.links")
 local listing = require("holt.workflow.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
@@ -82,8 +83,9 @@ local function open_info(run, job)
   else
     info.state, info.error = "stuck", orphans.ERROR
   end
-  mark_stuck(run.store.node, info.steps)
-  info.held_by = holds.of(run, job, info)
+  local others = links.awaited_beside_steps(run)
+  mark_stuck(run.store.node, lists.joined(info.steps, others))
+  info.held_by = holds.of(run, job, info, others)
   return info
 end
 

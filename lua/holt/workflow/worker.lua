@@ -27,11 +27,12 @@ local M = {}
 local UPGRADE = 1 -- seconds between two checks whether all members are upgraded
 local NO_TIME = 0.05 -- seconds for which a node puts a run off while it does not know the cluster's time
 local LATEST = { linearizable = true, timeout = 1 }
-local BEGINS_WORK = { step = true, txn = true, undo = true, child = true, job = true } -- A worker that drains leaves these calls.
+local BEGINS_WORK = { step = true, txn = true, undo = true, child = true, job = true, each = true } -- A draining worker leaves these.
 
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = tables.merged(
   (require("holt.workflow.actions.branches")),
+  (require("holt.workflow.actions.each")),
   (require("holt.workflow.actions.ends")),
   (require("holt.workflow.actions.steps")),
   (require("holt.workflow.actions.waits"))

@@ -376,7 +376,7 @@ class RunSummary(TypedDict):
 
 class RunStep(TypedDict):
     name: str
-    kind: Literal["step", "txn", "sleep", "wait", "child", "job", "undo"]
+    kind: Literal["step", "txn", "sleep", "wait", "child", "job", "each", "undo"]
     began: float
     ended: NotRequired[float]
     value: NotRequired[Any]
@@ -386,6 +386,7 @@ class RunStep(TypedDict):
     signal: NotRequired[str]
     target: NotRequired[str]
     id: NotRequired[str]
+    counts: NotRequired[dict[str, int]]
 
 
 class Run(RunSummary):

@@ -55,13 +55,14 @@ local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."),
 local RESULT = { description = "What the function of a run that is done has returned." }
 
 local STEP = schema.object({
-  name = schema.bytes(""), kind = { type = "string", enum = { "step", "txn", "sleep", "wait", "child", "job", "undo" } },
+  name = schema.bytes(""), kind = { type = "string", enum = { "step", "txn", "sleep", "wait", "child", "job", "each", "undo" } },
   began = time("When it began."), ended = time("When it ended."), due = time("When the sleep ends, or the wait times out."),
   value = { description = "Its first result, while the run is open." },
   error = schema.bytes("The child or job has failed, or the transaction was aborted."),
   signals = schema.list("What the wait is for.", schema.text("")), signal = schema.bytes("What the wait has got."),
   target = schema.bytes("The workflow of the child, or the queue of the job."), id = schema.bytes("Of the child or job."),
   is_stuck = schema.boolean("The child is stuck."),
+  counts = { type = "object", description = "The items of `w:each`: `begun`, `done`, `failed`, and for a list `total`." },
 }, "name", "kind", "began")
 
 local HOLD = schema.object({

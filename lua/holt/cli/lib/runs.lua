@@ -100,6 +100,9 @@ local function awaited(run, step)
       "see: " .. M.command("workflow get", step.target, step.id)
   elseif step.kind == "job" then
     return ("waits for a job in queue '%s'"):format(text(step.target)), "see: " .. M.command("queue get", step.target, step.id)
+  elseif step.counts then
+    local counts = assert(step.counts)
+    return ("waits for items in '%s': %d begun, %d done, %d failed"):format(text(step.target), counts.begun, counts.done, counts.failed)
   end
 end
 

@@ -1,6 +1,10 @@
 --- What a worker does for the children and jobs of a run: it starts, awaits and cancels them.
 -- @module holt.workflow.actions.branches
-local core = require("holt.core")
+local canceling = require("holt.workflow.branches.canceling")
+local deadlock = require("holt.workflow.branches.deadlock")
+local fan_out = require("holt.workflow.actions.each")
+local launches = require("holt.workflow.branches.launch")
+local lists = require("holt.util.lists")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -9,133 +13,106 @@ local writes = require("holt.workflow.writes")
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = {}
 
-local ID_MAX = core.constants.limit.job_text
+local REASONS = { failed = "its parent has failed", canceled = "its parent was canceled" }
 
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
----@return holt.StartOptions
-local function branch_options(run, call)
-  return tables.merged({ tenant = run.job.tenant }, call.options)
-end
-
----@param t holt.Txn
----@param run holt.workflow.LeasedRun
----@param call holt.workflow.Call
----@param id string
-local function put_job(t, run, call, id)
-  local opts = store.put_options(id, branch_options(run, call))
-  opts.reply = store.names(run.store.name).replies
-  t:put(call.target, call.input, opts)
-end
-
--- A run that had the same id as this one may have left a child or job with the same id.
----@param id string
----@param is_taken fun(id: string): any
----@return string
-local function free_id(id, is_taken)
-  local free, count = id, 1
-  while is_taken(free) do
-    count = count + 1
-    free = id .. "~" .. count
+---@param record holt.workflow.Record
+---@return any ...
+local function begin(run, call, record)
+  local launch = { name = call.name, record = record, target = call.target, input = call.input, options = call.options }
+  local problem = launches.prepare(run, launch, record.id or store.branch_id(run, call.name))
+  if problem then
+    return writes.stick_at(run, call, problem)
   end
-  return free
+  local ok, err = writes.insist(run, function(t, is_again)
+    record = launches.begin(t, run, launch, is_again)
+  end)
+  return writes.noted(run, call, record, ok, err)
 end
 
 function ACTIONS.child(run, call)
-  local record, id = writes.new_record(run, call), store.branch_id(run, call.name)
-  local input, err = store.pack(call.kind == "child" and call.input)
-  if not input or #id > ID_MAX - 10 then
-    local problem = err and "its input: " .. err.message or "its id would be too long; nest fewer runs, or use shorter names"
-    return writes.stick_at(run, call, problem)
-  elseif call.kind == "job" then
-    id = free_id(id, function(free) return (writes.retrying(run.job, call.target.get, call.target, free)) end)
-  end
-  record.target, record.id = call.target.name, id
-  return writes.noted(run, call, record, writes.insist(run, function(t, is_again)
-    if call.kind == "job" then
-      put_job(t, run, call, id)
-    else
-      local child = call.target.store
-      record.id = is_again and free_id(id, function(free) return store.exists(t, child, free) end) or id
-      store.expect_none(t, child, record.id)
-      store.start(t, child, record.id, { input = input, started = record.began, version = call.target.version,
-        parent = { workflow = run.store.name, id = run.id, name = call.name } }, branch_options(run, call))
-    end
-    writes.write(t, run, call, record)
-  end))
+  return begin(run, call, writes.new_record(run, call))
 end
 
 function ACTIONS.job(run, call)
-  return ACTIONS.child(run, call)
+  return begin(run, call, writes.new_record(run, call))
+end
+
+-- A job is done, but its result is lost. The run is stuck for that once, and after a retry it puts the job again.
+---@type holt.workflow.Action
+local function replace_lost(run, call)
+  local record = tables.merged(run.records[call.name])
+  if record.is_reported then
+    record.lost, record.is_reported, record.is_late = nil, nil, nil
+    return begin(run, call, record)
+  end
+  record.is_reported = true
+  return writes.commit(run, true, function(t)
+    t:fail(run.job, ("%s is done, but %s. A retry of the run puts the job again"):format(replays.words(call), record.lost))
+    writes.write(t, run, call, record)
+  end)
+end
+
+-- The records of the children that have a key. Release 0.3 did not record the key, so it comes from the call.
+---@param run holt.workflow.LeasedRun
+---@param calls holt.workflow.Call[]
+---@return holt.workflow.Record[]
+local function keyed(run, calls)
+  local list = {}
+  for _, call in ipairs(calls) do
+    local record = run.records[call.name]
+    if record.key or call.options.key then
+      list[#list + 1] = tables.merged({ key = call.options.key }, record)
+    end
+  end
+  return list
 end
 
 -- Wait for one of them, chosen by chance: whatever the order of their ends, n of them wake the run about log n times.
 function ACTIONS.join(run, call)
   local awaited = call.branches[math.random(#call.branches)]
-  local record = run.records[awaited.name]
-  local is_changed = false
+  if run.records[awaited.name].lost then
+    return replace_lost(run, awaited)
+  end
+  local has_ended_some, due = deadlock.resolve(run, keyed(run, call.branches), REASONS[call.state])
+  if has_ended_some then
+    return writes.refresh(run)
+  end
+  local is_over
   local ok, err = writes.commit(run, true, function(t)
-    local present = tables.merged(t:get(run.store.runs, run.key .. awaited.name))
-    is_changed = present.ended ~= nil or present.lost ~= record.lost
-    if is_changed then
-      return
-    elseif present.lost and not present.is_reported then
-      present.is_reported = true
-      t:fail(run.job, ("%s is done, but %s. A retry of the run puts the job again"):format(replays.words(awaited), present.lost))
-    else
-      if present.lost then
-        put_job(t, run, awaited, present.id)
-      end
-      present.is_awaited, present.lost, present.is_reported = true, nil, nil
-      writes.snooze(t, run)
+    local present = tables.merged(t:get(run.store.runs, run.key .. awaited.name), { is_awaited = true })
+    is_over = present.ended or present.lost
+    if not is_over then
+      writes.snooze(t, run, due)
+      writes.write(t, run, awaited, present)
     end
-    writes.write(t, run, awaited, present)
   end)
-  if ok and is_changed then
+  if ok and is_over then
     return writes.refresh(run)
   end
   return ok, err
 end
 
--- Cancel a child, which then undoes its steps; or a job, for which nothing waits.
----@param run holt.workflow.LeasedRun
----@param call holt.workflow.Call
----@param reason string
----@return any ok
----@return any err
-local function cancel_branch(run, call, reason)
-  local record, is_open = run.records[call.name], false
-  local ok, err = writes.commit(run, false, function(t)
-    is_open = call.kind == "child" and store.exists(t, call.target.store, record.id)
-      and store.cancel(t, call.target.store, record.id, reason)
-    if call.kind == "job" then
-      t:cancel(call.target, record.id)
-    end
-    if not is_open then
-      store.deliver(t, run.store, { id = run.id, name = call.name }, record, { error = reason })
-    end
-  end)
-  if ok and is_open then
-    return writes.retrying(run.job, store.revive, call.target.store, record.id)
-  end
-  return ok, err
-end
-
+-- All branches are canceled before the run waits for any of them.
 function ACTIONS.abandon(run, call)
-  if run.head.has_abandoned then
-    return ACTIONS.join(run, call)
-  end
-  for _, branch in ipairs(call.branches) do
-    local ok, err = cancel_branch(run, branch, call.state == "failed" and "its parent has failed" or "its parent was canceled")
+  local reason = REASONS[call.state]
+  if not run.head.has_abandoned then
+    canceling.present(run, reason)
+    local ok, err = writes.change_head(run, { has_abandoned = true })
     if not ok then
-      return nil, err
+      return ok, err
     end
-  end
-  local ok, err = writes.change_head(run, { has_abandoned = true })
-  if ok then
     return writes.refresh(run)
+  elseif run.head.round and not run.has_no_earlier then
+    canceling.earlier(run, reason)
+    return true
   end
-  return ok, err
+  local each = lists.find_by(call.branches, "kind", "each")
+  if each then
+    return fan_out.each(run, tables.merged(each, { reason = reason }))
+  end
+  return ACTIONS.join(run, call)
 end
 
 return ACTIONS

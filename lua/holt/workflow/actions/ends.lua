@@ -16,7 +16,7 @@ function ACTIONS.again(run, call)
     return writes.stick_at(run, call, "its input: " .. assert(err).message)
   end
   return writes.change_head(run, { input = input, version = run.workflow.version, round = (run.head.round or 0) + 1 }, function(t)
-    store.drop_records(t, run)
+    store.drop_records(t, run, "again")
     t:snooze(run.job, 0)
   end)
 end

@@ -10,7 +10,8 @@ local M = {}
 M.Run = {}
 M.Run.__index = M.Run
 
-M.WORDS = { step = "step", txn = "transaction", sleep = "sleep", wait = "wait", child = "child", job = "job", undo = "undo" }
+M.WORDS = { step = "step", txn = "transaction", sleep = "sleep", wait = "wait", child = "child", job = "job", undo = "undo",
+  each = "fan-out" }
 
 ---@param w table
 ---@param method string

@@ -1,0 +1,268 @@
+--- What a worker does for `w:each`. The record of the call has only counts. An item has a record from its start until its end is
+-- counted, so the run's size depends on the limit, not on the number of items.
+--
+-- Each turn is one transaction. It stores the next page of items; or it counts the items that have ended and begins further ones; or
+-- it waits for the end of any item.
+-- @module holt.workflow.actions.each
+local checks = require("holt.workflow.checks")
+local clock = require("holt.cluster.clock")
+local deadlock = require("holt.workflow.branches.deadlock")
+local items = require("holt.workflow.branches.items")
+local launches = require("holt.workflow.branches.launch")
+local links = require("holt.workflow.branches.links")
+local show = require("holt.util.show")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+local workers = require("holt.jobs.worker")
+local writes = require("holt.workflow.writes")
+
+local LIMIT = 100
+local TURN_ITEMS, TURN_BYTES = 100, 256 << 10 -- for the items that a turn begins, and again for those that it counts
+local ERRORS_MAX, ERROR_BYTES = 10, 500
+
+---@class holt.workflow.Record
+---@field errors? string[] Of a fan-out: those of the first items that have failed.
+---@field is_drained? boolean The fan-out was canceled, and all its items have ended.
+---@field each? string Of an item or a page: the name of its fan-out.
+---@field index? integer Of an item.
+
+---@class holt.workflow.Turn
+---@field record holt.workflow.Record Of the call, as it is after the turn.
+---@field ended holt.workflow.Record[] The items that it counts.
+---@field open holt.workflow.Record[] The other items that have a record.
+---@field launches holt.workflow.Launch[]
+
+---@param call holt.workflow.Call
+---@param index integer
+---@return string
+local function item_name(call, index)
+  return items.prefix(call.name) .. "-" .. index
+end
+
+--- Items that have ended ----------------------------------------------------------------------------------------------
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return holt.workflow.Record copy
+local function record_of(run, call)
+  local record = tables.merged(run.records[call.name] or writes.new_record(run, call))
+  local total = type(call.input) == "table" and #call.input or nil
+  record.target = call.target.name
+  record.counts = tables.merged(record.counts or { begun = 0, done = 0, failed = 0, total = total })
+  record.errors = tables.merged(record.errors)
+  return record
+end
+
+---@param record holt.workflow.Record
+---@param item holt.workflow.Record
+local function count(record, item)
+  local state = item.error and "failed" or "done"
+  record.counts[state] = record.counts[state] + 1
+  if item.error and #record.errors < ERRORS_MAX then
+    table.insert(record.errors, ("item %d: %s"):format(item.index, show.cut(item.error, ERROR_BYTES)))
+  end
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return holt.workflow.Turn
+local function new_turn(run, call)
+  local turn, all, bytes = { record = record_of(run, call), ended = {}, open = {}, launches = {} }, {}, 0
+  for _, item in pairs(run.items or {}) do
+    if item.each == call.name and item.index then
+      all[#all + 1] = item
+    end
+  end
+  for _, item in ipairs(tables.sort_by(all, "index")) do
+    local has_room = #turn.ended < TURN_ITEMS and bytes < TURN_BYTES
+    if has_room and (item.ended or item.lost) then
+      bytes = bytes + #(item.value or "")
+      count(turn.record, item)
+      table.insert(turn.ended, item)
+    else
+      table.insert(turn.open, item)
+    end
+  end
+  return turn
+end
+
+---@param t holt.Txn
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param item holt.workflow.Record
+local function collect(t, run, call, item)
+  t:discard(run.store.runs, run.key .. item_name(call, item.index))
+  if item.kind == "job" and item.error then
+    links.settle(t, store.replies(run.store), item, "cancel")
+  end
+  if not call.options.collect then
+    return
+  end
+  local outcome = { index = item.index, id = item.id, error = item.error, lost = item.lost, is_taken = item.is_taken }
+  outcome.item, outcome.result = store.unpack(item.input), store.unpack(item.value)
+  local ok, why = call.options.collect(t, outcome)
+  if ok == nil and why ~= nil then
+    t:abort(why)
+  end
+end
+
+--- Items that begin ---------------------------------------------------------------------------------------------------
+
+---@param call holt.workflow.Call
+---@param item any
+---@param index integer
+---@return table
+local function options_for(call, item, index)
+  local opts = tables.merged(call.options)
+  for _, name in ipairs({ "id", "key", "tenant" }) do
+    if type(opts[name]) == "function" then
+      opts[name] = checks.name("w:each", ("the %s of item %d"):format(name, index), opts[name](item, index), checks.NEW_ID_MAX)
+    end
+  end
+  return opts
+end
+
+-- Add items of this page to the turn, as far as there is room.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param turn holt.workflow.Turn
+---@param page holt.workflow.Page
+---@return string|nil problem
+local function fill(run, call, turn, page)
+  local counts, bytes = turn.record.counts, 0
+  local room = math.min(TURN_ITEMS, (call.options.limit or LIMIT) - #turn.open)
+  local kind = call.target.kind == "queue" and "job" or "child"
+  for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
+    local item, name = page.list[index - page.offset], item_name(call, index)
+    local packed, err = store.pack(item)
+    local record = { kind = kind, each = call.name, index = index, place = turn.record.place, is_awaited = true }
+    record.began, record.input = clock.now(run.store.node), call.options.collect and packed
+    local launch = { name = name, record = record, target = call.target, input = item, options = options_for(call, item, index) }
+    -- The reply of a job finds its record by the job's id. A child's head names the record, so its id can be plainer.
+    local id = kind == "job" and store.branch_id(run, name) or store.branch_id(run, call.name) .. "/" .. index
+    local problem = err and err.message or launches.prepare(run, launch, id)
+    if problem then
+      return ("item %d: %s"):format(index, problem)
+    end
+    table.insert(turn.launches, launch)
+    counts.begun, bytes = index, bytes + #packed
+    if bytes >= TURN_BYTES then
+      break
+    end
+  end
+end
+
+--- Turns --------------------------------------------------------------------------------------------------------------
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param body fun(t: holt.Txn)
+---@return any ...
+local function commit(run, call, body)
+  local ok, err, abortion = writes.commit(run, true, body)
+  call.is_again = ok == false
+  if abortion then
+    return nil, ("fan-out '%s': %s"):format(call.name, store.text_of(abortion))
+  elseif not ok or run.job.is_over then
+    return ok, err
+  end
+  run.items = nil
+  workers.restart_timeout(run.worker)
+  return writes.refresh(run)
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param former holt.workflow.Page|nil
+---@return any ...
+local function turn_page(run, call, former)
+  local outcome, text = items.fetch(call, former)
+  if outcome == "invalid" then
+    return writes.stick_at(run, call, text)
+  elseif outcome == "failed" then
+    return nil, ("fan-out '%s': %s"):format(call.name, text)
+  end
+  local record = record_of(run, call)
+  return commit(run, call, function(t)
+    writes.write(t, run, call, record)
+    t:set(run.store.runs, run.key .. items.prefix(call.name), { kind = "each", each = call.name, place = record.place, value = text })
+  end)
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param turn holt.workflow.Turn
+---@return any ...
+local function advance(run, call, turn)
+  return commit(run, call, function(t)
+    for _, item in ipairs(turn.ended) do
+      collect(t, run, call, item)
+    end
+    for _, launch in ipairs(turn.launches) do
+      launches.begin(t, run, launch, call.is_again)
+    end
+    if turn.record.ended or turn.record.is_drained then
+      t:discard(run.store.runs, run.key .. items.prefix(call.name))
+    end
+    writes.write(t, run, call, turn.record)
+  end)
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param turn holt.workflow.Turn
+---@return any ...
+local function await_any(run, call, turn)
+  local _, due = deadlock.resolve(run, turn.open, call.reason)
+  return commit(run, call, function(t)
+    for _, item in t:pairs(run.store.runs, { prefix = run.key .. items.prefix(call.name) .. "-" }) do
+      if item.ended or item.lost then
+        return
+      end
+    end
+    writes.snooze(t, run, due)
+  end)
+end
+
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+local function conclude(run, call, record)
+  local counts = record.counts
+  if call.reason then
+    record.is_drained = true
+    return
+  elseif counts.failed > (call.options.failures or 0) then
+    record.error = ("%s: %d of %d begun items failed; %s"):format(call.name, counts.failed, counts.begun, record.errors[1])
+  end
+  record.ended = clock.now(run.store.node)
+end
+
+---@type holt.workflow.Action
+local function each(run, call)
+  local turn = new_turn(run, call)
+  local counts = assert(turn.record.counts)
+  if not call.reason and counts.failed <= (call.options.failures or 0) then
+    local total = type(call.input) == "table" and #call.input or nil
+    if total ~= counts.total then
+      local text = "it began with %s items, and the code now has %s"
+      return writes.stick_at(run, call, text:format(counts.total or "pages of", total or "pages"))
+    end
+    local page = items.page(run, call)
+    if not page or (page.cursor ~= nil and counts.begun == page.offset + #page.list) then
+      return turn_page(run, call, page)
+    end
+    local problem = fill(run, call, turn, page)
+    if problem then
+      return writes.stick_at(run, call, problem)
+    end
+  end
+  if #turn.open + #turn.launches == 0 then
+    conclude(run, call, turn.record)
+  elseif #turn.ended + #turn.launches == 0 then
+    return await_any(run, call, turn)
+  end
+  return advance(run, call, turn)
+end
+
+return { each = each }

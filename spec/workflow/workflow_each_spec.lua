@@ -1,0 +1,110 @@
+local flows = require("spec.helper.flows")
+
+-- An item takes as many seconds as its number says. A negative one fails.
+local TARGETS = [[
+  sum, seen = node:counter("sum"), node:queue("seen")
+  child = node:workflow("child", function(w, n)
+    w:sleep("rest", math.abs(n))
+    return n >= 0 and n or nil, "negative"
+  end)
+  queue = node:queue("numbers", { attempts = 1 })
+  queue:work({ workers = 8 }, function(n)
+    holt.sleep(math.abs(n))
+    return n >= 0 and n or nil, "negative"
+  end)
+  function collect(t, outcome)
+    t:push(seen, outcome.item)
+    t:add(sum, outcome.result or 0)
+  end
+  flow = node:workflow("flow", function(w, given)
+    w:undo("tidy", function() seen:push("undo") end)
+    local opts = { limit = 2, failures = given.failures, collect = collect, id = given.has_ids and tostring or nil }
+    return w:each("all", _G[given.target], given.items, opts)
+  end)
+]]
+local OPEN = "#flow.store.runs:page({ prefix = 'open:' }).entries"
+
+for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flows.at_client }) do
+  for _, target in ipairs({ "child", "queue" }) do
+    local function started(fields, f)
+      scenario(TARGETS, function(s, at)
+        s:eval(at, ("flow:start('r', { target = %q, %s })"):format(target, fields))
+        f(s, at)
+        assert.same({ 0, 0 }, { s:eval(at, "holt.sleep(1) return queue:counts().dead, " .. OPEN) })
+      end)
+    end
+
+    describe(("w:each with a %s at a %s"):format(target, where), function()
+      it("keeps to its limit, and lets items pass a slow one", function()
+        started("items = { 8, 3, -2, 1 }, failures = 1", function(s, at)
+          assert.same({ begun = 2, done = 0, failed = 0, total = 4 }, s:eval(at, "holt.sleep(1) return flow:get('r').steps[1].counts"))
+          assert.matches("1$", s:eval(at, "flow:get('r').held_by.id"))
+          assert.same({ done = 3, failed = 1, errors = { "item 3: negative" } }, flows.await(s, at, "r", "done").result)
+          assert.same({ 12, { 3, -2, 1, 8 } }, { s:eval(at, "sum:get(), seen:export().items") })
+        end)
+      end)
+
+      it("begins no item after a failure, and lets the open ones finish", function()
+        started("items = { 3, -1, 1 }", function(s, at)
+          assert.matches("item 2: negative", flows.await(s, at, "r", "failed").error)
+          assert.same({ 3, { -1, 3, "undo" } }, { s:eval(at, "sum:get(), seen:export().items") })
+        end)
+      end)
+
+      it("cancels and collects its open items before the undos", function()
+        started("items = { 1, 500, 500, 7 }", function(s, at)
+          s:eval(at, "holt.sleep(3) flow:cancel('r')")
+          flows.await(s, at, "r", "canceled")
+          assert.same({ 1, { 1, 500, 500, "undo" } }, { s:eval(at, "sum:get(), seen:export().items") })
+        end)
+      end)
+
+      it("leaves no entry after a cancel by force", function()
+        started("items = { 2, 2, 2 }", function(s, at)
+          s:eval(at, "holt.sleep(1) assert(flow:cancel('r', { force = true })) holt.sleep(2)")
+        end)
+      end)
+    end)
+  end
+end
+
+describe("w:each", function()
+  it("takes no items, counts a taken id as a failure, and refuses a table with names", function()
+    flows.at_member(TARGETS, function(s, at)
+      s:eval(at, [[flow:start("none", { target = "child", items = {} })
+        named = node:workflow("named", function(w) return select(2, pcall(w.each, w, "all", child, { 1, a = 2 })) end)
+        named:start("r")
+        flow:start("twice", { target = "child", items = { 1, 1 }, has_ids = true })]])
+      assert.equal(0, flows.await(s, at, "none", "done").result.done)
+      assert.matches("item 2: the id '1' is taken", flows.await(s, at, "twice", "failed").error)
+      assert.matches("must be a list", s:eval(at, "named:get('r').result"))
+    end)
+  end)
+
+  it("collects each item of its pages once, beyond the limits of a run, while nodes are killed #slow", function()
+    flows.at_member([[
+      sum = node:counter("sum")
+      local child = node:workflow("child", { visibility = 2 }, function(w, item) w:sleep("rest", 1) return item end)
+      local function pages(number)
+        local page = {}
+        number = number or 0
+        if math.random(8) == 1 then return nil, "the database is away" end
+        for i = 1, number > 0 and 40 or 0 do page[i] = { n = (number - 1) * 40 + i, text = ("x"):rep(1000) } end
+        return page, number < 30 and number + 1 or nil
+      end
+      flow = node:workflow("flow", { visibility = 2, backoff = 0.1 }, function(w)
+        return w:each("all", child, pages, { collect = function(t, outcome) t:add(sum, outcome.result.n) end })
+      end)]], function(s, at)
+      s:eval(at, "flow:start('r')")
+      for _, name in ipairs(s.nodes) do
+        s:run(2.1)
+        s:crash(name)
+        s:run(1)
+        s:restart(name)
+      end
+      s:ready()
+      assert.equal(1200, flows.await(s, at, "r", "done").result.done)
+      assert.same({ 1200 * 1201 // 2, 0 }, { s:eval(at, "sum:get(), " .. OPEN) })
+    end)
+  end)
+end)
