@@ -169,6 +169,9 @@ enum holt_op {
                      * free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it ends */
   /* attempts, whether it has a back-off, its min, max; reply, dead -> as HOLT_OP_REPLY_TO: jobs/terms.h */
   HOLT_OP_OWN,
+  HOLT_OP_PARK,     /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/park.h */
+  HOLT_OP_PICK,     /* letter; its queue -> DONE, or REFUSED: that is no ready dead letter of this queue. The
+                     * HOLT_OP_RESERVE after it moves the letter back and leases that job, or none */
   HOLT_OPS
 };
 

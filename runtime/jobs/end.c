@@ -5,6 +5,7 @@
  * and results. A job that owes a reply comes here afterwards, from collections/finalizer.c. */
 #include "jobs/admission.h"
 #include "jobs/jobs_impl.h"
+#include "jobs/park.h"
 
 enum { ANY_STATE = HOLT__WAITING | HOLT__DELAYED | HOLT__READY | HOLT__LEASED };
 
@@ -74,4 +75,5 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
     holt__hold_begin(run, queue, job);
   }
   remove_job(run, queue, job);
+  if (job->origin != 0) holt__park_end(run, queue, job);
 }

@@ -20,7 +20,7 @@ uint64_t holt_reserve_lease_ms(struct holt_buf command) {
     if (op.object != 0) return 0;
     if (op.op == HOLT_OP_RESERVE)
       lease_ms = op.numbers[0];
-    else if (op.op != HOLT_OP_ACK && op.op != HOLT_OP_FINISH)
+    else if (op.op != HOLT_OP_ACK && op.op != HOLT_OP_FINISH && op.op != HOLT_OP_PICK)
       return 0;
   }
   return lease_ms;

@@ -9,6 +9,7 @@
  *
  * The holds of a destroyed queue are orphans. They wait in a batch (collections/finalizer.c) that is due when
  * the last of their leases is over. A new queue of that name adopts them before it gets its first job. */
+#include "jobs/park.h"
 #include "jobs/tenant.h"
 
 struct holt_buf holt__hold_ref(uint8_t out[HOLT__HOLD_REF_BYTES], uint64_t number, uint64_t fence) {
@@ -44,7 +45,7 @@ static struct holt_item *item_new(const struct holt__run *run, const struct holt
   return item;
 }
 
-static void store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold) {
+void holt__hold_store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold) {
   struct holt_item *item = item_new(run, hold);
   holt__run_side_put(run, queue, HOLT__MORE, holt_item_key(item), holt_item_value(item));
   holt__due_add(run->c, queue, hold->until_ms, holt_item_key(item));
@@ -75,6 +76,12 @@ static bool next_blocking(struct holt_cursor *cursor, const struct holt_tree *re
   job.record = record;
   *hold = hold_of(&job);
   return true;
+}
+
+/* Stand behind the holds of parked jobs, which a purge drops. */
+static void seek_leases(struct holt_cursor *cursor, const struct holt_tree *side) {
+  uint8_t room[HOLT__HOLD_REF_BYTES];
+  holt_cursor_seek(cursor, side, holt__hold_ref(room, 0, HOLT__PARKED_FENCE + 1));
 }
 
 /* --- Orphans -------------------------------------------------------------------------------------------- */
@@ -129,7 +136,7 @@ void holt__holds_orphan(struct holt__run *run, struct holt_object *queue) {
   if (run->c->version < 5) return;
   struct holt_cursor cursor;
   struct holt__hold hold;
-  holt_cursor_seek(&cursor, &queue->sides[HOLT__MORE], holt_buf((uint8_t[]){HOLT__REF_HOLD}, 1));
+  seek_leases(&cursor, &queue->sides[HOLT__MORE]);
   while (holt__hold_read(holt_cursor_next(&cursor), &hold)) add_orphan(run, queue, &hold);
   holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
   while (next_blocking(&cursor, &queue->sides[HOLT__JOBS], &hold)) add_orphan(run, queue, &hold);
@@ -140,7 +147,7 @@ void holt__holds_adopt(struct holt__run *run, struct holt_object *queue) {
   struct holt__hold hold;
   while (batch && holt__hold_read(holt_tree_first(&batch->items), &hold)) {
     uint8_t room[HOLT__HOLD_REF_BYTES];
-    if (hold.until_ms > run->c->now_ms) store(run, queue, &hold);
+    if (hold.until_ms > run->c->now_ms) holt__hold_store(run, queue, &hold);
     remove_orphan(run, batch, holt__hold_ref(room, hold.number, hold.fence));
   }
 }
@@ -150,7 +157,7 @@ void holt__holds_adopt(struct holt__run *run, struct holt_object *queue) {
 void holt__hold_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   if (run->c->version < 5 || !holt__job_blocks_others(job)) return;
   struct holt__hold hold = hold_of(job);
-  store(run, queue, &hold);
+  holt__hold_store(run, queue, &hold);
 }
 
 void holt__holds_begin(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
@@ -159,14 +166,14 @@ void holt__holds_begin(struct holt__run *run, struct holt_object *queue, const s
   struct holt_cursor cursor;
   struct holt__hold hold;
   holt_cursor_seek(&cursor, index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
-  while (next_blocking(&cursor, records, &hold)) store(run, queue, &hold);
+  while (next_blocking(&cursor, records, &hold)) holt__hold_store(run, queue, &hold);
 }
 
 void holt__holds_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side) {
   struct holt_cursor cursor;
   struct holt__hold hold;
-  holt_cursor_seek(&cursor, side, holt_buf((uint8_t[]){HOLT__REF_HOLD}, 1));
-  while (holt__hold_read(holt_cursor_next(&cursor), &hold)) store(run, queue, &hold);
+  seek_leases(&cursor, side);
+  while (holt__hold_read(holt_cursor_next(&cursor), &hold)) holt__hold_store(run, queue, &hold);
 }
 
 void holt__hold_restored(struct holt_collections *c, struct holt_object *queue,

@@ -2,6 +2,7 @@
  *
  * Such a job goes behind those that are there. From version 5 on it keeps its number all the same: a fresh
  * number then serves as its position in the queue and among the jobs of its key. */
+#include "jobs/park.h"
 #include "jobs/tenant.h"
 
 /* Another job can have the number after a destroy or an import. */
@@ -21,6 +22,7 @@ static void keep_number(struct holt__run *run, struct holt_object *queue, struct
                         bool is_retry) {
   holt__job_skip_to(run, queue, job->number + 1);
   holt__result_forget(run, queue, job->number);
+  if (is_retry && holt__park_has_key(queue, job)) return; /* Its number puts it first in its key. */
   if (is_retry || would_overtake(queue, job)) {
     job->position = holt__job_number(run, queue);
   } else if (queue->head > 0) { /* The number was counted as gone. */

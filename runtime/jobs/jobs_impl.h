@@ -5,7 +5,7 @@
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c, admission.c
- *   life cycle  hold.c, state.c, hold_end.c, reply.c, options.c, end.c
+ *   life cycle  hold.c, state.c, hold_end.c, reply.c, options.c, park.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H

@@ -3,7 +3,8 @@
  * A letter is an ordinary job of that queue, with a number there, but is not ordered by its key. It names its
  * original queue in `from`. From version 5 on it also carries the job's number, and has an id even if the job
  * had none: then its `worker_id` equals its `id`. */
-#include "jobs/jobs_impl.h"
+#include "jobs/park.h"
+#include "jobs/tenant.h"
 
 /* The letter of a job with terms waits so long for the decision of its owner. */
 static const uint64_t HELD_MS = UINT64_C(10) * 365 * 86400 * 1000;
@@ -43,12 +44,13 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
   return true;
 }
 
-/* Move a ready letter back, if it is from the queue `from`, or `from` is empty. False: it stays. */
-static bool send_back(struct holt__run *run, struct holt_object *queue, struct holt__job *letter,
-                      struct holt_buf from) {
-  if (from.len > 0 && !holt__is_same(from, letter->from)) return false;
+/* Move a ready letter back, if it is from the queue `from`, or `from` is empty. Returns the number of its
+ * job there; HOLT_JOB_NONE: it stays. */
+static uint64_t send_back(struct holt__run *run, struct holt_object *queue, struct holt__job *letter,
+                          struct holt_buf from) {
+  if (from.len > 0 && !holt__is_same(from, letter->from)) return HOLT_JOB_NONE;
   struct holt_object *origin = holt__other_queue(run, queue->name, letter->from, NULL);
-  if (!origin) return false;
+  if (!origin) return HOLT_JOB_NONE;
   struct holt__job job = {.number = letter->origin - 1,
                           .rank = letter->rank,
                           .key = letter->key,
@@ -62,7 +64,7 @@ static bool send_back(struct holt__run *run, struct holt_object *queue, struct h
   if (holt__is_same(job.id, job.worker_id)) job.id.len = 0;
   holt__job_readmit(run, origin, &job, true);
   holt__job_end(run, queue, letter, (struct holt__end){.how = HOLT__END_RETRY});
-  return true;
+  return job.number;
 }
 
 /* The ready item that a retry looks at after `after`, or with NULL first. */
@@ -83,7 +85,7 @@ static void retry(struct holt__run *run, struct holt_object *queue, const struct
   while (item && count < most) {
     struct holt__job letter;
     holt__job_load_ready(queue, item, &letter);
-    if (send_back(run, queue, &letter, op->texts[0])) count++;
+    if (send_back(run, queue, &letter, op->texts[0]) != HOLT_JOB_NONE) count++;
     item = next_ready(queue, op->texts[0], item);
     holt__job_close(&letter);
   }
@@ -93,11 +95,46 @@ static void retry(struct holt__run *run, struct holt_object *queue, const struct
 static void retry_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job letter;
   bool is_ready = holt__job_load_any(queue, op->numbers[0], &letter) && letter.state == HOLT_JOB_READY;
-  bool is_done = is_ready && send_back(run, queue, &letter, op->texts[0]);
+  bool is_done = is_ready && send_back(run, queue, &letter, op->texts[0]) != HOLT_JOB_NONE;
   holt__job_close(&letter);
   holt__run_answer(run, is_done, NULL);
 }
 
+/* The queue that has the picked letter, or NULL. Close the letter either way. */
+static struct holt_object *load_picked(struct holt__run *run, const struct holt_object *queue,
+                                       struct holt__job *letter) {
+  HOLT_ASSERT(run->prefix.op == HOLT_OP_PICK);
+  *letter = (struct holt__job){0};
+  struct holt_object *letters = holt__other_queue(run, queue->name, run->prefix.texts[0], NULL);
+  if (!letters || !holt__job_load_any(letters, run->prefix.numbers[0], letter)) return NULL;
+  if (letter->state != HOLT_JOB_READY) return NULL;
+  return holt__is_same(letter->from, holt_buf_text(queue->name)) ? letters : NULL;
+}
+
+static void pick(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job letter;
+  run->prefix = *op;
+  holt__run_answer(run, load_picked(run, queue, &letter) != NULL, NULL);
+  holt__job_close(&letter);
+}
+
+struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_object *queue, uint64_t pace) {
+  struct holt__job letter, job;
+  struct holt_item *ready = NULL;
+  struct holt_object *letters = load_picked(run, queue, &letter);
+  bool may_begin = letters && holt__tenant_has_room(queue, letter.tenant, run->c->now_ms);
+  if (holt__queue_admits(run, queue, pace, may_begin) && letters) {
+    uint64_t number = send_back(run, letters, &letter, letter.from);
+    if (holt__job_load_any(queue, number, &job)) ready = job.ready;
+    holt__job_close(&job);
+    if (!ready) holt__job_answer(run, false, 0); /* It waits for its key. */
+  }
+  holt__job_close(&letter);
+  return ready;
+}
+
+const struct holt__op_type holt__op_pick = {
+    {.name = "pick", .op = HOLT_OP_PICK, .numbers = 1, .texts = 1, .version = 5}, pick};
 const struct holt__op_type holt__op_retry = {{.name = "retry",
                                               .op = HOLT_OP_RETRY,
                                               .numbers = 1,

@@ -3,6 +3,7 @@
 
 #include "collections/queue_kind.h"
 #include "jobs/admission.h"
+#include "jobs/park.h"
 #include "jobs/tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
@@ -60,6 +61,7 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_FINISH:
     return op->value.len <= HOLT_JOB_RESULT_MAX;
   case HOLT_OP_FAIL:
+  case HOLT_OP_PARK:
     return op->texts[2].len <= UINT8_MAX;
   case HOLT_OP_REPLACE:
     return op->numbers[0] <= HOLT__FAR_MS && op->numbers[1] < NUMBER_END;
@@ -70,6 +72,7 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_OWN:
     if (op->numbers[0] > UINT32_MAX || op->texts[1].len > UINT8_MAX) return false;
     return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
+  case HOLT_OP_PICK:
   case HOLT_OP_RETRY_ONE:
   case HOLT_OP_REPLY_TO:
     return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
@@ -116,6 +119,11 @@ static bool is_hold(const struct holt_item *item) {
   return holt__hold_read(item, &hold);
 }
 
+static void destroying(struct holt__run *run, struct holt_object *queue) {
+  holt__park_end_all(run, queue);
+  holt__holds_orphan(run, queue);
+}
+
 static bool has_work(const struct holt_object *queue) {
   return queue->tree.count > 0 || queue->sides[HOLT__JOBS].count > 0;
 }
@@ -142,6 +150,8 @@ const struct holt__kind holt_queue_kind = {
             [HOLT_OP_NACK] = &holt__op_nack,
             [HOLT_OP_FINISH] = &holt__op_finish,
             [HOLT_OP_FAIL] = &holt__op_fail,
+            [HOLT_OP_PARK] = &holt__op_park,
+            [HOLT_OP_PICK] = &holt__op_pick,
             [HOLT_OP_KEEP] = &holt__op_keep,
             [HOLT_OP_RECALL] = &holt__op_recall,
             [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
@@ -166,6 +176,7 @@ const struct holt__kind holt_queue_kind = {
                      [HOLT_OP_EXTEND] = true,
                      [HOLT_OP_FINISH] = true,
                      [HOLT_OP_FAIL] = true,
+                     [HOLT_OP_PARK] = true,
                      [HOLT_OP_PROGRESS] = true,
                      [HOLT_OP_SNOOZE_AT] = true,
                      [HOLT_OP_SNOOZE_WITHIN] = true},
@@ -174,7 +185,7 @@ const struct holt__kind holt_queue_kind = {
     .estimate = holt__growth_estimate,
     .is_leased = holt__job_is_leased,
     .finalize = holt__purge_finalize,
-    .destroying = holt__holds_orphan,
+    .destroying = destroying,
     .is_orphan = is_hold,
     .is_fitting = is_fitting,
     .due = holt__queue_due,

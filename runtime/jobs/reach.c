@@ -40,6 +40,8 @@ void holt_command_reach(struct holt_collections *c, struct holt_buf command,
     struct holt__op op;
     holt__op_next(&view, &op);
     if (op.op == HOLT_OP_FAIL && op.texts[2].len > 0) tell(&walk, op.texts[2]);
+    if (op.op == HOLT_OP_PARK && op.texts[2].len > 0) tell(&walk, op.texts[2]);
+    if (op.op == HOLT_OP_PICK) tell(&walk, op.texts[0]);
     if (op.op == HOLT_OP_DECLARE && op.texts[0].len > 0) tell(&walk, op.texts[0]);
     if (op.op == HOLT_OP_OWN) tell(&walk, op.texts[0]);
     if (op.op == HOLT_OP_OWN && op.texts[1].len > 0) tell(&walk, op.texts[1]);

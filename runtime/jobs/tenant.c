@@ -119,6 +119,17 @@ static void apply_limits(struct tenant *tenant, const struct holt__queue_options
     fields[DUE_MS] = jobs == 0 ? idle_ms : 0;
 }
 
+bool holt__tenant_has_room(const struct holt_object *queue, struct holt_buf name, uint64_t now_ms) {
+  if (name.len == 0) return true;
+  struct holt__queue_options options;
+  struct tenant tenant;
+  holt__queue_options(queue, &options);
+  load(queue, name, &tenant);
+  tenant.fields[COUNTS + HOLT_JOB_READY] = 1;
+  apply_limits(&tenant, &options, is_paused(queue, name), now_ms);
+  return available_of(tenant.fields) > 0;
+}
+
 static struct holt__turn turn_in(const uint64_t fields[FIELDS]) {
   return (struct holt__turn){fields[TURN], (uint8_t)fields[RANK]};
 }

@@ -45,6 +45,8 @@ void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const s
 /* A hold takes a place in the tenant's limit of workers (`step` 1), or frees it (-1). */
 void holt__tenant_count_hold(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
                              int step);
+/* Whether its pause and limits would let a further job of the tenant begin now. */
+bool holt__tenant_has_room(const struct holt_object *queue, struct holt_buf name, uint64_t now_ms);
 /* The stored limits of tenants have changed. */
 void holt__tenants_review(struct holt__run *run, struct holt_object *queue);
 /* The queue was cleared: put back the pauses of `side`, which is what sides[HOLT__MORE] was before. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "jobs/admission.h"
+#include "jobs/park.h"
 #include "jobs/tenant.h"
 
 enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
@@ -72,15 +73,22 @@ static bool fits_answer(const struct holt__run *run, const struct holt_item *rea
          run->c->version < 4;
 }
 
-static void reserve_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+/* The ready item that a reserve gets; or NULL, and then the reserve has its answer. */
+static struct holt_item *choose(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  if (run->prefix.op == HOLT_OP_PICK) return holt__letter_take_picked(run, queue, op->numbers[4]);
   bool has_runs = holt__queue_has_runs(run->c, queue);
   struct holt_item *first = has_runs ? holt__admission_next(run->c, queue) : holt__turn_next(queue);
   if (first && !fits_answer(run, first)) first = NULL;
-  if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
+  return holt__queue_admits(run, queue, op->numbers[4], first != NULL) ? first : NULL;
+}
+
+static void reserve_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_item *first = choose(run, queue, op);
+  if (!first) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
-  if (has_runs) holt__admission_take(run, queue, &job);
+  if (holt__queue_has_runs(run->c, queue)) holt__admission_take(run, queue, &job);
   job.attempts++;
   job.fence = holt__fence_next(run);
   job.due_ms = holt__job_after(run, op->numbers[0]);
@@ -188,6 +196,8 @@ static void fail(struct holt__run *run, struct holt_object *queue, const struct 
   holt__growth_trim_failure(run->c, &job);
   job.attempts_max = job.attempts;
   if (job.dead.len == 0) job.dead = op->texts[2];
+  if (op->op == HOLT_OP_PARK && holt__other_queue(run, queue->name, job.dead, &queue->options))
+    holt__park_begin(run, queue, &job);
   holt__job_come_again(run, queue, &job, true, backoff_ms(&job));
   holt__job_close(&job);
 }
@@ -252,6 +262,8 @@ const struct holt__op_type holt__op_finish = {{.name = "finish",
                                               ack};
 const struct holt__op_type holt__op_fail = {
     {.name = "fail", .op = HOLT_OP_FAIL, .numbers = 2, .texts = 3, .version = 4}, fail};
+const struct holt__op_type holt__op_park = {
+    {.name = "park", .op = HOLT_OP_PARK, .numbers = 2, .texts = 3, .version = 5}, fail};
 const struct holt__op_type holt__op_nack = {
     {.name = "nack", .op = HOLT_OP_NACK, .numbers = 4, .texts = 2, .version = 2}, nack};
 const struct holt__op_type holt__op_extend = {

@@ -84,9 +84,9 @@ static void produce(struct mix *m, const char *queue) {
 }
 
 static void work(struct mix *m, const char *queue) {
-  static const uint8_t ENDINGS[] = {HOLT_OP_ACK,       HOLT_OP_FINISH,       HOLT_OP_NACK,
-                                    HOLT_OP_FAIL,      HOLT_OP_EXTEND,       HOLT_OP_PROGRESS,
-                                    HOLT_OP_SNOOZE_AT, HOLT_OP_SNOOZE_WITHIN};
+  static const uint8_t ENDINGS[] = {HOLT_OP_ACK,       HOLT_OP_FINISH,        HOLT_OP_NACK,
+                                    HOLT_OP_FAIL,      HOLT_OP_EXTEND,        HOLT_OP_PROGRESS,
+                                    HOLT_OP_SNOOZE_AT, HOLT_OP_SNOOZE_WITHIN, HOLT_OP_PARK};
   struct lease *lease = &m->leases[BELOW(LEASES)];
   struct holt_op_args args = {.value = holt_buf_text("sum"),
                               .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(4)},
@@ -115,6 +115,9 @@ static void steer(struct mix *m, const char *queue) {
     run(m, queue, HOLT_OP_CONFIGURE, (struct holt_op_args){.numbers = {option, BELOW(3) * value}}, 0);
   else if (choice < 35)
     run(m, "dead", HOLT_OP_RETRY, (struct holt_op_args){.numbers = {2}}, 0);
+  else if (choice >= 90)
+    run(m, "q", HOLT_OP_PICK, (struct holt_op_args){.numbers = {BELOW(8)}, .texts = {holt_buf_text("dead")}},
+        HOLT_OP_RESERVE);
   else if (choice < 45)
     run(m, queue, HOLT_OP_PAUSE_TENANT,
         (struct holt_op_args){.numbers = {BELOW(2), 1 + BELOW(500)}, .texts = {ONE_OF(TENANTS)}}, 0);
@@ -123,6 +126,7 @@ static void steer(struct mix *m, const char *queue) {
 }
 
 static void work_off(struct mix *m) {
+  run(m, "dead", HOLT_OP_CLEAR, (struct holt_op_args){0}, 0); /* This frees the keys of parked jobs. */
   for (int refused = 0; refused < 5;) {
     struct holt_result job =
         run(m, m->queues[0], HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {500}}, 0);

@@ -1,0 +1,52 @@
+/* park.c - see park.h. */
+#include "jobs/park.h"
+
+static void release(struct holt__run *run, struct holt_object *queue, uint64_t number) {
+  uint8_t room[HOLT__HOLD_REF_BYTES];
+  holt__hold_end(run, queue, holt__hold_ref(room, number, HOLT__PARKED_FENCE));
+}
+
+void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  HOLT_ASSERT(job->state == HOLT_JOB_LEASED);
+  if (!holt__job_is_ordered(job)) return;
+  release(run, queue, job->number); /* An import may have given the number of a parked job to this one. */
+  struct holt__hold hold = {.number = job->number,
+                            .fence = HOLT__PARKED_FENCE,
+                            .until_ms = holt__job_after(run, HOLT__FAR_MS),
+                            .key = job->key};
+  holt__hold_store(run, queue, &hold);
+}
+
+bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job) {
+  uint8_t room[HOLT__HOLD_REF_BYTES];
+  struct holt_buf ref = holt__hold_ref(room, job->number, HOLT__PARKED_FENCE);
+  struct holt__hold hold;
+  if (!holt__hold_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), &hold)) return false;
+  return holt__is_same(hold.key, job->key);
+}
+
+void holt__park_end(struct holt__run *run, const struct holt_object *letters,
+                    const struct holt__job *letter) {
+  HOLT_ASSERT(letter->origin != 0);
+  struct holt_object *origin = holt__other_queue(run, letters->name, letter->from, NULL);
+  if (origin) release(run, origin, letter->origin - 1);
+}
+
+static void release_all(struct holt__run *run, struct holt_object *queue) {
+  uint8_t room[HOLT__HOLD_REF_BYTES];
+  struct holt_buf first = holt__hold_ref(room, 0, HOLT__PARKED_FENCE);
+  struct holt__hold hold;
+  while (holt__hold_read(holt__seek(&queue->sides[HOLT__MORE], first, first.len - 8), &hold))
+    release(run, queue, hold.number);
+}
+
+void holt__park_end_all(struct holt__run *run, const struct holt_object *letters) {
+  struct holt_cursor cursor;
+  const struct holt_item *item;
+  holt_cursor_seek(&cursor, &letters->index, holt_buf((uint8_t[]){HOLT__BY_ORIGIN}, 1));
+  while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN) {
+    struct holt_buf from = holt_buf(item->bytes + 1, item->key_len - 1);
+    struct holt_object *origin = holt__other_queue(run, letters->name, from, NULL);
+    if (origin) release_all(run, origin);
+  }
+}

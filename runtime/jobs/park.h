@@ -1,0 +1,30 @@
+/* park.h - dead letters that keep the key of their job. From version 5 on.
+ *
+ * HOLT_OP_PARK is for a job that this worker cannot do, though another may. Later jobs of its key wait until
+ * the letter ends, and a retry puts the job before them. A purge of either queue frees the key. */
+#ifndef HOLT_JOBS_PARK_H
+#define HOLT_JOBS_PARK_H
+
+#include "jobs/jobs_impl.h"
+
+/* The key is kept by a hold (hold.c) with this fence, which no lease has. */
+enum { HOLT__PARKED_FENCE = 0 };
+
+/* A leased job is about to become a dead letter. */
+void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Whether the queue has kept the key for this job, which comes back. */
+bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job);
+/* A dead letter has left the queue `letters`. */
+void holt__park_end(struct holt__run *run, const struct holt_object *letters, const struct holt__job *letter);
+/* The queue `letters` is about to lose all that it has. */
+void holt__park_end_all(struct holt__run *run, const struct holt_object *letters);
+
+/* hold.c */
+void holt__hold_store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold);
+/* letter.c. Move back the letter of the HOLT_OP_PICK before a reserve with this pace, if the limits let it
+ * begin. Returns its ready item, borrowed; or NULL, and then the reserve has its answer. */
+struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_object *queue, uint64_t pace);
+
+extern const struct holt__op_type holt__op_park, holt__op_pick; /* work.c, letter.c */
+
+#endif /* HOLT_JOBS_PARK_H */
