@@ -20,6 +20,7 @@ local verb = {
     control_flag,
     { "timeout", value = "SECONDS", help = "how long a node may take to reload (35)", kind = "seconds" },
     { "all", help = "all nodes that run here, each when the previous node is ready again" },
+    { "force", help = "accept workflows that do not fit their open runs; those wait for code that fits" },
     asking.TOPOLOGY,
     asking.SOCKETS,
   },
@@ -30,7 +31,7 @@ local TIMEOUT = 35 -- the script's top level has 30 seconds
 local LOOK = 0.1 -- seconds between two questions whether a node is ready
 
 -- Every release answers these questions.
-local RELOAD = 'assert(require("holt.reload").run())'
+local RELOAD = 'assert(require("holt.reload").run(nil, nil, %s))'
 local PROCESS = 'require("holt.core").pid(), require("holt.reload").is_on()'
 local UNREADY = [[(function(unready)
   for _, node in ipairs(require("holt.node").all()) do
@@ -104,10 +105,12 @@ end
 -- Reload one process. Returns the script that it has then, and after a failure the exit code.
 ---@param found holt.Running
 ---@param timeout number
+---@param is_forced? boolean
 ---@return "new"|"old"|"unknown" script
 ---@return integer? exit
-local function step(found, timeout)
-  local answer, err, has_answered, was_asked = asking.request(found.client, { timeout = timeout }, { op = "eval", code = RELOAD })
+local function step(found, timeout, is_forced)
+  local request = { op = "eval", code = RELOAD:format(is_forced) }
+  local answer, err, has_answered, was_asked = asking.request(found.client, { timeout = timeout }, request)
   if has_answered and err then
     term.say("%s refuses the reload: %s", found.name, tostring(err))
     return "old", 1
@@ -132,7 +135,7 @@ local function reload_all(values)
   for _, found in ipairs(processes(values)) do
     local script = "old"
     if not exit then
-      script, exit = step(found, values.timeout or TIMEOUT)
+      script, exit = step(found, values.timeout or TIMEOUT, values.force)
     end
     table.insert(names[script], found.name)
   end
@@ -150,7 +153,7 @@ function verb.run(values, arguments)
     return reload_all(values)
   end
   values.timeout = values.timeout or TIMEOUT
-  local answer, code = asking.ask(values, { op = "eval", code = RELOAD }, true)
+  local answer, code = asking.ask(values, { op = "eval", code = RELOAD:format(values.force) }, true)
   if not answer then
     return code
   end

@@ -299,7 +299,7 @@ local verb = {
   name = "workflow",
   usage = "holt workflow VERB [WORKFLOW] [RUN] [options]",
   summary = "Inspect and manage the runs of workflows. Verbs: list, runs, get, start, signal, cancel, retry, result, "
-    .. "pause, resume, options; holt workflow VERB --help says more about one.",
+    .. "pause, resume, options, check; holt workflow VERB --help says more about one.",
   examples = {
     { "holt workflow list --node n1", "how many runs are running, waiting and stuck, by workflow" },
     { "holt workflow start booking b-17 '{\"seat\": \"12A\"}' --node n1", "a run with the id b-17" },
@@ -309,12 +309,15 @@ local verb = {
   },
   flags = {},
   arguments = { min = 0, max = 1000, names = "VERB" },
-  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result", "pause", "resume", "options" },
+  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result", "pause", "resume", "options", "check" },
 }
 
 ---@param word string
 ---@return holt.Verb
 function verb.inner(word)
+  if word == "check" then
+    return (require("holt.cli.lib.workflow_check"))
+  end
   return verbs.new("workflow " .. word, texts[word])
 end
 

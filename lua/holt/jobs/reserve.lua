@@ -256,6 +256,14 @@ function M.work(self, opts, f)
   return M.hire(self, { count = opts.workers or 1, timeout = opts.timeout }, { visibility = opts.visibility }, f)
 end
 
+---Leases chosen jobs for workers, before these ask for any job. When it becomes due, it wakes the queue's `job_waits`.
+---@class holt.JobSupplier
+---@field is_due boolean
+---@field take fun(self: holt.JobSupplier, request: holt.ReserveRequest): holt.Job|nil
+
+---@class holt.WorkerSettings
+---@field supplier? holt.JobSupplier
+
 ---Start workers whose reserves send `request`.
 ---@param self holt.Queue
 ---@param settings holt.WorkerSettings
@@ -263,9 +271,17 @@ end
 ---@param f fun(body: any, job: holt.Job): ...
 ---@return holt.Workers
 function M.hire(self, settings, request, f)
-  return workers.new(self, settings, f, function(is_over)
+  local function lease_next(is_over)
     return only_job(lease_in_turn(self, request, math.huge, is_over))
-  end, function(finished, result)
+  end
+  local supplier = settings.supplier --[[@as holt.JobSupplier]]
+  local function lease_supplied(is_over)
+    if supplier.is_due then
+      return supplier:take(request)
+    end
+    return lease_next(function() return supplier.is_due or is_over() end)
+  end
+  return workers.new(self, settings, f, supplier and lease_supplied or lease_next, function(finished, result)
     return only_job(lease_after(self, request, finished, result))
   end)
 end

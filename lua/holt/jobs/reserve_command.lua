@@ -11,6 +11,7 @@ local queue_options = require("holt.jobs.options")
 
 local M = {}
 
+local OP = object.ops("queue")
 local RECALL_AFTER = 0.2 -- seconds for which a job may wait behind Lua that computes
 local VERSION_POLL = 0.02 -- seconds between two checks whether the members have agreed on a version
 local LATE_ANSWER = 3600 -- the most seconds to wait for the answer to a reserve that has no caller
@@ -31,12 +32,13 @@ local now = core.now
 ---@field outcome holt.ReserveOutcome
 ---@field retry_after? number With "throttled": seconds.
 ---@field err? holt.Error With "failed".
----@field is_acknowledged? boolean The acknowledgement before the reserve was accepted.
+---@field is_acknowledged? boolean The acknowledgement before the reserve was accepted, or the `letter` was found.
 ---@field has_refusal? boolean The cluster has said that no further job follows those in the list.
 ---@field undecodable? { job: holt.Job, err: holt.Error }[] Leased jobs whose bodies the codec has refused.
 
 ---@class holt.ReserveRequest
 ---@field count? integer The most jobs. Default 1.
+---@field letter? { number: integer, queue: string } Lease the job of this dead letter, or none. From cluster version 5 on.
 ---@field repeats? integer How many reserves the command has. Default 1.
 ---@field wait? number
 ---@field visibility? number By default that of the handle's policy.
@@ -83,7 +85,7 @@ end
 ---@param queue holt.Queue
 ---@param asked number
 ---@param visibility number
----@param finished? holt.Job
+---@param finished? holt.Job|false False: the pick of a letter stands in place of an acknowledgement.
 ---@param bytes string|nil
 ---@param err any
 ---@param is_recalled? boolean
@@ -110,7 +112,7 @@ end
 ---@param request holt.ReserveRequest
 ---@param timeout number
 ---@param is_claim boolean
----@param finished? holt.Job
+---@param finished? holt.Job|false
 ---@param result any
 ---@return holt.ReserveAnswer
 local function send_once(queue, request, timeout, is_claim, finished, result)
@@ -128,6 +130,8 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
   local ack_op, value, number, fence, problem
   if finished then
     ack_op, value, number, fence, problem = jobs.ack_args(finished, result)
+  elseif request.letter then
+    finished, ack_op, number, fence = false, OP.pick, request.letter.number, request.letter.queue --[[@as any]]
   end
   local recall_after = is_claim and math.min(queue.recall_after, visibility / 3)
 

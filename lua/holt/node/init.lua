@@ -198,6 +198,9 @@ function M.new(given)
     error(("holt.node: unknown option '%s'; it belongs in cluster = { %s = … }"):format(misplaced, misplaced), options.script_level())
   end
   given = options.check("holt.node", given, config.rules)
+  if M.adjust then
+    given = M.adjust(given)
+  end
   local kept = reload.node(given)
   if kept then
     return kept
@@ -277,6 +280,10 @@ end
 ---Set by `holt run`: told of each node the script makes.
 ---@type nil|fun(node: holt.Node)
 M.on_new = nil
+
+---Set for a dry run of a script: gives the options that replace those of the script.
+---@type nil|fun(given: table): table
+M.adjust = nil
 
 ---Set while a topology file is read: the error that making a node raises.
 ---@type string|nil

@@ -22,6 +22,7 @@ local SETTLING = 0.2 -- seconds that a reload waits for the scope that ends: wit
 local script ---@type { path: string, arguments: string[] }|nil
 local active ---@type holt.Scope|nil The run of the script, once its top level has returned.
 local preparing ---@type holt.Scope|nil The run of a reload under way.
+local first_returned = core.gate()
 
 local function restore(values, before)
   for key in pairs(tables.merged(values)) do
@@ -132,7 +133,14 @@ function M.first(path, arguments, f)
   scope.activate(run)
   local results = table.pack(scope.within({ role = "top", scope = run }, f))
   active = run
+  first_returned:open()
   return table.unpack(results, 1, results.n)
+end
+
+---Wait until the top level of the script's first run has returned.
+---@param timeout number
+function M.await_first(timeout)
+  first_returned:wait(timeout)
 end
 
 -- Run the chunk to the end of its top level: true; or nil and why not.
@@ -160,6 +168,18 @@ local function prepare(run, chunk)
   return ok, err
 end
 
+---Run the top level of a script that never becomes active, in a process that has no other script.
+---@param chunk function
+---@param path string
+---@param arguments string[]
+---@return boolean|nil ok
+---@return holt.Error? err
+function M.prepare_only(chunk, path, arguments)
+  assert(not script)
+  script = { path = path, arguments = arguments }
+  return prepare(scope.new(), chunk)
+end
+
 local function reload(new, chunk, path)
   local old, globals, modules = active, tables.merged(_G), tables.merged(package.loaded)
   local look_back = loader.look_again(path)
@@ -184,9 +204,10 @@ end
 ---Run the script again. A failure leaves everything as it was.
 ---@param source? string Its text; by default the file is read.
 ---@param path? string Where the script and its modules are from now on.
+---@param is_forced? boolean Accept workflows that do not fit their open runs.
 ---@return string[]|nil notes What the reload could not change.
 ---@return holt.Error? err
-function M.run(source, path)
+function M.run(source, path, is_forced)
   if not script then
     return errors.fail("unsupported", "only a script that runs by holt run can be reloaded")
   elseif scope.process.state ~= "active" then
@@ -210,6 +231,7 @@ function M.run(source, path)
     return errors.fail("script_error", tostring(broken) .. "; nothing was changed")
   end
   preparing = scope.new()
+  preparing.is_forced = is_forced
   local ok, notes, problem = core.go(reload, preparing, chunk, path):join() -- in a task of its own: the caller may be canceled
   if not ok then
     error(notes, 0)

@@ -62,6 +62,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field kept table<any, true>
 ---@field ordinals table<string, integer> How many resources it has added under each key.
 ---@field checks (fun(): string|nil)[] See `before_active`.
+---@field is_forced? boolean Its checks add notes, and refuse nothing.
 ---@field notes string[] What the reload that began it could not change.
 
 ---What a task of the script is. `top`: the top level; `task`: a background task, which a reload cancels; `work`: it handles one event,

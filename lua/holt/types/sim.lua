@@ -224,8 +224,9 @@ function Scenario:restart(node, options) end
 
 ---Reload the script of a node as `holt reload` does, and wait until its top level has ended. `script`: the text of this file takes its
 ---place, also at later starts. `fail`: the script raises an error at the end of its top level, so the node refuses it.
+---`force`: as `holt reload --force`.
 ---@param node string|integer
----@param options? { script?: string, fail?: boolean }
+---@param options? { script?: string, fail?: boolean, force?: boolean }
 ---@return string[]|nil notes What the reload could not change.
 ---@return holt.Error? err script_error, unsupported, timeout, limit, closed, unreachable
 function Scenario:reload(node, options) end

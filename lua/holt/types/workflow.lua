@@ -386,6 +386,11 @@ function Run:job(name, queue, body, options) end
 ---@return string? why
 function Run:each(name, target, items, options) end
 
+---Whether the run has a record with this name. A replay sees all records, also those of calls that it has not reached yet.
+---@param name string
+---@return boolean
+function Run:has(name) end
+
 ---Restart the run with this input and the current version. Records and undos are dropped, the inbox stays. It does not return.
 ---@param input? any
 function Run:again(input) end

@@ -1,37 +1,68 @@
---- Runs that this node's code cannot take.
+--- Misfits: runs that a worker's code cannot take, because it lacks one of their records or has a lower version.
+--
+-- The worker parks the run's job as a dead letter that keeps its key. So the run counts as stuck, costs nothing while it waits, and is not
+-- overtaken. adoption.lua brings it to a worker whose code fits.
 -- @module holt.workflow.fit
-local clock = require("holt.cluster.clock")
-local core = require("holt.core")
+local show = require("holt.util.show")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+local txn_jobs = require("holt.objects.txn.jobs")
+local writes = require("holt.workflow.writes")
 
 local M = {}
 
-local REST, REST_COUNT = 0.3, 3 -- see `give_way`
-local DEPLOY = 20 -- seconds for which runs of newer code are no reason for a warning
+local PREFIX = "waits for code that fits: " -- It comes first, because a full state keeps only the start of an error.
+local OLD_SUFFIX = ". Deploy code that fits and retry the run, or cancel it by force" -- Workers before cluster version 5 write this.
+local PROBLEM_MAX = 2000 -- bytes
 
--- Leave a run to newer code. The nearest worker gets a ready job, so this node, and each other one that has met such a run, takes no job
--- at the start of the next seconds; and that is when the run is ready again.
+---@class holt.workflow.Record
+---@field is_skipped? boolean Code that lacks this record fits all the same.
+
+---Whether this is the job of a run that waits for code that fits.
+---@param job holt.JobInfo
+---@return boolean
+function M.is_misfit(job)
+  if job.state ~= "dead" or not job.error then
+    return false
+  end
+  return job.error:sub(1, #PREFIX) == PREFIX or job.error:sub(-#OLD_SUFFIX) == OLD_SUFFIX
+end
+
+---Let code pass over a record of an open run. The record stays, so code that has the step does not repeat it.
+---@param t holt.Txn
+---@param self holt.workflow.Store
+---@param id string
+---@param name string
+---@return boolean has_record
+function M.skip(t, self, id, name)
+  local key = store.head_key(id) .. name
+  local record = name ~= "" and t:get(self.runs, key)
+  if not record then
+    return false
+  end
+  t:set(self.runs, key, tables.merged(record, { is_skipped = true }))
+  return true
+end
+
+---Leave a run to other code.
+---@param run holt.workflow.LeasedRun
+---@param problem string
+---@return any ... As `writes.commit`.
+function M.park(run, problem)
+  run.workflow.adoption:note_misfit(run)
+  return writes.commit(run, false, function(t)
+    txn_jobs.park(t, run.job, PREFIX .. show.cut(problem, PROBLEM_MAX))
+  end)
+end
+
+---Leave a run to code with a higher version.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
----@param version integer Of the run.
----@return any ...
-function M.give_way(workflow, job, version)
-  local is_resting = workflow.rests > 0
-  workflow.rests, workflow.newer_since = REST_COUNT, workflow.newer_since or core.now()
-  if core.now() > workflow.newer_since + DEPLOY then
-    workflow.newer_since = math.huge
-    core.log("warn", ("%s: workflow '%s': run '%s' needs version %d, and this node has %d; it waits for newer code")
-      :format(workflow.node.name, workflow.name, job.id, version, workflow.version))
-  end
-  if not is_resting then
-    core.go_quiet(function()
-      while workflow.rests > 0 do
-        core.sleep(1 - clock.now(workflow.node) % 1 + 0.001)
-        workflow.rests = workflow.rests - 1
-        workflow.workers[1]:pause(REST)
-      end
-    end)
-  end
-  return job:snooze(1 - clock.now(workflow.node) % 1 + REST / 3)
+---@param run any
+---@return any ... As `writes.commit`.
+function M.park_newer(workflow, job, run)
+  run.job, run.workflow = job, workflow
+  return M.park(run, ("run '%s' needs version %d, and %s has %d"):format(run.id, run.version, workflow.node.name, workflow.version))
 end
 
 return M

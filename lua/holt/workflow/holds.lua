@@ -1,6 +1,7 @@
 --- Why an open run does not go on: the one thing that holds it.
 -- @module holt.workflow.holds
 local admission = require("holt.workflow.admission")
+local fit = require("holt.workflow.fit")
 local job_counts = require("holt.jobs.counts")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
@@ -123,7 +124,9 @@ end
 ---@param others holt.StepInfo[] The awaited branches that are no steps.
 ---@return holt.RunHold|nil
 function M.of(run, job, info, others)
-  if not job or job.state == "dead" then
+  if job and fit.is_misfit(job) then
+    return hold("code", "it goes on as soon as the code of a worker fits it")
+  elseif not job or job.state == "dead" then
     return hold("stuck", "it waits for a retry or a cancel")
   elseif job.state == "leased" then
     return nil

@@ -1,16 +1,16 @@
 --- Workflows: `node:workflow(name, options, f)`, functions that outlast crashes, deploys and days of waiting. They are made of the
 -- public calls of queues, maps and transactions. store.lua has the data, replay.lua the `w` of a function, and worker.lua does its calls.
 -- @module holt.workflow
+local adoption = require("holt.workflow.adoption")
 local arguments = require("holt.util.arguments")
 local attempts = require("holt.workflow.attempts")
+local audit = require("holt.workflow.audit")
 local controls = require("holt.workflow.controls")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
-local rehearsal = require("holt.workflow.rehearsal")
 local replies = require("holt.workflow.replies")
 local reserve = require("holt.jobs.reserve")
-local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local view = require("holt.workflow.view")
@@ -36,8 +36,7 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field keep number
 ---@field f function
 ---@field workers holt.Workers[]
----@field rests integer Seconds in which its workers still make way for newer code.
----@field newer_since? number When it first met a run of newer code.
+---@field adoption holt.workflow.Adoption Absent in a handle that has no function.
 ---@field has_met_old_members? boolean
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow" }
@@ -51,6 +50,9 @@ tables.assign(Workflow, controls.methods)
 function Workflow:close()
   local was_open = not self.is_closed
   self.is_closed = true
+  if self.adoption then
+    self.adoption:close()
+  end
   for _, workers in ipairs(self.workers) do
     workers:close()
   end
@@ -72,16 +74,15 @@ object.finish(Workflow, "workflow", "store")
 ---@param self holt.workflow.Handle
 ---@param count integer
 local function hire(self, count)
-  local settings = { count = count, report_failure = attempts.report_failure }
+  self.adoption = adoption.new(self)
+  local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure }
   self.workers[1] = reserve.hire(self.store.jobs, settings, { attempts = 0 }, function(_, job)
     return worker.work(self, job)
   end)
   self.workers[2] = self.node:queue(store.names(self.name).replies):work({ workers = REPLY_WORKERS }, function(reply, job)
     return replies.take(self, reply, job)
   end)
-  scope.before_active(function()
-    return rehearsal.check_fit(self)
-  end)
+  audit.declare(self)
 end
 
 ---@param node holt.Node
@@ -104,7 +105,7 @@ function M.new(node, name, opts, f)
     of_queue[option] = opts[option]
   end
   arguments.refuse_if("node:workflow", queue_values.problem(name, of_queue))
-  local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or KEEP, workers = {}, rests = 0,
+  local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or KEEP, workers = {},
     version = math.tointeger(opts.version) or f and 1, store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
     hire(self, opts.workers or WORKERS)

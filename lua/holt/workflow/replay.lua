@@ -5,6 +5,7 @@
 -- the call asks for, adds the record and resumes; or it drops the coroutine, which no `pcall` of the function can prevent.
 -- @module holt.workflow.replay
 local abandonment = require("holt.workflow.branches.abandonment")
+local checks = require("holt.workflow.checks")
 local determinism = require("holt.workflow.determinism")
 local errors = require("holt.errors")
 local history = require("holt.workflow.calls.history")
@@ -14,6 +15,7 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+local OTHER_WORDS = { again = "w:again", raised = "an error" }
 local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 
 ---What a run does next. Beside the kinds of steps: `join`, `again`; `abandon` its open children and jobs; `end`; `raised`; `stuck`.
@@ -33,6 +35,8 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field value? string
 ---@field error? any
 ---@field is_misfit? boolean The code does not fit the records.
+---@field raised? holt.Error With the state `canceled`: the error of the script that has ended the function.
+---@field early_error? string With `raised`: names a record that the code has not reached.
 
 ---@class holt.workflow.Replay
 ---@field f function
@@ -63,6 +67,15 @@ function Run:again(input)
   end
 end
 
+---@param name string
+---@return boolean
+function Run:has(name)
+  if getmetatable(self) ~= Run then
+    error("has is a method: call it with a colon, w:has(…)", 2)
+  end
+  return self.replay.run.records[checks.name("w:has", "the name of a step", name)] ~= nil
+end
+
 options.count_arguments(Run, "w")
 
 ---"file:line" of the place that the function has reached.
@@ -90,7 +103,9 @@ function Replay:locals()
       if not name then
         break
       end
-      list[#list + 1] = name:sub(1, 1) ~= "(" and { name = name, value = value } or nil
+      if name:sub(1, 1) ~= "(" then
+        list[#list + 1] = { name = name, value = value }
+      end
     end
     level = level + 1
   end
@@ -101,23 +116,45 @@ end
 ---@param call holt.workflow.Call|holt.StepInfo
 ---@return string
 function M.words(call)
-  return history.WORDS[call.kind] and ("%s '%s'"):format(history.WORDS[call.kind], call.name) or call.kind == "again" and "w:again"
-    or call.kind == "join" and ("the join of '%s'"):format(call.name) or call.kind == "raised" and "an error" or "its end"
+  if history.WORDS[call.kind] then
+    return ("%s '%s'"):format(history.WORDS[call.kind], call.name)
+  elseif call.kind == "join" then
+    return ("the join of '%s'"):format(call.name)
+  end
+  return OTHER_WORDS[call.kind] or "its end"
 end
 
--- The function has come to `call`, but has passed over records.
+-- The oldest record that the function has passed over, and that no operator has skipped.
 ---@param self holt.workflow.Replay
----@param call holt.workflow.Call
----@return holt.workflow.Call
-local function misfit(self, call)
-  local first
-  for _, step in ipairs(store.steps(self.run, 0)) do
-    if not first and (not self.used[step.name] or step.kind == "undo" and call.state ~= "failed" and call.state ~= "canceled") then
-      first = step
+---@param may_undo boolean The run fails or is canceled, so the records of its undos are in order.
+---@return holt.workflow.Call|nil
+local function first_passed(self, may_undo)
+  local records, first, place = self.run.records, nil, math.maxinteger
+  for name, record in pairs(records) do
+    local owner = record.undo or name
+    local is_reached = self.used[owner]
+    if record.undo or record.kind == "undo" then
+      is_reached = is_reached and may_undo
+    end
+    if not is_reached and not record.is_skipped and record.place < place then
+      first, place = { kind = record.kind, name = name }, record.place
     end
   end
-  local reached = call.kind == "raised" and ("raises an error (%s)"):format(store.text_of(call.error)) or "reaches " .. M.words(call)
-  return { kind = "stuck", is_misfit = true, error = ("the code %s before the recorded %s"):format(reached, M.words(first)) }
+  return first
+end
+
+-- The function has come to `call`, but has passed over a record. After an error that says nothing of whether the code fits.
+---@param call holt.workflow.Call
+---@param passed holt.workflow.Call
+---@return holt.workflow.Call
+local function too_early(call, passed)
+  local raised = call.kind == "raised" and call.error or call.raised
+  if raised then
+    local text = ("the code raises an error (%s) before the recorded %s"):format(store.text_of(raised), M.words(passed))
+    return { kind = "raised", error = raised, early_error = text }
+  end
+  local text = ("the code reaches %s before the recorded %s"):format(M.words(call), M.words(passed))
+  return { kind = "stuck", is_misfit = true, error = text }
 end
 
 ---@param self holt.workflow.Replay
@@ -141,7 +178,9 @@ end
 ---@return holt.workflow.Call
 local function ending_of(self, has_returned, value, why)
   local canceled = self.run.head.cancel and { kind = "end", state = "canceled", error = self.run.head.cancel }
-  if self.is_canceled or not has_returned then
+  if canceled and not has_returned and not self.is_canceled then
+    return tables.merged(canceled, { raised = error_of(self, value) })
+  elseif self.is_canceled or not has_returned then
     return canceled or { kind = "raised", error = error_of(self, value) }
   elseif value == nil and why ~= nil then
     return { kind = "end", state = "failed", error = store.text_of(why) }
@@ -180,8 +219,14 @@ function Replay:next()
     call = self.ending or value
   end
   local is_unwinding = call.state == "failed" or call.state == "canceled"
-  if not call.is_misfit and self.unvisited > ((is_unwinding or call.label and self.run.head.cancel) and self.undone or 0) then
-    return misfit(self, call)
+  if self.unvisited > 0 and not call.is_misfit then
+    local meets_cancel = call.label ~= nil and self.run.head.cancel ~= nil
+    local may_undo = is_unwinding or meets_cancel
+    local expected = may_undo and self.undone or 0
+    local passed = self.unvisited > expected and first_passed(self, may_undo)
+    if passed then
+      return too_early(call, passed)
+    end
   end
   return is_unwinding and unwind(self, call) or call
 end

@@ -101,7 +101,7 @@ function M.work(workflow, job)
   if not run then
     return nil, err or select(2, set_aside(workflow, job))
   elseif (run.version or 0) > workflow.version then
-    return nil, select(2, fit.give_way(workflow, job, run.version))
+    return nil, select(2, fit.park_newer(workflow, job, run))
   end
   run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
   run.worker, run.perform, run.tenant = workers.current(), perform, job.tenant

@@ -15,6 +15,7 @@ local OP, QUEUE, enter, is_job = object.ops("queue"), objects.QUEUE, objects.ent
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local ACK_RULES = { result = { "any" } }
 local PUT_AT_VERSION, RESULT_VERSION, TERMS_VERSION = 3, 4, 5
+local PARK_VERSION = 5
 
 --- Jobs that wait -----------------------------------------------------------------------------------------------------
 
@@ -233,4 +234,18 @@ local function put_owned(t, handle, item, opts, terms)
   return true
 end
 
-return { methods = Txn, put_owned = put_owned }
+---As `t:fail`, but from cluster version 5 on the dead letter keeps the job's key: see runtime/jobs/park.h.
+---@param t any
+---@param job holt.Job
+---@param why string
+local function park(t, job, why)
+  if objects.version(t) < PARK_VERSION then
+    return t:fail(job, why)
+  end
+  local _, place = require_lease(t, "fail", job)
+  enter_letters(t, job.queue, jobs.letters_of(job.queue), "fail")
+  objects.want(t, PARK_VERSION)
+  release(t, place, job, "park", jobs.fail_args(job, why))
+end
+
+return { methods = Txn, park = park, put_owned = put_owned }

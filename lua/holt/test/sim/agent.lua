@@ -169,15 +169,15 @@ function requests.eval(id, ...)
 end
 
 -- Under `holt run` the process of a script that has closed its nodes is gone; here it stays for the spec's questions.
-local function reload(source, path)
+local function reload(source, path, is_forced)
   if first_node and not require("holt.node").all()[1] then
     return errors.fail("unsupported", "the script has closed its nodes")
   end
-  return require("holt.script.reload").run(source, path)
+  return require("holt.script.reload").run(source, path, is_forced)
 end
 
-function requests.reload(id, source, path)
-  requests.eval(id, reload, source, path)
+function requests.reload(id, source, path, is_forced)
+  requests.eval(id, reload, source, path, is_forced)
 end
 
 -- As SIGTERM under `holt run`.

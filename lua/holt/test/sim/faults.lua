@@ -188,12 +188,13 @@ end
 ---@param node holt.test.sim.Node One that is not down.
 ---@param source string
 ---@param is_bad? boolean The script raises an error at the end of its top level.
+---@param is_forced? boolean
 ---@return string[]|nil notes nil without an error: the node has not answered.
 ---@return holt.Error? err
-function M.reload(run, node, source, is_bad)
+function M.reload(run, node, source, is_bad, is_forced)
   disturb(run, node.name .. (is_bad and " reloads a script with an error" or " reloads"))
   local result = run:ask(node, PATIENCE, function(id)
-    return parcel.to_node("reload", id, is_bad and BAD_SCRIPT:format(source, PLANTED) or source, node.script)
+    return parcel.to_node("reload", id, is_bad and BAD_SCRIPT:format(source, PLANTED) or source, node.script, is_forced)
   end)
   local ok, notes, err = table.unpack(result or { true })
   if not ok then

@@ -370,13 +370,13 @@ function methods.restart(run, name, given)
 end
 
 function methods.reload(run, name, given)
-  given = options.check("s:reload", given, { script = { "string" }, fail = { "boolean" } })
+  given = options.check("s:reload", given, { script = { "string" }, fail = { "boolean" }, force = { "boolean" } })
   local node = node_of(run, name)
   local source = given.script and settings.read(given.script) or node.source
   if node.state == "down" then
     return unreachable(node)
   end
-  local notes, err = faults.reload(run, node, source, given.fail)
+  local notes, err = faults.reload(run, node, source, given.fail, given.force)
   if notes then
     node.source = source -- for the next start, too
     return notes

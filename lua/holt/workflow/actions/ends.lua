@@ -1,14 +1,13 @@
 --- What a worker does when the function of a run has come to an end, or to the end of a round.
 -- @module holt.workflow.actions.ends
 local figures = require("holt.workflow.figures")
+local fit = require("holt.workflow.fit")
 local store = require("holt.workflow.store")
 local unread = require("holt.workflow.unread")
 local writes = require("holt.workflow.writes")
 
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = {}
-
-local MISFIT = "%s: %s. Deploy code that fits and retry the run, or cancel it by force"
 
 function ACTIONS.again(run, call)
   local input, err = store.pack(call.input)
@@ -38,7 +37,11 @@ function ACTIONS.raised(_, call)
 end
 
 function ACTIONS.stuck(run, call)
-  return writes.stick(run, (call.is_misfit and MISFIT or "%s: %s"):format(run.replay:line(), call.error))
+  local problem = ("%s: %s"):format(run.replay:line(), call.error)
+  if call.is_misfit then
+    return fit.park(run, problem)
+  end
+  return writes.stick(run, problem)
 end
 
 return ACTIONS

@@ -25,6 +25,16 @@ function M.enter(w, method)
   return w.replay
 end
 
+local HAS_PLAIN_RESULT = { step = true, txn = true }
+
+-- After a skip, the record of a step also answers a transaction of its name, and the reverse.
+---@param record holt.workflow.Record
+---@param call holt.workflow.Call
+---@return boolean|nil
+local function may_stand_for(record, call)
+  return record.is_skipped and HAS_PLAIN_RESULT[record.kind] and HAS_PLAIN_RESULT[call.kind]
+end
+
 -- Claim the name of a call, and give its record.
 ---@param self holt.workflow.Replay
 ---@param method string
@@ -37,7 +47,7 @@ function M.visit(self, method, call)
   end
   local record = self.run.records[name]
   self.used[name], call.label = true, name
-  if record and record.kind ~= call.kind then
+  if record and record.kind ~= call.kind and not may_stand_for(record, call) then
     coroutine.yield({ kind = "stuck", is_misfit = true,
       error = ("'%s' is recorded as a %s, but the code has it as a %s"):format(name, M.WORDS[record.kind], M.WORDS[call.kind]) })
   end
@@ -79,7 +89,9 @@ end
 function M.still_open(self, calls)
   local open = {}
   for _, call in ipairs(calls) do
-    open[#open + 1] = not self.run.records[call.name].ended and call or nil
+    if not self.run.records[call.name].ended then
+      open[#open + 1] = call
+    end
   end
   return open
 end
