@@ -14,7 +14,7 @@ local tickets = node:queue("tickets", { visibility = 10, attempts = 5 }) -- for 
 
 -- The mail service takes 20 letters a second, from all bookings and members together.
 local mailing = node:workflow("mailing", { rate = 20 }, function(w, letter)
-  return w:step("send", function() return services.mail(w.id, letter) end)
+  return w:step("send", function(step) return services.mail(step.key, letter) end)
 end)
 
 -- An order is { card = "4242", passengers = { { email = "ada@example.com", seat = "12A" }, … } }.
@@ -30,18 +30,16 @@ node:workflow("booking", function(w, order)
     return nil, taken
   end
   w:undo("release", function()
-    return node:txn(function(t)
+    return w:txn("free the seats", function(t) -- exactly once
       for _, passenger in ipairs(order.passengers) do
-        if t:get(seats, passenger.seat) == w.id then -- an undo may run twice
-          t:remove(seats, passenger.seat)
-        end
+        t:remove(seats, passenger.seat)
       end
     end)
   end)
 
   -- The undo comes first: the bank may have charged the card although its answer was lost.
-  w:undo("refund", function() return services.refund(w.id) end)
-  if not w:step("charge", function() return services.charge(w.id, order.card, FARE * #order.passengers) end) then
+  w:undo("refund", function(step) return services.refund(step.key, w.id) end)
+  if not w:step("charge", function(step) return services.charge(step.key, w.id, order.card, FARE * #order.passengers) end) then
     return nil, "the card is declined"
   end
 

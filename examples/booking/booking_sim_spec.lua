@@ -9,13 +9,15 @@ end
 
 -- What the services have done: the balance of each booking, and the letter and its time for each address.
 local function stand_in(s)
-  local balances, letters = {}, {}
+  local balances, letters, charge_keys = {}, {}, {}
   s:stand_in("http://127.0.0.1:8090", function(request)
     local key, body = request.headers["idempotency-key"], request:json()
     if request.path == "/charges" then
-      balances[key] = balances[key] or body.amount
+      balances[body.booking] = balances[body.booking] or body.amount
+      charge_keys[body.booking] = charge_keys[body.booking] or key
+      assert(charge_keys[body.booking] == key, body.booking .. " is charged twice")
     elseif request.path == "/refunds" then
-      balances[key] = 0
+      balances[body.booking] = 0
     else
       letters[body.to] = letters[body.to] or { key = key, text = body.text, at = s:now() }
       assert(letters[body.to].key == key, body.to .. " gets two letters")
@@ -106,4 +108,37 @@ test.sim("only the approved booking keeps its money and its seats", options({ fa
   s:calm()
   s:ready()
   assert.same({ 600, 5 }, { balances.group, seats(s) })
+end)
+
+test.sim("a bad deploy is rolled back, and no booking is lost", options { seeds = 1 }, function(s)
+  local good = "examples/booking/booking.lua"
+  local file <close> = assert(io.open(good))
+  local source = file:read("a"):gsub("function%(w, order%)", "%0 w:step('screen', function() end)") -- a new first step, and no new version
+  local bad = test.write("bad.lua", source)
+  local function deploy(script)
+    assert.equal("stuck", select(2, s:reload("b1", { script = script })).code)
+    for i = 1, 3 do
+      assert(s:reload("b" .. i, { script = script, force = true }))
+    end
+  end
+  local function state_after_approval(id)
+    call(s, "signal", id, "approved")
+    s:run(5)
+    return call(s, "get", id).state
+  end
+  local balances = stand_in(s)
+  s:ready()
+  book(s, "before", 1)
+  s:run(5)
+
+  deploy(bad)
+  book(s, "during", 2)
+  assert.equal("stuck", state_after_approval("before"))
+
+  deploy(good)
+  render(s, "before") -- It goes on by itself.
+  assert.equal("stuck", state_after_approval("during"))
+  call(s, "retry", "during", { skip = "screen" })
+  render(s, "during")
+  assert.same({ { before = 120, during = 240 }, 3 }, { balances, seats(s) })
 end)

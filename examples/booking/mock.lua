@@ -2,25 +2,27 @@
 local holt = require "holt"
 
 local web = holt.node {}:http { listen = os.getenv("SERVICES") or "127.0.0.1:8090" }
-local balances, is_sent = {}, {} -- by key
+local balances, is_refunded = {}, {} -- by booking
+local is_charged, is_sent = {}, {} -- by key
 
 web:post("/charges", function(request)
   local key, charge = request.headers["idempotency-key"], request:json()
   if charge.card == "0000" then
     return 402
-  elseif not balances[key] then
-    balances[key] = charge.amount
-    print(("charged %d for %s"):format(charge.amount, key))
+  elseif not is_charged[key] and not is_refunded[charge.booking] then
+    is_charged[key] = true
+    balances[charge.booking] = (balances[charge.booking] or 0) + charge.amount
+    print(("charged %d for %s"):format(charge.amount, charge.booking))
   end
   return 201
 end)
 
 web:post("/refunds", function(request)
-  local key = request.headers["idempotency-key"]
-  if (balances[key] or 0) > 0 then
-    print(("refunded %d for %s"):format(balances[key], key))
+  local booking = request:json().booking
+  if balances[booking] then
+    print(("refunded %d for %s"):format(balances[booking], booking))
   end
-  balances[key] = 0 -- a charge that comes late does nothing
+  balances[booking], is_refunded[booking] = nil, true -- a charge that comes late does nothing
   return 201
 end)
 

@@ -1,4 +1,4 @@
--- The bank and the mail service. A step may run twice, so each request has a key by which the service knows a repetition.
+-- The bank and the mail service. A step may run twice, so each request has its key, by which the service knows a repetition.
 local holt = require "holt"
 
 local URL = "http://" .. (os.getenv("SERVICES") or "127.0.0.1:8090")
@@ -17,7 +17,7 @@ local function post(path, key, body)
 end
 
 return {
-  charge = function(key, card, amount) return post("/charges", key, { card = card, amount = amount }) end,
-  refund = function(key) return post("/refunds", key, {}) end,
+  charge = function(key, booking, card, amount) return post("/charges", key, { booking = booking, card = card, amount = amount }) end,
+  refund = function(key, booking) return post("/refunds", key, { booking = booking }) end,
   mail = function(key, letter) return post("/letters", key, letter) end,
 }

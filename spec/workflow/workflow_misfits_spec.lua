@@ -199,7 +199,7 @@ describe("new code", function()
     end)
   end)
 
-  it("says when it was checked against a sample #slow", function()
+  it("says when it was checked against a sample", function()
     with_run(function(s, reload)
       s:eval("c1", "node:txn(function(t) for i = 1, 1100 do t:start(flow, 'r' .. i, nil, { delay = 3600 }) end end)")
       assert.matches("only a sample was checked, %d+ of 1101 open runs", reload("")[1])
