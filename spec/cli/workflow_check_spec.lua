@@ -31,7 +31,7 @@ describe("a script for open runs", function()
 
   before_each(function()
     port = test.free_ports(1)
-    node = test.start { name = "a", script = script("running.lua", "") }
+    node = test.start { name = "a", script = SCRIPT:format(test.folder() .. "/data", port, "") }
     node:wait_for("invoice and node:ready(1)")
     node:eval(("assert(node:txn(function(t) for i = 1, %d do t:start(invoice, 'i' .. i, i) end end))"):format(RUNS))
     node:wait_for("invoice:counts().running == 0")
@@ -53,7 +53,7 @@ describe("a script for open runs", function()
   end)
 
   it("that does not fit is reloaded only by force", function()
-    script("running.lua", TAX)
+    script("a.lua", TAX)
     assert.equal(1, (holt("reload", "--control", node.control)))
     local exit, _, talk = holt("reload", "--force", "--control", node.control)
     assert.equal(0, exit)

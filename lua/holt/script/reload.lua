@@ -148,7 +148,7 @@ local function prepare(run, chunk)
   local task = core.go_quiet(scope.within, { role = "top", scope = run }, function()
     chunk(table.unpack(script.arguments))
     for _, check in ipairs(run.checks) do
-      run.notes[#run.notes + 1] = check()
+      check()
     end
   end)
   local watcher = core.go_quiet(function()

@@ -61,7 +61,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field keyed table<string, holt.ScopeEntry>
 ---@field kept table<any, true>
 ---@field ordinals table<string, integer> How many resources it has added under each key.
----@field checks (fun(): string|nil)[] See `before_active`.
+---@field checks function[] See `before_active`.
 ---@field is_forced? boolean Its checks add notes, and refuse nothing.
 ---@field notes string[] What the reload that began it could not change.
 
@@ -192,8 +192,8 @@ function M.await_active()
 end
 
 ---In a run that is preparing: have `check` called when the top level has returned. It may wait. If it raises an error, the run is
----refused; a text that it returns is a note of the reload.
----@param check fun(): string|nil
+---refused.
+---@param check function
 function M.before_active(check)
   local run = M.current()
   if run and run.state == "preparing" then

@@ -37,7 +37,8 @@ local FORGET_AFTER = 600 -- seconds without a fitting letter
 
 ---The fitting letters of one tenant.
 ---@class holt.workflow.Lane
----@field state "empty"|"due"|"delayed"
+---@field state "empty"|"due"|"asking"|"delayed"
+---@field is_limited? boolean The cluster has refused one of its letters, so one worker asks at a time.
 ---@field letters holt.workflow.Fifo
 ---@field backoff holt.Backoff
 ---@field delays integer How many delays have ended.
@@ -143,6 +144,7 @@ function Adoption:on_refusal(lane, letter, answer)
   else
     self:delay(lane, letter, answer.retry_after)
   end
+  lane.is_limited = true
 end
 
 ---Lease the job of the next fitting letter. A worker calls this while `is_due`.
@@ -156,7 +158,11 @@ function Adoption:take(request)
     return nil
   end
   local letter = pop(lane.letters)
-  self:schedule(lane)
+  if lane.is_limited then
+    lane.state = "asking"
+  else
+    self:schedule(lane)
+  end
   local answer = command.send(self.workflow.store.jobs, tables.merged(request, { letter = letter }), false)
   local job = answer[1] --[[@as table?]]
   if job then
@@ -164,6 +170,9 @@ function Adoption:take(request)
     lane.backoff:reset()
   else
     self:on_refusal(lane, letter, answer)
+  end
+  if lane.state == "asking" then
+    self:schedule(lane)
   end
   return job
 end
@@ -188,7 +197,7 @@ function Adoption:add(job)
   local lane = self.lanes[tenant] or { state = "empty", letters = new_fifo(), backoff = backoff.new(DELAY_MIN, DELAY_MAX), delays = 0 }
   self.lanes[tenant] = lane
   push(lane.letters, { id = job.id, number = job.number, queue = job.queue, delays = lane.delays })
-  if lane.state ~= "delayed" then
+  if lane.state == "empty" then
     self:schedule(lane)
   end
 end
