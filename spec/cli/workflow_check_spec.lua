@@ -39,7 +39,7 @@ describe("a script for open runs", function()
 
   it("is checked against all of them, and changes nothing", function()
     node:eval("node:map('probe'):remove('loaded')")
-    for _, at in ipairs({ { "--control", node.control }, { "--connect", node.address } }) do
+    for _, at in ipairs({ { "--control", node.control }, { "--connect", node:address() } }) do
       local exit, output, talk = holt("workflow", "check", script("same.lua", ""), at[1], at[2], "--", "unknown")
       assert.same({ 0, "invoice: 230 of 230 open runs fit\nunknown: 0 of 0 open runs fit\n", "loading\n" }, { exit, output, talk })
       exit, output = holt("workflow", "check", script("next.lua", TAX), "--json", at[1], at[2])

@@ -23,12 +23,12 @@ describe("a misfit of the last release", function()
         return node
       end
       local member = start(member_is == "old" and old or new, "m")
-      local former = start(old, "former", { "--client", "--connect", member.address })
+      local former = start(old, "former", { "--client", "--connect", member:address() })
       former:eval("deploy('charge') for i = 1, 120 do assert(flow:start('r' .. i)) end")
       former:wait_for("flow:counts().waiting == 120")
       former:eval("deploy('pay') for i = 1, 120 do assert(flow:signal('r' .. i, 'go')) end")
       former:wait_for("flow:counts().stuck == 120")
-      local fitting = start(new, "fitting", { "--client", "--connect", member.address })
+      local fitting = start(new, "fitting", { "--client", "--connect", member:address() })
       fitting:eval("deploy('charge')")
       if member_is == "old" then -- That member cannot choose the worker.
         fitting:wait_for("flow:runs({ state = 'done' })() ~= nil")

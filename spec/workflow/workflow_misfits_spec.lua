@@ -91,17 +91,20 @@ describe("a misfit", function()
 
   for _, options in ipairs({ { rate = 5 }, { per_tenant = { rate = 5, workers = 1 } } }) do
     it(("keeps to the option %s, at a cost that grows with the runs"):format(next(options)), function()
-      at_cluster(function(s)
-        park(s, 60, { tenant = "acme" }, options)
-        local before, began = revision(s), s:now()
-        deploy(s, "c1", "charge", options)
-        for i = 1, 60 do
-          flows.await(s, "n1", "r" .. i, "done")
-        end
-        assert.is_true(s:now() - began > 10)
-        local entries = revision(s) - before
-        assert.is_true(entries < 15 * 60, tostring(entries))
-      end)
+      local entries = {}
+      for _, count in ipairs({ 30, 90 }) do
+        at_cluster(function(s)
+          park(s, count, { tenant = "acme" }, options)
+          local before, began = revision(s), s:now()
+          deploy(s, "c1", "charge", options)
+          for i = 1, count do
+            flows.await(s, "n1", "r" .. i, "done")
+          end
+          assert.is_true(s:now() - began > count / 6)
+          entries[count] = revision(s) - before
+        end)
+      end
+      assert.is_true(entries[90] < 4 * entries[30], ("%d and %d entries"):format(entries[30], entries[90]))
     end)
   end
 
@@ -201,7 +204,7 @@ describe("new code", function()
 
   it("says when it was checked against a sample", function()
     with_run(function(s, reload)
-      s:eval("c1", "node:txn(function(t) for i = 1, 1100 do t:start(flow, 'r' .. i, nil, { delay = 3600 }) end end)")
+      s:eval("n1", "assert(node:txn(function(t) for i = 1, 1100 do t:start(node:workflow('flow'), 'r' .. i, 0, { delay = 99 }) end end))")
       assert.matches("only a sample was checked, %d+ of 1101 open runs", reload("")[1])
     end)
   end)

@@ -16,6 +16,7 @@ local errors = require("holt.errors")
 local fit = require("holt.workflow.fit")
 local jobs = require("holt.jobs.job")
 local must = require("holt.util.must")
+local revival = require("holt.workflow.revival")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -122,7 +123,7 @@ end
 ---@param letter holt.workflow.Letter
 function Adoption:send_back(lane, letter)
   self.returned[letter.id] = true
-  if not self.workflow.store.jobs:retry({ id = letter.id }) then
+  if not self.workflow.node:txn(function(t) revival.revive(t, self.workflow.store, letter.id) end) then
     self:delay(lane, letter)
   end
 end

@@ -62,7 +62,8 @@ end
 ---@return any ... As `writes.commit`.
 function M.park_newer(workflow, job, run)
   run.job, run.workflow = job, workflow
-  return M.park(run, ("run '%s' needs version %d, and %s has %d"):format(run.id, run.version, workflow.node.name, workflow.version))
+  local text = "%s: run '%s' needs version %d, and this node has %d"
+  return M.park(run, text:format(workflow.node.name, run.id, run.version, workflow.version))
 end
 
 return M
