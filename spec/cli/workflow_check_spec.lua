@@ -41,7 +41,7 @@ describe("a script for open runs", function()
     node:eval("node:map('probe'):remove('loaded')")
     for _, at in ipairs({ { "--control", node.control }, { "--connect", node:address() } }) do
       local exit, output, talk = holt("workflow", "check", script("same.lua", ""), at[1], at[2], "--", "unknown")
-      assert.same({ 0, "invoice: 230 of 230 open runs fit\nunknown: 0 of 0 open runs fit\n", "loading\n" }, { exit, output, talk })
+      assert.same({ 0, "invoice: 230 of 230 open runs fit\nunknown: 0 of 0 open runs fit", "loading" }, { exit, output, talk })
       exit, output = holt("workflow", "check", script("next.lua", TAX), "--json", at[1], at[2])
       local misfits = json.decode(output:match("[^\n]+")).misfits
       assert.same({ 1, 2, "i100", "i200" }, { exit, #misfits, misfits[1].id, misfits[2].id })

@@ -18,7 +18,7 @@ describe("a misfit of the last release", function()
     releases.one("HOLT_OLD", ("goes on by itself when the member is %s"):format(member_is), function(old, new)
       local function start(executable, name, flags)
         test.executable = executable
-        local node = test.start { name = name, script = SCRIPT, flags = flags }
+        local node = test.start { name = name, script = SCRIPT, flags = flags, listen = flags and false }
         node:wait_for("deploy and node:ready(1)")
         return node
       end
