@@ -29,6 +29,8 @@ describe("a misfit of the last release", function()
       former:eval("deploy('pay') for i = 1, 120 do assert(flow:signal('r' .. i, 'go')) end")
       former:wait_for("flow:counts().stuck == 120")
       local fitting = start(new, "fitting", { "--client", "--connect", member:address() })
+      fitting:eval("deploy('pay') assert(flow:retry())")
+      fitting:wait_for("flow:counts().stuck == 120")
       fitting:eval("deploy('charge')")
       if member_is == "old" then -- That member cannot choose the worker.
         fitting:wait_for("flow:runs({ state = 'done' })() ~= nil")
