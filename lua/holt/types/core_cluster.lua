@@ -165,6 +165,11 @@ function core.unblockable(f, ...) end
 ---@return any ...
 function core.replaying(hooks, f, ...) end
 
+---Let `pairs` and `next` in a coroutine use the hooks of the last replay. That coroutine may wait.
+---@param thread thread
+---@param is_on boolean
+function core.sort_keys_in(thread, is_on) end
+
 ---For a `pairs` or `next` that is written in Lua: the hook that takes its place, if a workflow's function has called it.
 ---@param name "pairs"|"next"
 ---@return function|nil

@@ -17,7 +17,7 @@ local UNSORTABLE = "has a loop over keys that are tables or functions, whose ord
 local HARMLESS = { "log", "metric", "objects/init", "workflow/calls", "workflow/init" }
 
 local hooks = { own_source = OWN }
-local current ---@type holt.workflow.Replay
+local current ---@type holt.workflow.Replay Nil in an undo, which only sorts its keys.
 local walks = setmetatable({}, { __mode = "k" }) ---@type table<table, table> By table: the key that follows each key.
 
 ---@param text string
@@ -52,7 +52,7 @@ local function sorted_keys(t, removed)
     table.insert(RANKS[type(key)] and keys or objects, key)
   end
   table.sort(keys, is_before)
-  if objects[2] then
+  if objects[2] and current then
     warn(UNSORTABLE, current:line())
   end
   return table.move(objects, 1, #objects, #keys + 1, keys)
@@ -124,7 +124,7 @@ end
 ---@return any key
 ---@return any? value
 function hooks.next(t, key)
-  if key == nil and not unsorted.is_old(current.run) then
+  if key == nil and not (current and unsorted.is_old(current.run)) then
     walks[t], key = nil, least_key(t)
     if key == nil then
       return nil

@@ -1,12 +1,11 @@
 --- The calls of `w` inside an undo: `w:step`, `w:txn` and `w:job`.
 --
--- An undo runs in the worker's task, as a step does, so it may wait for anything. Each call of `w` in it is replayed in a coroutine of
--- its own, and has a record that names the undo. If the call fails its attempt or must wait for a job, an error leaves the undo, which
--- is later called again from its top.
+-- An undo runs in a coroutine of the worker's task. It may wait for anything, as a step may, and its `pairs` is sorted. Each call of `w`
+-- in it is replayed by itself, and has a record that names the undo. If the call fails its attempt or must wait for a job, the coroutine
+-- is closed, which no `pcall` can prevent. The undo is later called again from its top.
 -- @module holt.workflow.undoing
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local errors = require("holt.errors")
 local history = require("holt.workflow.calls.history")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
@@ -21,15 +20,10 @@ local METHODS = { "step", "txn", "job" }
 ---@class holt.workflow.Undoing
 ---@field run holt.workflow.LeasedRun
 ---@field undo holt.workflow.Call
----@field state "running"|"calling"|"left" With "calling" a call of `w` is under way. With "left" the function's results do not count.
+---@field thread thread
+---@field state "running"|"calling"|"left" With "calling" a call of `w` is under way. With "left" the function does not go on.
 ---@field error? any With "left": why the attempt has failed. Without an error the run waits.
 ---@field is_raised? boolean That error was raised, not returned.
-
----@param self holt.workflow.Undoing
-local function leave(self)
-  self.state = "left"
-  error(errors.new("canceled", ("undo '%s' stops here, and is called again later"):format(self.undo.name)), 0)
-end
 
 ---@param self holt.workflow.Undoing
 ---@param asked holt.workflow.Call
@@ -46,8 +40,8 @@ local function perform(self, asked)
     self.is_raised, err = true, raised
   end
   if err or run.job.is_over then
-    self.error = err
-    leave(self)
+    self.state, self.error = "left", err
+    coroutine.yield()
   end
   self.state = "running"
   run.job.step_options = undo.step_options
@@ -73,34 +67,54 @@ local function replay_call(self, method, ...)
   return table.unpack(results, 2, results.n)
 end
 
----@param w table
-local function withdraw_methods(w)
-  for _, name in ipairs(METHODS) do
-    w[name] = nil
-  end
-end
-
----Let the running task call `w` for this undo, until the guard is closed.
----@param run holt.workflow.LeasedRun
----@param undo holt.workflow.Call
----@return holt.workflow.Undoing
----@return holt.Guard
-function M.begin(run, undo)
-  local self = { run = run, undo = undo, state = "running" }
-  local thread = coroutine.running()
+-- Fields of `w` hide the methods of its class while the undo runs.
+---@param self holt.workflow.Undoing
+local function open(self)
   for _, name in ipairs(METHODS) do
     local method = history.Run[name]
-    undo.w[name] = function(w, ...)
-      local is_from_undo = coroutine.running() == thread and self.state ~= "calling"
-      if w ~= undo.w or not is_from_undo then
-        return method(w, ...) -- The method refuses the call.
-      elseif self.state == "left" then
-        leave(self)
+    self.undo.w[name] = function(w, ...)
+      local is_from_undo = coroutine.running() == self.thread and self.state == "running"
+      if w == self.undo.w and is_from_undo then
+        return replay_call(self, method, ...)
       end
-      return replay_call(self, method, ...)
+      return method(w, ...) -- The method refuses the call.
     end
   end
-  return self, defer(withdraw_methods, undo.w)
+  core.sort_keys_in(self.thread, true)
+end
+
+---@param self holt.workflow.Undoing
+local function close(self)
+  for _, name in ipairs(METHODS) do
+    self.undo.w[name] = nil
+  end
+  core.sort_keys_in(self.thread, false)
+  coroutine.close(self.thread)
+end
+
+---Call `f`, which calls the function of the undo.
+---@param run holt.workflow.LeasedRun
+---@param undo holt.workflow.Call
+---@param f fun(): string, any
+---@return string outcome That of `f`; or "left", if a call of `w` has ended the attempt or the lease.
+---@return any why
+function M.call(run, undo, f)
+  local self = { run = run, undo = undo, state = "running", thread = coroutine.create(f) }
+  open(self)
+  local _ <close> = defer(close, self)
+  while true do
+    local ok, outcome, why = coroutine.resume(self.thread)
+    if not ok then
+      error(outcome, 0)
+    elseif self.is_raised then
+      error(self.error, 0)
+    elseif self.state == "left" then
+      return "left", self.error
+    elseif coroutine.status(self.thread) == "dead" then
+      return outcome, why
+    end
+    core.sleep(0) -- The script has yielded, to let other tasks run.
+  end
 end
 
 ---@param record holt.workflow.Record

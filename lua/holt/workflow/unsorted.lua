@@ -68,7 +68,7 @@ end
 ---@return any[] keys
 ---@return boolean is_guess Records of 0.3 may have been made in another order.
 function M.reorder(replay, t, sorted)
-  if #sorted < 2 or not M.is_old(replay.run) then
+  if #sorted < 2 or not replay or not M.is_old(replay.run) then
     return sorted, false
   end
   local own = in_own_order(t)

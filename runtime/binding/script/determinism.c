@@ -43,6 +43,30 @@ static bool is_script(lua_State *L, int level) {
   return !is_own;
 }
 
+/* Number of coroutines that sort keys outside a replay. The registry has each under its address. */
+static _Thread_local int sorting_count;
+
+static bool sorts_keys(lua_State *L) {
+  if (holt__is_replaying) return true;
+  if (sorting_count == 0) return false;
+  bool is_listed = lua_rawgetp(L, LUA_REGISTRYINDEX, L) == LUA_TTHREAD;
+  lua_pop(L, 1);
+  return is_listed;
+}
+
+/* sort_keys_in(coroutine, is_on): it uses the hooks of the last replay for `pairs` and `next` */
+static int l_sort_keys_in(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTHREAD);
+  bool is_on = lua_toboolean(L, 2);
+  if (is_on)
+    lua_pushvalue(L, 1);
+  else
+    lua_pushnil(L);
+  lua_rawsetp(L, LUA_REGISTRYINDEX, lua_tothread(L, 1));
+  sorting_count += is_on ? 1 : -1;
+  return 0;
+}
+
 static int call_hook(lua_State *L, const char *name) {
   push_hook(L, name);
   lua_insert(L, 1);
@@ -53,7 +77,7 @@ static int call_hook(lua_State *L, const char *name) {
 static int l_next(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
   lua_settop(L, 2);
-  if (holt__is_replaying && is_script(L, 1)) return call_hook(L, "next");
+  if (sorts_keys(L) && is_script(L, 1)) return call_hook(L, "next");
   if (lua_next(L, 1)) return 2;
   lua_pushnil(L);
   return 1;
@@ -71,7 +95,7 @@ static int l_pairs(lua_State *L) {
     lua_callk(L, 1, 3, 0, three_results);
     return 3;
   }
-  if (holt__is_replaying && lua_istable(L, 1) && is_script(L, 1)) return call_hook(L, "pairs");
+  if (sorts_keys(L) && lua_istable(L, 1) && is_script(L, 1)) return call_hook(L, "pairs");
   lua_pushcfunction(L, l_next);
   lua_pushvalue(L, 1);
   lua_pushnil(L);
@@ -80,7 +104,7 @@ static int l_pairs(lua_State *L) {
 
 /* order_hook(name) -> hook | nothing: for a `pairs` or `next` that is written in Lua */
 static int l_order_hook(lua_State *L) {
-  if (!holt__is_replaying || !is_script(L, 2)) return 0;
+  if (!sorts_keys(L) || !is_script(L, 2)) return 0;
   push_hook(L, luaL_checkstring(L, 1));
   return 1;
 }
@@ -155,8 +179,10 @@ static int l_replaying(lua_State *L) {
 }
 
 void holt_binding_determinism(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"replaying", l_replaying}, {"order_hook", l_order_hook}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"replaying", l_replaying},
+                                       {"order_hook", l_order_hook},
+                                       {"sort_keys_in", l_sort_keys_in},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
   replace(L, "next", l_next);
   replace(L, "pairs", l_pairs);

@@ -205,10 +205,9 @@ end
 ---@type holt.workflow.Action
 local function undo(run, call)
   local record = writes.new_record(run, call)
-  local inner, _ <close> = undoing.begin(run, call)
-  local outcome, why = attempt(call_step, run, call, record)
-  if inner.state == "left" then
-    return conclude(run, call, record, inner.is_raised and "raised" or "failed", inner.error)
+  local outcome, why = undoing.call(run, call, function() return attempt(call_step, run, call, record) end)
+  if outcome == "left" then
+    return nil, why
   end
   local has_failed = outcome ~= "done" and not workers.has_caught_cancel(run.worker, why)
   if has_failed and undoing.has_failed_call(run, call) then
