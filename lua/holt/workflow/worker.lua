@@ -26,6 +26,7 @@ local M = {}
 
 local UPGRADE = 1 -- seconds between two checks whether all members are upgraded
 local NO_TIME = 0.05 -- seconds for which a node puts a run off while it does not know the cluster's time
+local TOO_LONG = "a run has at most %d steps and %d MiB; split it into children, or start over with w:again"
 local LATEST = { linearizable = true, timeout = 1 }
 local BEGINS_WORK = { step = true, txn = true, undo = true, child = true, job = true, each = true } -- A draining worker leaves these.
 
@@ -38,14 +39,26 @@ local ACTIONS = tables.merged(
   (require("holt.workflow.actions.waits"))
 )
 
+-- Whether this call would add a record beyond the limits of a run. A run at its limits can still be undone.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return boolean
+local function exceeds_limits(run, call)
+  local factor = call.undo and 2 or 1
+  if run.count < factor * store.RECORDS_MAX and run.bytes <= factor * store.RUN_MAX then
+    return false
+  elseif call.kind == "join" or call.kind == "undo" then
+    return false
+  end
+  return call.name ~= nil and not run.records[call.name]
+end
+
 ---@type holt.workflow.Action
 local function perform(run, call)
-  local is_new = call.name and call.kind ~= "join" and call.kind ~= "undo" and not run.records[call.name]
   if call.label and run.head.cancel then
     return writes.change_head(run, { canceled_at = call.label, awaited = false })
-  elseif is_new and not call.undo and (run.count >= store.RECORDS_MAX or run.bytes > store.RUN_MAX) then
-    return writes.stick_at(run, call, ("a run has at most %d steps and %d MiB; split it into children, or start over with w:again")
-      :format(store.RECORDS_MAX, store.RUN_MAX >> 20))
+  elseif exceeds_limits(run, call) then
+    return writes.stick_at(run, call, TOO_LONG:format(store.RECORDS_MAX, store.RUN_MAX >> 20))
   end
   return ACTIONS[call.kind](run, call)
 end
@@ -91,10 +104,11 @@ end
 ---@return any err
 function M.work(workflow, job)
   local has_old_members, problem = writes.retrying(job, queue_options.has_old_members, workflow.store.jobs)
-  if has_old_members or problem then
-    return nil, problem or select(2, await_upgrade(workflow, job))
-  end
-  if clock.state(workflow.node) == "unknown" then
+  if problem then
+    return nil, problem
+  elseif has_old_members then
+    return nil, select(2, await_upgrade(workflow, job))
+  elseif clock.state(workflow.node) == "unknown" then
     return nil, select(2, job:snooze(NO_TIME))
   end
   local run, err = writes.retrying(job, store.load, workflow.store, job.id)

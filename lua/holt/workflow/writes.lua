@@ -8,6 +8,7 @@ local layout = require("holt.workflow.layout")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local txn = require("holt.objects.txn")
 
 local M = {}
 
@@ -15,7 +16,7 @@ local PAUSE = 0.1 -- seconds before the cluster is asked again
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 
 M.SET_BACK = 5 -- seconds; a larger difference between two readings of the time shows that the clocks were set
-M.OPTIMISTIC = { optimistic = true }
+M.OPTIMISTIC = txn.OPTIMISTIC
 
 ---A run while this node has its job.
 ---@class holt.workflow.LeasedRun: holt.workflow.Run
@@ -76,30 +77,35 @@ end
 -- cancel is noticed without a read. False: an expectation was not met, and the run was read again.
 ---@param run holt.workflow.LeasedRun
 ---@param is_guarded boolean
----@param body fun(t: holt.Txn)
+---@param body fun(t: holt.Txn, is_unguarded: boolean)
 ---@return integer|false|nil revision
 ---@return any err
 ---@return any? abortion What the body has given to `t:abort`.
 function M.commit(run, is_guarded, body)
   local last ---@type any
-  local function guarded(t)
+  local function leased_body(t)
     last = t
     t:progress(run.job)
     if is_guarded then
       t:expect(run.store.runs, run.key, run.revision)
     end
-    body(t)
+    body(t, not is_guarded)
   end
   local ok, err = M.retrying(run.job, function()
-    local is_done, problem = run.store.node:txn(guarded, M.OPTIMISTIC)
-    return is_done or last and rawequal(last.abortion, problem) or nil, problem -- else the abort may rest on an old state
+    local is_done, problem = txn.run(run.store.node, leased_body, M.OPTIMISTIC)
+    if not is_done and last and rawequal(last.abortion, problem) then -- After any other error, the abort may rest on an old state.
+      return true
+    end
+    return is_done, problem
   end)
   if ok and last.abortion then
     return nil, nil, last.abortion
-  elseif not ok and is_guarded and err.code == "contended" then
+  elseif ok then
+    return last.revision or 0, nil
+  elseif is_guarded and err.code == "contended" then
     return M.refresh(run)
   end
-  return ok and (last.revision or 0), not ok and err or nil
+  return nil, err
 end
 
 -- Commit what no signal and no cancel can make wrong. `body` hears whether this is its second try.
@@ -107,9 +113,9 @@ end
 ---@param body fun(t: holt.Txn, is_again: boolean)
 ---@return any ... As `commit`.
 function M.insist(run, body)
-  local ok, err, abortion = M.commit(run, true, function(t) body(t, false) end)
+  local ok, err, abortion = M.commit(run, true, body)
   if ok == false then
-    return M.commit(run, false, function(t) body(t, true) end)
+    return M.commit(run, false, body)
   end
   return ok, err, abortion
 end
@@ -202,7 +208,7 @@ function M.noted(run, call, record, ok, err)
   if ok then
     store.note(run, call.name, record)
     if call.f then
-      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, clock.now(run.store.node) - record.began))
+      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, record.ended - record.began))
     end
   end
   return ok, err

@@ -23,6 +23,9 @@ local NO_OPTIONS, NO_RESULTS = {}, { n = 0 }
 local IS_FINAL = { writes = true, checks = true, reads = true, aborted = true } -- These states of a run go to the commit.
 local POOL_MAX = 128
 
+---These options need no check.
+M.OPTIMISTIC = { optimistic = true }
+
 ---What all runs of one body share.
 ---@class holt.TxnSeries : holt.Series
 ---@field deadline number
@@ -183,7 +186,11 @@ function M.run(node, body, opts)
   if type(body) ~= "function" then
     arguments.expect("node:txn", body, "function")
   end
-  opts = opts == nil and NO_OPTIONS or options.check("node:txn", opts, RULES)
+  if opts == nil then
+    opts = NO_OPTIONS
+  elseif opts ~= M.OPTIMISTIC then
+    opts = options.check("node:txn", opts, RULES)
+  end
   local job = jobs.by_task[core.current() or false] ---@type any
   if job and job.barrier_error then
     job.barrier_error = nil

@@ -49,7 +49,7 @@ local function new_call(kind, name, opts, f)
   if type(f) ~= "function" then
     arguments.expect("w:" .. kind, f, "function", "a name and a function")
   end
-  local call = { kind = kind, name = name, f = f }
+  local call = { kind = kind, name = name, f = f, label = name }
   if opts ~= nil then
     call.step_options = check_options("w:" .. kind, opts, is_last)
   end
