@@ -9,7 +9,7 @@ local core = {}
 function core.draft_new() end
 
 ---The entry point of a method of `t`.
----@param name "get"|"set"|"put"|"ack"
+---@param name "get"|"set"|"expect"|"discard"|"put"|"ack"|"progress"
 ---@param method function It gets the calls that need checks.
 ---@param job_class table
 ---@param remember_ms fun(queue: holt.Queue): integer For how long the queue remembers an id.

@@ -151,6 +151,10 @@ static int l_read(lua_State *L) {
   return 0;
 }
 
+void holt__txn_note_condition(lua_State *L, struct lua_draft *self, int note) {
+  set_note(L, CONDITION_NOTES, self->draft.condition_count, note);
+}
+
 void holt__txn_lease(lua_State *L, struct lua_draft *self, uint8_t object, int job, uint64_t number,
                      uint64_t fence) {
   uint8_t key[8];
@@ -267,12 +271,16 @@ static int l_set(lua_State *L) {
   return 0;
 }
 
+void holt__txn_remove(lua_State *L, struct lua_draft *self, uint8_t object, struct holt_buf key) {
+  struct draft_span kept = holt__draft_keep(&self->draft, key);
+  add_op(L, self, object, HOLT_OP_REMOVE)->key = kept;
+}
+
 /* remove(place, key) */
 static int l_remove(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   uint8_t object = check_place(L, self);
-  struct draft_span key = holt__draft_keep(&self->draft, check_key(L, 3));
-  add_op(L, self, object, HOLT_OP_REMOVE)->key = key;
+  holt__txn_remove(L, self, object, check_key(L, 3));
   return 0;
 }
 

@@ -48,6 +48,10 @@ void holt__txn_put(lua_State *L, struct lua_draft *self, uint8_t object, const s
 /* Require the lease of the job at index `job`. */
 void holt__txn_lease(lua_State *L, struct lua_draft *self, uint8_t object, int job, uint64_t number,
                      uint64_t fence);
+/* The value at index `note` describes the last condition, for the error if it does not hold. */
+void holt__txn_note_condition(lua_State *L, struct lua_draft *self, int note);
+/* Remove an entry. `key` is copied. */
+void holt__txn_remove(lua_State *L, struct lua_draft *self, uint8_t object, struct holt_buf key);
 
 /* txn_methods.c */
 int holt__l_txn_method(lua_State *L);

@@ -1,4 +1,4 @@
-/* txn_methods.c - the entry points of t:get, t:set, t:put and t:ack.
+/* txn_methods.c - the entry points of t:get, t:set, t:expect, t:discard, t:put, t:ack and t:progress.
  *
  * A call that has no options but the texts of a put, and whose handle needs no check in Lua, goes straight to
  * the draft. Any other call is passed on to the method in lua/holt/objects/txn/, which checks it, may wait
@@ -97,6 +97,30 @@ static int l_set(lua_State *L) {
   return 0;
 }
 
+/* t:expect(map, key, revision | false) */
+static int l_expect(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 4)) return pass_on(L, &call);
+  bool is_absent = lua_isboolean(L, 4) && !lua_toboolean(L, 4);
+  bool is_revision = lua_isinteger(L, 4) && lua_tointeger(L, 4) >= 0;
+  if (!(is_absent || is_revision) || !enter_key(L, &call)) return pass_on(L, &call);
+  struct holt_buf key = holt__txn_encode(L, call.self, call.handle, 3, true);
+  uint8_t type = is_absent ? HOLT_IF_ABSENT : HOLT_IF_REVISION;
+  holt__draft_require(&call.self->draft, call.object, type, key, (uint64_t)lua_tointeger(L, 4));
+  holt__txn_note_condition(L, call.self, 3);
+  lua_pushboolean(L, true);
+  lua_setfield(L, call.count + 1, "has_expectations");
+  return 0;
+}
+
+/* t:discard(map, key) */
+static int l_discard(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 3) || !enter_key(L, &call)) return pass_on(L, &call);
+  holt__txn_remove(L, call.self, call.object, holt__txn_encode(L, call.self, call.handle, 3, true));
+  return 0;
+}
+
 enum { KEY, ID, TENANT, PUT_TEXTS }; /* in the order of the operation's texts */
 
 /* Which text of a put the option on top is, with its name below it. -1: none, or not a valid one. */
@@ -188,10 +212,24 @@ static int l_ack(lua_State *L) {
   return 0;
 }
 
+/* t:progress(job): a job that has not failed needs only the condition of its lease. */
+static int l_progress(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 2)) return pass_on(L, &call);
+  if (!lua_getmetatable(L, 2) || !lua_rawequal(L, -1, lua_upvalueindex(JOB_CLASS))) return pass_on(L, &call);
+  if (job_number(L, "attempts") != 1 || lua_getfield(L, 2, "error") != LUA_TNIL) return pass_on(L, &call);
+  lua_pop(L, 2);
+  uint64_t number = job_number(L, "number"), fence = job_number(L, "fence");
+  lua_getfield(L, 2, "queue");
+  if (!enter(L, &call, lua_gettop(L), HOLT_KIND_QUEUE)) return pass_on(L, &call);
+  holt__txn_lease(L, call.self, call.object, 2, number, fence);
+  return 0;
+}
+
 /* txn_method(name, the method in Lua, the class of jobs, remember_ms) -> its entry point */
 int holt__l_txn_method(lua_State *L) {
-  static const char *const names[] = {"get", "set", "put", "ack", NULL};
-  static const lua_CFunction methods[] = {l_get, l_set, l_put, l_ack};
+  static const char *const names[] = {"get", "set", "expect", "discard", "put", "ack", "progress", NULL};
+  static const lua_CFunction methods[] = {l_get, l_set, l_expect, l_discard, l_put, l_ack, l_progress};
   int method = luaL_checkoption(L, 1, NULL, names);
   luaL_checktype(L, 2, LUA_TFUNCTION);
   luaL_checktype(L, 3, LUA_TTABLE);

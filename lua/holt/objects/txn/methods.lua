@@ -111,7 +111,7 @@ end
 options.count_arguments(Txn, "t")
 
 -- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
-for _, name in ipairs({ "get", "set", "put", "ack" }) do
+for _, name in ipairs({ "get", "set", "expect", "discard", "put", "ack", "progress" }) do
   Txn[name] = core.txn_method(name, Txn[name], Job, queue_options.remember_ms)
   options.count_as_own(Txn[name])
 end
