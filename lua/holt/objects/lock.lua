@@ -165,7 +165,13 @@ local function let_go(hold, timeout)
   local left = math.max(0, lease.ends - core.now()) -- then the lease expires
   finish(lease)
   local _ <close> = defer(leave, lease.door)
-  return release(lease.door, lease.ticket, math.min(left, timeout or lease.door.timeout))
+  local if_raised <close> = defer(function() release_later(lease.door, lease.ticket) end) -- Nothing can wait in coroutine.close.
+  local is_released, err = release(lease.door, lease.ticket, math.min(left, timeout or lease.door.timeout))
+  if_raised:dismiss()
+  if err then
+    return nil, err
+  end
+  return is_released
 end
 
 ---Release the lock: the next waiting task gets it. False if it was already lost or released.

@@ -17,6 +17,9 @@ local is_alike ---@type fun(a: any, b: any, seen: table): boolean
 ---@param seen table
 ---@return string|nil
 local function differing_local(a, b, seen)
+  if a == os.time then -- The replay has another function in its place.
+    return nil
+  end
   for i = 1, debug.getinfo(a, "u").nups do
     local name, value = debug.getupvalue(a, i)
     if not is_alike(value, select(2, debug.getupvalue(b, i)), seen) then
