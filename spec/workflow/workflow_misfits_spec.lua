@@ -191,6 +191,22 @@ describe("new code", function()
     end)
   end
 
+  for _, line in ipairs({ "", (TAX:gsub("w:step", "w:txn")) }) do
+    it(("goes on after a skip if it %s the step"):format(line == "" and "lacks" or "has a transaction for"), function()
+      with_run(function(s, reload)
+        assert(reload(TAX, true))
+        s:eval("c1", "flow:start('during') holt.sleep(1)")
+        assert(reload(line, true))
+        s:eval("c1", "flow:signal('during', 'go')")
+        assert.equal("code", flows.await(s, "c1", "during", "stuck").held_by.kind)
+        assert.equal("not_found", s:eval("c1", "select(2, flow:retry('during', { skip = 'tip' })).code"))
+        assert.equal(1, s:eval("c1", "flow:retry { skip = 'tax' }"))
+        flows.await(s, "c1", "during", "done")
+        assert.same({ charge = 2, tax = 1 }, flows.counts(s))
+      end)
+    end)
+  end
+
   it("takes a misfit once its settings are there", function()
     with_run(function(s, reload)
       assert(reload(TAX, true))
