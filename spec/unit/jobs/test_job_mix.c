@@ -59,9 +59,12 @@ static void load(struct mix *m) {
 }
 
 static void put_with_reply(struct mix *m, const char *queue, struct holt_op_args args) {
-  struct holt_op_args reply = {.texts = {ONE_OF(m->queues)}};
-  replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
-  replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
+  struct holt_op_args reply = {.numbers = {BELOW(4), 0, 5, 80}, .texts = {[1] = holt_buf_text("dead")}};
+  reply.numbers[1] = BELOW(2);
+  reply.texts[0] = ONE_OF(m->queues);
+  uint8_t op = BELOW(2) ? HOLT_OP_OWN : HOLT_OP_REPLY_TO;
+  replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, op, &reply);
+  replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, op, &reply);
   assert_same(m);
 }
 
