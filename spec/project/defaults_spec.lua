@@ -21,6 +21,7 @@ local DEFAULTS = {
   { "RedisOptions", ["redis/init"] = { "database", timeout = "TIMEOUT", port = "PORTS.redis" } },
   { "ScheduleOptions", ["schedule/init"] = { limit = "LIMIT" } },
   { "WorkflowOptions", ["workflow/init"] = { keep = "KEEP", workers = "WORKERS", version = "%.version%) or f and (%d+)" } },
+  { "EachOptions", ["workflow/actions/each"] = { limit = "LIMIT", failures = "FAILURES" } },
   { "HttpRequestOptions", ["http/client"] = { timeout = "TIMEOUT", redirects = "REDIRECTS", max_bytes = "BODY_MAX" } },
   { "ConnectOptions", ["net/init"] = { timeout = "TIMEOUT" },
     ["net/connection"] = { write_timeout = "WRITE_TIMEOUT", keepalive = "KEEPALIVE", max_bytes = "MAX_BYTES" } },

@@ -198,6 +198,17 @@ describe("a client with a narrow certificate", function()
     assert.not_matches("may not", worker:output() .. hub:output())
   end)
 
+  for right, is_settled in pairs({ ["write prints.dead"] = true, ["read prints.dead"] = false, ["read other"] = false }) do
+    it(("ends a run whose job has failed, and with '%s' lets no retry repeat the job"):format(right), function()
+      local worker = client("worker", "write workflow.order.>", "write prints", right)
+      worker:eval("local prints = node:queue('prints') node:workflow('order', function(w) return w:job('print', prints, 1) end):start('o')")
+      hub:eval("node:queue('prints'):reserve({ wait = 20 }):fail('no paper')")
+      hub:wait_for("node:workflow('order'):get('o').state == 'failed'")
+      assert.same({ is_settled and 0 or 1, 0 }, { hub:eval("node:queue('prints'):counts().dead, node:queue('prints'):retry()") })
+      test.wait_until("the worker has warned", function() return is_settled or worker:output():find("stays delayed", 1, true) end)
+    end)
+  end
+
   it("looks at runs with the right to read, and is told which object it may not write or read", function()
     open_runs(hub)
     local reader, stranger = client("reader", "read workflow.order.>"), client("stranger")

@@ -90,10 +90,17 @@ end
 ---@param order { letter: string, queue: string, fate: "cancel"|"promote" }
 ---@return any ...
 local function settle(self, order)
-  local letter, holder = lookup.find_letter(self.node, order.queue, order.letter)
-  if letter and holder then
-    return admin.steer(self.node, holder, order.fate, letter.number)
+  local _, err = lookup.try(function()
+    local letter, holder = lookup.find_letter(self.node, order.queue, order.letter)
+    if letter and holder then
+      must(admin.steer(self.node, holder, order.fate, letter.number))
+    end
+  end)
+  if not err or err.code ~= "denied" then
+    return nil, err
   end
+  local text = "%s: workflow '%s': the dead letter of job '%s' stays delayed: %s; grant that right, and %s the letter with `holt queue`"
+  core.log("warn", text:format(self.node.name, self.name, order.letter, err.message, order.fate))
 end
 
 ---@param workflow holt.workflow.Handle

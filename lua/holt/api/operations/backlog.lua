@@ -135,6 +135,10 @@ local function retry_job(call, request)
   call:reach("dead_letters", job.queue)
   call:reach("origin", job.from)
   if must(call:find({ name = job.queue }, QUEUE):retry({ id = job.number, from = job.from, timeout = call.timeout })) == 0 then
+    if job.delay then
+      fail("not_found", "dead letter '%s' is delayed in '%s'; the job of a workflow cannot be retried while its run is open", job.id,
+        job.queue)
+    end
     fail("not_found", "dead letter '%s' is not ready in '%s', or its queue '%s' does not exist", job.id, job.queue, job.from)
   end
   return { count = 1 }

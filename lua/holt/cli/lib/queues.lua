@@ -302,7 +302,7 @@ M.promote = {
 
 M.retry = {
   summary = "Put dead letters back into their original queue with fresh attempts, and print how many. QUEUE is that queue or the dead "
-    .. "letter queue. ID selects one letter; exit code 1 when there is none.",
+    .. "letter queue. ID selects one letter; exit code 1 when there is none. The letters of open runs of workflows stay.",
   examples = {
     { "holt queue retry mail --node n1", "all dead letters of 'mail'" },
     { "holt queue retry mail m-17 --node n1", "one of them" },

@@ -16,7 +16,7 @@ local tables = require("holt.util.tables")
 local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
-local LIMIT = 100
+local LIMIT, FAILURES = 100, 0
 local TURN_ITEMS, TURN_BYTES = 100, 256 << 10 -- for the items that a turn begins, and again for those that it counts
 local ERRORS_MAX, ERROR_BYTES = 10, 500
 
@@ -232,7 +232,7 @@ local function conclude(run, call, record)
   if call.reason then
     record.is_drained = true
     return
-  elseif counts.failed > (call.options.failures or 0) then
+  elseif counts.failed > (call.options.failures or FAILURES) then
     record.error = ("%s: %d of %d begun items failed; %s"):format(call.name, counts.failed, counts.begun, record.errors[1])
   end
   record.ended = clock.now(run.store.node)
@@ -242,7 +242,7 @@ end
 local function each(run, call)
   local turn = new_turn(run, call)
   local counts = assert(turn.record.counts)
-  if not call.reason and counts.failed <= (call.options.failures or 0) then
+  if not call.reason and counts.failed <= (call.options.failures or FAILURES) then
     local total = type(call.input) == "table" and #call.input or nil
     if total ~= counts.total then
       local text = "it began with %s items, and the code now has %s"
