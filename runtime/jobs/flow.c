@@ -50,7 +50,7 @@ void holt__flow_taken(const struct holt_collections *c, struct holt_object *queu
   holt__flow_stir(c, queue);
   queue->flow->use = use;
   bool has_come_again = job->fence != 0 || job->attempts > 0;
-  if (has_come_again && job->due_ms != 0) /* a promote erases that time */
+  if (has_come_again && job->due_ms != 0) /* before version 5 a promote erases that time */
     add_time(c, &queue->flow->waits, since(job->due_ms, c->now_ms));
   else if (!has_come_again && job->since_ms != 0)
     add_time(c, &queue->flow->waits, holt__job_age_ms(job->since_ms, c->now_ms));

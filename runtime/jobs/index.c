@@ -4,6 +4,7 @@
  * the lists in it (lists.c), so its counts change in place. Its items, by the first byte of their key:
  *
  *   BY_AGE      a second, big-endian    -> how many jobs were first ready in it u64, the first such time u64
+ *   BY_READY_AGE the same for the ready jobs of a workflow, by when they last became ready
  *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
  *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
@@ -222,6 +223,17 @@ static void list_blocking(struct holt_object *queue, uint64_t number, int step) 
   holt__list_mark(queue, holt_buf(key, sizeof key), step);
 }
 
+/* A run may sleep for days, so the age of its job does not tell whether it is late. */
+static void count_ready_run(struct holt_object *queue, const struct holt__job *job, int step) {
+  static const char PREFIX[] = "workflow.";
+  if (job->since_ms == 0 || strncmp(queue->name, PREFIX, sizeof PREFIX - 1) != 0) return;
+  uint64_t woken_ms = job->due_ms + HOLT__FAR_MS;
+  uint64_t since_ms = woken_ms > job->since_ms ? woken_ms : job->since_ms;
+  uint8_t key[9] = {HOLT__BY_READY_AGE};
+  holt__position_key(key + 1, since_ms / 1000);
+  count(queue, holt_buf(key, sizeof key), step, since_ms);
+}
+
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                         int step) {
   queue->tallies[job->state] += (uint64_t)step;
@@ -233,6 +245,7 @@ void holt__index_record(struct holt_collections *c, struct holt_object *queue, c
     uint64_t letters = holt_queue_letters(queue, job->from);
     if (letters <= 1) holt__origins_note(c, queue, job->from, letters == 1);
   }
+  if (job->state == HOLT_JOB_READY) count_ready_run(queue, job, step);
   if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
   if (holt__job_blocks_others(job)) list_blocking(queue, job->number, step);
 }
@@ -268,6 +281,11 @@ void holt__index_restored(struct holt_collections *c, struct holt_object *queue,
   if (job.error.len > 0) holt__index_error(queue, &job, item->revision);
 }
 
+static uint64_t highest_age_ms(const struct holt_object *queue, uint8_t order, uint64_t now_ms) {
+  const struct holt_item *oldest = holt__index_seek(queue, holt_buf(&order, 1), 1);
+  return oldest ? holt__job_age_ms(holt_get_u64(holt_item_value(oldest).data + 8), now_ms) : 0;
+}
+
 void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, struct holt_queue_summary *out) {
   *out = (struct holt_queue_summary){.failing = queue->tallies[FAILING],
                                      .failures = queue->tallies[FAILURES],
@@ -276,8 +294,8 @@ void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, stru
   uint64_t resumes_ms = holt__queue_resumes_ms(queue);
   out->pause_ms = resumes_ms > now_ms ? resumes_ms - now_ms : resumes_ms != 0;
   out->lasting = holt__queue_lasting(queue);
-  const struct holt_item *oldest = holt__index_seek(queue, holt_buf((uint8_t[]){HOLT__BY_AGE}, 1), 1);
-  if (oldest) out->age_ms = holt__job_age_ms(holt_get_u64(holt_item_value(oldest).data + 8), now_ms);
+  out->age_ms = highest_age_ms(queue, HOLT__BY_AGE, now_ms);
+  out->ready_age_ms = highest_age_ms(queue, HOLT__BY_READY_AGE, now_ms);
   const struct holt_item *last = holt_tree_get(&queue->index, holt_buf(ERROR_KEY, sizeof ERROR_KEY));
   if (!last) return;
   struct holt_reader in = holt_reader(holt_item_value(last));

@@ -145,6 +145,8 @@ struct holt_queue_summary {
   uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */
   uint64_t lasting;  /* items of its sides that outlast a clear */
   uint64_t paused_tenants;
+  /* Only in a queue of a workflow: the longest time for which a job has been ready without a break. */
+  uint64_t ready_age_ms;
   bool is_paused;
   bool has_failed; /* and these describe the last failed attempt: */
   uint64_t failed_number;

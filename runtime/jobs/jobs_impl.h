@@ -205,6 +205,7 @@ enum {
   HOLT__BY_JOB = 'j',
   HOLT__BY_LIMIT = 'l',
   HOLT__READY_LETTER = 'r',
+  HOLT__BY_READY_AGE = 's',
   HOLT__BY_TIME = 't'
 };
 

@@ -22,7 +22,9 @@ static void promote(struct holt__run *run, struct holt_object *queue, const stru
                     holt__job_can_move(&job, HOLT__MOVE_PROMOTE);
   if (is_delayed && job.state == HOLT_JOB_WAITING) is_delayed = holt__job_has_delay(&job, run->c->now_ms);
   if (is_delayed) {
-    job.due_ms = job.at_ms = 0;
+    bool comes_again = run->c->version >= 5 && job.since_ms != 0;
+    job.due_ms = comes_again ? run->c->now_ms : 0; /* Its wait for a worker counts from here. */
+    job.at_ms = 0;
     holt__job_move(run, queue, &job, HOLT__MOVE_PROMOTE);
   }
   holt__job_close(&job);

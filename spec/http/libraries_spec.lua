@@ -138,6 +138,23 @@ for language, driver in pairs(DRIVERS) do
       assert.same({ "review", id }, { answers[1].value.steps[1].name, answers[2].value[1].id })
     end)
 
+    it("lists and steers the runs of a tenant in pages", function()
+      nodes.n1:eval([[
+        local bill = node:workflow("bill")
+        for first = 0, 1000, 100 do
+          assert(node:txn(function(t)
+            for i = first + 1, first + 100 do t:start(bill, "r" .. i, nil, { tenant = i <= 300 and "acme" or "other" }) end
+          end))
+        end
+        return true]])
+      local none = holt.json.array()
+      local answers = call("workflow", "bill", { { "runs", none, { count = 1050 } }, { "page", none, { tenant = "other", count = 1 } },
+        { "retry_all", none, { tenant = "acme", skip = "tax" } }, { "cancel_all", none, { tenant = "acme", force = true } },
+        { "cancel_all", none, { force = true } } })
+      assert.same({ 1050, "r1050", "r301" }, { #answers[1].value, answers[1].value[1050].id, answers[2].value.runs[1].id })
+      assert.same({ 0, 300, "invalid" }, { answers[3].value, answers[4].value, answers[5].code })
+    end)
+
     it("goes on after a job that its member cannot decode", function()
       nodes.n1:eval([[
         local codec = { name = "picky", encode = function(value) return holt.json.encode(value) end,

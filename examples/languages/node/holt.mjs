@@ -390,11 +390,13 @@ export class Queue {
 /**
  * @typedef {"running" | "waiting" | "stuck" | "done" | "failed" | "canceled"} RunState
  * @typedef {{ name: string, running: number, waiting: number, stuck: number, failing: number }} RunCounts
- * @typedef {{ id: string, state: RunState, started: number, ended?: number, error?: string }} RunSummary
+ * @typedef {{ id: string, state: RunState, tenant?: string, started: number, ended?: number, error?: string }} RunSummary
  * @typedef {{ name: string, kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "undo", began: number, ended?: number,
  *   value?: any, counts?: { begun: number, done: number, failed: number, total?: number },
  *   error?: string, due?: number, signals?: string[], signal?: string, target?: string, id?: string }} RunStep
  * @typedef {RunSummary & { workflow: string, version?: number, input?: any, result?: any, attempts?: number, is_canceled?: boolean,
+ *   held_by?: { kind: string, text: string, tenant?: string, step?: string, target?: string, id?: string },
+ *   key?: string, priority?: number, is_trimmed?: boolean,
  *   parent?: { workflow: string, id: string }, inbox: { name: string, value?: any, at: number }[], steps: RunStep[] }} Run
  */
 
@@ -438,10 +440,30 @@ export class Workflow {
 
   /**
    * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
-   * @param {string} [id] @returns {Promise<number>}
+   * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
    */
-  async retry(id) {
-    return (await this.#ask("POST", id === undefined ? "retry_all" : "retry", { run: id })).count;
+  async retry(id, options = {}) {
+    checkOptions(options, ["skip"]);
+    if (id === undefined && options.skip !== undefined) return this.retryAll(options);
+    return (await this.#ask("POST", id === undefined ? "retry_all" : "retry", { ...options, run: id })).count;
+  }
+
+  /**
+   * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
+   * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+   */
+  async retryAll(options = {}) {
+    checkOptions(options, ["tenant", "state", "skip"]);
+    return this.#steer("retry_page", options);
+  }
+
+  /**
+   * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
+   * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+   */
+  async cancelAll(options = {}) {
+    checkOptions(options, ["tenant", "state", "reason", "force"]);
+    return this.#steer("cancel_page", options);
   }
 
   /**
@@ -471,12 +493,43 @@ export class Workflow {
   }
 
   /**
-   * The first 100 or `count` open runs, or those in one state; at most 1,000.
-   * @param {{ state?: RunState | "failing", count?: number }} [options] @returns {Promise<RunSummary[]>}
+   * The first 100 or `count` open runs, or those of one state and tenant.
+   * @param {{ state?: RunState | "failing", tenant?: string, count?: number }} [options] @returns {Promise<RunSummary[]>}
    */
   async runs(options = {}) {
-    checkOptions(options, ["state", "count"]);
-    return (await this.#ask("GET", "runs", options)).runs;
+    checkOptions(options, ["state", "tenant", "count"]);
+    const count = options.count ?? 100;
+    let page = await this.page({ ...options, count: Math.min(count, 1000) });
+    const runs = page.runs;
+    while (runs.length < count && page.has_more && page.cursor) {
+      page = await this.page({ ...options, after: page.cursor, count: Math.min(count - runs.length, 1000) });
+      runs.push(...page.runs);
+    }
+    return runs;
+  }
+
+  /**
+   * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
+   * @param {{ state?: RunState | "failing", tenant?: string, after?: string, count?: number }} [options]
+   * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
+   */
+  async page(options = {}) {
+    checkOptions(options, ["state", "tenant", "after", "count"]);
+    return this.#ask("GET", "runs", options);
+  }
+
+  /** @param {string} verb @param {Record<string, any>} fields @returns {Promise<number>} */
+  async #steer(verb, fields) {
+    let page = await this.#ask("POST", verb, fields);
+    let count = page.count;
+    while (page.has_more) {
+      page = await this.#ask("POST", verb, { ...fields, after: page.cursor }).catch((error) => {
+        if (count === 0) throw error;
+        throw new HoltError("unknown", `${count} runs were changed, and then: ${error.message}; call again for the rest`);
+      });
+      count += page.count;
+    }
+    return count;
   }
 
   /**

@@ -51,6 +51,12 @@ function M.with_keys(map, keys, f)
   return f(map, keys)
 end
 
+---Run `f(node, list)`, which opens a view of each listed object, on one state.
+---@type fun(node: holt.Node, list: table[], f: function): ...
+function M.with_views(node, list, f)
+  return f(node, list)
+end
+
 ---Run `f(handle)`, which reads the whole object, on one state.
 ---@type fun(handle: holt.Object, f: function): ...
 function M.with_contents(handle, f)

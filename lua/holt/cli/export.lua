@@ -4,6 +4,7 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local field = require("holt.cli.lib.entries.field")
 local lists = require("holt.util.lists")
+local store = require("holt.workflow.store")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 local writing = require("holt.cli.lib.entries.write")
@@ -34,13 +35,56 @@ local function request_for(names)
   return request
 end
 
--- The chosen objects, in order of their names.
-local function choose(carrier, names)
-  local by_name, chosen = {}, {}
-  for _, found in ipairs(carrier:ask("list", request_for(names))) do
+---@param carrier holt.Carrier
+---@param request table
+---@return table<string, table> objects By name.
+---@return boolean has_workflow
+local function list(carrier, request)
+  local by_name, has_workflow = {}, false
+  for _, found in ipairs(carrier:ask("list", request)) do
     found.name = name_of(found)
     by_name[found.name] = found
+    has_workflow = has_workflow or store.workflow_of(found.name) ~= nil
   end
+  return by_name, has_workflow
+end
+
+-- The name workflow.NAME stands for the objects of that workflow; with `known`, for those that exist. Each name is given once.
+---@param names string[]
+---@param known? table<string, table>
+---@return string[]
+local function expand(names, known)
+  local all = {}
+  for _, name in ipairs(names) do
+    local parts = {}
+    for _, part in pairs(name:find("^workflow%.[%w_-]+$") and store.names(name:sub(#store.PREFIX + 1)) or {}) do
+      if not known or known[part] then
+        parts[#parts + 1] = part
+      end
+    end
+    table.sort(parts)
+    for _, part in ipairs(parts[1] and parts or { name }) do
+      if not lists.find(all, part) then
+        all[#all + 1] = part
+      end
+    end
+  end
+  return all
+end
+
+-- The chosen objects, in order of their names. If one is a workflow's, all are at one revision.
+local function choose(carrier, names)
+  local request, chosen = request_for(expand(names)), {}
+  local by_name, has_workflow = list(carrier, request)
+  if #expand(names, by_name) > #lists.keys(by_name) then -- A name is wrong, or workflow.NAME is an ordinary object.
+    request = request_for(expand(names, by_name))
+    by_name = list(carrier, request)
+  end
+  if has_workflow and #expand(names, by_name) <= #lists.keys(by_name) then
+    request.pins = true
+    by_name = list(carrier, request)
+  end
+  names = expand(names, by_name)
   for i, name in ipairs(names[1] and names or lists.keys(by_name)) do
     if not by_name[name] then
       carrier:ask("list", request_for({ name })) -- An older node raises `denied` only when it is asked for one name.
@@ -65,7 +109,7 @@ end
 
 local function export_entries(carrier, about, write)
   repeat
-    local answer = carrier:ask("read", { view = about.id })
+    local answer = carrier:ask("read", { view = about.id, pin = about.pin })
     write(writing.entries(about, core.from_base64(answer.bytes), answer.beside))
   until answer.bytes == ""
 end
@@ -74,7 +118,7 @@ end
 local function export_jobs(carrier, about, write, exported)
   local leased, origins = 0, {}
   repeat
-    local answer = carrier:ask("read", { view = about.id })
+    local answer = carrier:ask("read", { view = about.id, pin = about.pin })
     local piece = answer.bytes ~= "" and select(2, core.msgpack_decode(core.from_base64(answer.bytes))) or {}
     for _, job in ipairs(piece.jobs or {}) do
       leased = leased + (job.state == "leased" and 1 or 0)
@@ -93,9 +137,13 @@ local function export_jobs(carrier, about, write, exported)
   end
 end
 
-local function export_one(carrier, name, write, exported)
-  local is_there, about = pcall(carrier.ask, carrier, "view", { name = name, whole = true })
-  if not is_there and type(about) == "table" and about.code == "not_found" then
+local function export_one(carrier, found, write, exported)
+  local name = found.name
+  if not found.pin and select(2, store.workflow_of(name)) == "runs" then
+    term.say("export: this node runs an older holt, so '%s' fits its queues only if the workflow's workers are stopped", name)
+  end
+  local is_there, about = pcall(carrier.ask, carrier, "view", { name = name, whole = true, pin = found.pin })
+  if not is_there and type(about) == "table" and about.code == "not_found" and not found.pin then
     term.say("export: '%s' is left out: it was destroyed during the export", name)
     return
   elseif not is_there then
@@ -103,6 +151,7 @@ local function export_one(carrier, name, write, exported)
   elseif about.kind == "queue" and not about.next then
     transfer.fail("this node runs an older holt, which cannot export all jobs of queue '%s'; restart it with this release", name)
   end
+  about.pin = found.pin
   about.name, about.options = name, core.from_base64(about.options)
   about.settings = about.settings and select(2, core.msgpack_decode(assert(core.from_base64(about.settings))))
   about.codecs = field.codecs(about.options)
@@ -131,7 +180,7 @@ local function run(carrier, names, path)
   local exported = lists.set(lists.pluck(chosen, "name"))
   for _, found in ipairs(chosen) do
     if field.OPTIONS[found.kind] then
-      export_one(carrier, found.name, write, exported)
+      export_one(carrier, found, write, exported)
     else
       term.say("export: %s '%s' is left out: %s", found.kind, found.name, ELSEWHERE[found.kind] or "this holt does not know its kind")
     end
@@ -149,6 +198,7 @@ return {
   examples = {
     { "holt export --node n1 > shop.ndjson", "all maps, records, queues and counters" },
     { "holt export stock orders --output shop.ndjson --node n1", "two of them, into a file that appears only when complete" },
+    { "holt export workflow.booking seats --node n1", "the runs of a workflow and a map, at one revision" },
   },
   flags = asking.remote_flags(
     { "output", "o", value = "FILE", help = "write this file, not standard output" },

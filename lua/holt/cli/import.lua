@@ -7,11 +7,14 @@
 --   the last line that was imported.
 -- - Entries of maps and records and the number of a counter are set, and a queue is emptied first: a repeated import doubles nothing,
 --   but it brings back the jobs that have finished meanwhile. A queue that has been in use gets a warning.
+-- - Workflows are merged and not replaced: see holt.cli.lib.import_passes.
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local input = require("holt.cli.journal.input")
+local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
+local passes = require("holt.cli.lib.import_passes")
 local reading = require("holt.cli.lib.entries.read")
 local spool = require("holt.cli.lib.spool")
 local tables = require("holt.util.tables")
@@ -22,10 +25,11 @@ local STEP_BYTES, STEP_LINES = 128 * 1024, 1000
 local LONGEST = 64 * 1024 * 1024 -- bytes of a line: the largest entry, with every byte escaped
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
+local HALF_DONE = "a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
 local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
 local NEW_SORTS = { settings = true, result = true, ["job with a history"] = true } -- version 3 does without what they add
 local NEEDS = { pause_tenant = "tenants", ["job of a tenant"] = "tenants", ["job with a reply"] = "replies" } -- version 3 has none
-local NOTHING = string.pack(reading.ITEM, "create", "", "", 0, 0, "", "")
+local NOTHING = passes.NOTHING
 
 ---@class holt.Import
 ---@field spool? holt.Spool The steps; nil if the input is only checked.
@@ -170,6 +174,7 @@ local function send(carrier, action, of, items, steps_left)
   local request = { name = of.name, kind = of.kind, options = core.to_base64(of.options), items = core.to_base64(items) }
   request.version, request.has_old_members = of.version, of.version == 2 or nil -- an older node reads the latter
   request.steps_left = steps_left or 0
+  request.merges = passes.role_of(of) and true
   local ok, answer = pcall(carrier.ask, carrier, action, request)
   if not ok and (type(answer) ~= "table" or not answer.exit) then
     error(answer, 0)
@@ -248,22 +253,24 @@ function Import:try(carrier, is_strict)
 end
 
 ---@param carrier holt.Carrier
-function Import:write(carrier)
+---@param pass string
+---@param has_workflows boolean
+function Import:write_pass(carrier, pass, has_workflows)
   local last = 0
   local function done(code)
-    if code == "full" then
+    if has_workflows then
+      return HALF_DONE
+    elseif code == "full" then
       return (last == 0 and "nothing was done before" or ("everything up to line %d was imported"):format(last))
         .. "; make room or raise the quota first, then import again; replacing a queue needs spare room, too"
     end
     return last == 0 and "nothing was done before" or ("everything up to line %d was imported; import again to finish"):format(last)
   end
-  for step in self.spool:records() do
-    local place, lines, items = string.unpack("<I4s4s4", step)
+  local function write(of, lines, items)
     local function line(i)
       return (string.unpack("<i8", lines, 8 * i - 7))
     end
-    local of = self.objects[place]
-    self.steps_left[of.name] = self.steps_left[of.name] - 1
+    self.steps_left[of.name] = math.max(0, self.steps_left[of.name] - 1)
     local ok, answer = send(carrier, "write", of, items, self.steps_left[of.name])
     if not ok then
       stop(answer.is_unsure and 6 or answer.exit, done(answer.code), "lines %d to %d: %s%s", line(1), line(#lines // 8), answer.message,
@@ -272,6 +279,36 @@ function Import:write(carrier)
     last = answer.done > 0 and line(answer.done) or last
     if answer.code then
       stop(asking.EXIT[answer.code] or 1, done(answer.code), "line %d: %s [%s]", line(answer.done + 1), answer.message, answer.code)
+    end
+  end
+  for step in self.spool:records() do
+    local place, lines, all = string.unpack("<I4s4s4", step)
+    local items = passes.select(pass, self.objects[place], all)
+    if items then
+      write(self.objects[place], lines, items)
+    end
+  end
+end
+
+---@param carrier holt.Carrier
+function Import:write(carrier)
+  local function switch(of, item)
+    local ok, answer = send(carrier, "write", of, item)
+    if not ok or answer.code then
+      stop(answer.exit or asking.EXIT[answer.code] or 1, HALF_DONE, "queue '%s': %s", of.name, answer.message)
+    end
+  end
+  local has_workflows = lists.filter(self.objects, passes.role_of)[1] ~= nil
+  local worked = lists.filter(self.objects, passes.has_workers)
+  for _, of in ipairs(worked) do
+    switch(of, passes.PAUSE)
+  end
+  for _, pass in ipairs(has_workflows and passes.ALL or { "contents" }) do
+    self:write_pass(carrier, pass, has_workflows)
+  end
+  for _, of in ipairs(worked) do
+    if not self.largest[of].pause then -- The input says nothing about a pause.
+      switch(of, passes.RESUME)
     end
   end
 end

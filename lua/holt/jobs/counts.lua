@@ -45,6 +45,7 @@ local function counts_of(figures)
     runs = figures.finished and { count = figures.runs, seconds = figures.ran_ms / 1000 },
     unattended = figures.finished and figures.unattended_ms / 1000,
     oldest = figures.age_ms / 1000,
+    oldest_ready = lookup.seconds(figures.ready_age_ms),
     is_paused = figures.is_paused,
     resumes_in = figures.pause_ms and figures.pause_ms / 1000,
     paused_tenants = paused[1] and paused,

@@ -30,6 +30,7 @@ local ADVICE = { -- of alerts that are no error codes
   failing_jobs = "They are tried again after their back-off. `holt queue jobs QUEUE` shows each with its error.",
   dead_letters = "They have used up their attempts. `holt queue jobs QUEUE --state dead` shows them, "
     .. "`holt queue retry QUEUE` puts them back.",
+  late_runs = "`holt workflow runs WORKFLOW --state running` lists them, and `holt workflow get WORKFLOW RUN` tells what holds a run.",
   failing_runs = "They are tried again after their back-off.",
   stuck_runs = "Fix the cause; then `holt workflow retry WORKFLOW` resumes the runs. `holt workflow cancel WORKFLOW RUN` undoes a run.",
 }
@@ -103,6 +104,10 @@ local function of_workflow(add, workflow, has_quorum)
   local name, jobs = workflow.name, workflow.jobs
   if has_quorum and jobs and backlog.lacks_worker(jobs) then
     add("warning", "no_worker", "Workflow '%s' has %d ready run%s and no worker", name, jobs.ready, jobs.ready > 1 and "s" or "")
+  end
+  local late = workflows.lateness(workflow)
+  if late then
+    add("warning", "late_runs", "Workflow '%s' has a run that has been ready for %d minutes", name, late // 60)
   end
   for _, state in ipairs({ "stuck", "failing" }) do
     local count = workflow[state]

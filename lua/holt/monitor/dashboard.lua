@@ -143,12 +143,12 @@ local function workflows_of(all)
   for _, workflow in ipairs(all) do
     local group = workflow.running + workflow.waiting > 0 and busy or idle
     local lacks_worker = workflow.jobs and backlog.lacks_worker(workflow.jobs)
-    if lacks_worker or workflow.stuck + workflow.failing > 0 then
+    if lacks_worker or workflows.lateness(workflow) or workflow.stuck + workflow.failing > 0 then
       group = troubled
     end
     table.insert(group, { name = workflow.name, running = workflow.running,
       waiting = workflow.waiting, failing = workflow.failing, stuck = workflow.stuck,
-      is_paused = workflow.jobs and workflow.jobs.is_paused })
+      is_paused = workflow.jobs and workflow.jobs.is_paused, late = workflows.lateness(workflow) })
   end
   return { list = table.move(lists.joined(lists.joined(troubled, busy), idle), 1, QUEUES_MAX, 1, json.array()), count = #all }
 end
@@ -309,12 +309,17 @@ end
 ---@return table
 local function runs_page(ask, query)
   local request = { name = query.name, state = query.state ~= "" and query.state or nil, count = ROWS_MAX, stale = true }
+  request.tenant = query.tenant ~= "" and query.tenant or nil
+  request.after = query.after ~= "" and query.after or nil
   local found, rows = ask(api.by_name.workflow_runs, request), json.array()
   for i, run in ipairs(found.runs) do
     rows[i] = { id = field_text(run.id, TEXT_MAX), link = link_to(query.name, run), state = run.state, started = run.started,
-      ended = run.ended, error = field_text(run.error, TEXT_MAX) }
+      ended = run.ended, error = field_text(run.error, TEXT_MAX), tenant = field_text(run.tenant, BRIEF_MAX) }
   end
-  return { rows = rows, note = found.has_more and ("The first %d runs."):format(#rows) or nil }
+  if not found.has_more then
+    return { rows = rows }
+  end
+  return { rows = rows, cursor = found.cursor, note = ("The %s %d runs."):format(request.after and "next" or "first", #rows) }
 end
 
 ---@param names any[]
@@ -350,6 +355,7 @@ local function run_page(ask, query, node)
   return { now = clock.now(node), run = { state = run.state, started = run.started, ended = run.ended, version = run.version,
     attempts = run.attempts, is_canceled = run.is_canceled, error = field_text(run.error, BODY_MAX), steps = steps,
     input = field_text(run.input, BODY_MAX, true), result = field_text(run.result, BODY_MAX, true),
+    tenant = field_text(run.tenant, TEXT_MAX), held_by = run.held_by and field_text(run.held_by.text, BODY_MAX),
     inbox = names_text(lists.pluck(run.inbox, "name"), ", "),
     parent = parent and { workflow = parent.workflow, id = field_text(parent.id, TEXT_MAX), link = link_to(parent.workflow, parent) } } }
 end

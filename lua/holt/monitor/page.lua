@@ -79,9 +79,10 @@ local PAGE = [[
       <select id="run-state" aria-label="State of the runs">
         <option value="">open<option>running<option>waiting<option>failing<option>stuck<option>done<option>failed<option>canceled
       </select>
+      <input id="run-tenant" type="search" placeholder="Tenant" aria-label="Tenant of the runs">
       <input id="run-id" type="search" placeholder="Id of a run" aria-label="Id of a run"><button>Show</button>
     </form>
-    <div><table id="run-list"></table></div><p id="run-list-note" class="dim"></p>
+    <div><table id="run-list"></table></div><p id="run-list-note" class="dim"></p><button id="more-runs" hidden>Next page</button>
   </section>
   <section id="of-run" class="of-runs" hidden>
     <h2 id="run-title"></h2><p id="run-note" class="dim"></p><table id="run"></table>

@@ -197,13 +197,15 @@ end
 ---@param families holt.MetricFamilies
 ---@param list holt.JobCounts[]
 local function add_open_runs(families, list)
-  local states = {}
+  local states, ages = {}, {}
   for _, workflow in ipairs((workflows.split(list))) do
+    ages[metric.label("workflow", workflow.name)] = { workflow.jobs.oldest_ready or 0 }
     for _, state in ipairs(workflows.STATES) do
       states[('%s,state="%s"'):format(metric.label("workflow", workflow.name), state)] = { workflow[state] }
     end
   end
   add(families, { { "workflow_runs", 1, "Open runs of a workflow by state, in the whole cluster." } }, states)
+  add(families, { { "workflow_oldest_ready_run_age_seconds", 1, "The longest time for which a run has been ready for a worker." } }, ages)
 end
 
 ---@param steps table<string, holt.Buckets>

@@ -8,7 +8,7 @@ const FOLD_FROM = 6, UNFOLDED_MAX = 5;
 const stateMark = state => marked(LEVELS[state] ?? "", state);
 const runLink = (link, text) => make("a", { href: "#" + link }, text);
 const sum = numbers => numbers.reduce((a, b) => a + b, 0);
-let workflowName, unfolded = new Set();
+let workflowName, runCursor, unfolded = new Set();
 
 function showWorkflows({ list, count }) {
   const counter = (workflow, state) => workflow[state] === 0 ? 0 : make("button",
@@ -17,19 +17,23 @@ function showWorkflows({ list, count }) {
   $("flows").hidden = count === 0;
   table("workflows", ["workflow", ...states], list.map(workflow => [
     make("span", {}, make("button", { "data-workflow": workflow.name, "data-state": "" }, workflow.name),
-      workflow.is_paused ? " (paused)" : ""),
+      workflow.is_paused ? " (paused)" : "", workflow.late ? marked("warning", ` (late by ${span(workflow.late)})`) : ""),
     ...states.map(state => counter(workflow, state))]));
   show("workflows-note", list.length < count ? `${list.length} of ${count} workflows; holt workflow list shows all.` : "");
 }
 
 // Only on demand: the search for a state may pass over all runs.
-async function showRunList() {
-  const name = workflowName, state = $("run-state").value, { rows, note } = await get("runs", { name, state });
+async function showRunList(after = "") {
+  const name = workflowName, state = $("run-state").value, tenant = $("run-tenant").value;
+  const { rows, note, cursor } = await get("runs", { name, state, tenant, after });
   if (name !== workflowName || state !== $("run-state").value) return;
   $("of-workflow").hidden = false;
   show("workflow", `Runs of ${name}`);
-  table("run-list", ["id", "state", "started", "took", "error"], rows.map(run =>
-    [runLink(run.link, run.id), stateMark(run.state), timeText(run.started), run.ended && duration(run.ended - run.started), run.error]));
+  table("run-list", ["id", "state", "started", "took", "error", "tenant"], rows.map(run =>
+    [runLink(run.link, run.id), stateMark(run.state), timeText(run.started), run.ended && duration(run.ended - run.started), run.error,
+      run.tenant]));
+  runCursor = cursor;
+  $("more-runs").hidden = !cursor;
   show("run-list-note", note ?? "");
 }
 
@@ -112,6 +116,7 @@ async function showRun() {
   const code = text => text && make("code", {}, text);
   const fields = !run ? {} : {
     state: make("span", {}, stateMark(run.state), run.is_canceled ? ", being canceled" : ""),
+    "held by": run.held_by, tenant: run.tenant,
     error: run.error && marked(run.ended ? "" : LEVELS[run.state] ?? "warning", run.error), attempts: run.error && run.attempts || null,
     started: timeText(run.started), ended: run.ended && timeText(run.ended), version: run.version,
     parent: run.parent && runLink(run.parent.link, `${run.parent.id} of ${run.parent.workflow}`), input: code(run.input),
@@ -140,7 +145,8 @@ $("workflows").addEventListener("click", async ({ target }) => {
   await showRunList();
   $("of-workflow").scrollIntoView({ block: "nearest" });
 });
-$("run-state").addEventListener("change", showRunList);
+$("run-state").addEventListener("change", () => showRunList());
+$("more-runs").addEventListener("click", () => showRunList(runCursor));
 $("find-run").addEventListener("submit", event => {
   event.preventDefault();
   if ($("run-id").value) location.hash = new URLSearchParams({ name: workflowName, id: $("run-id").value });

@@ -5,6 +5,8 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+local LATE = 900 -- seconds
+
 ---The states of an open run.
 M.STATES = { "running", "waiting", "stuck" }
 
@@ -27,6 +29,17 @@ function M.split(all)
     end
   end
   return workflows, queues
+end
+
+---For how long a run has been ready, if that is too long. A paused workflow is not late.
+---@param workflow holt.ShownWorkflow
+---@return number|nil seconds
+function M.lateness(workflow)
+  local jobs = workflow.jobs or {}
+  if not jobs.is_paused and (jobs.oldest_ready or 0) >= LATE then
+    return jobs.oldest_ready
+  end
+  return nil
 end
 
 ---The command that lists the runs in a state, each with its error.

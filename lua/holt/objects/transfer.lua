@@ -7,8 +7,10 @@ local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local maps = require("holt.objects.map")
+local merging = require("holt.workflow.merging")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
+local pinned = require("holt.objects.pinned")
 local registry = require("holt.objects.registry")
 local schedule = require("holt.schedule")
 local tables = require("holt.util.tables")
@@ -80,18 +82,26 @@ local actions = {}
 
 ---The list of objects, confirmed by the other members unless `is_local`. It fails at a client that may not read the object `name`.
 ---If that object exists, the list has no other. With `names64` it has only the objects of these names, which must all be readable.
+---With `pins` the node holds a view of each at one revision, and each has `pin` for the action `view`.
 function actions.list(node, request)
   if not request.is_local then
     must(node:barrier(request.timeout))
   end
-  local list = request.name and must(core.cluster_objects(node, request.name, true)) or {}
-  if request.names64 then
-    list = find_all(node, request.names64)
-  elseif not list[1] then -- This also waits until a member has its state.
-    list = must(node:objects())
+  local function find()
+    local list = request.name and must(core.cluster_objects(node, request.name, true)) or {}
+    if request.names64 then
+      return find_all(node, request.names64)
+    end
+    return list[1] and list or must(node:objects()) -- This also waits until a member has its state.
   end
+  local list, views
+  if request.pins then
+    views, list = pinned.open(node, find)
+  end
+  list = list or find()
+  local pin = views and keep(node, views)
   for _, found in ipairs(list) do
-    found.options = nil
+    found.options, found.pin = nil, pin
     found.name64 = not utf8.len(found.name) and core.to_base64(found.name) or nil
   end
   return list
@@ -120,11 +130,36 @@ local function in_pieces(node, view, about)
   }
 end
 
+-- What is open under this id. It stays so for another while.
+local function use(id)
+  if not open[id] then
+    fail("not_found", "this export is over: nothing was asked for %d s, or the node has restarted", IDLE)
+  end
+  open[id].used = core.now()
+  return open[id].source
+end
+
+local function take_pinned(request)
+  local views = use(request.pin)
+  local source, about = views:take(request.name)
+  if not next(views.views) then
+    close(request.pin)
+  end
+  return source, about
+end
+
 ---Open a snapshot of one object: { id, kind, options, size }, with `number` and `now`, or with `next` and `is_paused` for a queue.
 ---The shell of an older holt does not ask for the `whole`.
 function actions.view(node, request)
-  local source, about = core.object_view(node, request.name, request.whole)
-  if source and about.kind == "queue" then
+  local source, about
+  if request.pin then
+    source, about = take_pinned(request)
+  else
+    source, about = core.object_view(node, request.name, request.whole)
+  end
+  if source and about.kind == "queue" and request.pin then
+    source = in_pieces(node, source, about)
+  elseif source and about.kind == "queue" then
     source:close()
     if not request.whole then
       fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; use the newer holt")
@@ -154,12 +189,10 @@ end
 
 ---The next piece of either snapshot, { bytes, beside }; at the end bytes is "", and the snapshot is closed.
 function actions.read(_, request)
-  local view = open[request.view]
-  if not view then
-    fail("not_found", "this export is over: nothing was asked for %d s, or the node has restarted", IDLE)
+  if open[request.pin] then
+    use(request.pin):keep()
   end
-  view.used = core.now()
-  local bytes, is_beside = view.source:read(PIECE)
+  local bytes, is_beside = use(request.view):read(PIECE)
   if bytes == "" then
     close(request.view)
   end
@@ -351,6 +384,9 @@ local function write_all(node, request, conditions)
   }
   if request.name == schedule.MAP and request.kind == "map" and conditions ~= NEVER then
     write_claims(step)
+  elseif request.merges and conditions ~= NEVER then
+    must(node:barrier(step.timeout))
+    merging.keep_known(node, request.name, step.items)
   end
   step.box = core.object_new(node, object.number(request.kind), request.name, options, 0, 0, step.timeout)
   local done, err = write(step, 1, #step.items)
@@ -368,7 +404,7 @@ end
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
   answer.version = 5
-  if request.kind == "queue" and not answer.code then
+  if request.kind == "queue" and not answer.code and not request.merges then
     local view <close>, about = core.queue_view(node, request.name)
     answer.replaces = view and about.next > 0 and about.size or nil
   end

@@ -488,6 +488,7 @@ function core.object_past(box, since, prefix) end
 ---@field ran_ms integer
 ---@field unattended_ms integer
 ---@field age_ms integer
+---@field ready_age_ms? integer
 ---@field is_paused boolean
 ---@field pause_ms? integer Until the pause ends by itself.
 ---@field paused_tenants? { tenant: string, left_ms: integer }[] The first 20.

@@ -137,6 +137,7 @@ function Job:detach() end
 ---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
 ---@field idle_workers? integer Workers that wait for a job at this member or its clients. Only in a member's `status()` and `queues()`.
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.
+---@field oldest_ready? number Only in the queue of a workflow: the longest time for which a run has been ready.
 ---@field last_error string|nil Why the last failed attempt failed.
 ---@field is_paused boolean
 ---@field resumes_in number|nil Seconds until the pause ends by itself.

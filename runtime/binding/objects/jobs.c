@@ -187,6 +187,7 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   set_integer(L, "available", supply);
   set_integer(L, "failures", summary.failures);
   set_integer(L, "age_ms", summary.age_ms);
+  if (summary.ready_age_ms != 0) set_integer(L, "ready_age_ms", summary.ready_age_ms);
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   if (summary.lasting != 0) set_integer(L, "lasting", summary.lasting);
   lua_pushboolean(L, summary.is_paused);

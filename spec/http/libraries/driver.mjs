@@ -37,7 +37,7 @@ if (command === "work") {
   const [workflow, answers] = [queue.client.workflow(name), []];
   for (const [method, args, more] of await json(process.stdin)) {
     const owner = method !== "workflows" ? workflow : queue.client;
-    answers.push(await attempt(owner[method](...args, ...(Object.keys(more).length > 0 ? [more] : []))));
+    answers.push(await attempt(owner[method.replace("_all", "All")](...args, ...(Object.keys(more).length > 0 ? [more] : []))));
   }
   console.log(JSON.stringify(answers));
 } else if (command === "stream") {

@@ -369,6 +369,7 @@ class RunCounts(TypedDict):
 class RunSummary(TypedDict):
     id: str
     state: RunState
+    tenant: NotRequired[str]
     started: float
     ended: NotRequired[float]
     error: NotRequired[str]
@@ -389,7 +390,17 @@ class RunStep(TypedDict):
     counts: NotRequired[dict[str, int]]
 
 
+class RunPage(TypedDict):
+    runs: list[RunSummary]
+    has_more: bool
+    cursor: NotRequired[str]
+
+
 class Run(RunSummary):
+    held_by: NotRequired[dict[str, str]]
+    key: NotRequired[str]
+    priority: NotRequired[int]
+    is_trimmed: NotRequired[bool]
     workflow: str
     version: NotRequired[int]
     input: NotRequired[Any]
@@ -430,9 +441,19 @@ class Workflow:
         """Have a run undo its steps and end; with `force` it ends at once. False: it has ended before."""
         return bool(self._ask("POST", "cancel", run=id, reason=reason, force=force)["is_open"])
 
-    def retry(self, id: str | None = None) -> int:
+    def cancel_all(self, *, tenant: str | None = None, state: str | None = None, reason: str | None = None, force: bool = False) -> int:
+        """Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many."""
+        return self._steer("cancel_page", tenant=tenant, state=state, reason=reason, force=force)
+
+    def retry_all(self, *, tenant: str | None = None, state: Literal["stuck", "failing"] = "stuck", skip: str | None = None) -> int:
+        """Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many."""
+        return self._steer("retry_page", tenant=tenant, state=state, skip=skip)
+
+    def retry(self, id: str | None = None, *, skip: str | None = None) -> int:
         """Let a stuck run go on; without an id, all of them. Returns how many. Raises "not_found" for a run that is not stuck."""
-        return int((self._ask("POST", "retry_all") if id is None else self._ask("POST", "retry", run=id))["count"])
+        if id is None and skip is not None:
+            return self.retry_all(skip=skip)
+        return int((self._ask("POST", "retry_all") if id is None else self._ask("POST", "retry", run=id, skip=skip))["count"])
 
     def result(self, id: str, *, wait: float = 0) -> Any:
         """What the run has returned. Raises "failed", "canceled", "stuck", or "timeout" after `wait`."""
@@ -456,9 +477,35 @@ class Workflow:
                 raise
             return None
 
-    def runs(self, *, state: RunState | Literal["failing"] | None = None, count: int = 100) -> list[RunSummary]:
-        """The first `count` open runs, or those in one state; at most 1,000."""
-        return list(self._ask("GET", "runs", state=state, count=count)["runs"])
+    def runs(self, *, state: RunState | Literal["failing"] | None = None, tenant: str | None = None, count: int = 100) -> list[RunSummary]:
+        """The first `count` open runs, or those of one state and tenant."""
+        runs: list[RunSummary] = []
+        after = None
+        while True:
+            page = self.page(state=state, tenant=tenant, after=after, count=min(count - len(runs), 1000))
+            runs += page["runs"]
+            after = page.get("cursor")
+            if len(runs) >= count or not (page["has_more"] and after):
+                return runs
+
+    def page(
+        self, *, state: RunState | Literal["failing"] | None = None, tenant: str | None = None, after: str | None = None, count: int = 100
+    ) -> RunPage:
+        """At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page."""
+        return cast(RunPage, self._ask("GET", "runs", state=state, tenant=tenant, after=after, count=count))
+
+    def _steer(self, verb: str, **fields: Any) -> int:
+        count, after = 0, None
+        while True:
+            try:
+                page = self._ask("POST", verb, after=after, **fields)
+            except HoltError as error:
+                if count == 0:
+                    raise
+                raise HoltError("unknown", f"{count} runs were changed, and then: {error}; call again for the rest") from error
+            count, after = count + page["count"], page.get("cursor")
+            if not page["has_more"]:
+                return count
 
     def _ask(self, method: str, verb: str, **fields: Any) -> Any:
         """A cancel or retry may be repeated, and works without an Idempotency-Key while the cluster's state is full."""

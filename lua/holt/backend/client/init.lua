@@ -30,6 +30,7 @@ return {
     return results and results[1], err
   end,
   with_keys = reads.with_keys,
+  with_views = reads.with_views,
   with_contents = reads.with_contents,
   check = reads.check,
   only_produces = producer.only_produces,

@@ -276,6 +276,28 @@ function M.with_keys(map, keys, f)
   return together(target, reads, f, map, keys)
 end
 
+---Run `f(node, list)`, which opens a view of each listed object.
+---@param node holt.Node
+---@param list { name: string, kind: string }[]
+---@param f function
+---@return any ...
+function M.with_views(node, list, f)
+  local reads, target = {}, nil
+  for i, found in ipairs(list) do
+    if found.kind == "queue" then
+      target = assert(targets.named(node, "queue", found.name))
+      reads[i] = read_of(target, "queue_view", nil, nil)
+    else
+      target = assert(targets.named(node, "object", found.name))
+      reads[i] = read_of(target, "object_view", true)
+    end
+  end
+  if not target then
+    return f(node, list)
+  end
+  return together(target, reads, f, node, list)
+end
+
 ---Run `f(handle)`, which exports the object.
 ---@param handle holt.Object
 ---@param f function
