@@ -145,7 +145,8 @@ end)
 
 describe("the age of the oldest ready run", function()
   it("counts from the signal that woke the run, and raises an alert", function()
-    flows.at_member(SCRIPT .. " if node.name == 'n1' then node:http { listen = '127.0.0.1:8080', monitor = true } end", function(s, at)
+    local monitor = " if node.name == 'n1' then node:http { listen = '127.0.0.1:8080', monitor = true, dashboard = true } end"
+    flows.at_member(SCRIPT .. monitor, function(s, at)
       local function page(path)
         return s:eval(at, ("holt.http.request('http://127.0.0.1:8080%s').body"):format(path))
       end
