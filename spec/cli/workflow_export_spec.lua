@@ -19,7 +19,7 @@ local SCRIPT = [[
 ]]
 
 local function start(name, script, options)
-  local node = test.run(test.write(name .. ".lua", script), { name = name, options = options })
+  local node = test.run(test.write(name .. ".lua", script), { name = name, options = options, listen = name ~= "c" and nil })
   node:wait_for("is_up")
   return node
 end

@@ -37,3 +37,29 @@ describe("a run of a workflow", function()
     end)
   end
 end)
+
+describe("stuck runs at a member of the previous release", function()
+  releases.one("HOLT_OLD", "are listed, retried and canceled by tenant from a new client", function(old, new)
+    test.executable = old
+    local member = test.start { name = "m", script = [[
+      node = require("holt").node { request_timeout = 60, cluster = { members = 1 } }
+      flow = node:workflow("bill", { attempts = 1 }, function(w)
+        w:step("charge", function() return is_mended, "a bug" end)
+        w:wait("paid")
+      end)
+      assert(node:ready(600))
+      for _, id in ipairs { "a1", "a2", "b1", "c1" } do assert(flow:start(id, nil, { tenant = id:sub(1, 1), priority = 3 })) end]] }
+    member:wait_for("flow:counts().stuck == 4")
+    member:eval("is_mended = true")
+    test.executable = new
+    local client = test.start { name = "c", script = CLIENT .. " flow = node:workflow('bill')", connect = { member }, listen = false }
+    client:wait_for("node:barrier(1)")
+    assert.equal(2, client:eval("#assert(flow:page { tenant = 'a' }).runs"))
+    assert.equal(2, client:eval("assert(flow:retry { tenant = 'a' })"))
+    assert.equal(1, client:eval("assert(flow:cancel { tenant = 'b' })"))
+    assert.is_true(client:eval("assert(flow:cancel('c1', { force = true }))"))
+    member:wait_for("flow:counts().waiting == 2 and flow:get('b1').state == 'canceled' and flow:counts().stuck == 0")
+    local run = client:eval("flow:get('a1')")
+    assert.same({ "a", 3, "signal" }, { run.tenant, run.priority, run.held_by.kind })
+  end)
+end)
