@@ -18,8 +18,8 @@ local SCRIPT = [[
   is_up = true
 ]]
 
-local function start(name, script, options)
-  local node = test.run(test.write(name .. ".lua", script), { name = name, options = options, listen = name ~= "c" and nil })
+local function start(name, script, member)
+  local node = test.start { name = name, script = script, connect = { member }, listen = not member and nil }
   node:wait_for("is_up")
   return node
 end
@@ -32,10 +32,10 @@ end
 describe("an export of busy workflows #slow", function()
   for _, place in ipairs { "member", "client" } do
     it("at a " .. place .. " has every run once, also after a second import", function()
-      local address, path = "127.0.0.1:" .. test.free_port(), test.folder() .. "/runs.ndjson"
-      local source, target = start("a", SCRIPT, { listen = address }), start("b", "is_ending = true " .. SCRIPT)
+      local path = test.folder() .. "/runs.ndjson"
+      local source, target = start("a", SCRIPT), start("b", "is_ending = true " .. SCRIPT)
       local client = place == "client"
-        and start("c", "is_up = require('holt').node { cluster = { client = true } }:ready(600)", { connect = address })
+        and start("c", "is_up = require('holt').node { cluster = { client = true } }:ready(600)", source)
       source:eval(("for i = 1, %d do assert(whole:start('r' .. i)) end"):format(RUNS))
       shell(client or source, "export", "workflow.whole", "workflow.part", "balance", "--output", path)
       shell(source, "export", "workflow.whole", "--output", path .. "2")

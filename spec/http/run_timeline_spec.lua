@@ -89,6 +89,17 @@ describe("the runs on the dashboard", function()
       webs.output({ "build/tools/promtool", "check", "metrics" }, webs.curl(node.url .. "/metrics"))
     end
 
+    m:eval([[
+      booking:pause { tenant = "acme" }
+      for i = 1, 105 do assert(booking:start("acme" .. i, {}, { tenant = "acme" })) end]])
+    page:eval("document.querySelector('#run-tenant').value = 'acme'")
+    click(page, "[data-workflow=booking]")
+    page:wait_text("#run-list", "tenant\nacme1\t")
+    click(page, "#more-runs")
+    page:wait_text("#run-list", "tenant\nacme%d+1\t")
+    click(page, "#run-list a")
+    page:wait_text("#run", "held by\tits tenant 'acme' is paused\ntenant\tacme")
+
     -- Steps of 10 and 30 ms before a wait of two days, and one of 20 ms after it.
     local widths = page:eval([=[(({ places }) => [[0, 0.01], [0.01, 0.04], [0.04, 172800], [172800, 172800.02]]
       .map(([from, to]) => Math.round(places.get(to) - places.get(from))))(axisOf([0, 0.01, 0.04, 172800, 172800.02]))]=])

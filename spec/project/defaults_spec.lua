@@ -58,10 +58,10 @@ local DEFAULTS = {
   { "StandIn.request", ["test/sim/outside/nats"] = { "timeout" } },
 }
 
--- Defaults that the library for Node does not write as `option = N`. It leaves `count` to the member.
+-- Defaults that the library for Node does not write as `option = N`.
 local IN_NODE = {
   wait = { "examples/languages/node/holt.mjs", "%.wait %?%? (%d+)" },
-  count = { "api/operations/workflows", "request%.count or (%d+)" },
+  count = { "examples/languages/node/holt.mjs", "options%.count %?%? (%d+)" },
 }
 
 -- Rows of limits.md whose constants are in Lua.

@@ -94,6 +94,16 @@ for _, place in ipairs { "member", "client" } do
       end)
     end)
 
+    it("ends the back-off of failing runs", function()
+      scenario(function(eval, s)
+        eval("flow:configure { attempts = 5, backoff = 250 } start(2, 'bug', 'a') node:map('flags'):set('mended', true)")
+        assert.equal("backoff", eval("flow:get('a-bug-001').held_by.kind"))
+        assert.equal(2, eval("flow:retry { state = 'failing' }"))
+        s:run(1)
+        assert.equal("signal", eval("flow:get('a-bug-001').held_by.kind"))
+      end)
+    end)
+
     it("ends a busy run by force, and leaves nothing of it", function()
       scenario(function(eval, s)
         assert.is_true(eval("flow:start('r', 'busy') holt.sleep(0.1) return flow:cancel('r', { force = true })"))

@@ -116,8 +116,8 @@ async function showRun() {
   const code = text => text && make("code", {}, text);
   const fields = !run ? {} : {
     state: make("span", {}, stateMark(run.state), run.is_canceled ? ", being canceled" : ""),
-    "held by": run.held_by, tenant: run.tenant,
     error: run.error && marked(run.ended ? "" : LEVELS[run.state] ?? "warning", run.error), attempts: run.error && run.attempts || null,
+    "held by": run.held_by, tenant: run.tenant,
     started: timeText(run.started), ended: run.ended && timeText(run.ended), version: run.version,
     parent: run.parent && runLink(run.parent.link, `${run.parent.id} of ${run.parent.workflow}`), input: code(run.input),
     result: code(run.result), inbox: run.inbox,

@@ -411,41 +411,4 @@ function M.finish(t, run, ending, keep)
   end
 end
 
----After `finish` without the lease: remove what the run's worker has added since the run was read.
----@param run holt.workflow.Run
----@param is_job_gone boolean False: the job has become a dead letter meanwhile.
-function M.sweep(run, is_job_gone)
-  local page = run.store.runs:page({ prefix = run.key })
-  run.store.runs:remove_all(lists.pluck(page and page.entries or {}, "key"))
-  if not is_job_gone then
-    run.store.jobs:cancel(run.id)
-  end
-end
-
---- Stuck runs ---------------------------------------------------------------------------------------------------------
-
----Give a stuck run its job back: from the dead letter queue; or anew, if the job was removed from the queue.
----@param store holt.workflow.Store
----@param id string
----@param timeout? number
----@return integer|nil count
----@return holt.Error? err
-function M.revive(store, id, timeout)
-  local job, err = store.jobs:get(id, { linearizable = true, timeout = timeout })
-  if job and job.state == "dead" then
-    return store.jobs:retry({ id = id, timeout = timeout })
-  elseif job or err then
-    return job and 0, err
-  end
-  local head, problem = M.find(store, id)
-  if not head or head.state then
-    return head and 0, problem or not head and M.not_found(store, id) or nil
-  end
-  local is_put, failure = store.jobs:put(head.started, tables.merged(M.put_options(id, {}), { timeout = timeout }))
-  if is_put == nil then
-    return nil, failure --[[@as holt.Error]]
-  end
-  return is_put and 1 or 0
-end
-
 return M

@@ -152,7 +152,10 @@ end
 local function advice(run)
   local hold = run.held_by
   local step = hold and lists.find_by(run.steps, "name", hold.step)
-  if run.state == "stuck" and run.is_canceled then
+  if run.state == "stuck" and hold and hold.kind == "code" then
+    return ("The run is stuck, and %s; deploy such code, or pass over a record with: %s --skip NAME"):format(hold.text,
+      M.command("workflow retry", run.workflow, run.id))
+  elseif run.state == "stuck" and run.is_canceled then
     return ("The run is stuck in its cancel; fix the cause, then: %s; or end it without its undos: %s --force"):format(
       M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
   elseif run.state == "stuck" then
