@@ -96,7 +96,8 @@ for _, place in ipairs { "member", "client" } do
 
     it("ends the back-off of failing runs", function()
       scenario(function(eval, s)
-        eval("flow:configure { attempts = 5, backoff = 250 } start(2, 'bug', 'a') node:map('flags'):set('mended', true)")
+        eval("assert(flow:configure { attempts = 5, backoff = 250 })")
+        eval("start(2, 'bug', 'a') node:map('flags'):set('mended', true)")
         assert.equal("backoff", eval("flow:get('a-bug-001').held_by.kind"))
         assert.equal(2, eval("flow:retry { state = 'failing' }"))
         s:run(1)

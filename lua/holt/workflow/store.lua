@@ -16,7 +16,6 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local layout = require("holt.workflow.layout")
 local links = require("holt.workflow.branches.links")
-local lists = require("holt.util.lists")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
 
