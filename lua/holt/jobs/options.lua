@@ -42,6 +42,9 @@ local CONFIGURE_RULES = { timeout = { "seconds" } }
 local function make_policy(queue, stored)
   local settings, dead_before = queue.settings, queue.policy and queue.policy.dead
   local all = tables.merged(stored or settings.fallback, settings.own)
+  if stored and queue.name:find("^workflow%.[%w_-]+%.jobs$") then -- An operator's option holds for all workers of a workflow.
+    tables.assign(all, stored)
+  end
   local rate = (stored or all).rate or 0
   local own_rate, remember = stored and 0 or rate, all.remember or REMEMBER_MS
   queue.policy = {
