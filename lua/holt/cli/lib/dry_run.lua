@@ -37,14 +37,22 @@ end
 ---@return holt.Error? err
 function M.run(chunk, path, arguments)
   config.take()
+  local made = {}
   nodes.adjust = isolated
+  function nodes.on_new(node)
+    table.insert(made, node)
+  end
   divert_sockets()
   for _, module in ipairs({ holt, os }) do -- The script's exit code must not pass for that of the verb.
     rawset(module, "exit", function() error("the script ends the process", 2) end)
   end
   loader.look_beside(path)
   _G.arg = table.move(arguments, 1, #arguments, 1, { [0] = path })
-  return reload.prepare_only(chunk, path, arguments)
+  local ok, err = reload.prepare_only(chunk, path, arguments)
+  for _, node in ipairs(made) do
+    node:disconnect() -- It would warn that its peer does not answer.
+  end
+  return ok, err
 end
 
 return M

@@ -22,7 +22,7 @@ local verb = {
     .. "Exit code 1 when a run does not fit.",
   examples = {
     { "holt workflow check booking.lua --node n1", "before a deploy" },
-    { "holt workflow check booking.lua --connect 10.0.0.1:7001 --keys ci.pem", "in CI; the right to read the workflows is enough" },
+    { "holt workflow check booking.lua --connect 10.0.0.1:7001 --keys ci.keys", "in CI; the right to read the workflows is enough" },
   },
   flags = asking.remote_flags({ "json", help = "one JSON object a workflow, with all runs that do not fit" }),
   arguments = { min = 1, max = 1, names = "SCRIPT" },
