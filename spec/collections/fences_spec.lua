@@ -10,6 +10,29 @@ describe("a fence", function()
     return ok or err.code
   end
 
+  it("that is too old keeps pop, cancel, promote, retry and configure from a queue and its dead letters", function()
+    local queue = cluster.start(1)[1]:queue("q", { attempts = 1, codec = "json" })
+    for _, id in ipairs { "a", "b", "c" } do
+      assert(queue:put(id, { id = id }) and queue:reserve():nack())
+    end
+    assert(queue:push("x", "y") and queue:put("late", { id = "late", delay = 600, fence = 1 << 50 }))
+    for i, case in ipairs {
+      { "x", function(fence) return queue:pop { fence = fence } end },
+      { "y", function(fence) return queue:pop { fence = fence, wait = PATIENCE } end },
+      { nil, function(fence) return queue:pop { fence = fence } end },
+      { true, function(fence) return queue:promote("late", { fence = fence }) end },
+      { true, function(fence) return queue:cancel("late", { fence = fence }) end },
+      { true, function(fence) return queue:cancel("a", { fence = fence }) end },
+      { 1, function(fence) return queue:retry { id = "b", fence = fence } end },
+      { 1, function(fence) return queue:retry { fence = fence } end },
+      { true, function(fence) return queue:configure({ rate = 5 }, { fence = fence }) end },
+    } do
+      local fence = (1 << 50) + i -- The call before has stored fence - 1.
+      assert.equal("fenced", select(2, case[2](fence - 2)).code)
+      assert.same({ case[1] }, { case[2](fence) })
+    end
+  end)
+
   it("of one holder does not refuse the holders of other locks, jobs and places", function()
     local list = cluster.start(3)
     local queue, map = list[1]:queue("bills"), list[3]:map("paid")

@@ -32,6 +32,37 @@ describe("the options of a queue", function()
     assert.is_true(queue:destroy()) -- it had nothing but options
   end)
 
+  it("keep the results of the jobs that were running when `keep` was stored", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        queue = node:queue("q")
+        for _, id in ipairs { "ack", "txn", "small", "large" } do
+          assert(queue:put(id == "large" and 50000 or 3, { id = id }))
+        end
+        local first, second = queue:reserve(), queue:reserve()
+        local workers = queue:work({ workers = 2 }, function(size) holt.sleep(5) return ("x"):rep(size) end)
+        holt.sleep(1)
+        assert(queue:counts().leased == 4 and queue:configure { keep = 600 })
+        assert(first:ack { result = "x" } and node:txn(function(t) t:ack(second, { result = "xx" }) end))
+        assert(select(2, workers:close { timeout = 1 }).code == "timeout")]])
+      for id, size in pairs { ack = 1, txn = 2, small = 3, large = 50000 } do
+        assert.same({ true, ("x"):rep(size) }, { s:eval(name, "return queue:result(..., { wait = 20 })", id) })
+      end
+    end)
+  end)
+
+  it("split a push only with max_batch_bytes", function()
+    local node, items = cluster.start(1)[1], {}
+    for i = 1, 30 do
+      items[i] = ("x"):rep(300000) .. i
+    end
+    assert.equal("too_large", select(2, node:queue("q"):push(table.unpack(items))).code)
+    assert.is_true(node:queue("q", { max_batch_bytes = 1000000 }):push(table.unpack(items)))
+    for i = 1, #items + 1 do
+      assert.is_true(items[i] == node:queue("q"):pop())
+    end
+  end)
+
   it("are changed and removed one by one", function()
     local queue = cluster.start(1)[1]:queue("q", { rate = 5, attempts = 2, backoff = 3, per_tenant = { workers = 1, rate = 2 } })
     assert.is_true(queue:configure({ rate = false, keep = 1.1, backoff = false, per_tenant = { rate = false } }))

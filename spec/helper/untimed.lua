@@ -8,7 +8,7 @@ return {
     Txn = "*", Run = "*", Scenario = "*", StandIn = "*", History = "*", Test = "*", TestProgram = "*", TestNode = "*", TestGroup = "*",
   },
   { -- They wait for the script's own work.
-    holt = "run require exit", Node = "close", Web = "close", Workers = "close", Workflow = "close", Connection = "shutdown",
+    holt = "run require exit", Node = "close", Web = "close", Workflow = "close", Connection = "shutdown",
   },
   { -- The time-out of their handle or client applies.
     Subscriptions = "*", Mqtt = "close", Nats = "feed close", NatsSubscription = "close", NatsFeed = "close", Node = "bridge",

@@ -86,6 +86,21 @@ for language, driver in pairs(DRIVERS) do
       assert.equal(0, (worker:stop()))
     end)
 
+    it("keeps the result of a job that began before `keep`, and fails none for a result that nobody asked for", function()
+      local go = test.folder() .. "/go"
+      put("late", "plain", { size = 3, ["until"] = go })
+      put("late", "odd", { odd = true, ["until"] = go })
+      put("late", "huge", { size = 2 << 20, ["until"] = go })
+      local worker = start("work", "late", { workers = 3 })
+      worker:wait_output(("began.*"):rep(3))
+      open("late")
+      test.write("go", "")
+      assert.equal("xxx", result("late", "plain").value.text)
+      assert.is_nil(result("late", "odd").code)
+      assert.is_nil(result("late", "huge").code)
+      assert.equal(0, (worker:stop()))
+    end)
+
     it("puts jobs that come together in few requests, and refuses only the faulty ones", function()
       local jobs, before = {}, nodes.n1:eval("node:map('holt.requests', { key_codec = 'raw', codec = 'raw' }):size()")
       for n = 1, 1200 do

@@ -81,7 +81,7 @@ describe("every call", function()
       HttpResponse = response, Net = net, Server = server, Connection = connection,
       Udp = require("holt.net.udp"), UdpSocket = udp, Processes = holt.process, Child = child, Pipe = child.stdout,
       RemoteMap = node:remote_map("far", { store = store }), Workflow = node:workflow("w"), Test = test, TestProgram = process,
-      TestNode = process, TestGroup = test.group { process },
+      Workers = node:queue("idle"):work(os.time), TestNode = process, TestGroup = test.group { process },
     }
     local by_name = { bytes = 1 << 20, address = server.address, url = web.url, command = { "true" }, ids = { "a" },
       channels = { "a" } }

@@ -704,16 +704,16 @@ export class Worker {
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
     }
     try {
-      return job._outcome ?? { verb: "ack", result: hasResult && result != null ? encode(result) : undefined };
+      return job._outcome ?? { verb: "ack", result: result != null ? encode(result) : undefined };
     } catch (error) {
-      return failure("fail", `its result is no JSON value: ${error}`);
+      return hasResult ? failure("fail", `its result is no JSON value: ${error}`) : { verb: "ack" };
     }
   }
 }
 
 /**
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
- *   isRenewing: boolean }} Lease
+ *   isRenewing: boolean, hasResult?: boolean }} Lease
  */
 
 /** Reserves jobs for the idle handlers, renews their leases, and reports outcomes. A lease is `#held` until its outcome is decided. */
@@ -818,7 +818,7 @@ class Keeper {
     const [renewed, isStopping] = [now(), this.#cutAt < Infinity];
     const timeout = this.#settings.timeout ?? answer.timeout;
     for (const { lease: text, id } of jobs) {
-      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false };
+      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false, hasResult };
       this.#held.set(text, lease);
       if (isStopping) this.#end(lease, GIVE_BACK);
     }
@@ -910,7 +910,8 @@ class Keeper {
       if (!(error instanceof HoltError)) throw error;
       if (isTransient(error)) this.#report(lease, outcome);
       else if ([400, 413].includes(error.status) && outcome.result) {
-        this.#report(lease, failure("fail", `its result was refused: ${error.message}`));
+        const refused = failure("fail", `its result was refused: ${error.message}`);
+        this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
       } else this.#tell({ warning: `job ${lease.id} may run again: ${error.message}` });
     }
     this.#reporting--;

@@ -18,16 +18,51 @@ local M = {}
 
 local OP = object.ops("queue")
 local RAW = require("holt.objects.codecs").raw.core
+local tables = require("holt.util.tables")
 
-local STEER_RULES = { promote = { timeout = { "seconds" } }, cancel = { timeout = { "seconds" }, keep_origin = { "boolean" } } }
+local STEER_RULES = { promote = object.WRITE_RULES, cancel = tables.merged(object.WRITE_RULES, { keep_origin = { "boolean" } }) }
 local NOT_FOR_ORIGIN = { denied = true, wrong_kind = true, limit = true } -- a letter is canceled all the same
 
+---The option `fence` of a call. It guards the queue of that call, also if the job is a dead letter in another queue.
+---@alias holt.QueueFence { queue: holt.Queue, token: integer }
+
+---@param queue holt.Queue
+---@param opts { fence?: integer }
+---@return holt.QueueFence|nil
+function M.fence_of(queue, opts)
+  return opts.fence and { queue = queue, token = opts.fence }
+end
+
+-- As object.submit, for queues of any codec. A fence that is too old gives the error `fenced`.
 ---@param node holt.Node
----@param name string
 ---@param deadline number
----@return holt.Box
-local function raw_box(node, name, deadline)
-  return core.object_new(node, object.number("queue"), name, "", RAW, RAW, math.max(0, deadline - core.now()))
+---@param names string[]
+---@param conditions table
+---@param ops table
+---@param fence? holt.QueueFence
+---@return any ...
+local function submit(node, deadline, names, conditions, ops, fence)
+  local boxes, places = {}, {}
+  for i, name in ipairs(names) do
+    boxes[i] = core.object_new(node, object.number("queue"), name, "", RAW, RAW, math.max(0, deadline - core.now()))
+    places[name] = i
+  end
+  if not fence then
+    return object.submit(node, deadline, false, boxes, conditions, ops)
+  end
+  local place = places[fence.queue.name] or #boxes + 1
+  boxes[place] = fence.queue[1] -- Storing the fence may create the queue, which needs its codec.
+  conditions = lists.joined({ place, object.IF.fence, false, false, fence.token }, conditions)
+  ops = lists.joined(ops, { place, OP.fence, false, false, { fence.token } })
+  local function checked(ok, done, ...)
+    if ok == nil then
+      return object.later(done, checked)
+    elseif ok == false and done == 1 then
+      return object.fail(fence.queue, "fenced", object.FENCED, fence.token)
+    end
+    return ok, done, ...
+  end
+  return checked(object.submit(node, deadline, false, boxes, conditions, ops))
 end
 
 -- Remove a dead letter from the queue `holder`, and free its id in its original queue if this node may write to that.
@@ -36,16 +71,17 @@ end
 ---@param letter holt.StoredJob
 ---@param deadline number
 ---@param keeps_id? boolean
+---@param fence? holt.QueueFence
 ---@return boolean|nil done
 ---@return holt.Error? err
-local function cancel_letter(node, holder, letter, deadline, keeps_id)
-  local boxes, ops = { raw_box(node, holder, deadline) }, { 1, OP.cancel, false, false, { letter.number, "" } }
+local function cancel_letter(node, holder, letter, deadline, keeps_id, fence)
+  local names, ops = { holder }, { 1, OP.cancel, false, false, { letter.number, "" } }
   if lookup.given_id(letter) and letter.from ~= holder and not keeps_id then
-    boxes[2], ops = raw_box(node, letter.from, deadline), lists.joined(ops, { 2, OP.remember, false, false, { 0, 0, letter.id } })
+    names[2], ops = letter.from, lists.joined(ops, { 2, OP.remember, false, false, { 0, 0, letter.id } })
   end
-  local ok, done = object.submit(node, deadline, false, boxes, {}, ops)
-  if not ok and boxes[2] and NOT_FOR_ORIGIN[done.code] then
-    return cancel_letter(node, holder, letter, deadline, true)
+  local ok, done = submit(node, deadline, names, {}, ops, fence)
+  if not ok and names[2] and NOT_FOR_ORIGIN[done.code] then
+    return cancel_letter(node, holder, letter, deadline, true, fence)
   end
   return object.applied(function(_, _, all)
     return all[1]
@@ -59,9 +95,10 @@ end
 ---@param id string|integer
 ---@param timeout number
 ---@param keeps_id? boolean
+---@param fence? holt.QueueFence
 ---@return boolean|nil done
 ---@return holt.Error? err
-local function steer(node, name, op, id, timeout, keeps_id)
+local function steer(node, name, op, id, timeout, keeps_id, fence)
   local deadline = core.now() + timeout
   local function shape(_, _, done)
     if done[1] or op ~= OP.cancel then
@@ -69,7 +106,7 @@ local function steer(node, name, op, id, timeout, keeps_id)
     end
     local letter, holder = lookup.try(lookup.find_letter, node, name, id)
     if letter then
-      return cancel_letter(node, holder, letter, core.now() + timeout, keeps_id)
+      return cancel_letter(node, holder, letter, core.now() + timeout, keeps_id, fence)
     elseif holder then
       return nil, holder
     end
@@ -81,10 +118,10 @@ local function steer(node, name, op, id, timeout, keeps_id)
     job = core.queue_job(node, name, lookup.address(id))
   end
   if job and job.from then
-    return cancel_letter(node, name, job, deadline, keeps_id)
+    return cancel_letter(node, name, job, deadline, keeps_id, fence)
   end
   local ops = { 1, op, false, false, { lookup.address(id) } }
-  local ok, done = object.submit(node, deadline, false, { raw_box(node, name, deadline) }, {}, ops)
+  local ok, done = submit(node, deadline, { name }, {}, ops, fence)
   return object.applied(shape, nil, ok, done)
 end
 
@@ -94,11 +131,12 @@ end
 ---@param revision integer
 ---@param letter holt.StoredJob
 ---@param deadline number
+---@param fence? holt.QueueFence
 ---@return integer|nil count
 ---@return holt.Error? err
-local function put_anew(node, name, revision, letter, deadline)
+local function put_anew(node, name, revision, letter, deadline, fence)
   local _ <close> = quota.use_reserve() -- to the quota, the move looks like a new job
-  local boxes = { raw_box(node, name, deadline), raw_box(node, letter.from, deadline) }
+  local names = { name, letter.from }
   local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
     tenant = letter.tenant }
   local now = clock.now(node)
@@ -107,7 +145,7 @@ local function put_anew(node, name, revision, letter, deadline)
   for _, attempt in ipairs(contents.history_of(letter, now) or {}) do
     table.move({ 2, OP.recall, false, false, contents.recall(attempt, now) }, 1, 5, #ops + 1, ops)
   end
-  local ok, done = object.submit(node, deadline, false, boxes, { 1, object.IF.unchanged, false, false, revision }, ops)
+  local ok, done = submit(node, deadline, names, { 1, object.IF.unchanged, false, false, revision }, ops, fence)
   return object.applied(function(_, is_moved)
     return is_moved and 1 or 0
   end, nil, ok, done)
@@ -119,14 +157,15 @@ end
 ---@param revision integer
 ---@param letter holt.StoredJob
 ---@param deadline number
+---@param fence? holt.QueueFence
 ---@return integer|nil count
 ---@return holt.Error? err
-local function send_back(node, name, revision, letter, deadline)
+local function send_back(node, name, revision, letter, deadline, fence)
   local conditions = { 1, object.IF.unchanged, false, false, revision }
   local ops = { 1, OP.retry_one, false, false, { letter.number, letter.from } }
-  local ok, done = object.submit(node, deadline, false, { raw_box(node, name, deadline) }, conditions, ops)
+  local ok, done = submit(node, deadline, { name }, conditions, ops, fence)
   if ok == nil and done.code == "wrong_version" then
-    return put_anew(node, name, revision, letter, deadline)
+    return put_anew(node, name, revision, letter, deadline, fence)
   end
   return object.applied(function(_, is_applied, results)
     return is_applied and results[1] and 1 or 0
@@ -196,9 +235,10 @@ end
 ---@param id string|integer
 ---@param from table<string, true>|nil Only if it is from one of these queues.
 ---@param timeout number
+---@param fence? holt.QueueFence
 ---@return integer|nil count
 ---@return holt.Error? err
-function M.retry(node, name, id, from, timeout)
+function M.retry(node, name, id, from, timeout, fence)
   local deadline = core.now() + timeout
   repeat
     must(core.cluster_wait(node, "barrier", math.max(0, deadline - core.now())))
@@ -206,7 +246,7 @@ function M.retry(node, name, id, from, timeout)
     if not letter then
       return 0
     end
-    local count, problem = send_back(node, holder, revision, letter, deadline)
+    local count, problem = send_back(node, holder, revision, letter, deadline, fence)
     if count ~= 0 then
       return count, problem
     end
@@ -220,9 +260,10 @@ end
 ---@param from string
 ---@param most integer
 ---@param timeout number
+---@param fence? holt.QueueFence
 ---@return integer|nil count
 ---@return holt.Error? err
-function M.retry_many(node, holder, from, most, timeout)
+function M.retry_many(node, holder, from, most, timeout, fence)
   local deadline = core.now() + timeout
   local ops = { 1, OP.retry, false, false, { most, from } }
   local function counted(ok, done, bytes)
@@ -231,7 +272,7 @@ function M.retry_many(node, holder, from, most, timeout)
     end
     return core.result_of(OP.retry, bytes[1])
   end
-  return counted(object.submit(node, deadline, false, { raw_box(node, holder, deadline) }, {}, ops))
+  return counted(submit(node, deadline, { holder }, {}, ops, fence))
 end
 
 ---Cancel or promote a job of the queue `name`, whatever its codec.
@@ -258,7 +299,8 @@ function M.extend(Queue)
       if self.closed then
         return object.fail(self, "closed", "this handle is closed")
       end
-      return steer(self.node, self.name, OP[method], id, opts.timeout or core.cap_timeout(self.timeout), opts.keep_origin)
+      local timeout = opts.timeout or core.cap_timeout(self.timeout)
+      return steer(self.node, self.name, OP[method], id, timeout, opts.keep_origin, M.fence_of(self, opts))
     end
   end
 end

@@ -173,7 +173,7 @@ end
 ---@return string
 local function without_result(job, problem)
   local queue, why = job.queue, text_of("the result was not kept: " .. problem, ERROR_MAX)
-  if not queue.doubts.result then
+  if job.is_kept and not queue.doubts.result then
     queue.doubts.result = true
     core.log("warn", ("%s: queue '%s': job %s is done, but %s"):format(queue.node.name, queue.name, job.id, why))
   end
@@ -187,7 +187,7 @@ end
 ---@return string|false value
 ---@return table arguments
 function M.ack_op(job, result)
-  if result == nil or not job.is_kept then
+  if result == nil then
     return "ack", false, { job.number, job.fence }
   end
   local bytes, err = core.msgpack_encode({ result = result }) -- a reply has it one table deeper
@@ -234,7 +234,7 @@ local function ack_by_options(job, given)
   local has_result = opts.result ~= nil
   if has_result and opts.fence then
     error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", options.script_level())
-  elseif has_result and job.is_kept and not job.is_over then
+  elseif has_result and not job.is_over then
     return ack_with(job, opts.result, opts.timeout)
   end
   return finish(job, "ack", OP.ack, object.write_options(opts), { job.number, job.fence })
@@ -267,7 +267,7 @@ end
 ---@return integer fence
 ---@return string? text
 function M.ack_args(job, result)
-  if result == nil or not job.is_kept then
+  if result == nil then
     return OP.ack, nil, job.number, job.fence
   end
   local _, value, args = M.ack_op(job, result)

@@ -25,7 +25,6 @@ local VISIBILITY_MS, REMEMBER_MS = 30000, core.constants.job.remember_ms
 local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
 local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
 local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too old or too full
-local CONFIGURE_RULES = { timeout = { "seconds" } }
 
 ---@class holt.QueueSettings
 ---@field own holt.QueueValues What the handle names.
@@ -120,18 +119,22 @@ end
 ---@param queue holt.Queue
 ---@param changes holt.QueueValues
 ---@param deadline number
+---@param fence? integer
 ---@return true|nil
 ---@return holt.Error? err
-local function write(queue, changes, deadline)
-  local ops = {}
+local function write(queue, changes, deadline, fence)
+  local conditions, ops = object.fenced(queue, fence)
   for _, args in ipairs(values.operations(changes)) do
     table.move({ 1, OP.configure, false, false, args }, 1, 5, #ops + 1, ops)
   end
   if not ops[1] then
     return true
   end
-  local ok, err = object.submit(queue.node, deadline, false, { queue[1] }, {}, ops)
-  return object.applied(function()
+  local ok, err = object.submit(queue.node, deadline, false, { queue[1] }, conditions, ops)
+  return object.applied(function(_, is_applied)
+    if not is_applied then
+      return object.fail(queue, "fenced", object.FENCED, fence)
+    end
     M.learn(queue)
     return true
   end, nil, ok, err)
@@ -320,7 +323,7 @@ function M.extend(Queue)
   end
 
   ---@param changes holt.QueueChanges
-  ---@param opts? { timeout?: number }
+  ---@param opts? holt.WriteOptions
   ---@return true|nil
   ---@return holt.Error? err
   function Queue:configure(changes, opts)
@@ -329,11 +332,12 @@ function M.extend(Queue)
     if problem then
       error("queue:configure: " .. problem, options.script_level())
     end
-    local left = M.await(self, options.check("queue:configure", opts, CONFIGURE_RULES).timeout)
+    opts = options.check("queue:configure", opts, object.WRITE_RULES)
+    local left = M.await(self, opts.timeout)
     if self.closed then
       return object.fail(self, "closed", "this handle is closed")
     end
-    return write(self, values.of(changes), core.now() + left)
+    return write(self, values.of(changes), core.now() + left, opts.fence)
   end
 end
 

@@ -31,7 +31,7 @@ local RULES = tables.merged(values.RULES, {
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
 })
-local POP_RULES = { wait = { "seconds" }, timeout = { "seconds" } }
+local POP_RULES = tables.merged(object.WRITE_RULES, { wait = { "seconds" } })
 local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 
 ---@class holt.Queue: holt.Object
@@ -44,6 +44,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field job_waits holt.MemberWaits|holt.ClientWaits
 ---@field pop_waits holt.MemberWaits|holt.ClientWaits
 ---@field recall_after number Seconds for which a reserved job may wait behind Lua that computes.
+---@field splits_pushes boolean It has the option `max_batch_bytes`.
 ---@field taken integer How many reserves have got jobs.
 ---@field has_read_results? boolean So all members support results.
 ---@field lease_watch? holt.Task|false
@@ -55,7 +56,7 @@ local function after_initial(self, timeout)
   return self.is_beginning and self.initial and queue_options.await(self, timeout) or timeout
 end
 
----Append items, all in one step.
+---Append items, all in one step unless the handle has `max_batch_bytes`.
 function Queue:push(...)
   local count = select("#", ...)
   if count == 1 then
@@ -73,7 +74,7 @@ function Queue:push(...)
   if count == 0 then
     return true
   end
-  return object.run(self, list, after_initial(self, core.cap_timeout(self.timeout)), nil, false, true)
+  return object.run(self, list, after_initial(self, core.cap_timeout(self.timeout)), nil, false, not self.splits_pushes)
 end
 
 local close = Queue.close
@@ -101,9 +102,22 @@ local function popped(done, found)
   return found
 end
 
+-- One pop by `send`, or under a fence. Returns true and the item, false if there is none, or nil and an error.
+local function pop_once(self, send, timeout, fence)
+  if not fence then
+    return send(self[1], OP.pop, timeout)
+  end
+  return object.change(self, "pop", OP.pop, { timeout = timeout, fence = fence }, {}, function(done, bytes)
+    if not done then
+      return false
+    end
+    return core.object_decode(self[1], bytes --[[@as string]])
+  end)
+end
+
 -- Pop in the turns that the dispatcher gives; the leader may decline such a pop without an entry of the log. Returns true and the item,
 -- false when the wait is over, or nil and an error.
-local function pop_in_turn(self, deadline, timeout)
+local function pop_in_turn(self, deadline, timeout, fence)
   local is_eager = true
   repeat
     local is_admitted, refusal = scope.admit(self.node)
@@ -113,7 +127,7 @@ local function pop_in_turn(self, deadline, timeout)
     local turn <close> = self.pop_waits:wait(deadline, nil, 1, is_eager)
     is_eager = false
     if turn and scope.may_take(self.node) then
-      local done, found = core.object_claim(self[1], OP.pop, timeout)
+      local done, found = pop_once(self, core.object_claim, timeout, fence)
       if done then
         turn:report("leased", 1)
       else
@@ -129,14 +143,14 @@ end
 
 ---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
 function Queue:pop(opts)
-  local wait, timeout = 0, core.cap_timeout(self.timeout)
+  local wait, timeout, fence = 0, core.cap_timeout(self.timeout), nil
   if opts ~= nil then
     opts = options.check("queue:pop", opts, POP_RULES)
-    wait, timeout = opts.wait or 0, opts.timeout or timeout
+    wait, timeout, fence = opts.wait or 0, opts.timeout or timeout, opts.fence
   end
   timeout = after_initial(self, timeout)
   if wait > 0 then
-    local done, found = pop_in_turn(self, core.now() + wait, timeout)
+    local done, found = pop_in_turn(self, core.now() + wait, timeout, fence)
     if done ~= false then
       return popped(done, found)
     elseif not self.closed then
@@ -150,7 +164,7 @@ function Queue:pop(opts)
   if not is_admitted then
     return nil, refusal
   end
-  return popped(write(self[1], OP.pop, timeout))
+  return popped(pop_once(self, write, timeout, fence))
 end
 
 ---The first item, which stays.
@@ -292,6 +306,7 @@ function M.new(node, name, given, level, fallback)
   })
   queue_options.begin(self, given, fallback)
   reserve.begin(self)
+  self.splits_pushes = given.max_batch_bytes ~= nil
   self.has_put, self.doubts = false, {}
   self.twin, self.lease_watch = false, false
   self.pop_waits = node.backend.queue_waits(self)

@@ -248,4 +248,24 @@ function M.extend(Queue)
   end
 end
 
+local SMALL_BYTES = 4096 -- Sending a result of this size costs less than asking whether the queue wants it.
+
+---Whether a worker sends what its function has returned. The queue may have got the option `keep` since the job was reserved.
+---@param job any
+---@param result any
+---@return boolean
+function M.is_worth_sending(job, result)
+  if job.is_kept then
+    return true
+  elseif queue_options.has_old_members(job.queue) ~= false then
+    return false
+  end
+  local bytes = core.msgpack_encode(result)
+  if bytes and #bytes <= SMALL_BYTES then
+    return true
+  end
+  local stored = job.queue:options()
+  return not stored or (stored.keep or 0) > 0
+end
+
 return M

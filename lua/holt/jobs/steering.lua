@@ -19,7 +19,7 @@ local RETRIES_MAX = core.constants.limit.retries -- of one operation
 
 local RESUME_RULES = { tenant = { "string" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local PAUSE_RULES = tables.merged(RESUME_RULES, { seconds = { "seconds" } })
-local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" } }
+local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 
 local function set_paused(self, method, rules, opts)
   local op, number = OP.pause, method == "pause" and 1 or 0
@@ -111,10 +111,11 @@ end
 ---@param self holt.Queue
 ---@param wanted table<string, true>|nil
 ---@param timeout? number For each command.
+---@param fence? holt.QueueFence
 ---@return integer count
-local function retry_all(self, wanted, timeout)
+local function retry_all(self, wanted, timeout, fence)
   local function send_back(holder, origin, most)
-    return must(backlog.retry_many(self.node, holder, origin, most, timeout or core.cap_timeout(self.timeout)))
+    return must(backlog.retry_many(self.node, holder, origin, most, timeout or core.cap_timeout(self.timeout), fence))
   end
   for origin in pairs(wanted or { [""] = true }) do
     send_back(self.name, origin, 0)
@@ -138,14 +139,14 @@ end
 ---with an `id`. Returns how many. Each is moved atomically.
 function M.retry(self, opts)
   opts = options.check("queue:retry", opts, RETRY_RULES)
-  local wanted = wanted_origins(opts.from)
+  local wanted, fence = wanted_origins(opts.from), backlog.fence_of(self, opts)
   if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   elseif opts.id then
     local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
-    return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.cap_timeout(self.timeout)))
+    return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.cap_timeout(self.timeout), fence))
   end
-  return object.caught(pcall(retry_all, self, wanted, opts.timeout))
+  return object.caught(pcall(retry_all, self, wanted, opts.timeout, fence))
 end
 
 return M

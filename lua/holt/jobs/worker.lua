@@ -22,6 +22,7 @@ local lease_watch = require("holt.jobs.lease_watch")
 local object = require("holt.objects.object")
 local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
+local results = require("holt.jobs.results")
 local scope = require("holt.script.scope")
 local txn_warnings = require("holt.objects.txn.warnings")
 
@@ -143,7 +144,7 @@ end
 
 local function report(self, job, outcome, value)
   if outcome == "done" then
-    return jobs.ack(job, job.is_kept and { result = value } or nil)
+    return jobs.ack(job, value ~= nil and { result = value } or nil)
   elseif quota.is_refusal(value) then
     return jobs.give_back(job, nil, FULL_DELAY)
   end
@@ -306,6 +307,9 @@ end
 
 -- Returns the next job, if the acknowledgement has brought one.
 local function acknowledge(self, worker, job, result)
+  if result ~= nil and not results.is_worth_sending(job, result) then
+    result = nil
+  end
   if core.now() < worker.began + LONG and not self.is_idle() then
     local following, err = certain(self, self.lease_after(job, result))
     if job.is_over then
@@ -479,9 +483,13 @@ local function join(self, timeout, caller)
   local deadline = timeout and core.now() + timeout
   for _, worker in ipairs(self.list) do
     if not caller or worker.current ~= caller then
-      worker.task:join(deadline and math.max(0, deadline - core.now()))
+      local _, err = worker.task:join(deadline and math.max(0, deadline - core.now()))
+      if deadline and errors.is(err) and err.code == "timeout" then
+        return false
+      end
     end
   end
+  return true
 end
 
 local function stop_taking(self)
@@ -494,18 +502,25 @@ local function stop_taking(self)
 end
 
 ---Take no further jobs, and wait until those under way are finished.
----@return boolean
-function Workers:close()
+---@param opts? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err
+function Workers:close(opts)
+  local timeout = arguments.timeout_option("workers:close", opts)
   if self.is_closed then
     return false
   end
   self.is_closed = true
   stop_taking(self)
-  join(self, nil, core.current())
+  if not join(self, timeout, core.current()) then
+    return errors.fail("timeout", ("queue '%s': jobs still run after %g s; no further job is taken"):format(self.queue.name, timeout))
+  end
   return true
 end
 
-Workers.__close = Workers.close
+function Workers:__close()
+  self:close()
+end
 
 ---Take no job for so many seconds. Jobs under way go on.
 ---@param seconds number

@@ -250,6 +250,9 @@ object.finish(Record, "record", "kind", { get = true })
 ---Get or create; returns at once.
 function M.new(node, name, given, level)
   given = options.check("node:record", given, RULES)
+  if given.max_batch_bytes then
+    options.warn("node:record: option 'max_batch_bytes' is ignored: each call of a record is one atomic write")
+  end
   local known = node.cluster_settings.codecs
   local value = codecs.resolve("node:record", "codec", given.codec, known, level)
   local fields, needs_looking = {}, given.equal ~= nil or not value.canonical

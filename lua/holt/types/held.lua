@@ -150,8 +150,10 @@ function Job:detach() end
 local Workers = {}
 
 ---Take no further jobs, and wait for the running jobs. False if already closed.
----@return boolean
-function Workers:close() end
+---@param options? { timeout?: number } The jobs go on after a time-out. Default: no limit.
+---@return boolean|nil
+---@return holt.Error? err timeout
+function Workers:close(options) end
 
 ---Take no job at this node for this many seconds.
 ---@param seconds number

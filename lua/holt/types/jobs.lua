@@ -8,7 +8,7 @@
 ---@field codec? string|table As for a map.
 ---@field initial? any[] Items that are pushed in one step if the queue has never had a job.
 ---@field request_timeout? number Default: the node's.
----@field max_batch_bytes? integer Has no effect.
+---@field max_batch_bytes? integer Split a `push` of many items into writes of about this size. Default: one atomic write.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field visibility? number Seconds for which a job is leased. Default 30.
 ---@field timeout? number Seconds after which the function of a worker is canceled, and its attempt has failed. Default: no limit.
@@ -68,16 +68,17 @@ local Queue = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Append items atomically. It takes no options: a table at the end is an item, too.
+---Append items atomically. It takes no options: a table at the end is an item, too. With the handle's `max_batch_bytes` many items take
+---several writes: after a failure, `err.done` of them stay.
 ---@param ... any
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large
 function Queue:push(...) end
 
 ---Remove and return the first item; nil if there is none within `wait` seconds.
----@param options? { wait?: number, timeout?: number }
+---@param options? { wait?: number, timeout?: number, fence?: integer }
 ---@return any item
----@return holt.Error? err no_quorum, unknown, timeout, closed
+---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
 function Queue:pop(options) end
 
 ---The first item, without taking it.
@@ -143,9 +144,9 @@ function Queue:options(options) end
 
 ---Change the named stored options in one step. Running leases keep their old options.
 ---@param changes holt.QueueChanges
----@param options? { timeout?: number }
+---@param options? { timeout?: number, fence?: integer }
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
 function Queue:configure(changes, options) end
 
 ---@class holt.PauseOptions: holt.WriteOptions
@@ -166,9 +167,9 @@ function Queue:resume(options) end
 
 ---Put the dead letters that are from this queue, or in it, back into the queues that they came from. `id` selects the one letter that
 ---`get` finds.
----@param options? { from?: string|string[], id?: string|integer, timeout?: number } `from` selects the original queues.
+---@param options? { from?: string|string[], id?: string|integer, timeout?: number, fence?: integer } `from`: the original queues.
 ---@return integer|nil count
----@return holt.Error? err no_quorum, unknown, timeout, closed, contended
+---@return holt.Error? err no_quorum, unknown, timeout, closed, contended, fenced
 function Queue:retry(options) end
 
 ---@class holt.JobReadOptions: holt.ReadOptions
@@ -251,16 +252,16 @@ function Queue:results(ids, options) end
 ---Remove a job, in any state, and forget its id. False if there is none. A worker that has the job loses its lease. A dead letter's
 ---original queue forgets the id too, if this node may write to that queue.
 ---@param id string|integer
----@param options? { keep_origin?: boolean, timeout?: number } With `keep_origin` the original queue keeps the id.
+---@param options? { keep_origin?: boolean, timeout?: number, fence?: integer } With `keep_origin` the original queue keeps the id.
 ---@return boolean|nil canceled
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
 function Queue:cancel(id, options) end
 
 ---End the delay or back-off of a job; it stays behind earlier jobs of its key. False if there is no such job, or it has no delay.
 ---@param id string|integer
----@param options? { timeout?: number }
+---@param options? { timeout?: number, fence?: integer }
 ---@return boolean|nil promoted
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
 function Queue:promote(id, options) end
 
 ---Run `f` at each such event.

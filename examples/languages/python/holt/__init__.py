@@ -676,9 +676,9 @@ class Worker:
                 self._warn(f"job {job.id} has failed", error)
             return job._outcome or _failure("nack", f"{type(error).__name__}: {error}")
         try:
-            return job._outcome or _Step("ack", result=_encode(result if lease.has_result else None))
+            return job._outcome or _Step("ack", result=_encode(result))  # The queue may have got `keep` meanwhile.
         except Exception as error:
-            return _failure("fail", f"its result is no JSON value: {error}")
+            return _failure("fail", f"its result is no JSON value: {error}") if lease.has_result else _Step("ack", result="null")
 
     def _keep(self) -> None:
         with self._changed:
@@ -771,7 +771,8 @@ class Worker:
             if isinstance(error, HoltError) and _is_transient(error) and not self._ended.is_set():
                 self._report(lease, outcome)
             elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
-                self._report(lease, _failure("fail", f"its result was refused: {error}"))
+                refused = _failure("fail", f"its result was refused: {error}")
+                self._report(lease, refused if lease.has_result else _Step("ack", result="null"))
             elif error or not (answer.result() or lease.job.signal.is_set()):
                 self._warn(f"job {lease.job.id} may run again: {error or 'its lease had ended before the ' + outcome.verb}")
             self._reporting -= 1
