@@ -1,0 +1,116 @@
+--- Faults for the engine, at least one for each promise of model.lua. `plant` runs in each node before its script, and wraps a function
+-- of a module. `under` names the conditions that the fault needs.
+local tables = require("holt.util.tables")
+
+local FAULTS = {}
+
+local function fault(breaks, name, plant, under)
+  table.insert(FAULTS, { breaks = breaks, name = name, plant = plant, under = under })
+end
+
+-- `wrapper` gets the real function before the arguments.
+local function wrap(module, name, wrapper)
+  local functions = require("holt." .. module)
+  local real = assert(functions[name], ("%s has no function '%s'; adapt the fault"):format(module, name))
+  functions[name] = function(...) return wrapper(real, ...) end
+end
+
+fault("ends", "a signal wakes no run", function()
+  wrap("workflow.writes", "change_head", function(real, run, changes, ...)
+    return real(run, tables.merged(changes, { awaited = false }), ...)
+  end)
+end)
+
+fault("ends", "a cancel misses the children of earlier rounds", function()
+  wrap("workflow.branches.canceling", "earlier", function(_, run) run.has_no_earlier = true end)
+end)
+
+fault("deploys", "a misfit waits for an operator", function()
+  wrap("workflow.fit", "park", function(_, run, problem) return require("holt.workflow.writes").stick(run, problem) end)
+end)
+
+fault("replay", "each process has its own order of keys", function()
+  wrap("workflow.determinism", "resume", function(_, replay) return coroutine.resume(replay.thread) end)
+end)
+
+fault("transactions", "the writes of a transaction are committed before its record", function()
+  wrap("workflow.actions.steps", "txn", function(real, run, call)
+    local is_done, result = run.store.node:txn(call.f)
+    require("holt").sleep(1)
+    return real(run, is_done and tables.merged(call, { f = function() return result end }) or call)
+  end)
+end, "crashes")
+
+fault("steps", "a step begins without a look at the lease", function()
+  wrap("workflow.actions.steps", "step", function(real, run, call)
+    if not run.job:is_held() then
+      call.f({})
+    end
+    return real(run, call)
+  end)
+end, "freezes")
+
+fault("keys", "the key of a step is the same in each round", function()
+  wrap("workflow.actions.steps", "step", function(real, run, call)
+    return real(run, tables.merged(call, { f = function() return call.f { key = run.id .. call.name } end }))
+  end)
+end)
+
+fault("stops", "a worker that is told to stop begins further steps", function()
+  wrap("jobs.worker", "is_draining", function() return false end)
+end)
+
+fault("room", "a result that finds no room is dropped", function()
+  wrap("workflow.unrecorded", "hold", function(_, _, _, write) return write() end)
+end, "quota")
+
+fault("signals", "a wait empties the inbox", function()
+  wrap("workflow.writes", "change_head", function(real, run, changes, ...)
+    return real(run, changes.inbox and tables.merged(changes, { inbox = false }) or changes, ...)
+  end)
+end)
+
+fault("deadlines", "a wait takes a late signal", function()
+  wrap("workflow.actions.waits", "wait", function(real, run, call)
+    for _, signal in ipairs(run.head.inbox or {}) do
+      signal.at = 0
+    end
+    return real(run, call)
+  end)
+end, "crashes")
+
+fault("deadlines", "a sleep ends early", function()
+  wrap("workflow.actions.waits", "sleep", function(real, run, call)
+    return real(run, tables.merged(call, { seconds = call.seconds and call.seconds / 2 }))
+  end)
+end)
+
+fault("children", "the failure of a job is dropped", function()
+  wrap("workflow.store", "note", function(real, run, name, record)
+    if record.kind == "job" then
+      record.error = nil
+    end
+    return real(run, name, record)
+  end)
+end)
+
+fault("cancels", "the record of a step does not look for a cancel", function()
+  wrap("workflow.writes", "insist", function(_, run, body)
+    return require("holt.workflow.writes").commit(run, false, function(t) body(t, true) end)
+  end)
+end)
+
+fault("undos", "the oldest undo runs first", function()
+  wrap("workflow.calls.steps", "undo", function(real, w, ...)
+    real(w, ...)
+    table.insert(w.replay.undos, 1, table.remove(w.replay.undos))
+  end)
+end)
+
+fault("undos", "an undo is recorded without being called", function()
+  wrap("workflow.actions.steps", "undo", function(real, run, call)
+    return real(run, tables.merged(call, { f = function() end }))
+  end)
+end)
+
+return FAULTS
