@@ -343,6 +343,7 @@ uint64_t holt__result_bytes(uint64_t id_bytes, uint64_t other_bytes);
 /* For end.c: keep state, value and error of `result`, if the queue keeps results. */
 void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
                        struct holt_job_result result);
+enum { HOLT__SHORT_ERROR_BYTES = 200 };
 /* The result without its value and with a short error, if the state has no room for all of it. */
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result);
 /* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */

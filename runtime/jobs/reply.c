@@ -3,7 +3,7 @@
  * The entry of the log that ends the job pushes the reply: a map in canonical MessagePack with `id`, `queue`
  * and `state`, and with `error` and `result` if there are any.
  *
- * - The state is full: the reply loses its result, and is pushed all the same.
+ * - The state is full: the reply loses a large result, and is pushed all the same.
  * - The queue was destroyed, or an import has not brought it: it begins anew.
  * - An object of another kind has taken its name: there is no reply. */
 #include "base/utf8.h"
@@ -40,6 +40,11 @@ static void pack_reply(struct holt_writer *out, const char *queue, const struct 
   holt_write_bytes(out, result->value.data, result->value.len);
 }
 
+/* A small result needs only the room that the job's body frees, and that an error may always take. */
+static bool is_small(const struct holt__job *job, struct holt_buf value) {
+  return value.len > 0 && value.len <= job->body.len + HOLT__SHORT_ERROR_BYTES;
+}
+
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result) {
   static const uint8_t CODECS[] = {HOLT_REPLY_KEY_CODEC, HOLT_REPLY_VALUE_CODEC};
@@ -49,7 +54,7 @@ void holt__reply_send(struct holt__run *run, const char *queue, const struct hol
   if (!replies) return;
   uint8_t digits[HOLT__DIGITS_BYTES];
   result.id = holt__job_worker_id(job, digits);
-  result = holt__result_trim(run->c, result);
+  if (run->c->version < 5 || !is_small(job, result.value)) result = holt__result_trim(run->c, result);
   struct holt_writer body = {0};
   pack_reply(&body, queue, &result);
   struct holt__job reply = {

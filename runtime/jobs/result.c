@@ -14,7 +14,7 @@
 #include "jobs/jobs_impl.h"
 
 enum { SIDE = HOLT__MORE, RESULTS = HOLT__REF_RESULT, BY_NUMBER = 'n', BY_ID = 'i' };
-enum { PLACE_BYTES = 10, ID_KEY_BYTES_MAX = 2 + HOLT_JOB_TEXT_MAX, SHORT_ERROR_BYTES = 200 };
+enum { PLACE_BYTES = 10, ID_KEY_BYTES_MAX = 2 + HOLT_JOB_TEXT_MAX };
 
 static struct holt_buf number_key(uint8_t out[PLACE_BYTES], uint64_t number) {
   out[0] = RESULTS;
@@ -159,7 +159,7 @@ bool holt__result_is_kept(const struct holt_object *queue) {
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result) {
   if (fits(c, &result)) return result;
   if (result.value.len > 0) result.error = holt_buf_text("the result was not kept: the state was full");
-  result.error.len = holt_utf8_cut(result.error.data, result.error.len, SHORT_ERROR_BYTES);
+  result.error.len = holt_utf8_cut(result.error.data, result.error.len, HOLT__SHORT_ERROR_BYTES);
   result.value.len = 0;
   return result;
 }

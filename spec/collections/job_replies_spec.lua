@@ -107,6 +107,19 @@ describe("the reply of a job", function()
     assert.matches("the state was full", all[2].error or all[3].error)
   end)
 
+  it("keeps a result beyond the reserve if it is little larger than the job's body", function()
+    node = cluster.start(1, { max_state_bytes = 256 << 10 })[1]
+    local small, count = node:queue("small"), 0
+    while small:put(("x"):rep(1000), { reply = "replies" }) do
+      count = count + 1
+    end
+    for _ = 1, count do
+      assert(small:reserve():ack({ result = ("y"):rep(1200) }))
+    end
+    assert.is_true(node:status().cluster.state_bytes > (256 + 16) << 10)
+    assert.equal(("y"):rep(1200), drain(node:queue("replies"))[count].result)
+  end)
+
   it("gets its result from a worker of the API, also behind a job that wants none", function()
     local api = require("holt.api")
     local open = node:queue("open")
