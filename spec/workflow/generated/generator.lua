@@ -154,6 +154,8 @@ function Draw:program(parent, endings)
     program.starts, program.tenant = parent.starts, parent.tenant
   else
     program.depth, program.workflow = 0, "plain"
+    program.key = self:one_in(3) and "account" or nil
+    program.padding = self:any { 0, 0, 5000 } -- These bytes are added to its input and to each signal.
     program.is_slow = self:one_in(8)
     program.starts, program.tenant = 1 + self:seconds(4), self:any { "acme", "zenith", false } or nil
   end

@@ -200,7 +200,7 @@ end
 local function check_inbox(model, program, run)
   for _, signal in ipairs(program.signals) do
     local returned = model:first("returned", signal.value)
-    local count = #lists.filter(run.inbox, function(kept) return kept.value == signal.value end)
+    local count = #lists.filter(run.inbox, function(kept) return kept.value[1] == signal.value end)
     if returned and returned.value == signal.value then
       count = count + 1
     end
@@ -271,6 +271,27 @@ local function check_undos(model, program, run)
   end
 end
 
+-- When the first and the last step or undo of a run began.
+local function span_of(model, program)
+  local first, last = math.huge, 0
+  for _, call in ipairs(calls_of(program)) do
+    for _, began in ipairs(model:notes("began", call.id)) do
+      first, last = math.min(first, began.time), math.max(last, began.time)
+    end
+  end
+  return first, last
+end
+
+local function check_turn(model, program)
+  local first, last = span_of(model, program)
+  for _, other in ipairs(model.programs) do
+    if program.key and other.key == program.key then
+      local began = span_of(model, other)
+      model:expect(began <= first or began >= last, "turns", "%s began at %.3f, during %s", other.id, began, program.id)
+    end
+  end
+end
+
 local function check_program(model, program)
   model:expect_alike("run", program.id, "children")
   model:expect_all("tenant", program.id, tostring(program.tenant), "replay")
@@ -279,6 +300,7 @@ local function check_program(model, program)
     CHECKS[call.kind](model, call, model:first("returned", call.id))
   end
   check_cancel(model, program)
+  check_turn(model, program)
   local run = model.seen.runs[program.id]
   if run and run.ended then
     check_end(model, program, run)

@@ -118,12 +118,12 @@ function CALLS.sleep(w, call, input)
 end
 
 function CALLS.wait(w, call)
-  return select(2, w:wait(call.name, { call.signal, "unsent" }))
+  return select(2, w:wait(call.name, { call.signal, "unsent" }))[1]
 end
 
 function CALLS.deadline(w, call, input)
   local signal, value = w:wait(call.name, call.id, { timeout = call.seconds, at = call.at and input.epoch + call.at })
-  return signal and value or "timeout"
+  return signal and value[1] or "timeout"
 end
 
 -- The steps are named by their number, and another process may take over during the sleep.

@@ -94,6 +94,14 @@ fault("children", "the failure of a job is dropped", function()
   end)
 end)
 
+fault("turns", "a start forgets the key", function()
+  wrap("workflow.store", "put_options", function(real, ...)
+    local options = real(...)
+    options.key = nil
+    return options
+  end)
+end)
+
 fault("cancels", "the record of a step does not look for a cancel", function()
   wrap("workflow.writes", "insist", function(_, run, body)
     return require("holt.workflow.writes").commit(run, false, function(t) body(t, true) end)

@@ -71,10 +71,12 @@ local function request(s, program, method, ...)
 end
 
 local function drive(s, seen, program)
-  request(s, program, "start", { seed = s.seed, epoch = seen.epoch, program = program.id, round = 1 }, { tenant = program.tenant })
+  local padding = ("x"):rep(program.padding)
+  local input = { seed = s.seed, epoch = seen.epoch, program = program.id, round = 1, padding = padding }
+  request(s, program, "start", input, { tenant = program.tenant, key = program.key })
   for _, signal in ipairs(program.signals) do
     s:run(signal.pause)
-    seen.signals[signal.value] = request(s, program, "signal", signal.name, signal.value, { id = signal.value })
+    seen.signals[signal.value] = request(s, program, "signal", signal.name, { signal.value, padding }, { id = signal.value })
   end
   if program.cancel_after then
     s:run(math.max(0, program.starts + program.cancel_after - s:now()))
@@ -119,17 +121,17 @@ end
 -- The end
 
 local COUNT = [[
-  local open, stuck = 0, 0
+  local open = 0
   for _, name in ipairs { "plain", "versioned", "child" } do
     local counts, err = node:workflow(name):counts { linearizable = true }
     if not counts then return nil, err end
-    open, stuck = open + counts.running + counts.waiting + counts.stuck, stuck + counts.stuck
+    open = open + counts.running + counts.waiting + counts.stuck
   end
-  return { open = open, stuck = stuck }]]
+  return open]]
 
 local function drains(s, seconds)
   local began = s:now()
-  while insist(s, COUNT).open > 0 do
+  while insist(s, COUNT) > 0 do
     if s:now() > began + seconds then
       return false
     end
@@ -156,7 +158,7 @@ local function finish(s)
     install(s, 2, { "c2" })
     return drains(s, TIMEOUT)
   end
-  for version = 2, 1, -1 do
+  for _, version in ipairs { 2, 1, 2, 1, 2 } do -- Runs that share a key may need them in turn.
     install(s, version, s.nodes)
     if drains(s, TIMEOUT) then
       return true
