@@ -109,15 +109,21 @@ describe("the reply of a job", function()
 
   it("keeps a result beyond the reserve if it is little larger than the job's body", function()
     node = cluster.start(1, { max_state_bytes = 256 << 10 })[1]
-    local small, count = node:queue("small"), 0
-    while small:put(("x"):rep(1000), { reply = "replies" }) do
-      count = count + 1
+    local small, ballast = node:queue("small"), node:map("ballast")
+    assert(small:put("fill"))
+    for _ = 1, 2 do
+      assert(small:put(("x"):rep(1000), { reply = "replies" }))
     end
-    for _ = 1, count do
-      assert(small:reserve():ack({ result = ("y"):rep(1200) }))
-    end
-    assert.is_true(node:status().cluster.state_bytes > (256 + 16) << 10)
-    assert.equal(("y"):rep(1200), drain(node:queue("replies"))[count].result)
+    local filler = small:reserve()
+    assert(node:txn(function(t)
+      t:set(ballast, "x", ("x"):rep(278 << 10))
+      t:ack(filler)
+    end))
+    assert(small:reserve():ack({ result = ("y"):rep(1200) }))
+    assert(small:reserve():ack({ result = ("y"):rep(1201) }))
+    local all = drain(node:queue("replies"))
+    assert.equal(("y"):rep(1200), all[1].result)
+    assert.is_nil(all[2].result)
   end)
 
   it("gets its result from a worker of the API, also behind a job that wants none", function()

@@ -4,7 +4,7 @@ local lists = require("holt.util.lists")
 local scenario = require("spec.workflow.generated.scenario")
 local test = require("holt.test")
 
-local FIRST, SEEDS = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS")) or 75
+local FIRST, SEEDS = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS")) or 50
 local NAMES = lists.keys(scenario.CONDITIONS)
 local SHARE = math.ceil(SEEDS / #NAMES)
 

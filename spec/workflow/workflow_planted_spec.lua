@@ -18,7 +18,6 @@ local function is_caught(number, fault)
     end)
     assert(not report.failure, report.failure and report.failure.text)
     if complaint then
-      print(fault.breaks, caught_in, complaint) -- TEMP
       return true
     end
   end

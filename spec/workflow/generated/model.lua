@@ -285,7 +285,8 @@ end
 local function check_turn(model, program)
   local first, last = span_of(model, program)
   for _, other in ipairs(model.programs) do
-    if program.key and other.key == program.key then
+    local is_rival = other.key == program.key and other.workflow == program.workflow
+    if program.key and is_rival then
       local began = span_of(model, other)
       model:expect(began <= first or began >= last, "turns", "%s began at %.3f, during %s", other.id, began, program.id)
     end

@@ -30,7 +30,13 @@ fault("deploys", "a misfit waits for an operator", function()
 end)
 
 fault("replay", "each process has its own order of keys", function()
-  wrap("workflow.determinism", "resume", function(_, replay) return coroutine.resume(replay.thread) end)
+  local is_rotated = math.random(2) == 1
+  wrap("workflow.unsorted", "reorder", function(_, _, _, keys)
+    if is_rotated and keys[1] then
+      table.insert(keys, table.remove(keys, 1))
+    end
+    return keys
+  end)
 end)
 
 fault("transactions", "the writes of a transaction are committed before its record", function()
