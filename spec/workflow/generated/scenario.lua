@@ -12,11 +12,12 @@ local TIMEOUT = 60 -- Seconds in which fitting code must end the runs.
 local M = {}
 
 ---Where no process dies and no lease ends, `repeats_break` names the promise that a repeated step breaks.
----Only deploys reload: a reload of the running script is rightly refused once a run fits only the other version.
+---No reloads are drawn as faults: a reload of the running script is rightly refused once a run fits only the other version.
 M.CONDITIONS = {
   stops = {
     options = { changes = { "deploy", "rollback", "away", every = 0.5 } },
     repeats_break = "stops",
+    forces_reloads = true,
   },
   crashes = {
     options = { faults = { "network", "crash", "pause", every = 0.7 }, changes = { "deploy", "rollback", every = 1 } },
@@ -115,6 +116,13 @@ local function freeze(s)
         return freeze(s)
       end
     end
+  end
+end
+
+local function force_reloads(s)
+  for _ = 1, 3 do
+    s:run(2 * s:random())
+    s:reload(s.nodes[s:random(#s.nodes)], { script = SCRIPTS[s:random(2)], force = true })
   end
 end
 
@@ -236,6 +244,8 @@ function M.play(s, conditions)
     at(2 + 4 * s:random(), fill_quota)
   elseif conditions.freezes then
     at(1, freeze)
+  elseif conditions.forces_reloads then
+    at(2, force_reloads)
   end
   s:run(DISTURBED)
   s:calm()

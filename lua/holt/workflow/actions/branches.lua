@@ -5,6 +5,7 @@ local deadlock = require("holt.workflow.branches.deadlock")
 local fan_out = require("holt.workflow.actions.each")
 local launches = require("holt.workflow.branches.launch")
 local lists = require("holt.util.lists")
+local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -95,7 +96,8 @@ function ACTIONS.join(run, call)
 end
 
 -- All branches are canceled before the run waits for any of them.
-function ACTIONS.abandon(run, call)
+---@type holt.workflow.Action
+local function abandon(run, call)
   local reason = REASONS[call.state]
   if not run.head.has_abandoned then
     canceling.present(run, reason)
@@ -113,6 +115,17 @@ function ACTIONS.abandon(run, call)
     return fan_out.each(run, tables.merged(each, { reason = reason }))
   end
   return ACTIONS.join(run, call)
+end
+
+-- A full state is no error of the script. The run comes again when there may be room.
+function ACTIONS.abandon(run, call)
+  local has_returned, result, err = pcall(abandon, run, call)
+  if has_returned then
+    return result, err
+  elseif quota.is_refusal(result) then
+    return nil, result
+  end
+  error(result, 0)
 end
 
 return ACTIONS
