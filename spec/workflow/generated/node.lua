@@ -6,7 +6,7 @@ local holt = require("holt")
 local CODE = ... or 1 -- The version of this script.
 local VISIBILITY = tonumber(os.getenv("VISIBILITY") or "3")
 local BACKOFF = { min = 0.1, max = 0.5 }
-local STEP_OPTIONS = { attempts = 40, backoff = 0.2, timeout = 3600 }
+local STEP_OPTIONS = { attempts = 40, backoff = { min = 0.2, max = 1 }, timeout = 3600 }
 
 local node = holt.node { cluster = { members = 3, max_state_bytes = tonumber(os.getenv("QUOTA") or "") } }
 local ledger, chores = node:map("ledger"), node:queue("chores", { visibility = 3, attempts = 30, backoff = BACKOFF })
