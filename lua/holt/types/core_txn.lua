@@ -12,9 +12,13 @@ function core.draft_new() end
 ---@param name "get"|"set"|"expect"|"discard"|"put"|"ack"|"progress"
 ---@param method function It gets the calls that need checks.
 ---@param job_class table
----@param remember_ms fun(queue: holt.Queue): integer For how long the queue remembers an id.
+---@param remember_ms fun(queue: holt.Queue, seconds?: number): integer For how long the queue remembers an id.
 ---@return function
 function core.txn_method(name, method, job_class, remember_ms) end
+
+---A client's member has found that this handle fits its object, so drafts take it without a check.
+---@param box holt.Box
+function core.txn_confirm(box) end
 
 ---The value of the condition that a range still has the entries which were read.
 ---@param box holt.Box

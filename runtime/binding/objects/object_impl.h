@@ -25,6 +25,7 @@ struct lua_object {
   unsigned refs;
   uint8_t kind;
   bool is_closed;
+  bool is_confirmed; /* At a client: the member has found that the handle fits its object. */
   struct object_codec key, value;
   struct holt_buf options;      /* ours: what all members must agree on */
   struct holt_list watching;    /* in lua_node's list while it has a listener */

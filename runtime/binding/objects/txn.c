@@ -95,7 +95,8 @@ static bool is_usable(lua_State *L, const struct lua_draft *self, int index, str
     lua_getfield(L, index, "is_beginning");
     if (lua_toboolean(L, -1)) return false;
   }
-  return holt__object_find(handle, &there, &err) == 0;
+  int status = holt__object_find(handle, &there, &err);
+  return status == 0 || (status == HOLT_EAGAIN && handle->is_confirmed);
 }
 
 int holt__txn_enter(lua_State *L, struct lua_draft *self, int index, unsigned kinds, bool is_checked,

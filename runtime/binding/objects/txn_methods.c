@@ -1,9 +1,9 @@
 /* txn_methods.c - the entry points of t:get, t:set, t:expect, t:discard, t:put, t:ack and t:progress.
  *
- * A call that has no options but the texts of a put, and whose handle needs no check in Lua, goes straight to
- * the draft. Any other call is passed on to the method in lua/holt/objects/txn/, which checks it, may wait
- * for the member of a client, and then uses the same functions of the draft. So messages about misuse exist
- * only there. */
+ * A call that has no options but the usual ones of a put, and whose handle needs no check in Lua, goes
+ * straight to the draft. Any other call is passed on to the method in lua/holt/objects/txn/, which checks it,
+ * may wait for the member of a client, and then uses the same functions of the draft. So messages about
+ * misuse exist only there. */
 #include <math.h>
 
 #include "binding/objects/txn.h"
@@ -121,7 +121,16 @@ static int l_discard(lua_State *L) {
   return 0;
 }
 
-enum { KEY, ID, TENANT, PUT_TEXTS }; /* in the order of the operation's texts */
+/* The options of a put. Its texts come first, in the order of the operation. */
+enum { KEY, ID, TENANT, PUT_TEXTS, REMEMBER = PUT_TEXTS, PUT_OPTIONS };
+
+/* Whether the option on top, with its name below it, has this name and is a number of seconds. */
+static bool is_duration(lua_State *L, const char *wanted) {
+  if (lua_type(L, -1) != LUA_TNUMBER || lua_type(L, -2) != LUA_TSTRING) return false;
+  size_t len;
+  const char *name = lua_tolstring(L, -2, &len);
+  return len == strlen(wanted) && strcmp(name, wanted) == 0 && lua_tonumber(L, -1) >= 0;
+}
 
 /* Which text of a put the option on top is, with its name below it. -1: none, or not a valid one. */
 static int text_of_option(lua_State *L) {
@@ -135,26 +144,26 @@ static int text_of_option(lua_State *L) {
   return strcmp(name, "id") == 0 ? ID : -1;
 }
 
-/* Push the texts among the options at 4, with nil for an absent one. False: there are other options. */
-static bool push_texts(lua_State *L) {
+/* Push the options at 4, with nil for an absent one. False: there are other options. */
+static bool push_options(lua_State *L) {
   int first = lua_gettop(L) + 1;
   if (lua_getmetatable(L, 4)) return false;
-  lua_settop(L, first + PUT_TEXTS); /* The last nil begins the loop. */
+  lua_settop(L, first + PUT_OPTIONS); /* The last nil begins the loop. */
   while (lua_next(L, 4)) {
-    int text = text_of_option(L);
-    if (text < 0) return false;
-    lua_replace(L, first + text);
+    int option = is_duration(L, "remember") ? REMEMBER : text_of_option(L);
+    if (option < 0) return false;
+    lua_replace(L, first + option);
   }
   return true;
 }
 
-/* t:put(queue, item, { key, id, tenant }) -> receipt */
+/* t:put(queue, item, { key, id, tenant, remember }) -> receipt */
 static int put_with_texts(lua_State *L) {
   struct method_call call;
   luaL_checkstack(L, 2 * LUA_MINSTACK, NULL);
   if (!begin(L, &call, 4) || lua_isnil(L, 3)) return pass_on(L, &call);
   int texts = lua_gettop(L) + 1;
-  if (!push_texts(L) || !enter(L, &call, 2, HOLT_KIND_QUEUE)) return pass_on(L, &call);
+  if (!push_options(L) || !enter(L, &call, 2, HOLT_KIND_QUEUE)) return pass_on(L, &call);
   bool has_tenant = !lua_isnil(L, texts + TENANT);
   lua_pushvalue(L, 3);
   int item = lua_gettop(L);
@@ -163,7 +172,8 @@ static int put_with_texts(lua_State *L) {
   lua_pushinteger(L, 0); /* priority */
   lua_pushvalue(L, lua_upvalueindex(REMEMBER_MS));
   lua_pushvalue(L, 2);
-  lua_call(L, 1, 1);
+  lua_pushvalue(L, texts + REMEMBER);
+  lua_call(L, 2, 1);
   if (has_tenant) lua_pushinteger(L, 0); /* time of day */
   for (int i = 0; i < PUT_TEXTS; i++) lua_pushvalue(L, texts + i);
   holt__txn_put(L, call.self, call.object, call.handle, item, lua_gettop(L));

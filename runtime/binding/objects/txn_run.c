@@ -66,7 +66,7 @@ static int l_begin(lua_State *L) {
   self->node = node;
   self->is_remote = node->readers_ref != LUA_NOREF;
   lua_settop(L, 4);
-  lua_createtable(L, 0, 4); /* The fourth field is the revision. */
+  lua_createtable(L, 0, 8); /* The body and the commit add fields. */
   lua_insert(L, 1);
   lua_setfield(L, 1, "deadline");
   lua_setfield(L, 1, "node");
@@ -115,6 +115,12 @@ static int l_run(lua_State *L) {
   int status = lua_pcall(L, 1, LUA_MULTRET, 0);
   holt_wait_forbid(script, false);
   return end_body(L, status, 0);
+}
+
+/* txn_confirm(box): transactions of this client take the handle without a check in Lua */
+static int l_confirm(lua_State *L) {
+  holt__check_object(L, 1)->is_confirmed = true;
+  return 0;
 }
 
 /* --- The commit ---------------------------------------------------------------------------------------- */
@@ -224,8 +230,10 @@ static int l_settle(lua_State *L) {
 }
 
 void holt__binding_txn(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"draft_new", l_draft_new}, {"txn_method", holt__l_txn_method}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"draft_new", l_draft_new},
+                                       {"txn_confirm", l_confirm},
+                                       {"txn_method", holt__l_txn_method},
+                                       {NULL, NULL}};
   static const luaL_Reg methods[] = {
       {"reset", l_reset},   {"begin", l_begin},   {"run", l_run}, {"version", l_version},
       {"submit", l_submit}, {"settle", l_settle}, {NULL, NULL}};

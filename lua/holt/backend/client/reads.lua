@@ -254,6 +254,9 @@ function M.check(box)
     local _, refusal = snapshots.ask(target, "reads.one", 0, read_of(target, "object_size"))
     target.is_checked = not refusal or refusal.code == "denied" or error(refusal, 0)
   end
+  if target.is_checked then
+    core.txn_confirm(box)
+  end
 end
 
 ---Run `f(map, keys)`, which gets these keys.

@@ -15,6 +15,7 @@ local M = {}
 
 local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip when the member needs them
 local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
+local NONE, ENDED = {}, {}
 
 ---@class holt.Series
 ---@field node holt.Node
@@ -33,6 +34,7 @@ local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
 ---@type holt.SnapshotRead|nil
 local current -- while its function runs, and not while that waits for a reply
 local last_id = 0
+local spare = setmetatable({}, { __mode = "v" }) ---@type { thread: thread|false } A new coroutine would have to grow its stack.
 
 ---@type table<thread, { name: string, seconds: number }>
 local limits = setmetatable({}, { __mode = "k" })
@@ -146,6 +148,9 @@ end
 ---@return integer|nil count So many of the first reads have their reply.
 ---@return holt.Error? err
 local function fetch(snapshot, target, reads)
+  if snapshot.stamps == NONE then
+    snapshot.stamps, snapshot.replies = {}, {}
+  end
   local id, earlier = take_ids(#reads), snapshot.stamps
   local at, replies, stamps = M.ask(target, "reads.all", id, reads, snapshot.at, #earlier <= FEW_STAMPS and earlier or nil)
   if at == "unsure" then
@@ -194,8 +199,9 @@ function M.read(target, read, is_once)
   if not snapshot then
     return M.ask(target, "reads.one", take_ids(1), read)
   end
-  snapshot.series.target = target
-  table.insert(snapshot.series.reads, read)
+  local series = snapshot.series
+  series.target, series.reads = target, series.reads or {}
+  table.insert(series.reads, read)
   if not snapshot.replies[read] then
     local count, err = fetch(snapshot, target, { read })
     if not count then
@@ -213,9 +219,51 @@ end
 local function run(series, f, ...)
   if series.target then
     M.prefetch(series.target, series.reads) -- `f` meets the error of a read itself
+    series.reads = {}
   end
-  series.reads = {}
   return f(...)
+end
+
+local serve
+
+---@return any ...
+local function answer(...)
+  return serve(coroutine.yield(ENDED, ...))
+end
+
+-- The coroutine of snapshot reads. Each resume is one call of `run`, after which it yields ENDED and the results of `pcall`.
+---@return any ...
+function serve(...)
+  return answer(pcall(run, ...))
+end
+
+---@param snapshot holt.SnapshotRead
+---@param outer holt.SnapshotRead|nil
+---@param thread thread
+---@param is_resumed boolean This and the rest are the results of `coroutine.resume`.
+---@param mark any
+---@param has_returned? boolean
+---@return table|nil results
+---@return holt.Error? err
+local function conclude(snapshot, outer, thread, is_resumed, mark, has_returned, ...)
+  if mark == ENDED then
+    spare.thread, limits[thread] = thread, nil
+  else
+    coroutine.close(thread)
+  end
+  core.forbid_waits(false)
+  current = outer
+  local raised = ...
+  if not is_resumed then
+    error(mark, 0)
+  elseif mark ~= ENDED then
+    error("attempt to yield from the body of a txn", 0)
+  elseif not has_returned and (not snapshot.failure or is_cancellation(raised)) then
+    error(raised, 0)
+  elseif snapshot.failure then
+    return nil, snapshot.failure
+  end
+  return table.pack(...)
 end
 
 ---Run `f(...)` once, in a new snapshot read. What it raises goes to the caller, unless the snapshot has failed.
@@ -224,24 +272,12 @@ end
 ---@return table|nil results As from table.pack.
 ---@return holt.Error? err
 function M.attempt(series, f, ...)
-  local snapshot, outer, thread = { node = series.node, series = series, stamps = {}, replies = {} }, current, coroutine.create(pcall)
+  local snapshot, outer = { node = series.node, series = series, stamps = NONE, replies = NONE }, current
+  local thread = spare.thread or coroutine.create(serve)
+  spare.thread = false
   current = snapshot
   core.forbid_waits(true)
-  local results = table.pack(coroutine.resume(thread, run, series, f, ...))
-  local has_yielded = coroutine.status(thread) ~= "dead"
-  coroutine.close(thread)
-  core.forbid_waits(false)
-  current = outer
-  if has_yielded then
-    error("attempt to yield from the body of a txn", 0)
-  elseif not results[1] then
-    error(results[2], 0)
-  elseif not results[2] and (not snapshot.failure or is_cancellation(results[3])) then
-    error(results[3], 0)
-  elseif snapshot.failure then
-    return nil, snapshot.failure
-  end
-  return table.pack(table.unpack(results, 3, results.n))
+  return conclude(snapshot, outer, thread, coroutine.resume(thread, series, f, ...))
 end
 
 ---Run `f(...)` until its reads have seen one state. Inside a snapshot read it is a part of that.

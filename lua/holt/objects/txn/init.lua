@@ -196,7 +196,7 @@ function M.run(node, body, opts)
     job.barrier_error = nil
   end
   local results, err = run_series(node, body, opts, job)
-  if job then
+  if job and (results ~= NO_RESULTS or job.failed_txn) then
     warnings.note_result(job, body, results)
   end
   if results == NO_RESULTS then
