@@ -90,21 +90,29 @@ end
 ---@param ids (string|integer)[]
 ---@param given_ids? table<integer, string> By place: the id that the job must have, since an import can bring another job with its number.
 ---@return holt.StoredResult[] results
----@return table<string, integer> counts By state.
+---@return integer pending Their number.
+---@return boolean has_unknown
 local function look(node, name, ids, given_ids)
-  local list, counts, bytes = {}, { pending = 0, unknown = 0, done = 0, failed = 0 }, 0
-  for i, id in ipairs(ids) do
+  local list, pending, has_unknown, bytes = {}, 0, false, 0
+  for i = 1, #ids do
     local found = PENDING
     if bytes <= ANSWER_BYTES then
-      found = must(core.queue_result(node, name, lookup.address(id))) or UNKNOWN
+      found = must(core.queue_result(node, name, lookup.address(ids[i]))) or UNKNOWN
     end
     local given_id = given_ids and given_ids[i]
     if given_id and found.number and found.id ~= given_id then
       found = UNKNOWN
     end
-    list[i], counts[found.state], bytes = found, counts[found.state] + 1, bytes + #(found.bytes or "") + #(found.error or "")
+    list[i] = found
+    if found.state == "pending" then
+      pending = pending + 1
+    elseif found.state == "unknown" then
+      has_unknown = true
+    else
+      bytes = bytes + #(found.bytes or "") + #(found.error or "")
+    end
   end
-  return list, counts
+  return list, pending, has_unknown
 end
 
 ---Have `gate` opened when the handle is closed, until the result is closed.
@@ -126,12 +134,13 @@ end
 ---@param queue? holt.Queue The wait ends when this handle is closed.
 ---@return holt.StoredResult[]
 function M.await(node, name, ids, wait, timeout, queue)
-  local deadline, list, counts = core.now() + wait, look(node, name, ids)
-  if counts.unknown > 0 then -- it may have been put at another member a moment ago
+  local deadline = core.now() + wait
+  local list, pending, has_unknown = look(node, name, ids)
+  if has_unknown then -- it may have been put at another member a moment ago
     must(core.cluster_wait(node, "barrier", timeout))
-    list, counts = look(node, name, ids)
+    list, pending = look(node, name, ids)
   end
-  if #ids == 0 or counts.pending < #ids or core.now() >= deadline then
+  if #ids == 0 or pending < #ids or core.now() >= deadline then
     return list
   end
   local numbers, given_ids, gate = {}, {}, core.gate()
@@ -143,10 +152,10 @@ function M.await(node, name, ids, wait, timeout, queue)
   end
   local _ <close> = enlist(node, name, numbers, gate)
   local _ <close> = queue and M.tie(queue, gate)
-  while counts.pending == #ids and core.now() < deadline and not (queue and queue.closed) do
+  while pending == #ids and core.now() < deadline and not (queue and queue.closed) do
     gate:wait(math.max(0, deadline - core.now()))
     gate:shut()
-    list, counts = look(node, name, numbers, given_ids)
+    list, pending = look(node, name, numbers, given_ids)
   end
   return list
 end
@@ -159,13 +168,14 @@ end
 
 --- Methods ------------------------------------------------------------------------------------------------------------
 
+---The results as they are stored, for arguments that are checked.
 ---@param queue holt.Queue
 ---@param method string
 ---@param ids (string|integer)[]
 ---@param opts holt.ResultOptions
----@return holt.JobResult[]|nil
+---@return holt.StoredResult[]|nil
 ---@return holt.Error? err
-local function read(queue, method, ids, opts)
+function M.stored(queue, method, ids, opts)
   if opts.linearizable or not queue.has_read_results or queue.closed then -- a client saves this question from then on
     local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
     local figures, err = object.read(queue, method, reading, queue_options.read, queue)
@@ -179,7 +189,19 @@ local function read(queue, method, ids, opts)
   local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.cap_timeout(queue.timeout))
   if queue.closed then
     return object.fail(queue, "closed", "this handle is closed")
-  elseif not list then
+  end
+  return list, problem
+end
+
+---@param queue holt.Queue
+---@param method string
+---@param ids (string|integer)[]
+---@param opts holt.ResultOptions
+---@return holt.JobResult[]|nil
+---@return holt.Error? err
+local function read(queue, method, ids, opts)
+  local list, problem = M.stored(queue, method, ids, opts)
+  if not list then
     return nil, problem
   end
   local results = {}

@@ -322,6 +322,14 @@ function Map:page(opts)
   return object.caught(pcall(read_page, self, range, opts.max_bytes))
 end
 
+---`map:page` for a range that needs no check.
+---@param range holt.KeyRange
+---@return holt.Page|nil
+---@return holt.Error? err
+function Map.internal.page(self, range)
+  return object.caught(pcall(read_page, self, range))
+end
+
 Map.internal.export_into = contents.export_entries
 Map.internal.check_import = contents.check
 

@@ -165,6 +165,11 @@ function core.unblockable(f, ...) end
 ---@return any ...
 function core.replaying(hooks, f, ...) end
 
+---Number of the named parameters of a function.
+---@param f function
+---@return integer
+function core.parameter_count(f) end
+
 ---Let `pairs` and `next` in a coroutine use the hooks of the last replay. That coroutine may wait.
 ---@param thread thread
 ---@param is_on boolean

@@ -184,7 +184,13 @@ local function are_fitting(options, rules)
     if not rule then
       return false
     end
-    local is_plain = PLAIN[rule[1]] == type(value) and not rule.values
+    local kind = type(value)
+    local is_plain
+    if kind == "number" then
+      is_plain = rule[1] == "seconds" and value >= (rule.min or 0) and not rule.max
+    else
+      is_plain = PLAIN[rule[1]] == kind and not rule.values
+    end
     if not is_plain and M.problem(name, value, rule) then
       return false
     end

@@ -32,8 +32,10 @@ end
 ---@param workflow string
 ---@return holt.WorkflowFigures
 local function figures_of(node, workflow)
-  local all = M.of(node)
-  all[workflow] = all[workflow] or { ended = { done = 0, failed = 0, canceled = 0 }, steps = {}, labels = 0 }
+  local all = by_node[node] or M.of(node)
+  if not all[workflow] then
+    all[workflow] = { ended = { done = 0, failed = 0, canceled = 0 }, steps = {}, labels = 0 }
+  end
   return all[workflow]
 end
 

@@ -8,6 +8,7 @@ local quota = require("holt.cluster.quota")
 local signalling = require("holt.workflow.signalling")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local txn = require("holt.objects.txn")
 
 ---@class holt.workflow.Handle
 local Workflow = { internal = {} }
@@ -53,11 +54,12 @@ function Workflow:start(id, input, opts)
     return producer.write(self, "start", { run = id, value = head.input, version = self.version, options = of_run, timeout = opts.timeout })
   end
   local timeout = clock.await(self.node, opts.timeout)
+  local txn_options = timeout and { optimistic = true, timeout = timeout } or txn.OPTIMISTIC
   head.started = clock.now(self.node)
   local is_started, problem = started(self.node:txn(function(t)
     store.expect_none(t, self.store, id)
     store.start(t, self.store, id, head, opts)
-  end, { optimistic = true, timeout = timeout }))
+  end, txn_options))
   if quota.is_refusal(problem) and store.find(self.store, id) then
     return false
   end

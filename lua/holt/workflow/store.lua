@@ -87,7 +87,6 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field tenant? string That of its job. Whoever replays the run sets it.
 ---@field head holt.workflow.Head
 ---@field revision integer Of its head.
----@field input string Packed.
 ---@field records table<string, holt.workflow.Record>
 ---@field count integer Of its records.
 ---@field items? table<string, holt.workflow.Record> Of the `w:each` under way. They do not count as records.
@@ -227,8 +226,10 @@ function M.note(run, name, record)
   local former = run.records[name]
   if not former then
     run.count, run.bytes = run.count + 1, run.bytes + #run.key + #name + RECORD_BYTES
+  elseif former.value then
+    run.bytes = run.bytes - #former.value
   end
-  run.bytes = run.bytes + #(record.value or "") - #(former and former.value or "")
+  run.bytes = run.bytes + #(record.value or "")
   run.records[name], run.version, run.keep = record, run.version or record.version, run.keep or record.keep
   if record.place == 1 then
     run.is_sorted = record.is_sorted
@@ -242,14 +243,14 @@ end
 ---@return holt.Error? err
 function M.load(store, id)
   local key = head_key(id)
-  local page, err = store.runs:page({ prefix = key })
+  local page, err = (store.runs --[[@as any]]).internal.page(store.runs, { prefix = key })
   local first = page and page.entries[1]
   if not (page and first and first.key == key) then
     return nil, err
   end
   local first_record = first.value.split and layout.join(page.entries) or 2
   local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, records = {}, count = 0,
-    input = first.value.input, bytes = #first.value.input, version = first.value.version }
+    bytes = #first.value.input, version = first.value.version }
   for i = first_record, #page.entries do
     M.note(run, page.entries[i].key:sub(#key + 1), page.entries[i].value)
   end
@@ -274,12 +275,18 @@ end
 function M.steps(run, ended)
   local steps = {}
   for name, record in pairs(run.records) do
-    local step = { name = name, kind = record.kind, began = record.began, ended = record.ended, error = record.error, due = record.due,
-      signals = record.signals, signal = record.signal, target = record.target, id = record.id, counts = record.counts }
-    if ended then
-      step.ended, step.error = step.ended or not step.id and ended or nil, step.error and show.cut(step.error, STEP_ERROR_MAX)
-    else
+    local step = { name = name, kind = record.kind, began = record.began, ended = record.ended }
+    if record.kind ~= "step" then
+      step.due, step.signals, step.signal = record.due, record.signals, record.signal
+      step.target, step.id, step.counts = record.target, record.id, record.counts
+    end
+    if record.error then
+      step.error = ended and show.cut(record.error, STEP_ERROR_MAX) or record.error
+    end
+    if not ended then
       step.value = M.unpack(record.value)
+    elseif not step.ended and not step.id then
+      step.ended = ended
     end
     steps[record.place] = step
   end

@@ -12,6 +12,7 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local orphans = require("holt.workflow.orphans")
 local producer = require("holt.workflow.producer")
+local results = require("holt.jobs.results")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -126,7 +127,7 @@ end
 ---@return boolean|nil
 ---@return holt.Error? err
 local function has_left(self, id, opts)
-  local list, err = self.jobs:results({ id }, opts)
+  local list, err = results.stored(self.jobs, "results", { id }, opts)
   return list and list[1].state ~= "pending", err
 end
 

@@ -14,6 +14,7 @@ local core = require("holt.core")
 local crashes = require("holt.workflow.crashes")
 local defer = require("holt.util.defer")
 local fit = require("holt.workflow.fit")
+local jobs = require("holt.jobs.job")
 local queue_options = require("holt.jobs.options")
 local rehearsal = require("holt.workflow.rehearsal")
 local replays = require("holt.workflow.replay")
@@ -79,7 +80,7 @@ end
 -- A cancel during an attempt that fails has found the job leased. It must not wait for the next attempt, or for a retry.
 ---@param run holt.workflow.LeasedRun
 local function heed_late_cancel(run)
-  local head = run.job:is_held() and run.store.runs:get(run.key, LATEST)
+  local head = jobs.is_held(run.job) and run.store.runs:get(run.key, LATEST)
   if head and head.cancel then
     run.job:snooze(0, { timeout = LATEST.timeout })
   end
@@ -133,7 +134,8 @@ function M.work(workflow, job)
     if BEGINS_WORK[call.kind] and workers.is_draining(run.worker) then
       return nil, select(2, writes.give_back(job, 0))
     end
-    err = select(2, perform(run, call))
+    local _, failure = perform(run, call)
+    err = failure
   until err or job.is_over
   return nil, err
 end

@@ -29,15 +29,15 @@ M.OPTIMISTIC = txn.OPTIMISTIC
 ---Does a call. The second result is an error that ends the attempt; without one the replay is asked again.
 ---@alias holt.workflow.Action fun(run: holt.workflow.LeasedRun, call: holt.workflow.Call): any, any
 
--- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is sent again only when the
--- cluster has said that what it had read was old.
+-- The rest of `retrying`, after a first call of `f` that has given `result` and `err`.
 ---@param job holt.Job
+---@param result any
+---@param err any
 ---@param f fun(...): any, any
 ---@param ... any
 ---@return any result
 ---@return any err
-function M.retrying(job, f, ...)
-  local result, err = f(...)
+local function retry(job, result, err, f, ...)
   while result == nil and errors.is_transient(err) and job:is_held() do
     core.sleep(PAUSE)
     local is_open = err.outcome ~= nil
@@ -49,6 +49,21 @@ function M.retrying(job, f, ...)
     end
   end
   return result, err
+end
+
+-- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is sent again only when the
+-- cluster has said that what it had read was old.
+---@param job holt.Job
+---@param f fun(...): any, any
+---@param ... any
+---@return any result
+---@return any err
+function M.retrying(job, f, ...)
+  local result, err = f(...)
+  if result ~= nil then
+    return result, err
+  end
+  return retry(job, result, err, f, ...)
 end
 
 ---End the lease without spending an attempt.
@@ -73,6 +88,18 @@ function M.refresh(run)
   return false
 end
 
+-- Whether a transaction has committed, or has ended with its own abort. After any other error, an abort may rest on an old state.
+---@param last any The `t` of its last run.
+---@param is_done true|nil
+---@param err any
+---@return true|nil
+local function has_ended(last, is_done, err)
+  if last and not is_done and rawequal(last.abortion, err) then
+    return true
+  end
+  return is_done
+end
+
 -- Run `body` in a transaction that needs the lease. With `is_guarded` it also needs the head as it was read: that is how a signal or a
 -- cancel is noticed without a read. False: an expectation was not met, and the run was read again.
 ---@param run holt.workflow.LeasedRun
@@ -91,13 +118,13 @@ function M.commit(run, is_guarded, body)
     end
     body(t, not is_guarded)
   end
-  local ok, err = M.retrying(run.job, function()
-    local is_done, problem = txn.run(run.store.node, leased_body, M.OPTIMISTIC)
-    if not is_done and last and rawequal(last.abortion, problem) then -- After any other error, the abort may rest on an old state.
-      return true
-    end
-    return is_done, problem
-  end)
+  local ok, err = txn.run(run.store.node, leased_body, M.OPTIMISTIC)
+  if not ok then
+    ok, err = retry(run.job, has_ended(last, ok, err), err, function()
+      local is_done, problem = txn.run(run.store.node, leased_body, M.OPTIMISTIC)
+      return has_ended(last, is_done, problem), problem
+    end)
+  end
   if ok and last.abortion then
     return nil, nil, last.abortion
   elseif ok then

@@ -4,6 +4,7 @@ local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local crashes = require("holt.workflow.crashes")
 local errors = require("holt.errors")
+local jobs = require("holt.jobs.job")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.replay")
@@ -38,7 +39,7 @@ end
 ---@param place integer Of the parameter.
 ---@return holt.Step ...
 local function argument_for(run, call, place)
-  if debug.getinfo(call.f, "u").nparams >= place and not options.is_own(call.f) then
+  if core.parameter_count(call.f) >= place and not options.is_own(call.f) then
     return { key = key_of(run, call.name), attempt = run.job.attempts }
   end
 end
@@ -227,7 +228,7 @@ local function under_lease(action)
     local problem = job.excused and crashes.note_limit(run, (call.step_options or NONE).attempts)
     if problem then
       return nil, problem
-    elseif not job:is_held() then
+    elseif not jobs.is_held(job) then
       return writes.give_back(job, 0)
     end
     local ok, err = action(run, call)

@@ -66,12 +66,11 @@ function M.heed_cancel(self, label)
 end
 
 -- The record of a call, once the call has finished. The call of a child or job has finished when that has begun.
----@param w table
+---@param self holt.workflow.Replay
 ---@param method string
 ---@param call holt.workflow.Call
 ---@return holt.workflow.Record
-function M.recorded(w, method, call)
-  local self = M.enter(w, method)
+function M.await_record(self, method, call)
   local record = M.visit(self, method, call)
   self.unvisited = self.unvisited - (record and 1 or 0)
   while not (record and (record.ended or record.id)) or self.is_canceled do
@@ -80,6 +79,15 @@ function M.recorded(w, method, call)
     record = self.run.records[call.name]
   end
   return record
+end
+
+-- The same for a call that has not entered its replay yet.
+---@param w table
+---@param method string
+---@param call holt.workflow.Call
+---@return holt.workflow.Record
+function M.recorded(w, method, call)
+  return M.await_record(M.enter(w, method), method, call)
 end
 
 -- Those of these children and jobs that have not ended.

@@ -58,8 +58,7 @@ end
 
 for _, kind in ipairs({ "step", "txn" }) do
   Run[kind] = function(self, name, opts, f)
-    history.enter(self, kind)
-    local record = history.recorded(self, kind, new_call(kind, name, opts, f))
+    local record = history.await_record(history.enter(self, kind), kind, new_call(kind, name, opts, f))
     if record.error then
       return nil, record.error
     end
