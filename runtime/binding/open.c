@@ -29,6 +29,7 @@ void holt_binding_open(lua_State *L) {
   holt_binding_views(L);
   holt_binding_defaults(L);
   holt_binding_determinism(L);
+  holt_binding_language(L);
   lua_pushvalue(L, -1);
   lua_rawsetp(L, LUA_REGISTRYINDEX, &core_key);
 }

@@ -22,6 +22,24 @@ describe("the body of a transaction", function()
     return assert(load(script, "@" .. script_name .. ".lua"))(node, ...)
   end
 
+  it("cannot use a closed handle that earlier transactions have used", function()
+    local function write(t)
+      t:set(map, "k", 1)
+    end
+    assert(node:txn(write))
+    assert(node:txn(write))
+    map:close()
+    assert.equal("closed", select(2, pcall(node.txn, node, write)).code)
+  end)
+
+  it("leaves nothing to the next one when it yields or raises", function()
+    for round, body in ipairs { coroutine.yield, error } do
+      assert.is_false((pcall(node.txn, node, body)))
+      assert(node:txn(function(t) t:set(map, "k", (t:get(map, "k") or 0) + 1) end))
+      assert.equal(round, map:get("k"))
+    end
+  end)
+
   it("gets one warning for each line that sends", function()
     run([[local node, core = ...
       local emitter = node:emitter("e")

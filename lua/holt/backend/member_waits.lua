@@ -6,6 +6,8 @@ local defer = require("holt.util.defer")
 
 local M = {}
 
+local SPARES_MAX = 128
+
 ---The permission to ask the cluster once. Closing it ends the turn.
 ---@class holt.Turn
 ---@field package [1] holt.Dispatcher
@@ -42,7 +44,7 @@ end
 ---@field package queue holt.Queue
 ---@field package rate integer
 ---@field package is_pop boolean
----@field package spare? table The waiter that was woken last, to be used again.
+---@field package spares table[] Waiters that were woken, to be used again.
 ---@field package leaving holt.Guard Closing it counts one waiting task less.
 local Waits = {}
 Waits.__index = Waits
@@ -86,8 +88,8 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
     return new_turn(dispatcher, self.rate, covered)
   end
 
-  local waiter <close> = dispatcher.waiters:push(self.spare or { party = "own", rate = self.rate, handle = queue })
-  waiter.wanted, waiter.is_over, waiter.result, self.spare = wanted, is_over, nil, nil
+  local waiter <close> = dispatcher.waiters:push(table.remove(self.spares) or { party = "own", rate = self.rate, handle = queue })
+  waiter.wanted, waiter.is_over, waiter.result = wanted, is_over, nil
   dispatcher.idle = dispatcher.idle + 1
   local _ <close> = self.leaving
   if verdict == "queued" then
@@ -100,7 +102,9 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
     dispatcher:end_turn(self.rate, covered, "unused", 0)
     return nil
   end
-  self.spare = waiter
+  if #self.spares < SPARES_MAX then
+    self.spares[#self.spares + 1] = waiter
+  end
   return new_turn(dispatcher, self.rate, covered)
 end
 
@@ -132,7 +136,7 @@ end
 ---@param rate? integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; nil: the tasks call `pop`.
 ---@return holt.MemberWaits
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate or 0, is_pop = rate == nil }, Waits)
+  return setmetatable({ queue = queue, rate = rate or 0, is_pop = rate == nil, spares = {} }, Waits)
 end
 
 return M

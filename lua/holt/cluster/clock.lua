@@ -24,7 +24,8 @@ end
 ---@param node holt.Node
 ---@return holt.TimeState
 function M.state(node)
-  return (select(2, core.cluster_time(node)))
+  local _, state = core.cluster_time(node)
+  return state
 end
 
 ---Wait until the time is known, the node is closed or the time-out is over.

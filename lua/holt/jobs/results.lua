@@ -68,15 +68,19 @@ local function enlist(node, name, numbers, gate)
     core.object_watch(board.box, board, hear, nil, "results")
   end
   local by_number = board.gates
-  for _, number in ipairs(numbers) do
-    by_number[number] = by_number[number] or {}
-    by_number[number][gate] = true
+  for i = 1, #numbers do
+    local gates = by_number[numbers[i]]
+    if gates then
+      gates[gate] = true
+    else
+      by_number[numbers[i]] = { [gate] = true }
+    end
   end
   return defer(function()
-    for _, number in ipairs(numbers) do
-      local gates = by_number[number] or {}
+    for i = 1, #numbers do
+      local gates = by_number[numbers[i]] or {}
       gates[gate] = nil
-      by_number[number] = next(gates) and gates or nil
+      by_number[numbers[i]] = next(gates) and gates or nil
     end
     if next(by_number) == nil then
       boards[node][name] = nil
@@ -93,7 +97,7 @@ end
 ---@return integer pending Their number.
 ---@return boolean has_unknown
 local function look(node, name, ids, given_ids)
-  local list, pending, has_unknown, bytes = {}, 0, false, 0
+  local list, pending, has_unknown, bytes = core.new_table(#ids, 0), 0, false, 0
   for i = 1, #ids do
     local found = PENDING
     if bytes <= ANSWER_BYTES then
@@ -143,8 +147,9 @@ function M.await(node, name, ids, wait, timeout, queue)
   if #ids == 0 or pending < #ids or core.now() >= deadline then
     return list
   end
-  local numbers, given_ids, gate = {}, {}, core.gate()
-  for i, found in ipairs(list) do
+  local numbers, given_ids, gate = core.new_table(#ids, 0), core.new_table(#ids, 0), core.gate()
+  for i = 1, #list do
+    local found = list[i]
     numbers[i] = found.number
     if found.id and not found.id:find(ALIAS) then
       given_ids[i] = found.id

@@ -165,6 +165,12 @@ function core.unblockable(f, ...) end
 ---@return any ...
 function core.replaying(hooks, f, ...) end
 
+---An empty table with room for so many items of a list, and so many other fields.
+---@param items integer
+---@param fields integer
+---@return table
+function core.new_table(items, fields) end
+
 ---Number of the named parameters of a function.
 ---@param f function
 ---@return integer

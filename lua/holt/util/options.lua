@@ -401,7 +401,7 @@ function M.check(what, options, rules)
   if type(options) ~= "table" then
     error(("%s: options must be a table, but it is %s"):format(what, describe(options)), math.max(3, M.script_level()))
   end
-  local problem = M.problems(options, rules)
+  local problem = not are_fitting(options, rules) and M.problems(options, rules)
   if problem then
     error(what .. ": " .. problem, math.max(3, M.script_level()))
   end

@@ -6,6 +6,7 @@
 -- @module holt.workflow.replay
 local abandonment = require("holt.workflow.branches.abandonment")
 local checks = require("holt.workflow.checks")
+local core = require("holt.core")
 local determinism = require("holt.workflow.determinism")
 local errors = require("holt.errors")
 local history = require("holt.workflow.calls.history")
@@ -49,7 +50,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field branches holt.workflow.Call[]
 ---@field guessed_loops? integer[] See holt.workflow.unsorted.
 ---@field is_canceled? boolean
----@field ending? holt.workflow.Call
+---@field ending holt.workflow.Call|false
 local Replay = {}
 Replay.__index = Replay
 
@@ -218,7 +219,8 @@ function Replay:next()
     end
     call = self.ending or value
   end
-  local is_unwinding = call.state == "failed" or call.state == "canceled"
+  local state = call.state
+  local is_unwinding = state == "failed" or state == "canceled"
   if self.unvisited > 0 and not call.is_misfit then
     local meets_cancel = call.label ~= nil and self.run.head.cancel ~= nil
     local may_undo = is_unwinding or meets_cancel
@@ -235,7 +237,8 @@ end
 ---@param run holt.workflow.Run It has a version.
 ---@return holt.workflow.Replay
 function M.new(f, run)
-  local self = setmetatable({ f = f, run = run, used = {}, unvisited = run.count, undone = 0, undos = {}, branches = {} }, Replay)
+  local self = setmetatable({ f = f, run = run, used = core.new_table(0, store.FEW_STEPS), unvisited = run.count, undone = 0, undos = {},
+    branches = {}, is_canceled = false, ending = false }, Replay)
   local w = setmetatable({ id = run.id, version = run.version, tenant = run.tenant, replay = self }, Run)
   self.thread = coroutine.create(function()
     return f(w, (store.unpack(run.head.input)))

@@ -19,12 +19,12 @@ local NEW_ID_MAX = checks.NEW_ID_MAX
 ---@param what string
 ---@param id any
 ---@param input any
----@return holt.workflow.Head|nil
+---@return holt.workflow.Head|nil head The caller sets `started`.
 ---@return holt.Error? err
 local function new_head(self, what, id, input)
   checks.name(what, "an id", id, NEW_ID_MAX)
   local bytes, err = store.pack(input)
-  return bytes and { input = bytes, started = clock.now(self.node), version = self.version }, err
+  return bytes and { input = bytes, started = 0, version = self.version }, err
 end
 
 ---@param ok boolean|nil
@@ -60,7 +60,7 @@ function Workflow:start(id, input, opts)
     store.expect_none(t, self.store, id)
     store.start(t, self.store, id, head, opts)
   end, txn_options))
-  if quota.is_refusal(problem) and store.find(self.store, id) then
+  if problem and quota.is_refusal(problem) and store.find(self.store, id) then
     return false
   end
   return is_started, problem
@@ -80,6 +80,7 @@ function Workflow.internal.start(self, t, id, input, opts)
   elseif store.exists(t, self.store, id) then
     return false
   end
+  head.started = clock.now(self.node)
   store.start(t, self.store, id, head, opts)
   return true
 end

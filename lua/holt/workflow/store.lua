@@ -25,6 +25,7 @@ local M = {}
 M.PREFIX = "workflow."
 
 M.RECORDS_MAX, M.VALUE_MAX, M.RUN_MAX = 1000, 64 << 10, 1 << 20
+M.FEW_STEPS = 4 -- The tables of a run begin with room for so many.
 M.RECEIPT_TTL = 300 -- seconds
 
 local ERROR_MAX, STEP_ERROR_MAX = 4000, 200 -- bytes; in the steps of a run that has ended
@@ -171,11 +172,21 @@ function M.pack(...)
   return bytes, err
 end
 
+---@param is_decoded true|nil
+---@param ... any The values, or an error.
+---@return any ...
+local function decoded(is_decoded, ...)
+  if not is_decoded then
+    error((...), 0)
+  end
+  return ...
+end
+
 ---@param bytes? string
 ---@return any ...
 function M.unpack(bytes)
   if bytes then
-    return select(2, assert(core.msgpack_decode(bytes)))
+    return decoded(core.msgpack_decode(bytes))
   end
 end
 
@@ -249,8 +260,8 @@ function M.load(store, id)
     return nil, err
   end
   local first_record = first.value.split and layout.join(page.entries) or 2
-  local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, records = {}, count = 0,
-    bytes = #first.value.input, version = first.value.version }
+  local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, count = 0,
+    records = core.new_table(0, M.FEW_STEPS), bytes = #first.value.input, version = first.value.version }
   for i = first_record, #page.entries do
     M.note(run, page.entries[i].key:sub(#key + 1), page.entries[i].value)
   end
@@ -273,7 +284,7 @@ end
 ---@param ended? number The run ends at this time: values are left out, and errors are cut.
 ---@return holt.StepInfo[]
 function M.steps(run, ended)
-  local steps = {}
+  local steps = core.new_table(run.count, 0)
   for name, record in pairs(run.records) do
     local step = { name = name, kind = record.kind, began = record.began, ended = record.ended }
     if record.kind ~= "step" then
@@ -321,8 +332,9 @@ end
 ---@param store holt.workflow.Store
 ---@param id string
 function M.expect_none(t, store, id)
-  for _, key in ipairs(keys_of(id)) do
-    t:expect(store.runs, key, false)
+  local keys = keys_of(id)
+  for i = 1, #keys do
+    t:expect(store.runs, keys[i], false)
   end
 end
 

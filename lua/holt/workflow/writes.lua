@@ -235,7 +235,8 @@ function M.noted(run, call, record, ok, err)
   if ok then
     store.note(run, call.name, record)
     if call.f then
-      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, record.ended - record.began))
+      local seconds = record.ended - record.began
+      figures.step(run.store.node, run.store.name, call.name, call.kind, seconds > 0 and seconds or 0)
     end
   end
   return ok, err

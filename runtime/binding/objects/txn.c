@@ -95,8 +95,8 @@ static bool is_usable(lua_State *L, const struct lua_draft *self, int index, str
     lua_getfield(L, index, "is_beginning");
     if (lua_toboolean(L, -1)) return false;
   }
-  int status = holt__object_find(handle, &there, &err);
-  return status == 0 || (status == HOLT_EAGAIN && handle->is_confirmed);
+  if (handle->is_confirmed) return !handle->is_closed && holt__open_cluster(handle->node, NULL) != NULL;
+  return holt__object_find(handle, &there, &err) == 0;
 }
 
 int holt__txn_enter(lua_State *L, struct lua_draft *self, int index, unsigned kinds, bool is_checked,

@@ -1,6 +1,6 @@
 /* txn_methods.c - the entry points of t:get, t:set, t:expect, t:discard, t:put, t:ack and t:progress.
  *
- * A call that has no options but the usual ones of a put, and whose handle needs no check in Lua, goes
+ * A call that has only the usual options, and whose handle needs no check in Lua, goes
  * straight to the draft. Any other call is passed on to the method in lua/holt/objects/txn/, which checks it,
  * may wait for the member of a client, and then uses the same functions of the draft. So messages about
  * misuse exist only there. */
@@ -86,9 +86,42 @@ static int l_get(lua_State *L) {
   return 1;
 }
 
+/* Whether the option on top, with its name below it, has this name and is a number of seconds. */
+static bool is_duration(lua_State *L, const char *wanted) {
+  if (lua_type(L, -1) != LUA_TNUMBER || lua_type(L, -2) != LUA_TSTRING) return false;
+  size_t len;
+  const char *name = lua_tolstring(L, -2, &len);
+  return len == strlen(wanted) && strcmp(name, wanted) == 0 && lua_tonumber(L, -1) >= 0;
+}
+
+/* The option `ttl` at 5, if it is the only option and a whole number of seconds. Otherwise 0. */
+static uint64_t plain_ttl_ms(lua_State *L) {
+  if (lua_getmetatable(L, 5)) return 0;
+  lua_pushnil(L);
+  if (!lua_next(L, 5) || !is_duration(L, "ttl")) return 0;
+  lua_Integer seconds = lua_tointeger(L, -1);
+  lua_pop(L, 1);
+  if (lua_next(L, 5) || seconds > INT32_MAX) return 0;
+  return (uint64_t)seconds * 1000;
+}
+
+/* t:set(map, key, value, { ttl }) */
+static int set_with_ttl(lua_State *L) {
+  struct method_call call;
+  if (!begin(L, &call, 5) || lua_isnil(L, 4)) return pass_on(L, &call);
+  uint64_t ttl_ms = plain_ttl_ms(L);
+  if (ttl_ms == 0 || !enter_key(L, &call)) return pass_on(L, &call);
+  struct draft_span key = holt__txn_set(L, call.self, call.object, call.handle, 3);
+  struct draft_op *touch = holt__draft_operate(&call.self->draft, call.object, HOLT_OP_TOUCH);
+  touch->key = key;
+  touch->numbers[0] = ttl_ms;
+  return 0;
+}
+
 /* t:set(map, key, value) */
 static int l_set(lua_State *L) {
   struct method_call call;
+  if (lua_istable(L, 5)) return set_with_ttl(L);
   if (!begin(L, &call, 4) || lua_isnil(L, 4) || !lua_istable(L, 2)) return pass_on(L, &call);
   lua_pushliteral(L, "ttl");
   lua_rawget(L, 2);
@@ -123,14 +156,6 @@ static int l_discard(lua_State *L) {
 
 /* The options of a put. Its texts come first, in the order of the operation. */
 enum { KEY, ID, TENANT, PUT_TEXTS, REMEMBER = PUT_TEXTS, PUT_OPTIONS };
-
-/* Whether the option on top, with its name below it, has this name and is a number of seconds. */
-static bool is_duration(lua_State *L, const char *wanted) {
-  if (lua_type(L, -1) != LUA_TNUMBER || lua_type(L, -2) != LUA_TSTRING) return false;
-  size_t len;
-  const char *name = lua_tolstring(L, -2, &len);
-  return len == strlen(wanted) && strcmp(name, wanted) == 0 && lua_tonumber(L, -1) >= 0;
-}
 
 /* Which text of a put the option on top is, with its name below it. -1: none, or not a valid one. */
 static int text_of_option(lua_State *L) {

@@ -178,19 +178,8 @@ static int l_replaying(lua_State *L) {
   return status == LUA_OK ? lua_gettop(L) - 1 : lua_error(L);
 }
 
-/* parameter_count(f) -> `nparams` of debug.getinfo, without the cost of its table */
-static int l_parameter_count(lua_State *L) {
-  lua_Debug info;
-  luaL_checktype(L, 1, LUA_TFUNCTION);
-  lua_settop(L, 1);
-  lua_getinfo(L, ">u", &info);
-  lua_pushinteger(L, info.nparams);
-  return 1;
-}
-
 void holt_binding_determinism(lua_State *L) {
   static const luaL_Reg functions[] = {{"replaying", l_replaying},
-                                       {"parameter_count", l_parameter_count},
                                        {"order_hook", l_order_hook},
                                        {"sort_keys_in", l_sort_keys_in},
                                        {NULL, NULL}};

@@ -75,9 +75,10 @@ end
 -- The error of an attempt whose function has raised this. It names the step.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
----@param raised any
+---@param caught { raised: any, traceback: string }
 ---@return holt.Error
-local function error_of(run, call, raised)
+local function error_of(run, call, caught)
+  local raised = caught.raised
   local code, text = "script_error", errors.text(raised)
   if errors.is(raised) then
     code, text = raised.code, raised.message
@@ -90,7 +91,11 @@ local function error_of(run, call, raised)
   if not text:find(":%d+: ") then
     text = ("%s: %s"):format(run.replay:line(), text)
   end
-  return errors.new(code, ("%s: %s"):format(replays.words(call), text), { cause = raised, traceback = debug.traceback(nil, 2) })
+  return errors.new(code, ("%s: %s"):format(replays.words(call), text), { cause = raised, traceback = caught.traceback })
+end
+
+local function catch(raised)
+  return { raised = raised, traceback = debug.traceback(nil, 2) }
 end
 
 -- Call `f(run, call, record)` in protected mode, under the step's time-out.
@@ -102,12 +107,12 @@ end
 ---@return any why
 local function attempt(f, run, call, record)
   workers.restart_timeout(run.worker, (call.step_options or NONE).timeout)
-  local has_returned, outcome, why = xpcall(f, function(raised) return error_of(run, call, raised) end, run, call, record)
+  local has_returned, outcome, why = xpcall(f, catch, run, call, record)
   local overdue = workers.stop_timeout(run.worker)
   if overdue and (not has_returned or outcome == "failed") then
     return "raised", errors.new("timeout", ("%s: %s"):format(replays.words(call), overdue))
   elseif not has_returned then
-    return "raised", outcome
+    return "raised", type(outcome) == "table" and error_of(run, call, outcome) or outcome -- A lack of memory bypasses `catch`.
   end
   return outcome, why
 end

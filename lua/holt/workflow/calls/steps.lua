@@ -42,7 +42,7 @@ end
 ---@param f any
 ---@return holt.workflow.Call
 local function new_call(kind, name, opts, f)
-  local is_last = type(opts) == "function" or f == nil
+  local is_last = f == nil or type(opts) == "function"
   if is_last then
     opts, f = f, opts
   end

@@ -1,0 +1,24 @@
+/* language.c - what the C API of Lua offers, and its standard library lacks or makes costly. */
+#include "binding/binding.h"
+
+/* new_table(items, fields) -> an empty table with room for so many; Lua would rehash it at 1, 2, 4, … */
+static int l_new_table(lua_State *L) {
+  lua_createtable(L, (int)luaL_checkinteger(L, 1), (int)luaL_checkinteger(L, 2));
+  return 1;
+}
+
+/* parameter_count(f) -> `nparams` of debug.getinfo, without the cost of its table */
+static int l_parameter_count(lua_State *L) {
+  lua_Debug info;
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  lua_getinfo(L, ">u", &info);
+  lua_pushinteger(L, info.nparams);
+  return 1;
+}
+
+void holt_binding_language(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"new_table", l_new_table}, {"parameter_count", l_parameter_count}, {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
+}
