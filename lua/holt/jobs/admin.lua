@@ -270,7 +270,7 @@ function M.retry_many(node, holder, from, most, timeout, fence)
     if ok == nil then
       return object.later(done, counted)
     end
-    return core.result_of(OP.retry, bytes[1])
+    return (core.result_of(OP.retry, bytes[1]))
   end
   return counted(submit(node, deadline, { holder }, {}, ops, fence))
 end

@@ -32,6 +32,7 @@ function M.ms(seconds)
 end
 
 ---@class holt.Job
+---@field queue any The handle that has leased it.
 local Job = {}
 Job.__index = Job
 

@@ -53,6 +53,7 @@ local function read(self, selection, cursor)
   if not (left and is_own_list) then
     listing.refuse_cursor()
   end
+  ---@cast left integer
   local reading = listing.job_options(list, selection)
   reading.after = position ~= "" and position or nil
   reading.limit = math.min(left, PAGE_JOBS)

@@ -256,8 +256,8 @@ end
 ---@return holt.Error? err
 function Workflow:cancel(id, opts)
   if type(id) ~= "table" then
-    checks.name("workflow:cancel", "an id", id, ID_MAX)
-    return cancel(self, id, options.check("workflow:cancel", opts, CANCEL_RULES))
+    local run_id = checks.name("workflow:cancel", "an id", id, ID_MAX)
+    return cancel(self, run_id, options.check("workflow:cancel", opts, CANCEL_RULES))
   end
   local selection = check_selection("workflow:cancel", id, opts, CANCEL_ALL_RULES)
   if not (selection.tenant or selection.state) then

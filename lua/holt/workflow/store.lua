@@ -71,6 +71,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field keep? number
 ---@field is_sorted? boolean Its worker sorts the keys of tables. If the first record says so, the others need not.
 ---@field is_at? boolean `due` was given as a time of day.
+---@field input? string Of an item of `w:each`.
 ---@field is_awaited? boolean The end of this child or job wakes the run.
 ---@field lost? string Why the result of this job is missing.
 ---@field is_reported? boolean The run was stuck for that.

@@ -17,7 +17,7 @@ M.TENANT = { "tenant", value = "NAME", help = "only the runs of this tenant" }
 ---@param answer holt.workflow.Progress
 ---@param values table
 ---@param request table
----@return integer exit
+---@return integer? exit
 function M.show_count(answer, values, request)
   local count = answer.count
   while answer.has_more do

@@ -129,7 +129,7 @@ end
 ---@param page holt.workflow.Page
 ---@return string|nil problem
 local function fill(run, call, turn, page)
-  local counts, bytes = turn.record.counts, 0
+  local counts, bytes = assert(turn.record.counts), 0
   local room = math.min(TURN_ITEMS, (call.options.limit or LIMIT) - #turn.open)
   local kind = call.target.kind == "queue" and "job" or "child"
   for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
@@ -228,7 +228,7 @@ end
 ---@param call holt.workflow.Call
 ---@param record holt.workflow.Record
 local function conclude(run, call, record)
-  local counts = record.counts
+  local counts = assert(record.counts)
   if call.reason then
     record.is_drained = true
     return
