@@ -100,6 +100,7 @@ static void put_back(struct holt__run *run, struct holt_object *queue, const str
   if (age_ms > 0 && age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - age_ms;
   if (!holt__import_identify(run, op, &job)) holt__job_skip_to(run, queue, op->numbers[0]);
   holt__job_readmit(run, queue, &job, false);
+  if (job.origin != 0) holt__park_import(run, queue, &job);
   run->added = job.number;
   /* A retried letter has no attempts, and its error may be older than the queue's last. */
   if (job.error.len > 0) holt__index_error(queue, &job, job.attempts > 0 ? run->revision : 0);

@@ -38,7 +38,9 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
   holt__index_error(letters, &letter, run->revision);
   struct holt_job_info told = {
       .number = job->number, .attempts = job->attempts, .id = job->id, .error = job->error};
-  if (run->c->on_dead) run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);
+  /* A deploy can bring thousands of misfits, so each worker logs only one a minute. */
+  if (run->c->on_dead && !holt__park_is_misfit(run, queue, job))
+    run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);
   holt__job_end(run, queue, job, (struct holt__end){.how = HOLT__END_FAIL, .error = job->error});
   if (job->from.len == 0) holt__growth_note_letter(run->c, before_bytes);
   return true;

@@ -1,20 +1,48 @@
 /* park.c - see park.h. */
 #include "jobs/park.h"
 
+#include <string.h>
+
+#include "jobs/admission.h"
+
+static const char MISFIT[] = "waits for code that fits: "; /* As in lua/holt/workflow/fit.lua. */
+
 static void release(struct holt__run *run, struct holt_object *queue, uint64_t number) {
   uint8_t room[HOLT__HOLD_REF_BYTES];
   holt__hold_end(run, queue, holt__hold_ref(room, number, HOLT__PARKED_FENCE));
 }
 
-void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  HOLT_ASSERT(job->state == HOLT_JOB_LEASED);
-  if (!holt__job_is_ordered(job)) return;
-  release(run, queue, job->number); /* An import may have given the number of a parked job to this one. */
-  struct holt__hold hold = {.number = job->number,
+static void keep_key(struct holt__run *run, struct holt_object *queue, uint64_t number, struct holt_buf key) {
+  release(run, queue, number); /* An import may have given the number of a parked job to this one. */
+  struct holt__hold hold = {.number = number,
                             .fence = HOLT__PARKED_FENCE,
                             .until_ms = holt__job_after(run, HOLT__FAR_MS),
-                            .key = job->key};
+                            .key = key};
   holt__hold_store(run, queue, &hold);
+}
+
+void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  HOLT_ASSERT(job->state == HOLT_JOB_LEASED);
+  if (holt__job_is_ordered(job)) keep_key(run, queue, job->number, job->key);
+}
+
+bool holt__park_is_misfit(const struct holt__run *run, const struct holt_object *queue,
+                          const struct holt__job *job) {
+  if (!holt__queue_has_runs(run->c, queue) || job->error.len < strlen(MISFIT)) return false;
+  return memcmp(job->error.data, MISFIT, strlen(MISFIT)) == 0;
+}
+
+void holt__park_import(struct holt__run *run, const struct holt_object *letters,
+                       const struct holt__job *letter) {
+  HOLT_ASSERT(letter->origin != 0);
+  struct holt_buf key = letter->key;
+  if (key.len == 0 || key.len > HOLT_JOB_TEXT_MAX || memchr(key.data, 0, key.len)) return;
+  struct holt_object *origin = holt__other_queue(run, letters->name, letter->from, NULL);
+  if (!origin || !holt__park_is_misfit(run, origin, letter)) return;
+  /* The right to write another queue must not be enough to block the runs of a workflow. */
+  if (strncmp(letters->name, origin->name, strlen(origin->name)) != 0) return;
+  if (run->c->batches) holt__holds_adopt(run, origin);
+  if (holt_queue_first_of_key(origin, key) == HOLT_JOB_NONE) keep_key(run, origin, letter->origin - 1, key);
 }
 
 bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job) {

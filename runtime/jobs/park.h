@@ -12,6 +12,12 @@ enum { HOLT__PARKED_FENCE = 0 };
 
 /* A leased job is about to become a dead letter. */
 void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Whether the job is that of a run which waits for code that fits, as its error says. */
+bool holt__park_is_misfit(const struct holt__run *run, const struct holt_object *queue,
+                          const struct holt__job *job);
+/* An import has brought a dead letter. That of a misfit takes its key again, unless a job has the key. */
+void holt__park_import(struct holt__run *run, const struct holt_object *letters,
+                       const struct holt__job *letter);
 /* Whether the queue has kept the key for this job, which comes back. */
 bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job);
 /* A dead letter has left the queue `letters`. */

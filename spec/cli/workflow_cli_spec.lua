@@ -143,3 +143,19 @@ describe("holt workflow", function()
     says(1, "may not read 'workflow.pack.", "list", "pack")
   end)
 end)
+
+describe("holt queue retry", function()
+  it("says why the dead letter of an open run stays", function()
+    local node = test.start { name = "n1", script = SCRIPT }
+    node:wait_for("is_up")
+    node:eval([[prints = node:queue("prints")
+      prints:work(function() return nil, "no paper" end)
+      node:workflow("print", function(w) w:job("page", prints, 1, { attempts = 1 }) w:wait("go") end):start("p")]])
+    node:wait_for("prints:counts().dead == 1")
+    for _, name in ipairs { "prints", "prints.dead" } do
+      local program = test.holt("queue", "retry", name, "--control=" .. node.control)
+      assert.same({ 0, "0" }, { program:wait(), program:output("stdout") })
+      assert.matches("while its run is open", program:output("stderr"))
+    end
+  end)
+end)

@@ -50,3 +50,32 @@ describe("an export of busy workflows #slow", function()
     end)
   end
 end)
+
+describe("an imported misfit", function()
+  it("stays before the later runs of its key", function()
+    local script = [[
+      node, order = require("holt").node { cluster = { members = 1 } }, {}
+      function deploy(name)
+        if flow then flow:close() end
+        flow = node:workflow("flow", function(w)
+          w:step(name, function() end)
+          w:wait("go")
+          w:step("last", function() table.insert(order, w.id) end)
+        end)
+      end
+      is_up = node:ready(600)]]
+    local path, source, target = test.folder() .. "/runs.ndjson", start("a", script), start("b", script)
+    source:eval("deploy('charge') for i = 1, 3 do flow:start('r' .. i, nil, { key = 'ada' }) end")
+    source:wait_for("flow:counts().waiting == 3")
+    source:eval("deploy('pay') for i = 1, 3 do flow:signal('r' .. i, 'go') end")
+    source:wait_for("flow:counts().stuck == 1")
+    shell(source, "export", "workflow.flow", "--output", path)
+    for _ = 1, 2 do
+      shell(target, "import", path)
+      assert.equal("key", target:eval("node:workflow('flow'):get('r2').held_by.kind"))
+    end
+    target:eval("deploy('charge')")
+    target:wait_for("#order == 3")
+    assert.same({ "r1", "r2", "r3" }, target:eval("order"))
+  end)
+end)

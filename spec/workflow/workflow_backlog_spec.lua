@@ -110,6 +110,18 @@ for _, where in ipairs({ "member", "client" }) do
       end)
     end)
 
+    it("a run whose result has no room is held by the quota", function()
+      flows["at_" .. where](SCRIPT, function(s, at)
+        s:eval(at, [[work(function(w) w:step("a", function() holt.sleep(5) return ("x"):rep(50000) end) end)
+          flow:start("r") holt.sleep(1)]])
+        assert.is_nil(s:eval(at, "flow:get('r').held_by"))
+        s:eval("n1", "node:map('ballast'):set('a', ('x'):rep(100000)) assert(node:set_quota(64 << 10)) holt.sleep(10)")
+        assert.equal("quota", s:eval(at, "flow:get('r').held_by.kind"))
+        s:eval("n1", "assert(node:set_quota(64 << 20))")
+        flows.await(s, at, "r", "done")
+      end, { errors = "ignore" })
+    end)
+
     it("a begun run goes before the new runs of its tenant, and takes no other tenant's turn", function()
       scenario(function(s, at)
         s:eval(at, [[

@@ -3,6 +3,7 @@
 -- The worker parks the run's job as a dead letter that keeps its key. So the run counts as stuck, costs nothing while it waits, and is not
 -- overtaken. adoption.lua brings it to a worker whose code fits.
 -- @module holt.workflow.fit
+local core = require("holt.core")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -11,9 +12,14 @@ local writes = require("holt.workflow.writes")
 
 local M = {}
 
-local PREFIX = "waits for code that fits: " -- It comes first, because a full state keeps only the start of an error.
+-- It comes first, because a full state keeps only the start of an error. runtime/jobs/park.c knows it too.
+local PREFIX = "waits for code that fits: "
 local OLD_SUFFIX = ". Deploy code that fits and retry the run, or cancel it by force" -- Workers before cluster version 5 write this.
 local PROBLEM_MAX = 2000 -- bytes
+local WARNING_INTERVAL = 60 -- seconds
+
+---@type table<holt.workflow.Handle, number>
+local quiet_until = setmetatable({}, { __mode = "k" })
 
 ---@class holt.workflow.Record
 ---@field is_skipped? boolean Code that lacks this record fits all the same.
@@ -26,6 +32,16 @@ function M.is_misfit(job)
     return false
   end
   return job.error:sub(1, #PREFIX) == PREFIX or job.error:sub(-#OLD_SUFFIX) == OLD_SUFFIX
+end
+
+---What a stuck run with this error waits for.
+---@param why string|nil
+---@return "version"|"code"|"operator"
+function M.awaited(why)
+  if not why or why:sub(1, #PREFIX) ~= PREFIX then
+    return "operator"
+  end
+  return why:find("' needs version %d+, and this node has %d+$") and "version" or "code"
 end
 
 ---Let code pass over a record of an open run. The record stays, so code that has the step does not repeat it.
@@ -50,6 +66,11 @@ end
 ---@return any ... As `writes.commit`.
 function M.park(run, problem)
   run.workflow.adoption:note_misfit(run)
+  if core.now() >= (quiet_until[run.workflow] or 0) then
+    quiet_until[run.workflow] = core.now() + WARNING_INTERVAL
+    local text = "%s: run %s of workflow '%s' is stuck until the code of a worker fits it (holt workflow runs lists all such runs): %s"
+    core.log("warn", text:format(run.store.node.name, run.id, run.store.name, show.cut(problem, PROBLEM_MAX)))
+  end
   return writes.commit(run, false, function(t)
     txn_jobs.park(t, run.job, PREFIX .. show.cut(problem, PROBLEM_MAX))
   end)

@@ -54,6 +54,16 @@ local function of_ready(run, job)
   return hold("worker", "it waits for a free worker; ready: %d, at work: %d", counts.ready, counts.leased)
 end
 
+-- A worker that holds a result (unrecorded.lua) has no room to say so, either.
+---@param run holt.workflow.Run
+---@return holt.RunHold|nil
+local function of_leased(run)
+  if must(lookup.prepare(run.store.jobs, "counts", {})).is_over_quota then
+    return hold("quota", "a worker has it, but the cluster's state is full: a result that does not fit waits in that worker for room")
+  end
+  return nil
+end
+
 ---@param self holt.workflow.Store
 ---@param job holt.JobInfo
 ---@return holt.RunHold
@@ -117,7 +127,7 @@ local function has_signal(step, info)
   return false
 end
 
----Nil while a worker has the run. Raises the error of a reader.
+---Nil while a worker has the run, and there is room. Raises the error of a reader.
 ---@param run holt.workflow.Run
 ---@param job holt.JobInfo|nil
 ---@param info holt.RunInfo
@@ -129,7 +139,7 @@ function M.of(run, job, info, others)
   elseif not job or job.state == "dead" then
     return hold("stuck", "it waits for a retry or a cancel")
   elseif job.state == "leased" then
-    return nil
+    return of_leased(run)
   elseif job.state == "ready" then
     return of_ready(run, job)
   elseif job.state == "waiting" then

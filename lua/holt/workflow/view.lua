@@ -1,8 +1,10 @@
 --- Runs as users see them: `get`, `result` and `counts` of a workflow. The state of an open run is that of its job.
 -- @module holt.workflow.view
+local backoff = require("holt.util.backoff")
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local fit = require("holt.workflow.fit")
 local holds = require("holt.workflow.holds")
 local links = require("holt.workflow.branches.links")
 local listing = require("holt.workflow.listing")
@@ -19,6 +21,8 @@ local tables = require("holt.util.tables")
 local M = {}
 
 local ID_MAX = core.constants.limit.job_text
+local ADOPTION_TIME = 5 -- seconds that a wait for a result gives other workers to take a misfit
+local PAUSE_MIN, PAUSE_MAX = 0.02, 2 -- seconds between two looks at a misfit, whose dead letter a producer may not watch
 local RESULT_RULES = tables.merged(object.READ_RULES, { wait = { "seconds" } })
 
 ---@param self holt.workflow.Store
@@ -131,13 +135,12 @@ local function has_left(self, id, opts)
   return list and list[1].state ~= "pending", err
 end
 
----The state of a run, with its result or error: all that a producer may read of it.
 ---@param workflow holt.workflow.Handle
 ---@param id string
 ---@param timeout? number
 ---@return holt.workflow.ProducerOutcome|nil
 ---@return holt.Error? err
-function M.outcome(workflow, id, timeout)
+local function read_outcome(workflow, id, timeout)
   if producer.needs_member(workflow, "read") then
     return producer.outcome(workflow, id, timeout)
   end
@@ -150,6 +153,58 @@ function M.outcome(workflow, id, timeout)
     return nil, err or store.not_found(workflow, id)
   end
   return { id = id, state = info.state, result = info.result, error = info.error }
+end
+
+---The state of a run, with its result or error: all that a producer may read of it. A run that needs a higher version counts as
+---waiting here, so that a rolling deploy ends no wait for a result.
+---@param workflow holt.workflow.Handle
+---@param id string
+---@param timeout? number
+---@return holt.workflow.ProducerOutcome|nil
+---@return holt.Error? err
+function M.outcome(workflow, id, timeout)
+  local outcome, err = read_outcome(workflow, id, timeout)
+  if outcome and outcome.state == "stuck" and fit.awaited(outcome.error) == "version" then
+    outcome.state = "waiting"
+  end
+  return outcome, err
+end
+
+-- The outcome of a run once it has ended or stays stuck, or when the wait is over.
+---@param workflow holt.workflow.Handle
+---@param id string
+---@param opts table
+---@return holt.workflow.ProducerOutcome|nil
+---@return holt.Error? err
+local function await(workflow, id, opts)
+  local deadline = core.now() + (opts.wait or 0)
+  local pauses, paused = nil, 0
+  while true do
+    local asked_at = core.now()
+    local is_over, err = has_left(workflow.store, id, opts)
+    if err then
+      return nil, err
+    elseif not is_over then
+      return { id = id, state = "running" }
+    elseif core.now() > asked_at + ADOPTION_TIME then -- The run has gone on since the last look.
+      pauses, paused = nil, 0
+    end
+    local outcome, problem = M.outcome(workflow, id, opts.timeout)
+    if not outcome or core.now() >= deadline then
+      return outcome, problem
+    elseif outcome.state == "stuck" then
+      if fit.awaited(outcome.error) == "operator" or paused >= ADOPTION_TIME then
+        return outcome
+      end
+    elseif outcome.state ~= "running" and outcome.state ~= "waiting" then
+      return outcome
+    end
+    pauses = pauses or backoff.new(PAUSE_MIN, PAUSE_MAX)
+    local pause = math.min(pauses:next_delay(), math.max(0, deadline - core.now()))
+    core.sleep(pause)
+    paused = outcome.state == "stuck" and paused + pause or 0
+    opts = tables.merged(opts, { wait = math.max(0, deadline - core.now()) })
+  end
 end
 
 ---Add these methods to the class of workflows.
@@ -171,14 +226,7 @@ function M.extend(Workflow)
   function Workflow:result(id, opts)
     checks.name("workflow:result", "an id", id, ID_MAX)
     opts = options.check("workflow:result", opts, RESULT_RULES)
-    local is_over, err = has_left(self.store, id, opts)
-    if err then
-      return nil, err
-    elseif not is_over then
-      return errors.fail("timeout", ("run '%s' of workflow '%s' has not ended %s"):format(id, self.name,
-        (opts.wait or 0) > 0 and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"))
-    end
-    local outcome, problem = M.outcome(self, id, opts.timeout)
+    local outcome, problem = await(self, id, opts)
     if not outcome then
       return nil, problem
     elseif outcome.state == "done" then
@@ -188,7 +236,9 @@ function M.extend(Workflow)
     elseif outcome.state == "stuck" then
       return errors.fail("stuck", ("run '%s' of workflow '%s' is stuck: %s"):format(id, self.name, outcome.error))
     end
-    return self:result(id, opts) -- It was retried or started a moment ago.
+    local when = (opts.wait or 0) > 0 and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"
+    local why = outcome.error and (" (%s)"):format(outcome.error) or ""
+    return errors.fail("timeout", ("run '%s' of workflow '%s' has not ended %s%s"):format(id, self.name, when, why))
   end
 
   Workflow.runs, Workflow.page = listing.runs, listing.page

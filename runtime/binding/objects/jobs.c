@@ -7,6 +7,7 @@
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
 #include "collections/catalog.h"
+#include "collections/quota.h"
 #include "jobs/declared.h"
 #include "jobs/origins.h"
 #include "jobs/supply.h"
@@ -176,6 +177,11 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   if (holt_queue_holds_new_runs(objects, queue)) {
     lua_pushboolean(L, true);
     lua_setfield(L, -2, "holds_new_runs");
+  }
+  uint64_t max_bytes = holt_collections_quota(objects).max_bytes;
+  if (max_bytes != 0 && holt_collections_bytes(objects) > max_bytes) {
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, "is_over_quota");
   }
   lua_newtable(L);
   holt_queue_count(queue, counts, with_letters ? set_letters : NULL, &(struct origins){L, queue});

@@ -1,6 +1,7 @@
 --- The order in which an import writes workflows, so that no worker meets half of a run. Pure.
 --
--- Their queues are paused first. Then the pass "contents" writes nearly everything, "heads" makes the runs exist, and "release" gives
+-- Their queues are paused first. The pass "letters" writes the dead letters, so that misfits take their keys before later runs do.
+-- Then "contents" writes nearly everything, "heads" makes the runs exist, and "release" gives
 -- the queues the options and pauses of the input.
 -- @module holt.cli.lib.import_passes
 local reading = require("holt.cli.lib.entries.read")
@@ -8,7 +9,7 @@ local store = require("holt.workflow.store")
 
 local M = {}
 
-M.ALL = { "contents", "heads", "release" }
+M.ALL = { "letters", "contents", "heads", "release" }
 M.PAUSE = string.pack(reading.ITEM, "pause", "", "", 1, 0, "", "")
 M.RESUME = string.pack(reading.ITEM, "pause", "", "", 0, 0, "", "")
 M.NOTHING = string.pack(reading.ITEM, "create", "", "", 0, 0, "", "")
@@ -49,6 +50,8 @@ end
 function M.select(pass, of, items)
   if not M.role_of(of) then
     return pass == "contents" and items or nil
+  elseif of.name:find("%.jobs%.dead$") then
+    return pass == "letters" and items or nil
   end
   local list, at, has_any = {}, 1, false
   while at <= #items do

@@ -1,5 +1,6 @@
 --- The verbs of holt queue: their help and their output. The rest comes from the table of operations.
 -- @module holt.cli.lib.queues
+local asking = require("holt.cli.lib.ask")
 local backlog = require("holt.jobs.counts")
 local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
@@ -300,6 +301,22 @@ M.promote = {
   end,
 }
 
+---A dead letter that a retry has left because it is delayed. The queue is its origin, or holds it.
+---@param values table
+---@param name string
+---@return table|nil
+local function find_delayed_letter(values, name)
+  for _, state in ipairs({ "dead", "delayed" }) do
+    local page = asking.ask(values, { op = "object", method = "queue_jobs", name = name, state = state, count = 10 })
+    for _, job in ipairs(page and page.jobs or {}) do
+      if job.from and job.delay then
+        return job
+      end
+    end
+  end
+  return nil
+end
+
 M.retry = {
   summary = "Put dead letters back into their original queue with fresh attempts, and print how many. QUEUE is that queue or the dead "
     .. "letter queue. ID selects one letter; exit code 1 when there is none. The letters of open runs of workflows stay.",
@@ -310,6 +327,14 @@ M.retry = {
   },
   prepare = function(request)
     request.method = request.id64 and "queue_retry_job" or request.method
+  end,
+  show = function(count, values, request)
+    print_json(count)
+    local letter = not request.id64 and find_delayed_letter(values, request.name)
+    if letter then
+      term.note("delayed dead letters stay, such as '%s'; the job of a workflow cannot be retried while its run is open",
+        harmless(tostring(letter.id)))
+    end
   end,
 }
 
