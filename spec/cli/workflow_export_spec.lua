@@ -52,7 +52,7 @@ describe("an export of busy workflows #slow", function()
 end)
 
 describe("an imported misfit", function()
-  it("stays before the later runs of its key", function()
+  it("stays before the later runs of its key, under the options of this cluster", function()
     local script = [[
       node, order = require("holt").node { cluster = { members = 1 } }, {}
       function deploy(name)
@@ -69,11 +69,17 @@ describe("an imported misfit", function()
     source:wait_for("flow:counts().waiting == 3")
     source:eval("deploy('pay') for i = 1, 3 do flow:signal('r' .. i, 'go') end")
     source:wait_for("flow:counts().stuck == 1")
+    local asked = test.holt("workflow", "result", "flow", "r1", "--control=" .. source.control)
+    assert.equal(1, asked:wait())
+    assert.matches("%-%-skip NAME.*%-%-force", asked:output("stderr"))
+    source:eval("flow:configure { rate = 100, attempts = 7 }")
+    target:eval("node:workflow('flow'):configure { rate = 500 }")
     shell(source, "export", "workflow.flow", "--output", path)
     for _ = 1, 2 do
       shell(target, "import", path)
       assert.equal("key", target:eval("node:workflow('flow'):get('r2').held_by.kind"))
     end
+    assert.same({ rate = 500, attempts = 7 }, target:eval("node:workflow('flow'):options()"))
     target:eval("deploy('charge')")
     target:wait_for("#order == 3")
     assert.same({ "r1", "r2", "r3" }, target:eval("order"))

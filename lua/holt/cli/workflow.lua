@@ -285,7 +285,7 @@ texts.result = {
       term.say("%s has not ended%s; see why: %s", run, (values.wait or 0) > 0 and (" within %g s"):format(values.wait)
         or "; --wait SECONDS waits for it", runs.command("workflow get", request.name, request.run))
     elseif found.state == "stuck" then
-      term.say("%s is stuck: %s; %s", run, why, runs.remedy(request.name, request.run))
+      term.say("%s is stuck: %s; %s", run, why, runs.remedy(request.name, request.run, found.error))
     elseif found.state ~= "done" then
       term.say("%s %s%s", run, found.state == "failed" and "has failed" or "was canceled", why ~= "it was canceled" and ": " .. why or "")
     elseif found.result ~= nil then

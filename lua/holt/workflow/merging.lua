@@ -5,6 +5,8 @@ local core = require("holt.core")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+local values = require("holt.jobs.option_values")
 
 local M = {}
 
@@ -31,6 +33,19 @@ local function knows_job(self, fields)
   return head ~= nil and head.state ~= nil
 end
 
+-- The options that this cluster has stored go before those of the input, because its own runs depend on them.
+---@param self holt.workflow.Store
+---@param fields string
+---@return string fields
+local function with_own_options(self, fields)
+  local _, given = core.msgpack_decode(fields)
+  local stored = values.options(must(lookup.prepare(self.jobs, "options", {})).settings or {})
+  if next(stored) then
+    given.settings, given.declared = tables.merged(given.settings or {}, stored), nil
+  end
+  return (assert(core.msgpack_encode(given)))
+end
+
 ---Replace those items of an import that would remove or overwrite a run. Raises error tables.
 ---@param node holt.Node
 ---@param object_name string Of an object of a workflow.
@@ -42,6 +57,8 @@ function M.keep_known(node, object_name, items)
     local sort = item[1]
     if sort == "clear" then
       item[1] = "skip" -- The numbers of the imported jobs are still set aside.
+    elseif sort == "settings" and role == "jobs" then
+      item[2] = with_own_options(self, item[2])
     elseif sort == "set" and knows_entry(self, item[2]) then
       items[i] = { "create" }
     elseif sort == "job" and role ~= "replies" and knows_job(self, item[2]) then

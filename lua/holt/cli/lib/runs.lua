@@ -1,5 +1,6 @@
 --- A run of a workflow in words for a terminal: its fields, its steps, and what to do about it. Pure.
 -- @module holt.cli.lib.runs
+local fit = require("holt.workflow.fit")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -121,8 +122,17 @@ end
 ---How to end the state `stuck`.
 ---@param workflow string
 ---@param id string
+---@param why? string The error of the run.
 ---@return string
-function M.remedy(workflow, id)
+function M.remedy(workflow, id, why)
+  local need = fit.awaited(why)
+  local last_resort = ("or end it without its undos: %s --force"):format(M.command("workflow cancel", workflow, id))
+  if need == "version" then
+    return "start a worker with that version; " .. last_resort
+  elseif need == "code" then
+    return ("deploy such code, or pass over a record with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
+      last_resort)
+  end
   return ("fix the cause, then: %s; or give it up: %s"):format(M.command("workflow retry", workflow, id),
     M.command("workflow cancel", workflow, id))
 end
@@ -153,8 +163,7 @@ local function advice(run)
   local hold = run.held_by
   local step = hold and lists.find_by(run.steps, "name", hold.step)
   if run.state == "stuck" and hold and hold.kind == "code" then
-    return ("The run is stuck, and %s; deploy such code, or pass over a record with: %s --skip NAME"):format(hold.text,
-      M.command("workflow retry", run.workflow, run.id))
+    return ("The run is stuck, and %s; %s"):format(hold.text, M.remedy(run.workflow, run.id, run.error))
   elseif run.state == "stuck" and run.is_canceled then
     return ("The run is stuck in its cancel; fix the cause, then: %s; or end it without its undos: %s --force"):format(
       M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
