@@ -45,8 +45,9 @@ end
 ---@param change string
 ---@param number string
 local function hear(board, change, _, number)
-  if change == "finish" and core.number_of_key(number) ~= core.constants.job.none then
-    return open_all(board.gates[core.number_of_key(number)])
+  local finished = change == "finish" and core.number_of_key(number)
+  if finished and finished ~= core.constants.job.none then
+    return open_all(board.gates[finished])
   end
   for _, gates in pairs(board.gates) do
     open_all(gates)

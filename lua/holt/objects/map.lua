@@ -297,7 +297,7 @@ local function read_page(self, range, room)
     return nil, err
   end
   local _ <close> = view
-  local page = { entries = {}, has_more = false, revision = revision }
+  local page = { entries = core.new_table(1, 0), has_more = false, revision = revision }
   for key, value, changed in next_entry, true do
     if #page.entries == limit or room and room < 0 then
       page.has_more = true

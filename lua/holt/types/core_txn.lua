@@ -64,6 +64,10 @@ function Draft:reset() end
 ---@return table handle The one with which the object was added.
 function Draft:enter(handle, kinds, is_checked) end
 
+---Whether a condition has a note, as an expectation does.
+---@return boolean
+function Draft:has_noted_condition() end
+
 ---Add a condition.
 ---@param place integer
 ---@param type integer

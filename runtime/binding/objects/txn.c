@@ -140,8 +140,14 @@ static int l_depend_on(lua_State *L) {
   luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 3, "no such condition");
   struct holt_buf bytes = type == HOLT_IF_RANGE ? to_bytes(L, 4) : check_key(L, 4);
   holt__draft_require(&self->draft, object, (uint8_t)type, bytes, (uint64_t)lua_tointeger(L, 5));
-  if (!lua_isnoneornil(L, 6)) set_note(L, CONDITION_NOTES, self->draft.condition_count, 6);
+  if (!lua_isnoneornil(L, 6)) holt__txn_note_condition(L, self, 6);
   return 0;
+}
+
+/* has_noted_condition() */
+static int l_has_noted_condition(lua_State *L) {
+  lua_pushboolean(L, holt__txn_check(L)->has_noted_condition);
+  return 1;
 }
 
 /* read(place, key, revision | nil) */
@@ -154,6 +160,7 @@ static int l_read(lua_State *L) {
 
 void holt__txn_note_condition(lua_State *L, struct lua_draft *self, int note) {
   set_note(L, CONDITION_NOTES, self->draft.condition_count, note);
+  self->has_noted_condition = true;
 }
 
 void holt__txn_lease(lua_State *L, struct lua_draft *self, uint8_t object, int job, uint64_t number,
@@ -334,10 +341,18 @@ static int l_put(lua_State *L) {
   return 1;
 }
 
-const luaL_Reg holt__txn_building[] = {{"enter", l_enter},     {"depend_on", l_depend_on},
-                                       {"read", l_read},       {"lease", l_lease},
-                                       {"fence", l_fence},     {"condition", l_condition},
-                                       {"find", l_find},       {"writes", l_writes},
-                                       {"set", l_set},         {"remove", l_remove},
-                                       {"operate", l_operate}, {"amend", l_amend},
-                                       {"put", l_put},         {NULL, NULL}};
+const luaL_Reg holt__txn_building[] = {{"enter", l_enter},
+                                       {"depend_on", l_depend_on},
+                                       {"read", l_read},
+                                       {"lease", l_lease},
+                                       {"fence", l_fence},
+                                       {"condition", l_condition},
+                                       {"find", l_find},
+                                       {"writes", l_writes},
+                                       {"set", l_set},
+                                       {"remove", l_remove},
+                                       {"operate", l_operate},
+                                       {"amend", l_amend},
+                                       {"put", l_put},
+                                       {"has_noted_condition", l_has_noted_condition},
+                                       {NULL, NULL}};

@@ -20,7 +20,8 @@ struct lua_draft {
   struct draft draft;
   unsigned reset_count;
   bool has_lease, has_receipts;
-  bool is_remote; /* Its node is a client, whose reads wait. */
+  bool is_remote;           /* Its node is a client, whose reads wait. */
+  bool has_noted_condition; /* An expectation is one. */
 };
 
 extern const char holt__txn_mark;

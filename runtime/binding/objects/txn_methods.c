@@ -141,8 +141,6 @@ static int l_expect(lua_State *L) {
   uint8_t type = is_absent ? HOLT_IF_ABSENT : HOLT_IF_REVISION;
   holt__draft_require(&call.self->draft, call.object, type, key, (uint64_t)lua_tointeger(L, 4));
   holt__txn_note_condition(L, call.self, 3);
-  lua_pushboolean(L, true);
-  lua_setfield(L, call.count + 1, "has_expectations");
   return 0;
 }
 

@@ -64,9 +64,10 @@ static int l_begin(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 3);
   if (node->node == NULL || holt_node_is_closing(node->node)) return 0;
   self->node = node;
+  self->has_noted_condition = false;
   self->is_remote = node->readers_ref != LUA_NOREF;
   lua_settop(L, 4);
-  lua_createtable(L, 0, 8); /* The body and the commit add fields. */
+  lua_createtable(L, 0, self->is_remote ? 5 : 4); /* Lua adds the revision, and at a client the series. */
   lua_insert(L, 1);
   lua_setfield(L, 1, "deadline");
   lua_setfield(L, 1, "node");

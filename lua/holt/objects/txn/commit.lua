@@ -39,11 +39,10 @@ local function unexpected(handle, key, revision)
 end
 
 ---Without writes no entry of the log checks the expectations, so this reads them.
----@param t holt.TxnRun
 ---@param draft holt.Draft
 ---@return holt.Error|nil
-function M.unmet_expectation(t, draft)
-  for number = 1, t.has_expectations and math.maxinteger or 0 do
+function M.unmet_expectation(draft)
+  for number = 1, draft:has_noted_condition() and math.maxinteger or 0 do
     local type, handle, revision, key = draft:condition(number)
     if not type then
       return nil

@@ -127,7 +127,6 @@ function Txn.expect(t, handle, key, revision)
   end
   local condition = revision and IF.revision or IF.absent
   draft:depend_on(place, condition, bytes, revision or 0, key)
-  t.has_expectations = true
 end
 
 ---@param t holt.TxnRun

@@ -60,7 +60,7 @@ local function run_body(t, body, is_optimistic)
   elseif state == "raised" and not t.abortion then
     error(raised, 0)
   end
-  t.abortion = t.abortion or commit.unmet_expectation(t, draft)
+  t.abortion = t.abortion or commit.unmet_expectation(draft)
   return t.abortion and "aborted" or "reads"
 end
 

@@ -23,7 +23,6 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field abortion? any The error of `t:abort`.
 ---@field unready? any A handle whose option `initial` must take effect first.
 ---@field wanted? integer The highest cluster version that it uses and could do without.
----@field has_expectations? boolean
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.
 ---@field ranges? table<string, true> The ranges that have a condition.
 ---@field copies? table<integer, table|false> By place, a client's copies of maps.

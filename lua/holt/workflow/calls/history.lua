@@ -35,13 +35,29 @@ local function may_stand_for(record, call)
   return record.is_skipped and HAS_PLAIN_RESULT[record.kind] and HAS_PLAIN_RESULT[call.kind]
 end
 
+-- Most runs use the same few names, and each replay uses them again.
+local VALID_NAMES_MAX = 256
+local valid_names, valid_count = {}, 0
+
+---@param method string
+---@param name any
+local function check_name(method, name)
+  checks.name("w:" .. method, "the name of a step", name)
+  if valid_count < VALID_NAMES_MAX then
+    valid_names[name], valid_count = true, valid_count + 1
+  end
+end
+
 -- Claim the name of a call, and give its record.
 ---@param self holt.workflow.Replay
 ---@param method string
 ---@param call holt.workflow.Call
 ---@return holt.workflow.Record|nil
 function M.visit(self, method, call)
-  local name = checks.name("w:" .. method, "the name of a step", call.name)
+  local name = call.name --[[@as string]]
+  if not valid_names[name] then
+    check_name(method, name)
+  end
   if self.used[name] then
     arguments.refuse("w:" .. method, "this run has used the name '%s' already; in a loop, add the number of the round to the name", name)
   end
