@@ -155,6 +155,7 @@ local function of_queue(node, name, figures)
   for _, holder in ipairs(M.holders(node, name)) do
     add_letters(counts, name, holder)
   end
+  counts.dead = figures.dead or counts.dead -- At a client the holders are of a later moment than the figures.
   return counts
 end
 

@@ -509,6 +509,7 @@ function core.object_past(box, since, prefix) end
 ---@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`, and from version 4 on.
 ---@field settings? holt.QueueValues Those options.
 ---@field letters table<string, integer> The dead letters in it, by their original queue.
+---@field dead? integer Its dead letters in all queues. Only from `object_jobs` with `omits_letters`, and not from release 0.3.
 ---@field outside_letters? integer With a prefix: its dead letters in queues that lack the prefix.
 ---@field failed? { number: integer, id?: string, error?: string }
 

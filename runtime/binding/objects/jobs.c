@@ -210,6 +210,23 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   lua_setfield(L, -2, "failed");
 }
 
+struct dead_count {
+  struct holt_buf origin;
+  uint64_t count;
+};
+
+static void add_dead(void *arg, const struct holt_object *holder) {
+  struct dead_count *dead = arg;
+  dead->count += holt_queue_letters(holder, dead->origin);
+}
+
+/* A client gets this count with the others, so it misses no job that moves between two of its reads. */
+static void set_dead(lua_State *L, const struct holt_object *queue, struct holt_collections *all) {
+  struct dead_count dead = {.origin = holt_buf_text(queue->name)};
+  holt_queues_holding(all, dead.origin, add_dead, &dead);
+  set_integer(L, "dead", dead.count);
+}
+
 /* object_jobs(box, count, omits_letters) -> the figures of the queue, its first `count` ready jobs | nil, err
  */
 static int l_object_jobs(lua_State *L) {
@@ -228,6 +245,7 @@ static int l_object_jobs(lua_State *L) {
   const struct holt_object *queue = there != NULL ? there : &nothing;
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
   push_figures(L, queue, cluster, !lua_toboolean(L, 3));
+  if (there != NULL && lua_toboolean(L, 3)) set_dead(L, there, holt_cluster_collections(cluster));
   if (holt_collections_version(holt_cluster_collections(cluster)) >= 4) set_settings(L, queue);
   lua_newtable(L);
   struct holt_cursor cursor;
