@@ -2,6 +2,7 @@
 -- @module holt.codec
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -14,7 +15,7 @@ local M = {}
 -- The numbers of the codecs we bring, but protobuf, which is there only with a schema.
 M.ids = { raw = 0, msgpack = 1, json = 2 }
 M.protobuf_id = 3
-M.first_custom_id = 16
+M.first_custom_id = defaults.codec.id
 
 M.null = core.null
 M.array = json.array

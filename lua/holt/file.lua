@@ -2,6 +2,7 @@
 -- @module holt.file
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
@@ -10,7 +11,8 @@ local semaphore = require("holt.util.semaphore")
 
 local M = {}
 
-local PIECE, PIECE_MAX, READ_MAX = 64 * 1024, 16 * 1024 * 1024, 256 * 1024 * 1024
+local PIECE, PIECE_MAX = 64 * 1024, 16 * 1024 * 1024
+local LINE_MAX = defaults.file_read.max_bytes
 local READ_RULES = { max_bytes = { "integer", min = 0 } }
 local MODES = { r = "open", w = "create", a = "append" }
 
@@ -91,7 +93,7 @@ function File:read_line()
   check_mode(self, "read_line", true)
   local _ <close> = self.turns:acquire()
   local parts = {}
-  while #parts <= READ_MAX // PIECE do
+  while #parts <= LINE_MAX // PIECE do
     local ends = self.buffer:find("\n", self.at, true)
     parts[#parts + 1] = self.buffer:sub(self.at, (ends or 0) - 1)
     if ends then
@@ -106,7 +108,7 @@ function File:read_line()
       return not err and rest ~= "" and rest or nil, err
     end
   end
-  return errors.fail("too_large", ("%s has a line of more than %d bytes; read it in pieces"):format(self.path, READ_MAX))
+  return errors.fail("too_large", ("%s has a line of more than %d bytes; read it in pieces"):format(self.path, LINE_MAX))
 end
 
 File.lines = loop.lines
@@ -164,7 +166,7 @@ end
 ---@return string|nil, holt.Error?
 function M.read(path, opts)
   check_path("read", path)
-  local most = options.check("holt.file.read", opts, READ_RULES).max_bytes or READ_MAX
+  local most = options.check("holt.file.read", opts, READ_RULES).max_bytes or defaults.file_read.max_bytes
   local _ <close> = descriptors:acquire()
   local file <close>, err = M.open(path)
   local parts = {}

@@ -1,5 +1,6 @@
 --- The script's own metrics, `holt.metric`, and Prometheus's text format.
 -- @module holt.metric
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
@@ -9,8 +10,6 @@ local M = {}
 local NAME = "^[a-zA-Z_][a-zA-Z0-9_]*$"
 local KIND = { "string", values = { "counter", "gauge", "histogram" } }
 local RULES = { help = { "string" }, buckets = { "table" }, max_series = { "integer", min = 1 } }
-local BUCKETS = { 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10 }
-local SERIES_MAX = 1000
 local ESCAPES = { ["\\"] = "\\\\", ['"'] = '\\"', ["\n"] = "\\n" }
 
 local all, by_name = {}, {} -- by_name has every name that a metric takes in the text
@@ -194,7 +193,7 @@ end
 ---@return holt.Metric
 function M.new(name, kind, opts)
   opts = options.check("holt.metric", opts, RULES)
-  local problem = problem_of(name, kind, opts.buckets or BUCKETS)
+  local problem = problem_of(name, kind, opts.buckets or defaults.metric.buckets)
   if problem then
     error("holt.metric: " .. problem, 2)
   end
@@ -208,8 +207,8 @@ function M.new(name, kind, opts)
   end
   local self = by_name[name]
   if not self then
-    self = setmetatable({ name = name, kind = kind, help = ("A %s of the script."):format(kind), buckets = BUCKETS,
-      max_series = SERIES_MAX, series = {}, order = {} }, Metric)
+    self = setmetatable({ name = name, kind = kind, help = ("A %s of the script."):format(kind), buckets = defaults.metric.buckets,
+      max_series = defaults.metric.max_series, series = {}, order = {} }, Metric)
     all[#all + 1] = self
     for _, taken in ipairs(names) do
       by_name[taken] = self

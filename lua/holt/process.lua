@@ -2,6 +2,7 @@
 -- @module holt.process
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local garbage = require("holt.util.garbage")
@@ -11,7 +12,6 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
-local OUTPUT_MAX = 64 * 1024 * 1024
 local TERM_GRACE = 1 -- seconds between SIGTERM and SIGKILL, when the script ends
 local LOOK = 0.02 -- seconds between two checks whether descendants have ended
 local KILL_GRACE = 0.1 -- seconds in which killed programs close their output
@@ -240,7 +240,7 @@ function M.run(command, opts)
   if not child then
     return nil, err
   end
-  local most = opts.max_bytes or OUTPUT_MAX
+  local most = opts.max_bytes or defaults.process_run.max_bytes
   local follower = core.go_quiet(follow, child, opts.input or "", most)
   local _ <close> = defer(function()
     if child.process:kill_family("KILL") and follower:status() ~= "done" then

@@ -2,6 +2,7 @@
 -- A shape is a list of { name =, connect = { names … } }: who dials whom.
 -- @module holt.topology
 local config = require("holt.node.config")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local merged = require("holt.util.tables").merged
 local lists = require("holt.util.lists")
@@ -119,7 +120,7 @@ end
 ---@return holt.TopologyNode[]
 function M.tree(names, opts)
   options.check("tree", opts, { branches = { "integer", min = 1 } })
-  local branches = opts and opts.branches or 2
+  local branches = opts and opts.branches or defaults.tree.branches
   local nodes, clients = names_of("tree", names)
   for i = 2, #nodes do
     join(nodes, i, (i - 2) // branches + 1)

@@ -1,61 +1,45 @@
---- The defaults in docs/reference are the values of the source. An option whose numeric default is not compared here fails the spec.
+--- The defaults in docs/reference are those of holt.util.defaults and of the runtime.
 local annotations = require("scripts.docs.annotations")
 local core = require("holt.core")
 local holt = require("holt")
 
 local UNITS = { KiB = 1 << 10, MiB = 1 << 20 }
 
--- For each class of options, or function with options: by source file, where each default is. That is a constant, or a pattern that
--- captures an expression; for an option that is only named, the `N` of `.option or N`.
-local DEFAULTS = {
-  { "MapOptions", ["objects/object/handle"] = { events_max = "EVENTS_MAX", max_batch_bytes = "BATCH_BYTES" } },
-  { "RecordOptions", ["objects/object/handle"] = { events_max = "EVENTS_MAX" } },
-  { "QueueOptions", ["jobs/options"] = { visibility = "VISIBILITY_MS / 1000", remember = "REMEMBER_MS / 1000" },
-    ["objects/object/handle"] = { events_max = "EVENTS_MAX" } },
-  { "QueueOptions.backoff", ["jobs/option_values"] = { min = "M.BACKOFF_MIN", max = "M.BACKOFF_MAX" } },
-  { "PutOptions", ["jobs/put"] = { "priority" } },
-  { "WorkOptions", ["jobs/reserve"] = { "workers" } },
-  { "JobPageOptions", ["jobs/listing"] = { limit = "PAGE_JOBS" } },
-  { "ResultOptions", ["jobs/results"] = { "wait" } },
-  { "LockOptions", ["objects/lock"] = { "wait", ttl = "TTL" } },
-  { "RedisOptions", ["redis/init"] = { "database", timeout = "TIMEOUT", port = "PORTS.redis" } },
-  { "ScheduleOptions", ["schedule/init"] = { limit = "LIMIT" } },
-  { "WorkflowOptions", ["workflow/init"] = { keep = "KEEP", workers = "WORKERS", version = "%.version%) or f and (%d+)" } },
-  { "EachOptions", ["workflow/actions/each"] = { limit = "LIMIT", failures = "FAILURES" } },
-  { "HttpRequestOptions", ["http/client"] = { timeout = "TIMEOUT", redirects = "REDIRECTS", max_bytes = "BODY_MAX" } },
-  { "ConnectOptions", ["net/init"] = { timeout = "TIMEOUT" },
-    ["net/connection"] = { write_timeout = "WRITE_TIMEOUT", keepalive = "KEEPALIVE", max_bytes = "MAX_BYTES" } },
-  { "ListenOptions", ["net/server"] = { max_connections = "MAX_CONNECTIONS", timeout = "TIMEOUT" },
-    ["net/connection"] = { write_timeout = "WRITE_TIMEOUT", keepalive = "KEEPALIVE", max_bytes = "MAX_BYTES" } },
-  { "UdpOptions", ["net/udp"] = { timeout = "TIMEOUT", max_queue = "QUEUE", max_queue_bytes = "QUEUE_BYTES" } },
-  { "RunOptions", process = { max_bytes = "OUTPUT_MAX" } },
-  { "MetricOptions", metric = { max_series = "SERIES_MAX", buckets = "BUCKETS[1]" } },
-  { "PostgresOptions",
-    ["postgres/init"] = { timeout = "TIMEOUT", pool = "POOL", max_waiting = "MAX_WAITING", max_bytes = "MAX_BYTES" } },
-  { "PostgresOptions.url", ["postgres/target"] = { connect_timeout = "ATTEMPT_ONLY_HOST" } },
-  { "PostgresStatement", ["postgres/transaction"] = { batch = "BATCH" } },
-  { "MqttOptions", ["mqtt/init"] = { timeout = "DEFAULTS.timeout", session_expiry = "DEFAULTS.session_expiry",
-    keepalive = "DEFAULTS.keepalive", buffer_max = "DEFAULTS.buffer_max", buffer_bytes = "DEFAULTS.buffer_bytes" } },
-  { "BridgeOptions", ["nats/requests"] = { concurrency = "CONCURRENCY" }, ["mqtt/init"] = { "qos" } },
-  { "NatsSubscribeOptions", ["nats/subscription"] = { "concurrency", buffer_bytes = "BUFFER_BYTES" } },
-  { "NatsFeedOptions", ["nats/feed"] = { window = "WINDOW" } },
-  { "SimOptions", ["test/sim/search"] = { "seed", seeds = "SEEDS" }, ["test/sim/settings"] = { "nodes" } },
-  { "RolloutOptions", ["test/sim/scenario"] = { pause = "ROLLOUT_PAUSE" } },
-  { "SimOptions.changes", ["test/sim/settings"] = { every = "EVERY" } },
-  { "SimOptions.faults", ["test/sim/settings"] = { every = "EVERY" } },
-  { "MqttPublishOptions", ["mqtt/init"] = { "qos" } },
-  { "MqttSubscribeOptions", ["mqtt/init"] = { "qos" } },
-  { "NatsOptions", ["nats/config"] = { "timeout", "keepalive", "buffer_bytes" } },
-  { "TimeFormatOptions", ["time/init"] = { "digits", "offset" } },
-  { "CustomCodec", codec = { id = "first_custom_id = (%d+)" } },
-  { "JournalOptions", ["runtime/dag/entry.c"] = { max_entry_bytes = "%.entry_bytes = (%d.-)," } },
-  { "NodeOptions", ["node/watchdog"] = { handler_warning = "HANDLER_WARNING" },
-    ["cluster/settings"] = { request_timeout = "REQUEST_TIMEOUT" } },
-  { "Node.on", ["runtime/binding/events/dispatch.c"] = { concurrency = "concurrency = luaL_optinteger%(L, %d, (%d+)%)" } },
-  { "Files.read", file = { max_bytes = "READ_MAX" } },
-  { "Shapes.tree", topology = { "branches" } },
-  { "StandIn.publish", ["test/sim/outside/mqtt"] = { "qos" } },
-  { "StandIn.request", ["test/sim/outside/nats"] = { "timeout" } },
+-- For each row of holt.util.defaults, the classes of options or the functions that describe it.
+local DESCRIBED_BY = {
+  node = { "NodeOptions" },
+  on = { "Node.on" },
+  codec = { "CustomCodec" },
+  tree = { "Shapes.tree" },
+  metric = { "MetricOptions" },
+  file_read = { "Files.read" },
+  process_run = { "RunOptions" },
+  time_format = { "TimeFormatOptions" },
+  object = { "MapOptions", "RecordOptions", "QueueOptions" },
+  lock = { "LockOptions" },
+  queue = { "QueueOptions" },
+  backoff = { "QueueOptions.backoff" },
+  put = { "PutOptions" },
+  work = { "WorkOptions" },
+  job_page = { "JobPageOptions" },
+  result = { "ResultOptions" },
+  schedule = { "ScheduleOptions" },
+  workflow = { "WorkflowOptions" },
+  each = { "EachOptions" },
+  http_request = { "HttpRequestOptions" },
+  web = { "WebOptions" },
+  tcp = { "ConnectOptions", "ListenOptions" },
+  udp = { "UdpOptions" },
+  redis = { "RedisOptions" },
+  postgres = { "PostgresOptions", "PostgresOptions.url", "PostgresStatement" },
+  mqtt = { "MqttOptions" },
+  mqtt_message = { "MqttPublishOptions", "MqttSubscribeOptions", "StandIn.publish" },
+  nats = { "NatsOptions", "StandIn.request" },
+  nats_subscribe = { "NatsSubscribeOptions" },
+  nats_feed = { "NatsFeedOptions" },
+  bridge = { "BridgeOptions" },
+  sim = { "SimOptions", "SimOptions.changes", "SimOptions.faults" },
+  rollout = { "RolloutOptions" },
 }
 
 -- Defaults that the library for Node does not write as `option = N`.
@@ -102,11 +86,11 @@ local function number(text)
   return tonumber((digits:gsub(",", ""))) * (UNITS[unit] or 1)
 end
 
--- The value of what a pattern captures in a Lua module or a C file. All its matches must agree.
+-- The value of what a pattern captures in a library for another language. All its matches must agree.
 local function captured(source, pattern)
   local value
-  for expression in read(source:find("%.") and source or "lua/holt/" .. source .. ".lua"):gmatch(pattern) do
-    local found = assert(load("return " .. expression:gsub("(%d)u", "%1")))()
+  for expression in read(source):gmatch(pattern) do
+    local found = tonumber(expression)
     assert.equal(value or found, found, source .. ": " .. pattern)
     value = found
   end
@@ -140,28 +124,20 @@ local function documented()
   return defaults
 end
 
--- The defaults of DEFAULTS, of the HTTP server and of a member's links, by the same keys.
-local function of_sources()
+-- The values of holt.util.defaults, by the same keys. Each of them must be described somewhere.
+local function of_table(described)
   local defaults = {}
-  for _, row in ipairs(DEFAULTS) do
-    for source, options in pairs(row) do
-      for option, place in pairs(type(options) == "table" and options or {}) do
-        if math.type(option) then
-          option, place = place, "%." .. place .. " or (%d[%d *]*)"
-        end
-        defaults[row[1] .. "." .. option] = (place:find("^%u") and constant or captured)(source, place)
+  for row, values in pairs(require("holt.util.defaults")) do
+    for option, value in pairs(values) do
+      local is_described = false
+      for _, class in ipairs((assert(DESCRIBED_BY[row], row .. " is not in DESCRIBED_BY"))) do
+        local key = class .. "." .. option
+        defaults[key] = type(value) == "table" and value[1] or value
+        is_described = is_described or described[key] ~= nil
       end
+      assert.is_true(is_described, ("the reference lacks the default %s.%s"):format(row, option))
     end
   end
-  for option, default in read("lua/holt/http/web.lua"):gmatch("\n  ([%l_]+) = {[^\n]* default = (%d[%d *]*) }") do
-    defaults["WebOptions." .. option] = load("return " .. default)()
-  end
-  for option, default in read("runtime/link/links.c"):match("holt_links_widen_door%b() (%b{})"):gmatch("([%l_]+) = (%d+)") do
-    defaults["NodeOptions." .. option .. ".member"] = tonumber(default)
-  end
-  local cluster = read("runtime/cluster/cluster.c"):match("holt_cluster_defaults%(void%) (%b{})")
-  defaults["ClusterOptions.client_timeout"] = cluster:match("%.client_timeout_ms = (%d+)") / 1000
-  defaults["ClusterOptions.priority"] = tonumber(cluster:match("%.priority = (%d+)") or 0) -- C fills the other fields with zeros
   return defaults
 end
 
@@ -173,7 +149,12 @@ local function of_node()
   for name, limit in pairs(node:status().limits) do
     defaults["NodeOptions." .. (limit.option or "max_" .. name)] = limit.max
   end
-  for class, values in pairs({ NodeOptions = core.node_defaults(), ClusterOptions = core.node_defaults().cluster }) do
+  local in_c = core.node_defaults()
+  defaults["QueueOptions.remember"] = core.constants.job.remember_ms / 1000
+  for option, value in pairs(in_c.member) do
+    defaults["NodeOptions." .. option .. ".member"] = value
+  end
+  for class, values in pairs({ NodeOptions = in_c, ClusterOptions = in_c.cluster, JournalOptions = in_c.journal }) do
     for option, value in pairs(values) do
       defaults[class .. "." .. option] = value
     end
@@ -182,13 +163,11 @@ local function of_node()
 end
 
 describe("docs/reference", function()
-  it("has the defaults of the source, and no other numeric default of an option", function()
-    local described, actual, reported = documented(), of_sources(), of_node()
-    for key, value in pairs(actual) do
-      assert.equal(value, described[key], key)
-    end
+  it("has the defaults of the program, and no other numeric default of an option", function()
+    local described = documented()
+    local actual, reported = of_table(described), of_node()
     for key, value in pairs(described) do
-      assert.equal(assert(actual[key] or reported[key], key .. " is not compared with the source: add it to DEFAULTS"), value, key)
+      assert.equal(assert(actual[key] or reported[key], key .. " is not in holt.util.defaults"), value, key)
     end
   end)
 

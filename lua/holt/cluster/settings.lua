@@ -1,5 +1,6 @@
 --- The option `cluster` of a node: its rules, and what the C side and the node keep of it.
 -- @module holt.cluster.settings
+local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
 
@@ -23,7 +24,6 @@ M.RULES = {
 }
 local OF_MEMBERS = { "members", "can_lead", "voter", "priority", "snapshot_threshold", "max_entry_bytes", "max_state_bytes",
   "client_timeout" }
-local REQUEST_TIMEOUT = 5
 local HEARTBEAT = 0.05
 
 local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable HOLT_LISTEN", file = "'listen' of the topology file" }
@@ -96,7 +96,7 @@ function M.attach(node, settings)
   node.member_names = {}
   node.offices = {}
   node.cluster_settings = {
-    request_timeout = settings.request_timeout or REQUEST_TIMEOUT,
+    request_timeout = settings.request_timeout or defaults.node.request_timeout,
     codecs = settings.codecs or {},
     has_cluster = settings.cluster ~= nil,
     is_client = settings.cluster ~= nil and settings.cluster.client == true,

@@ -8,6 +8,7 @@
 -- @module holt.http.client
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
@@ -21,7 +22,6 @@ local tls = require("holt.connector.tls")
 local M = {}
 
 local WHAT = "holt.http.request"
-local TIMEOUT, REDIRECTS, BODY_MAX = 30, 10, 64 * 1024 * 1024
 local SYSTEM_CACHED = 600 -- seconds; parsing the system's authorities holds the loop for tens of milliseconds
 local RULES = {
   method = { "string" },
@@ -294,7 +294,7 @@ local function settings_of(url, method, body, body_type, opts)
     USERAGENT = "holt/" .. core.version,
     ACCEPT_ENCODING = "",
     FOLLOWLOCATION = opts.redirects ~= 0 and FOLLOWED[method] and not opts.tls and 1 or 0,
-    MAXREDIRS = opts.redirects or REDIRECTS,
+    MAXREDIRS = opts.redirects or defaults.http_request.redirects,
     SUPPRESS_CONNECT_HEADERS = 1,
     TCP_KEEPALIVE = 1,
     PROXY = opts.proxy,
@@ -342,7 +342,7 @@ end
 local function follow(call, method, status, from, to, opts)
   local again, is_same_site = tables.merged(opts), site_of(from) == site_of(to)
   local drops_body = status == "303" and method ~= "HEAD" or method == "POST" and status < "303"
-  again.redirects, again.timeout = (opts.redirects or REDIRECTS) - 1, math.max(0.001, call.deadline - core.now())
+  again.redirects, again.timeout = (opts.redirects or defaults.http_request.redirects) - 1, math.max(0.001, call.deadline - core.now())
   again.headers, again.query = {}, nil
   for name, value in pairs(opts.headers or {}) do
     local is_dropped = not is_same_site and CREDENTIALS[name:lower()] or drops_body and name:lower():find("^content%-")
@@ -386,7 +386,7 @@ function M.request(url, opts)
   end
   local body, body_type = body_of(opts)
   local method = (opts.method or body and "POST" or "GET"):upper()
-  local call = { source = body, timeout = opts.timeout or TIMEOUT, number = started + 1 }
+  local call = { source = body, timeout = opts.timeout or defaults.http_request.timeout, number = started + 1 }
   local closing <close> = defer(close, call)
   started, call.deadline = call.number, core.now() + call.timeout
   call.label = method .. " " .. url:match("^[^?#]*"):gsub("//[^/]*@", "//", 1) -- without password and query, which may be secret
@@ -417,7 +417,7 @@ function M.request(url, opts)
   end
   local headers = syntax.decode_headers(head)
   if settings.FOLLOWLOCATION == 0 and opts.redirects ~= 0 and headers.location and status:find("^30[12378]$") then
-    local _, err = read_body(call, BODY_MAX) -- libcurl resolves the location at the end
+    local _, err = read_body(call, defaults.http_request.max_bytes) -- libcurl resolves the location at the end
     if err then
       return nil, err
     end
@@ -435,7 +435,7 @@ function M.request(url, opts)
     return response
   end
   local err
-  response.body, err = read_body(call, opts.max_bytes or BODY_MAX)
+  response.body, err = read_body(call, opts.max_bytes or defaults.http_request.max_bytes)
   return response.body and response, err
 end
 

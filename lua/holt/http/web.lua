@@ -8,6 +8,7 @@
 -- @module holt.http.web
 local Server = require("holt.http.server")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
@@ -32,14 +33,14 @@ local RULES = {
   api_tokens = { "string" },
   token = { "string", is_hidden = true },
   origins = { "list" },
-  max_connections = { "integer", min = 1, default = 1024 },
-  max_waiting = { "integer", min = 0, default = 10000 },
-  max_header_bytes = { "integer", min = 256, max = 1 << 20, default = 16 * 1024 },
-  max_body_bytes = { "integer", min = 0, max = 1 << 30, default = 1024 * 1024 },
-  read_timeout = { "seconds", min = 0.01, default = 10 },
-  write_timeout = { "seconds", min = 0.01, default = 30 },
-  idle_timeout = { "seconds", min = 0.01, default = 60 },
-  handler_timeout = { "seconds", min = 0.01, default = 30 },
+  max_connections = { "integer", min = 1, default = defaults.web.max_connections },
+  max_waiting = { "integer", min = 0, default = defaults.web.max_waiting },
+  max_header_bytes = { "integer", min = 256, max = 1 << 20, default = defaults.web.max_header_bytes },
+  max_body_bytes = { "integer", min = 0, max = 1 << 30, default = defaults.web.max_body_bytes },
+  read_timeout = { "seconds", min = 0.01, default = defaults.web.read_timeout },
+  write_timeout = { "seconds", min = 0.01, default = defaults.web.write_timeout },
+  idle_timeout = { "seconds", min = 0.01, default = defaults.web.idle_timeout },
+  handler_timeout = { "seconds", min = 0.01, default = defaults.web.handler_timeout },
 }
 local TLS_RULES = { certificate = { "string" }, key = { "string" } }
 local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }

@@ -7,6 +7,7 @@ local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local counts = require("holt.jobs.counts")
 local cursors = require("holt.jobs.cursor")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
@@ -19,7 +20,6 @@ local tenants = require("holt.jobs.tenants")
 local M = {}
 
 local READ_BYTES = 16 * 1024 -- of one read from a view
-local PAGE_JOBS = 100
 
 ---What a list of jobs can be limited to: a state, or the failing jobs, which can be in several states.
 M.FILTERS = lists.joined(counts.STATES, { "failing" })
@@ -164,7 +164,7 @@ function M.read_page(queue, opts, is_last)
   end
   local reader <close> = new_reader(queue, "page", opts)
   reader:open(after)
-  local jobs, limit = {}, opts.limit or PAGE_JOBS
+  local jobs, limit = {}, opts.limit or defaults.job_page.limit
   for job, holder in reader.next, reader do
     jobs[#jobs + 1] = reader:describe(job, holder)
     after = job.position and { bytes = job.position, holder = holder }

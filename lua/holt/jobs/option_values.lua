@@ -1,6 +1,7 @@
 --- The options of a queue that can be stored, as scripts write them and as the cluster has them. Pure.
 -- @module holt.jobs.option_values
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 
@@ -13,7 +14,7 @@ local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX, FAR = 255, 0xFFFFFFFF, 1e12
 local TIMES = { "visibility", "timeout", "remember", "keep" }
 
-M.BACKOFF_MIN, M.BACKOFF_MAX = 1, 300 -- seconds
+M.BACKOFF_MIN, M.BACKOFF_MAX = defaults.backoff.min, defaults.backoff.max
 
 ---By the names of enum holt_queue_option. Times are milliseconds, and rates are jobs in a thousand seconds. False removes an option.
 ---@alias holt.QueueValues table<string, any>

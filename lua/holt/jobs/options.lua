@@ -8,6 +8,7 @@
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
 -- @module holt.jobs.options
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
@@ -21,7 +22,7 @@ local values = require("holt.jobs.option_values")
 local M = {}
 
 local OP = object.ops("queue")
-local VISIBILITY_MS, REMEMBER_MS = 30000, core.constants.job.remember_ms
+local VISIBILITY_MS, REMEMBER_MS = defaults.queue.visibility * 1000, core.constants.job.remember_ms
 local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
 local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
 local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too old or too full

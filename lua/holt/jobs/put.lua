@@ -4,6 +4,7 @@ local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -120,7 +121,7 @@ end
 ---@return any ... Its numbers, then its texts.
 function M.operation(queue, opts, has_old_members)
   local delay_ms, at_ms = start_of(queue, opts, has_old_members)
-  local priority, remember_ms = opts.priority or 0, queue_options.remember_ms(queue, opts.remember)
+  local priority, remember_ms = opts.priority or defaults.put.priority, queue_options.remember_ms(queue, opts.remember)
   local key, id = opts.key or "", opts.id or ""
   if opts.tenant then
     return OP.put_for, delay_ms, priority, remember_ms, at_ms or 0, key, id, opts.tenant

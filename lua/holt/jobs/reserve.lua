@@ -6,6 +6,7 @@
 local arguments = require("holt.util.arguments")
 local command = require("holt.jobs.reserve_command")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local health = require("holt.cluster.health")
 local held = require("holt.jobs.held")
@@ -253,7 +254,7 @@ function M.work(self, opts, f)
   end
   opts = options.check("queue:work", opts, WORK_RULES)
   arguments.expect("queue:work", f, "function", "a function that does a job")
-  return M.hire(self, { count = opts.workers or 1, timeout = opts.timeout }, { visibility = opts.visibility }, f)
+  return M.hire(self, { count = opts.workers or defaults.work.workers, timeout = opts.timeout }, { visibility = opts.visibility }, f)
 end
 
 ---Leases chosen jobs for workers, before these ask for any job. When it becomes due, it wakes the queue's `job_waits`.

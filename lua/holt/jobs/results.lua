@@ -5,6 +5,7 @@
 -- @module holt.jobs.results
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
@@ -192,7 +193,8 @@ function M.stored(queue, method, ids, opts)
     end
     queue.has_read_results = true
   end
-  local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.cap_timeout(queue.timeout))
+  local wait = opts.wait or defaults.result.wait
+  local list, problem = queue.node.backend.results(queue, ids, wait, opts.timeout or core.cap_timeout(queue.timeout))
   if queue.closed then
     return object.fail(queue, "closed", "this handle is closed")
   end

@@ -7,6 +7,7 @@ local arguments = require("holt.util.arguments")
 local canonical = require("holt.util.canonical")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local dialer = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local mapping = require("holt.connector.mapping")
@@ -17,6 +18,7 @@ local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
 local subscriber = require("holt.mqtt.subscriber")
+local tables = require("holt.util.tables")
 local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
 
@@ -36,7 +38,7 @@ local RULES = settings.rules({
   buffer_max = { "integer", min = 1 },
   buffer_bytes = { "integer", min = 1 },
 })
-local DEFAULTS = { timeout = 5, session_expiry = 7 * 86400, version = "5", keepalive = 60, buffer_max = 10000, buffer_bytes = 16 << 20 }
+local DEFAULTS = tables.merged(defaults.mqtt, { version = "5" })
 local WILL_RULES = { topic = { "string" }, payload = { "string" }, qos = QOS, retain = { "boolean" } }
 local PUBLISH_RULES = { qos = QOS, retain = { "boolean" }, wait = { "boolean" }, timeout = { "seconds" } }
 local SUBSCRIBE_RULES = { qos = QOS, group = { "string" }, timeout = { "seconds" } }
@@ -92,7 +94,7 @@ function Client:publish(topic, payload, given)
   if self.is_closed then
     return counted(self, nil)
   end
-  local message = { topic = topic, payload = payload, qos = opts.qos or 1, retain = opts.retain }
+  local message = { topic = topic, payload = payload, qos = opts.qos or defaults.mqtt_message.qos, retain = opts.retain }
   return counted(self, (opts.wait == false and out.put or out.send)(out, message, opts.timeout or self.settings.timeout))
 end
 
@@ -137,7 +139,7 @@ Subscription.__close = Subscription.close
 local function subscribe(self, intake, opts, node)
   refuse_if("mqtt:subscribe", opts.group and not opts.group:find("^[%w_.-]+$") and "option 'group' is a name of letters, digits and _ . -")
   intake.filter = opts.group and ("$share/%s/%s"):format(opts.group, intake.pattern) or intake.pattern
-  intake.pattern, intake.qos = intake.filter:gsub("^%$share/[^/]+/", ""), math.min(opts.qos or 1, 1)
+  intake.pattern, intake.qos = intake.filter:gsub("^%$share/[^/]+/", ""), math.min(opts.qos or defaults.mqtt_message.qos, 1)
   if self.is_closed then
     return nil, select(2, counted(self, nil))
   end
@@ -179,7 +181,7 @@ function Client:broker()
       return subscribe(self, { pattern = filter, deliver = deliver, settle = intake.settle }, intake.options, intake.node)
     end,
     publish = function(topic, payload, origin, opts)
-      local message = { topic = topic, payload = payload, qos = opts.qos or 1, retain = opts.retain, origin = origin }
+      local message = { topic = topic, payload = payload, qos = opts.qos or defaults.bridge.qos, retain = opts.retain, origin = origin }
       return self.link.publisher:put(message, self.settings.timeout)
     end,
   }

@@ -1,6 +1,7 @@
 --- The options of a NATS client: checked once, and turned into the settings of each session. And the words of libnats as our errors.
 -- @module holt.nats.config
 local arguments = require("holt.util.arguments")
+local defaults = require("holt.util.defaults")
 local lists = require("holt.util.lists")
 local settings = require("holt.connector.settings")
 local tls = require("holt.connector.tls")
@@ -110,8 +111,10 @@ function M.read(first, second)
   settings.check_file(WHAT, "credentials", given.credentials)
   given.inbox, given.name = given.inbox or "_INBOX", given.name or given.servers[1].address
   arguments.refuse_if(WHAT .. ": in option 'inbox'", M.subject_problem(given.inbox) or #given.inbox > 255 and "it has at most 255 bytes")
-  given.timeout, given.keepalive, given.echo = math.min(given.timeout or 5, 86400), given.keepalive or 10, given.echo ~= false
-  given.buffer_bytes = math.tointeger(given.buffer_bytes or 8 * 1024 * 1024)
+  given.timeout = math.min(given.timeout or defaults.nats.timeout, 86400)
+  given.keepalive = given.keepalive or defaults.nats.keepalive
+  given.echo = given.echo ~= false
+  given.buffer_bytes = math.tointeger(given.buffer_bytes or defaults.nats.buffer_bytes)
   return given
 end
 

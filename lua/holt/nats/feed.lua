@@ -15,6 +15,7 @@ local backoff = require("holt.util.backoff")
 local base64 = require("holt.base64")
 local config = require("holt.nats.config")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local options = require("holt.util.options")
@@ -31,7 +32,6 @@ local RULES = {
   filter = { "string|list" },
   window = { "integer", min = 1, max = 65536 },
 }
-local WINDOW = 256
 local INSPECT_EVERY = 1 -- seconds for which the feed trusts that a stream has one replica
 local HEADER_BYTES = 512 -- besides the names that the user chooses
 local WRONG_LAST_ID, NO_MESSAGE = 10070, 10037 -- error codes of JetStream
@@ -414,7 +414,8 @@ function M.check(client, log, opts)
     arguments.refuse(WHAT, "the name of a cursor has 1 to 255 bytes")
   end
   return setmetatable({ client = client, log = log, stream = given.stream, subject = given.subject, cursor = cursor, filter = given.filter,
-    from = given.from or "start", window = given.window or WINDOW, id = escape(("%s/%s/%s"):format(log.id, log.name, cursor)),
+    from = given.from or "start", window = given.window or defaults.nats_feed.window,
+    id = escape(("%s/%s/%s"):format(log.id, log.name, cursor)),
     owner = { who = WHAT, run = scope.current(), is_handler = true }, backoff = backoff.new(), flights = {}, first = 1, last = 0, room = 1,
     note = ("nats %s %s"):format(given.stream, cursor), is_closed = false }, Feed)
 end

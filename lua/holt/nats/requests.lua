@@ -8,6 +8,7 @@ local arguments = require("holt.util.arguments")
 local bridges = require("holt.connector.bridge")
 local config = require("holt.nats.config")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local echoes = require("holt.connector.echoes")
 local errors = require("holt.errors")
@@ -20,7 +21,6 @@ local subscription = require("holt.nats.subscription")
 local M = {}
 
 local GROUP = "holt" -- a request runs once, however many nodes import it
-local CONCURRENCY = 256
 local TEXT_MAX, TIMEOUT_MAX = 500, 3600
 local STATUS = { codec = "400", invalid = "400", no_responder = "503", timeout = "504" }
 
@@ -146,7 +146,7 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 function M.attach(client, bridge, given)
-  local node, syntax, concurrency = bridge.node, bridge.broker.syntax, given.concurrency or CONCURRENCY
+  local node, syntax, concurrency = bridge.node, bridge.broker.syntax, given.concurrency or defaults.bridge.concurrency
   local closing <close> = defer(bridge.close, bridge)
   local imports = bridges.mappings("import_requests", given.import_requests, syntax, mapping.SUBJECTS)
   for _, export in ipairs(bridges.mappings("export_requests", given.export_requests, mapping.SUBJECTS, syntax)) do

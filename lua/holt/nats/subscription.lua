@@ -7,6 +7,7 @@
 -- @module holt.nats.subscription
 local config = require("holt.nats.config")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local message = require("holt.nats.message")
@@ -17,7 +18,6 @@ local scope = require("holt.script.scope")
 local M = {}
 
 local OVERHEAD = 128 -- bytes that a waiting message counts besides its texts
-local BUFFER_BYTES = 16 * 1024 * 1024
 local SUBSCRIPTIONS_MAX = 10000
 local SHIFT_AFTER = 10000 -- messages
 local DRAIN_WAIT = 1 -- seconds that the server has to confirm that it sends no more
@@ -302,7 +302,8 @@ function M.open(what, client, subject, f, given, node)
     return nil, client.connection:error("limit", "a client has at most %d subscriptions; use wildcards", SUBSCRIPTIONS_MAX)
   end
   local self = setmetatable({ client = client, class = client.message_class, subject = subject, f = f, queue = given.queue,
-    concurrency = given.concurrency or 1, buffer_bytes = given.buffer_bytes or BUFFER_BYTES, dropped = 0, busy = {},
+    concurrency = given.concurrency or defaults.nats_subscribe.concurrency,
+    buffer_bytes = given.buffer_bytes or defaults.nats_subscribe.buffer_bytes, dropped = 0, busy = {},
     bare_header = given.bare_header }, Subscription)
   client.parts[self] = true
   scope.add(SUBSCRIPTION, self, node, ("nats %s %s"):format(subject, given.queue or ""))

@@ -6,6 +6,7 @@
 -- - A connection of a run of the script closes with that run, unless `holt.stash` holds it.
 -- @module holt.net.connection
 local arguments = require("holt.util.arguments")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -15,7 +16,6 @@ local tls = require("holt.net.tls")
 local M = {}
 
 local PIECE = 256 * 1024 -- bytes that one step of a write hands over
-local MAX_BYTES, WRITE_TIMEOUT, TIMEOUT, KEEPALIVE = 1024 * 1024, 30, 10, 60
 
 ---@class holt.ConnectionState: holt.Connection
 ---@field stream holt.Stream
@@ -311,10 +311,11 @@ end
 ---@return holt.ConnectionState
 function M.new(stream, settings, host)
   stream:pace()
-  stream:tune(settings.keepalive or KEEPALIVE)
+  stream:tune(settings.keepalive or defaults.tcp.keepalive)
   stream:state() -- an idle connection keeps no process alive
-  return setmetatable({ stream = stream, host = host, timeout = settings.timeout or TIMEOUT, read_timeout = settings.read_timeout,
-    write_timeout = settings.write_timeout or WRITE_TIMEOUT, max_bytes = settings.max_bytes or MAX_BYTES, has_answered = false,
+  return setmetatable({ stream = stream, host = host, timeout = settings.timeout or defaults.tcp.timeout,
+    write_timeout = settings.write_timeout or defaults.tcp.write_timeout, max_bytes = settings.max_bytes or defaults.tcp.max_bytes,
+    read_timeout = settings.read_timeout, has_answered = false,
     writing = setmetatable({ stream = stream, permit = semaphore.new(1), is_midway = false }, WriteLock) }, Connection)
 end
 

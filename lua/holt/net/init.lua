@@ -2,12 +2,12 @@
 -- @module holt.net
 local Connection = require("holt.net.connection")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
 local tls = require("holt.net.tls")
 
 local M = { udp = require("holt.net.udp") }
 
-local TIMEOUT = 10 -- seconds
 local RULES = Connection.rules({ tls = { "boolean|table" } })
 
 ---@param address string "host:port" or "unix:PATH".
@@ -22,8 +22,8 @@ function M.connect(address, given)
     host = "localhost"
   end
   local wanted = tls.check_client("holt.net.connect", settings.tls, host or "localhost")
-  local deadline = core.now() + (settings.timeout or TIMEOUT)
-  local stream, err = core.connect(address, settings.timeout or TIMEOUT)
+  local deadline = core.now() + (settings.timeout or defaults.tcp.timeout)
+  local stream, err = core.connect(address, settings.timeout or defaults.tcp.timeout)
   if not stream then
     return nil, err
   end

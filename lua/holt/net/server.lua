@@ -8,6 +8,7 @@
 local Connection = require("holt.net.connection")
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
@@ -16,7 +17,6 @@ local tls = require("holt.net.tls")
 
 local M = {}
 
-local MAX_CONNECTIONS, TIMEOUT = 1024, 10
 local SILENCE = 0.5 -- seconds that a drain waits for more of a request
 local LOOK = 0.02 -- seconds between two looks of a drain at the connections
 local TOLD_EVERY = 60 -- seconds between two warnings
@@ -86,7 +86,7 @@ local function shake_hands(self, connection)
     warn(self.port, "keeps its former keys: %s", problem.message)
   end
   self.context = context or self.context
-  local ok, err = Connection.secure(connection, plan, self.settings.timeout or TIMEOUT, self.context)
+  local ok, err = Connection.secure(connection, plan, self.settings.timeout or defaults.tcp.timeout, self.context)
   if err and err.code ~= "connection_reset" and err.code ~= "end_of_stream" and err.code ~= "closed" then
     warn(self.port, "has refused a connection: %s", err.message)
   end
@@ -132,7 +132,7 @@ end
 
 ---@param self holt.ServerState
 local function accept_all(self)
-  local port, most = self.port, self.settings.max_connections or MAX_CONNECTIONS
+  local port, most = self.port, self.settings.max_connections or defaults.tcp.max_connections
   for stream in function() return port.listener:accept() end do
     local server = port.server --[[@as holt.ServerState]]
     if port.count < most and server.handler then
@@ -184,7 +184,7 @@ local function shake_all(self)
     end
   end
   for stream in function() return port.listener:accept() end do
-    if port.waiting_count < (self.settings.max_connections or MAX_CONNECTIONS) then
+    if port.waiting_count < (self.settings.max_connections or defaults.tcp.max_connections) then
       local connection = Connection.new(stream, self.settings)
       port.waiting[connection], port.waiting_count = true, port.waiting_count + 1
       core.go(prepare, connection)

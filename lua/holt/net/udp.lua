@@ -10,6 +10,7 @@
 -- @module holt.net.udp
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
@@ -19,7 +20,6 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-local TIMEOUT, QUEUE, QUEUE_BYTES = 10, 16384, 8 << 20
 local SEND_PAUSE = 0.001 -- seconds between two attempts while the system's buffer is full
 local BATCH = 256 -- datagrams for the handler before other tasks have their turn
 local PEERS = 32768 -- a port remembers the asked address of at least so many of its latest peers, and of twice as many at most
@@ -174,7 +174,7 @@ end
 ---@param self holt.UdpSocketState
 local function set_limits(self)
   self.port.is_sealed = false
-  self.port.handle:limit(self.settings.max_queue or QUEUE, self.settings.max_queue_bytes or QUEUE_BYTES)
+  self.port.handle:limit(self.settings.max_queue or defaults.udp.max_queue, self.settings.max_queue_bytes or defaults.udp.max_queue_bytes)
 end
 
 ---@param self holt.UdpSocketState
@@ -305,7 +305,7 @@ end
 ---@return holt.Error?
 function Socket:send(data, to, opts)
   to, opts = arguments.skip_optional(to, opts)
-  local timeout = arguments.timeout_option("socket:send", opts) or self.settings.timeout or TIMEOUT
+  local timeout = arguments.timeout_option("socket:send", opts) or self.settings.timeout or defaults.udp.timeout
   arguments.string("socket:send", "data", data)
   if not self.peer then
     arguments.string("socket:send", "address to send to", to)
@@ -422,7 +422,7 @@ function M.listen(address, given, handler)
     arguments.refuse(what, "the handler must be a function, got %s", type(handler))
   end
   local settings = options.check(what, given --[[@as table]], LISTEN_RULES)
-  local numeric, err = resolve(address, settings.timeout or TIMEOUT)
+  local numeric, err = resolve(address, settings.timeout or defaults.udp.timeout)
   if not numeric then
     return nil, err
   elseif not settings.insecure and not core.address_is_local(numeric) then
@@ -443,7 +443,7 @@ end
 function M.connect(address, given)
   arguments.string("holt.net.udp.connect", "address", address)
   local settings = options.check("holt.net.udp.connect", given, CONNECT_RULES)
-  local numeric, err = resolve(address, settings.timeout or TIMEOUT)
+  local numeric, err = resolve(address, settings.timeout or defaults.udp.timeout)
   if not numeric then
     return nil, err
   elseif numeric:find(":0+$") then

@@ -2,6 +2,7 @@
 -- @module holt.node.pubsub
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local handlers = require("holt.script.handlers")
 local options = require("holt.util.options")
 
@@ -42,7 +43,7 @@ local function subscribe(node, what, pattern, f, opts)
   if opts.group then
     check_group(opts.group, pattern)
   end
-  local ok, err = handlers.on(node, pattern, f, what == "node:once", opts.concurrency, opts.group)
+  local ok, err = handlers.on(node, pattern, f, what == "node:once", opts.concurrency or defaults.on.concurrency, opts.group)
   if not ok then
     return nil, err
   end

@@ -1,12 +1,11 @@
 --- The watchdog for slow handlers and the limit on tasks, as the open nodes set them.
 -- @module holt.node.watchdog
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local fields = require("holt.node.fields")
 local nodes = require("holt.script.nodes")
 
 local M = {}
-
-local HANDLER_WARNING = 0.1
 
 local from_variable = tonumber(os.getenv("HOLT_HANDLER_WARNING") or "")
 if from_variable and from_variable >= 0 then -- it also holds before the first node, and in a script without one
@@ -18,7 +17,7 @@ function M.set_watch()
   local tick, limit, tasks
   for node in pairs(nodes.open) do
     tasks = math.min(tasks or math.maxinteger, node[fields.SETTINGS].max_tasks or math.maxinteger)
-    local warning = node[fields.SETTINGS].handler_warning or HANDLER_WARNING
+    local warning = node[fields.SETTINGS].handler_warning or defaults.node.handler_warning
     if warning > 0 and warning < (limit or math.huge) then
       limit = warning
     end

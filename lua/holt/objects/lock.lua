@@ -8,6 +8,7 @@
 -- @module holt.objects.lock
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -20,7 +21,7 @@ local shield = require("holt.objects.shield")
 local M = {}
 
 local OP = object.ops("semaphore")
-local TTL, CHECKS = 10, 3 -- seconds; how often within that time the handles of a lease are checked
+local CHECKS = 3 -- how often within its ttl the handles of a lease are checked
 local LOOK = 1 -- seconds between two checks whether the lock was granted, in case the event was missed
 local LEAVING = 1 -- the most seconds for releasing a lock when its scope closes
 local REFUSAL_PAUSE = 0.05 -- seconds; a loop around a request that is refused must not spin while the node closes
@@ -528,8 +529,8 @@ function M.acquire(node, what, name, limit, opts, level)
   end
   local given = {
     limit = limit,
-    ttl = math.min(opts.ttl or TTL, FAR),
-    wait = math.min(opts.wait or 0, FAR),
+    ttl = math.min(opts.ttl or defaults.lock.ttl, FAR),
+    wait = math.min(opts.wait or defaults.lock.wait, FAR),
     timeout = opts.timeout or core.cap_timeout(node.cluster_settings.request_timeout),
     taker = new_taker(opts.cancel),
     done = core.gate(),

@@ -3,6 +3,7 @@
 -- @module holt.postgres
 local connections = require("holt.postgres.connection")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local listeners = require("holt.postgres.listener")
 local options = require("holt.util.options")
 local pools = require("holt.postgres.pool")
@@ -24,7 +25,6 @@ local RULES = settings.rules({
   max_bytes = { "integer", min = 1 },
   prepare = { "boolean" },
 })
-local POOL, MAX_WAITING, TIMEOUT, MAX_BYTES = 10, 10000, 10, 64 * 1024 * 1024
 local LOOK = 0.01 -- seconds between two checks for statements under way, at a stop
 
 ---@class holt.PostgresClient: holt.Postgres
@@ -150,8 +150,10 @@ function M.new(url, opts)
   if not target then
     error(("%s: %s"):format(WHAT, problem), options.script_level())
   end
-  local pool = pools.new(target, stats.of("postgres", given.name or target.label:match(" (.*)")), { size = given.pool or POOL,
-    max_waiting = given.max_waiting or MAX_WAITING, timeout = given.timeout or TIMEOUT, max_bytes = given.max_bytes or MAX_BYTES,
+  local pool = pools.new(target, stats.of("postgres", given.name or target.label:match(" (.*)")), {
+    size = given.pool or defaults.postgres.pool,
+    max_waiting = given.max_waiting or defaults.postgres.max_waiting, timeout = given.timeout or defaults.postgres.timeout,
+    max_bytes = given.max_bytes or defaults.postgres.max_bytes,
     prepare = given.prepare ~= false })
   local self = setmetatable({ pool = pool, listeners = {}, events = pool.dialer:events("db.events") }, Postgres)
   scope.add(CLIENT, self)

@@ -9,7 +9,8 @@ local url = require("holt.connector.url")
 local M = {}
 
 local ESCAPES = "in a URL, write the characters / @ % of a user or a password as %2F %40 %25"
-local ATTEMPT_ONLY_HOST, ATTEMPT_EACH_HOST = 10, 3 -- seconds
+local ATTEMPT_ONLY_HOST = require("holt.util.defaults").postgres.connect_timeout
+local ATTEMPT_EACH_HOST = 3 -- seconds
 
 ---@class holt.PostgresHost: holt.DialTarget
 ---@field host string A name, an address, or the folder of a Unix socket, whose address is ""; "" is libpq's default folder.

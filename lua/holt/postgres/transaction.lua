@@ -6,6 +6,7 @@
 -- - The task is canceled: its lease closes the connection, and the server rolls back.
 -- @module holt.postgres.transaction
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
 local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
@@ -17,7 +18,6 @@ local RULES = {
   read_only = { "boolean" },
   timeout = { "seconds" },
 }
-local BATCH = 1000 -- rows of one FETCH
 local ENDS = { commit = true, ["end"] = true, abort = true }
 
 ---@class holt.PostgresTx: holt.PostgresTransaction
@@ -114,7 +114,7 @@ statement.add_methods(Transaction, "tx", run)
 ---@return fun(): table|nil
 function Transaction:rows(sql, ...)
   local call = statement.new("tx:rows", self.pool, sql, ...)
-  local batch, rows, at = call.batch or BATCH, {}, 0
+  local batch, rows, at = call.batch or defaults.postgres.batch, {}, 0
   self.cursors = self.cursors + 1
   local cursor = "holt_" .. self.cursors
   local function ask(text, parameters)

@@ -5,6 +5,7 @@
 -- @module holt.redis
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local pools = require("holt.redis.pool")
@@ -22,8 +23,7 @@ local RULES = settings.rules({
   database = { "integer", min = 0 },
   prefix = { "string" },
 })
-local PORTS = { redis = 6379, rediss = 6379 }
-local TIMEOUT = 5
+local PORTS = { redis = defaults.redis.port, rediss = defaults.redis.port }
 
 ---What lua/holt/types describes as holt.Redis.
 ---@class holt.RedisClient
@@ -158,12 +158,13 @@ function M.new(first, second)
     user = given.user,
     password = given.password,
     tls = terms and require("holt.net.tls").plan_of(terms),
-    timeout = given.timeout or TIMEOUT,
+    timeout = given.timeout or defaults.redis.timeout,
     says_unknown = given.url ~= nil,
     stats = stats.of("redis", given.name or address),
     replies = replies,
   })
-  return setmetatable({ pool = pool, sessions = sessions.new(pool, given.database or 0), prefix = given.prefix or "holt:",
+  local database = given.database or defaults.redis.database
+  return setmetatable({ pool = pool, sessions = sessions.new(pool, database), prefix = given.prefix or "holt:",
     events = pool.dialer:events("redis.events") }, Redis)
 end
 

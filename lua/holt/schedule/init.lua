@@ -15,6 +15,7 @@ local claims = require("holt.schedule.claims")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local cron = require("holt.schedule.cron")
+local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local health = require("holt.cluster.health")
@@ -34,7 +35,6 @@ local LATE = 60 -- seconds after which an unclaimed due time counts as missed
 local LOOK = 30 -- seconds between two checks of the clock, which may have been set
 local AGAIN = 0.5 -- seconds after a failure
 local SAME = 0.05 -- seconds within which two clocks count as equal
-local LIMIT = 100
 local ATTEMPTS = 10
 
 local RULES = {
@@ -579,7 +579,7 @@ function M.new(node, text, given, f, level)
     due = due,
     f = f,
     missed = given.missed or "skip",
-    limit = given.limit or LIMIT,
+    limit = given.limit or defaults.schedule.limit,
     offset_of = offset_of,
     plan = due.text and due.text .. " " .. (offset_of and given.zone or "utc") or ("every %d s"):format(due.interval),
     owner = scope.current(),

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local calendar = require("holt.time.calendar")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local zone_files = require("holt.time.zone")
@@ -109,7 +110,7 @@ end
 function M.format(time, given)
   local what = "holt.time.format"
   local opts = options.check(what, given, FORMAT_RULES)
-  local offset = math.floor(opts.offset or 0)
+  local offset = math.floor(opts.offset or defaults.time_format.offset)
   if time == nil then
     time = core.wall()
   end
@@ -128,7 +129,7 @@ function M.format(time, given)
   local t = os.date("!*t", math.floor(time) + offset)
   local zone = offset == 0 and "Z" or offset_text(offset, ":")
   return ("%04d-%02d-%02dT%02d:%02d:%02d%s%s"):format(t.year, t.month, t.day, t.hour, t.min, t.sec,
-    fraction_of(time, math.floor(opts.digits or 3)), zone)
+    fraction_of(time, math.floor(opts.digits or defaults.time_format.digits)), zone)
 end
 
 -- Seconds ahead of UTC: "Z", "+02:00", and "+0200", "+02", "+05:53:28" and "CET" as strftime and PostgreSQL write them.

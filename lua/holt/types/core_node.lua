@@ -5,7 +5,7 @@
 ---@class holt.core
 local core = {}
 
----The defaults that the C side has for options of holt.node, and under `cluster` for those of a cluster.
+---The defaults that the C side has for options of holt.node, and further ones under `cluster`, `member` and `journal`.
 ---@return table
 function core.node_defaults() end
 

@@ -6,6 +6,7 @@ local arguments = require("holt.util.arguments")
 local attempts = require("holt.workflow.attempts")
 local audit = require("holt.workflow.audit")
 local controls = require("holt.workflow.controls")
+local defaults = require("holt.util.defaults")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
@@ -19,7 +20,7 @@ local worker = require("holt.workflow.worker")
 local M = {}
 
 local NAME_MAX = 100
-local KEEP, WORKERS, REPLY_WORKERS = 86400, 16, 8
+local REPLY_WORKERS = 8
 local QUEUE_OPTIONS = controls.OPTIONS
 local RULES = { version = { "integer", min = 1 }, keep = { "seconds", min = 1 }, workers = { "integer", min = 1 } }
 for _, name in ipairs(QUEUE_OPTIONS) do
@@ -105,10 +106,11 @@ function M.new(node, name, opts, f)
     of_queue[option] = opts[option]
   end
   arguments.refuse_if("node:workflow", queue_values.problem(name, of_queue))
-  local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or KEEP, workers = {},
-    version = math.tointeger(opts.version) or f and 1, store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
+  local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or defaults.workflow.keep, workers = {},
+    version = math.tointeger(opts.version) or f and defaults.workflow.version,
+    store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
-    hire(self, opts.workers or WORKERS)
+    hire(self, opts.workers or defaults.workflow.workers)
   end
   return self --[[@as holt.Workflow]]
 end

@@ -1,5 +1,6 @@
 /* defaults.c - the defaults of holt.node's options, for the reference and its tests. */
 #include "binding/binding.h"
+#include "dag/dag.h"
 #include "node/node.h"
 
 struct setting {
@@ -15,6 +16,25 @@ static void set_seconds(lua_State *L, struct setting ms) {
 static void set_count(lua_State *L, struct setting count) {
   lua_pushinteger(L, (lua_Integer)count.value);
   lua_setfield(L, -2, count.name);
+}
+
+/* The defaults that differ at a member of a cluster. */
+static void set_member(lua_State *L, struct holt_links_config link) {
+  holt_links_widen_door(&link);
+  lua_newtable(L);
+  set_count(L, (struct setting){"max_handshakes", link.max_handshakes});
+  set_count(L, (struct setting){"max_handshakes_per_host", link.max_handshakes_per_host});
+  set_count(L, (struct setting){"handshake_rate", link.handshake_rate});
+  set_count(L, (struct setting){"handshake_rate_per_host", link.handshake_rate_per_host});
+  lua_setfield(L, -2, "member");
+}
+
+static void set_journal(lua_State *L) {
+  struct holt_dag_limits limits;
+  holt_dag_limits_default(&limits);
+  lua_newtable(L);
+  set_count(L, (struct setting){"max_entry_bytes", limits.entry_bytes});
+  lua_setfield(L, -2, "journal");
 }
 
 /* node_defaults() -> { timeout = 60.0, buffer_max = 1000, …, cluster = { heartbeat = 0.05, … } } */
@@ -52,7 +72,11 @@ static int l_defaults(lua_State *L) {
   set_seconds(L, (struct setting){"heartbeat", node.cluster.heartbeat_ms});
   set_count(L, (struct setting){"snapshot_threshold", HOLT_CLUSTER_SNAPSHOT_ENTRIES});
   set_count(L, (struct setting){"max_entry_bytes", node.cluster.entry_bytes_max});
+  set_seconds(L, (struct setting){"client_timeout", node.cluster.client_timeout_ms});
+  set_count(L, (struct setting){"priority", node.cluster.priority});
   lua_setfield(L, -2, "cluster");
+  set_member(L, node.link);
+  set_journal(L);
   return 1;
 }
 

@@ -3,6 +3,7 @@
 -- @module holt.objects.object.handle
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local emitter = require("holt.script.emitter")
 local kinds = require("holt.objects.object.kinds")
 
@@ -10,8 +11,7 @@ local M = {}
 
 local KINDS = kinds.KINDS
 
-local BATCH_BYTES = 256 * 1024
-local EVENTS_MAX, EVENTS_BYTES, LISTENERS_MAX = 100000, 64 * 1024 * 1024, 1000
+local EVENTS_BYTES, LISTENERS_MAX = 64 * 1024 * 1024, 1000
 
 -- Listeners of an open handle are subscriptions of its node. `event` has `count` of them now.
 function M.count_listeners(self, event, count)
@@ -35,7 +35,7 @@ function M.new(node, class, name, spec)
     kind = spec.kind,
     closed = false,
     timeout = spec.options.request_timeout or node.cluster_settings.request_timeout,
-    batch_bytes = spec.options.max_batch_bytes or BATCH_BYTES,
+    batch_bytes = spec.options.max_batch_bytes or defaults.object.max_batch_bytes,
     equal = spec.options.equal,
     is_canonical = spec.value.canonical and not spec.options.equal,
     agreement = codecs.agreement(spec.key, spec.value, spec.fields),
@@ -46,7 +46,7 @@ function M.new(node, class, name, spec)
   local size, revision = core.object_size(box, true)
   self.existed = size ~= nil and revision > 0
   self.watched = box
-  self.events_max = spec.options.events_max or EVENTS_MAX
+  self.events_max = spec.options.events_max or defaults.object.events_max
   self.listening = {}
   local events = table.move(spec.events, 1, #spec.events, 1, { [#spec.events + 1] = "destroy" })
   self.events = emitter.new(("%s '%s'"):format(spec.kind, name), events, function(event, count)

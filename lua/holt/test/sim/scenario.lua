@@ -2,6 +2,7 @@
 -- @module holt.test.sim.scenario
 local arguments = require("holt.util.arguments")
 local changes = require("holt.test.sim.changes")
+local defaults = require("holt.util.defaults")
 local deploys = require("holt.test.sim.changes.deploys")
 local dice = require("holt.test.sim.dice")
 local errors = require("holt.errors")
@@ -463,7 +464,6 @@ end
 -- --- Deploys and workers ------------------------------------------------------------------------------------------
 
 local ROLLOUT = { by = { "string", values = { "reload", "restart" } }, nodes = { "string|table" }, pause = { "number", min = 0 } }
-local ROLLOUT_PAUSE = 1
 
 local function nodes_of(run, what)
   local nodes = {}
@@ -476,7 +476,7 @@ end
 local function rollout_of(run, method, given)
   given = options.check(method, given, ROLLOUT)
   return { nodes = nodes_of(run, given.nodes or run.scenario.nodes), by = given.by or "reload",
-    pause = microseconds(given.pause or ROLLOUT_PAUSE), wait = operator.await }
+    pause = microseconds(given.pause or defaults.rollout.pause), wait = operator.await }
 end
 
 function methods.deploy(run, script, given)

@@ -2,6 +2,7 @@
 -- @module holt.test.sim.search
 local changes = require("holt.test.sim.changes")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local faults = require("holt.test.sim.faults")
 local progress_bar = require("holt.util.progress")
@@ -11,7 +12,7 @@ local shrink = require("holt.test.sim.shrink")
 
 local M = {}
 
-local SEEDS, STORY_MAX = 20, 60
+local STORY_MAX = 60
 local QUIET, LINE_EVERY = 0.3, 30 -- seconds until a bar appears on a terminal; between two lines elsewhere
 local CAUSES = "Something differs that the seed does not decide: an address (%p, %s of a table), what `allow` lets through,\n"
   .. "or in the spec a clock or a variable that outlives the run."
@@ -141,8 +142,8 @@ end
 ---@param f fun(s: holt.Scenario)
 ---@return holt.SimReport
 function M.run(settings, f)
-  local first, began = settings.seed or 1, core.now()
-  local count = settings.is_real and 1 or settings.seeds or settings.seed and 1 or SEEDS
+  local first, began = settings.seed or defaults.sim.seed, core.now()
+  local count = settings.is_real and 1 or settings.seeds or settings.seed and 1 or defaults.sim.seeds
   local report = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, changes = {}, marks = {} }
   local show = progress(count)
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}

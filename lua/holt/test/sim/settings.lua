@@ -2,6 +2,7 @@
 -- @module holt.test.sim.settings
 local changes = require("holt.test.sim.changes")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local faults = require("holt.test.sim.faults")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
@@ -12,7 +13,7 @@ local waiting = require("holt.test.waiting")
 
 local M = {}
 
-local NODES_MAX, EVERY = 100, 2
+local NODES_MAX = 100
 
 local RULES = {
   script = { "string" },
@@ -135,7 +136,7 @@ local function listed(given)
 end
 
 local function profile_of(option, given)
-  local profile, all = { every = EVERY }, option.profiles.all
+  local profile, all = { every = defaults.sim.every }, option.profiles.all
   for key, value in pairs(listed(given)) do
     if key == "every" and type(value) == "number" and value >= 0.001 and value <= 1e9 then
       profile.every = value
@@ -205,7 +206,7 @@ function M.new(given)
   local self = merged(given, { faults = profile_of(FAULTS, given.faults), changes = profile_of(CHANGES, given.changes),
     allowed = lists.set(given.allow or {}) })
   self.plans = given.topology and plans_of(given, topology.load(given.topology, given.env))
-    or resolve(given, with_clients(nodes_of(given.nodes or 3), given.clients), given.script)
+    or resolve(given, with_clients(nodes_of(given.nodes or defaults.sim.nodes), given.clients), given.script)
   check_changes(self, listed(given.changes))
   self.next_files = given.next_script and next_files_of(self)
   return self

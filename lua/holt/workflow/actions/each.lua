@@ -7,6 +7,7 @@
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.branches.deadlock")
+local defaults = require("holt.util.defaults")
 local items = require("holt.workflow.branches.items")
 local launches = require("holt.workflow.branches.launch")
 local links = require("holt.workflow.branches.links")
@@ -16,7 +17,6 @@ local tables = require("holt.util.tables")
 local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
-local LIMIT, FAILURES = 100, 0
 local TURN_ITEMS, TURN_BYTES = 100, 256 << 10 -- for the items that a turn begins, and again for those that it counts
 local ERRORS_MAX, ERROR_BYTES = 10, 500
 
@@ -130,7 +130,7 @@ end
 ---@return string|nil problem
 local function fill(run, call, turn, page)
   local counts, bytes = assert(turn.record.counts), 0
-  local room = math.min(TURN_ITEMS, (call.options.limit or LIMIT) - #turn.open)
+  local room = math.min(TURN_ITEMS, (call.options.limit or defaults.each.limit) - #turn.open)
   local kind = call.target.kind == "queue" and "job" or "child"
   for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
     local item, name = page.list[index - page.offset], item_name(call, index)
@@ -232,7 +232,7 @@ local function conclude(run, call, record)
   if call.reason then
     record.is_drained = true
     return
-  elseif counts.failed > (call.options.failures or FAILURES) then
+  elseif counts.failed > (call.options.failures or defaults.each.failures) then
     record.error = ("%s: %d of %d begun items failed; %s"):format(call.name, counts.failed, counts.begun, record.errors[1])
   end
   record.ended = clock.now(run.store.node)
@@ -242,7 +242,7 @@ end
 local function each(run, call)
   local turn = new_turn(run, call)
   local counts = assert(turn.record.counts)
-  if not call.reason and counts.failed <= (call.options.failures or FAILURES) then
+  if not call.reason and counts.failed <= (call.options.failures or defaults.each.failures) then
     local total = type(call.input) == "table" and #call.input or nil
     if total ~= counts.total then
       local text = "it began with %s items, and the code now has %s"

@@ -2,6 +2,7 @@
 -- A session keeps each message of QoS 1 or 2 until the client acknowledges it, and never expires.
 -- @module holt.test.sim.outside.mqtt
 local broker = require("holt.test.sim.outside.broker")
+local defaults = require("holt.util.defaults")
 local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
 
@@ -136,7 +137,8 @@ end
 
 function M.methods.publish(service, topic, payload, given)
   given = given or {}
-  return route(service, { topic = topic, payload = broker.payload_of(topic, payload), qos = given.qos or 1, retain = given.retain })
+  local qos = given.qos or defaults.mqtt_message.qos
+  return route(service, { topic = topic, payload = broker.payload_of(topic, payload), qos = qos, retain = given.retain })
 end
 
 return M

@@ -1,6 +1,7 @@
 --- A stand-in for a server of core NATS: subjects, queue groups and replies. It keeps no message.
 -- @module holt.test.sim.outside.nats
 local broker = require("holt.test.sim.outside.broker")
+local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
@@ -77,7 +78,7 @@ end
 
 function M.methods.request(service, subject, payload, given)
   service.asked = service.asked + 1
-  local run, reply, timeout = service.run, "_INBOX.spec." .. service.asked, given and given.timeout or 5
+  local run, reply, timeout = service.run, "_INBOX.spec." .. service.asked, given and given.timeout or defaults.nats.timeout
   local message = { topic = subject, payload = broker.payload_of(subject, payload), reply = reply, headers = given and given.headers }
   if not route(service, message) then
     return errors.fail("no_responder", ("no subscriber serves '%s'"):format(subject))
