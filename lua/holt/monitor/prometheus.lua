@@ -116,6 +116,9 @@ local function labelled(label, rows)
 end
 
 local function resident_bytes()
+  if core.is_simulated then -- The memory of the real process would differ between two runs of a seed.
+    return core.memory().bytes
+  end
   local file <close> = io.open("/proc/self/status")
   local kib = file and file:read("a"):match("VmRSS:%s*(%d+)")
   return kib and kib * 1024
