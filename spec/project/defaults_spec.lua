@@ -9,6 +9,7 @@ local UNITS = { KiB = 1 << 10, MiB = 1 << 20 }
 local DESCRIBED_BY = {
   node = { "NodeOptions" },
   on = { "Node.on" },
+  journal = { "JournalOptions" },
   codec = { "CustomCodec" },
   tree = { "Shapes.tree" },
   metric = { "MetricOptions" },
@@ -154,7 +155,7 @@ local function of_node()
   for option, value in pairs(in_c.member) do
     defaults["NodeOptions." .. option .. ".member"] = value
   end
-  for class, values in pairs({ NodeOptions = in_c, ClusterOptions = in_c.cluster, JournalOptions = in_c.journal }) do
+  for class, values in pairs({ NodeOptions = in_c, ClusterOptions = in_c.cluster }) do
     for option, value in pairs(values) do
       defaults[class .. "." .. option] = value
     end

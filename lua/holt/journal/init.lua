@@ -3,6 +3,7 @@
 -- @module holt.journal
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local handlers = require("holt.journal.handlers")
@@ -321,7 +322,7 @@ local function open_box(node, name, given)
     local box, err = core.journal_open(node, {
       name = name,
       authors = given.authors,
-      entry_bytes_max = given.max_entry_bytes,
+      entry_bytes_max = given.max_entry_bytes or defaults.journal.max_entry_bytes,
       keep_ms = milliseconds(keep.time),
       keep_entries = keep.entries,
       keep_bytes = keep.bytes,

@@ -5,7 +5,7 @@
 ---@class holt.core
 local core = {}
 
----The defaults that the C side has for options of holt.node, and further ones under `cluster`, `member` and `journal`.
+---The defaults that the C side has for options of holt.node, and further ones under `cluster` and `member`.
 ---@return table
 function core.node_defaults() end
 

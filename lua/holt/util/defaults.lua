@@ -7,6 +7,7 @@ return {
   -- Nodes and scripts
   node = { handler_warning = 0.1, request_timeout = 5 },
   on = { concurrency = 1 },
+  journal = { max_entry_bytes = MIB },
   codec = { id = 16 },
   tree = { branches = 2 },
   metric = { max_series = 1000, buckets = { 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10 } },

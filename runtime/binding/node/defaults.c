@@ -1,6 +1,5 @@
 /* defaults.c - the defaults of holt.node's options, for the reference and its tests. */
 #include "binding/binding.h"
-#include "dag/dag.h"
 #include "node/node.h"
 
 struct setting {
@@ -27,14 +26,6 @@ static void set_member(lua_State *L, struct holt_links_config link) {
   set_count(L, (struct setting){"handshake_rate", link.handshake_rate});
   set_count(L, (struct setting){"handshake_rate_per_host", link.handshake_rate_per_host});
   lua_setfield(L, -2, "member");
-}
-
-static void set_journal(lua_State *L) {
-  struct holt_dag_limits limits;
-  holt_dag_limits_default(&limits);
-  lua_newtable(L);
-  set_count(L, (struct setting){"max_entry_bytes", limits.entry_bytes});
-  lua_setfield(L, -2, "journal");
 }
 
 /* node_defaults() -> { timeout = 60.0, buffer_max = 1000, …, cluster = { heartbeat = 0.05, … } } */
@@ -76,7 +67,6 @@ static int l_defaults(lua_State *L) {
   set_count(L, (struct setting){"priority", node.cluster.priority});
   lua_setfield(L, -2, "cluster");
   set_member(L, node.link);
-  set_journal(L);
   return 1;
 }
 
