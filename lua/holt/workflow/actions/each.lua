@@ -8,6 +8,7 @@ local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.branches.deadlock")
 local defaults = require("holt.util.defaults")
+local defer = require("holt.util.defer")
 local items = require("holt.workflow.branches.items")
 local launches = require("holt.workflow.branches.launch")
 local links = require("holt.workflow.branches.links")
@@ -18,6 +19,7 @@ local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
 local TURN_ITEMS, TURN_BYTES = 100, 256 << 10 -- for the items that a turn begins, and again for those that it counts
+local BRIEFLY = { timeout = 1 }
 local ERRORS_MAX, ERROR_BYTES = 10, 500
 
 ---@class holt.workflow.Record
@@ -159,7 +161,10 @@ end
 ---@param body fun(t: holt.Txn)
 ---@return any ...
 local function commit(run, call, body)
-  local ok, err, abortion = writes.commit(run, true, body)
+  local ok, err, abortion = writes.commit(run, true, function(t)
+    t:discard(run.store.runs, run.key .. links.backoff_name(call.name))
+    body(t)
+  end)
   call.is_again = ok == false
   if abortion then
     return nil, ("fan-out '%s': %s"):format(call.name, store.text_of(abortion))
@@ -239,7 +244,7 @@ local function conclude(run, call, record)
 end
 
 ---@type holt.workflow.Action
-local function each(run, call)
+local function take_turn(run, call)
   local turn = new_turn(run, call)
   local counts = assert(turn.record.counts)
   if not call.reason and counts.failed <= (call.options.failures or defaults.each.failures) then
@@ -263,6 +268,33 @@ local function each(run, call)
     return await_any(run, call, turn)
   end
   return advance(run, call, turn)
+end
+
+-- This write is no progress, so it leaves the job's attempts as they are. If it fails, the next attempt may come early.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+local function note_backoff(run, call)
+  local name = links.backoff_name(call.name)
+  local record = run.records[call.name]
+  if record and run.job:is_held() then
+    run.store.node:txn(function(t)
+      t:extend(run.job)
+      t:set(run.store.runs, run.key .. name, { kind = "each", each = call.name, place = record.place })
+    end, BRIEFLY)
+  end
+end
+
+---@type holt.workflow.Action
+local function each(run, call)
+  local has_failed = true -- The script's functions may also raise their errors.
+  local _ <close> = defer(function()
+    if has_failed then
+      note_backoff(run, call)
+    end
+  end)
+  local ok, err = take_turn(run, call)
+  has_failed = err ~= nil
+  return ok, err
 end
 
 return { each = each }

@@ -16,6 +16,8 @@ local writes = require("holt.workflow.writes")
 
 local KEY_BYTES = 16
 local NONE = {}
+local OTHER_FIELD = "a step's function reads the field '%s' of its argument, which is { key, attempt }; "
+  .. "to call it without that, pass function() return f() end"
 local WAITS_IN_TXN = "its body calls something that waits; read and write through `t`, as in t:set(map, key, value), or use w:step"
 
 ---How the function of a step has ended. "failed" comes with the error of the attempt, and "unrecordable" with why the run is stuck.
@@ -33,6 +35,15 @@ local function key_of(run, name)
   return core.to_hex(core.digest("sha256", identity):sub(1, KEY_BYTES))
 end
 
+-- A function with an optional parameter may take a step's argument for its own options.
+local Step = {}
+
+function Step.__index(_, field)
+  if type(field) == "string" then
+    options.warn(OTHER_FIELD:format(field))
+  end
+end
+
 -- The last argument of a step's function, or nothing. A function of Lua or holt, such as os.time, would take it for something else.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
@@ -40,7 +51,7 @@ end
 ---@return holt.Step ...
 local function argument_for(run, call, place)
   if core.parameter_count(call.f) >= place and not options.is_own(call.f) then
-    return { key = key_of(run, call.name), attempt = run.job.attempts }
+    return setmetatable({ key = key_of(run, call.name), attempt = run.job.attempts }, Step)
   end
 end
 

@@ -30,6 +30,22 @@ local function earlier_key(id, branch)
   return M.earlier_prefix(id) .. branch.target .. "\0" .. branch.id
 end
 
+---The name of an entry that a fan-out has after a failed attempt. The ends of its items then do not cut its back-off short.
+---@param name string Of the call.
+---@return string
+function M.backoff_name(name)
+  return name .. "\0backoff"
+end
+
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param key string Of the link.
+---@param link holt.workflow.Record
+---@return boolean
+local function is_backing_off(t, store, key, link)
+  return link.each ~= nil and t:get(store.runs, key:match("^[^\0]*\0") .. M.backoff_name(link.each)) ~= nil
+end
+
 ---@param record holt.workflow.Record|nil
 ---@param branch { target?: string, id?: string }
 ---@return boolean
@@ -78,7 +94,7 @@ function M.deliver(t, store, id, key, branch, outcome)
     link = t:get(store.runs, earlier_key(id, branch))
     t:discard(store.runs, earlier_key(id, branch))
   end
-  if link and link.is_awaited then
+  if link and link.is_awaited and not is_backing_off(t, store, key, link) then
     t:promote(store.jobs, id)
   end
 end

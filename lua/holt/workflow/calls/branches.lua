@@ -203,7 +203,9 @@ function Run:each(name, target, source, opts)
     arguments.refuse_if("w:each", items.list_problem(source))
   end
   local call = { kind = "each", name = name, target = target, input = source, options = check_options("w:each", opts, EACH_RULES[kind]) }
-  table.insert(replay.branches, call)
+  if not replay.used[name] then -- A name that is taken is refused below, and its record belongs to another call.
+    table.insert(replay.branches, call)
+  end
   local record = history.recorded(self, "each", call)
   if record.error then
     return nil, record.error

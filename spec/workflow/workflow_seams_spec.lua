@@ -1,0 +1,80 @@
+-- Features of workflows in combination.
+local flows = require("spec.helper.flows")
+
+local CHILD = [[child = node:workflow("child", function(w, seconds) w:sleep("rest", seconds) end) ]]
+local OPEN = "#flow.store.runs:page({ prefix = 'open:' }).entries"
+
+describe("a fan-out", function()
+  for _, name in ipairs({ "pages", "collect" }) do
+    it(("keeps its back-off after a failure of %s, while items end"):format(name), function()
+      flows.at_member(CHILD .. ([[
+        local function try(name) if name == %q and not is_mended then did(name) return nil, "away" end return {} end
+        local function pages(cursor)
+          if cursor then return try("pages") end
+          return { 1, 2, 3, 4, 5, 15 }, 1
+        end
+        flow = node:workflow("flow", { attempts = 3, backoff = 10 }, function(w)
+          return w:each("all", child, pages, { collect = function() return try("collect") end })
+        end)]]):format(name), function(s, at)
+        s:eval(at, "flow:start('r')")
+        s:run(1.5)
+        local tries = flows.counts(s)[name]
+        s:run(4.5)
+        assert.same({ [name] = assert(tries) }, flows.counts(s))
+        for _, each in ipairs(s.nodes) do
+          s:eval(each, "is_mended = true")
+        end
+        assert.equal(6, flows.await(s, at, "r", "done").result.done)
+        assert.equal(0, s:eval(at, OPEN))
+      end)
+    end)
+  end
+end)
+
+describe("a run that fails", function()
+  for kind, call in pairs({ child = "w:join(w:start('part', child, 500))", ["fan-out"] = "w:each('part', child, { 500 })" }) do
+    it(("cancels a %s that was skipped"):format(kind), function()
+      flows.at_client(CHILD .. ([[flow = node:workflow("flow", function(w)
+        if not is_changed then %s end
+        return nil, "sold out"
+      end)]]):format(call), function(s, at)
+        s:eval(at, "flow:start('r') holt.sleep(1) is_changed = true flow.store.jobs:promote('r')")
+        flows.await(s, at, "r", "stuck")
+        s:eval(at, "assert(flow:retry('r', { skip = 'part' }))")
+        flows.await(s, at, "r", "failed")
+        assert.same({ 0, 0 }, { s:eval(at, "holt.sleep(1) return child:counts().waiting, " .. OPEN) })
+      end)
+    end)
+  end
+
+  it("waits for a child whose name a fan-out has tried to use", function()
+    flows.at_client([[
+      child = node:workflow("child", function(w) w:undo("slow", function() holt.sleep(2) did("child") end) w:wait("never") end)
+      flow = node:workflow("flow", function(w)
+        w:undo("tidy", function() did("parent") end)
+        w:start("part", child)
+        return nil, select(2, pcall(w.each, w, "part", child, { 1 }))
+      end)]], function(s, at)
+      s:eval(at, "flow:start('r')")
+      flows.await(s, at, "r", "failed")
+      assert.same({ "child", "parent" }, flows.done(s))
+    end)
+  end)
+end)
+
+describe("a step's function with an optional parameter", function()
+  it("gets a warning with the line that reads another field than key and attempt", function()
+    flows.at_client([[local function mail(opts)
+        return (opts or { to = "all" }).to
+      end
+      flow = node:workflow("flow", function(w)
+        w:step("mail", mail)
+        return w:step("whole", function(step) holt.json.encode(step) return step end).attempt
+      end)]], function(s, at)
+      s:eval(at, "flow:start('r')")
+      assert.equal(1, flows.await(s, at, "r", "done").result)
+      assert.matches("flow.lua:2: a step's function reads the field 'to'", s:output(at), 1, true)
+      assert.equal(1, select(2, s:output(at):gsub("reads the field", "")))
+    end)
+  end)
+end)
