@@ -29,9 +29,45 @@ describe("a fan-out", function()
       end)
     end)
   end
+
+  for state, ending in pairs({ done = "queue:clear()", canceled = "queue:clear() flow:cancel('r')" }) do
+    it(("is %s although collect writes more for its items than one transaction takes #slow"):format(state), function()
+      flows.at_member([[
+        queue, reports, count = node:queue("q"), node:map("reports"), node:counter("count")
+        local function collect(t, outcome)
+          t:set(reports, outcome.index, ("x"):rep(600000))
+          t:add(count, 1)
+        end
+        flow = node:workflow("flow", function(w)
+          return w:each("all", queue, { 1, 2, 3, 4, 5, 6, 7, 8 }, { failures = 8, collect = collect })
+        end)]], function(s, at)
+        s:eval(at, ("flow:start('r') holt.sleep(1) flow:pause() %s holt.sleep(1) flow:resume()"):format(ending))
+        flows.await(s, at, "r", state)
+        assert.equal(8, s:eval(at, "count:get()"))
+      end)
+    end)
+  end
 end)
 
 describe("a run that fails", function()
+  it("keeps the order of its loops when a retry repeats its first record", function()
+    flows.at_client([[flow = node:workflow("flow", function(w)
+      w:undo("refund", function()
+        local is_paid, why = w:txn("pay", function(t) return is_mended or t:abort("away") end)
+        w:step("note", function() end)
+        return is_paid, why
+      end)
+      local order = {}
+      for key in pairs({ a = 1, note = 1 }) do order[#order + 1] = key end
+      return nil, table.concat(order, " ")
+    end)]], function(s, at)
+      s:eval(at, "flow:start('r')")
+      flows.await(s, at, "r", "stuck")
+      s:eval(at, "is_mended = true flow:retry('r')")
+      assert.equal("a note", flows.await(s, at, "r", "failed").error)
+    end)
+  end)
+
   for kind, call in pairs({ child = "w:join(w:start('part', child, 500))", ["fan-out"] = "w:each('part', child, { 500 })" }) do
     it(("cancels a %s that was skipped"):format(kind), function()
       flows.at_client(CHILD .. ([[flow = node:workflow("flow", function(w)

@@ -157,7 +157,11 @@ function M.stick(run, undo, why)
           t:cancel(run.store.node:queue(record.target), record.id)
         end
       elseif removed > 0 then
-        t:set(run.store.runs, run.key .. name, tables.merged(record, { place = record.place - removed }))
+        local moved = tables.merged(record, { place = record.place - removed })
+        if moved.place == 1 then -- The first record has these facts for the whole run.
+          moved.version, moved.keep, moved.is_sorted = run.version, run.keep, run.is_sorted
+        end
+        t:set(run.store.runs, run.key .. name, moved)
       end
     end
     t:fail(run.job, why)

@@ -9,6 +9,7 @@ local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.branches.deadlock")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
+local errors = require("holt.errors")
 local items = require("holt.workflow.branches.items")
 local launches = require("holt.workflow.branches.launch")
 local links = require("holt.workflow.branches.links")
@@ -27,6 +28,9 @@ local ERRORS_MAX, ERROR_BYTES = 10, 500
 ---@field is_drained? boolean The fan-out was canceled, and all its items have ended.
 ---@field each? string Of an item or a page: the name of its fan-out.
 ---@field index? integer Of an item.
+
+---@class holt.workflow.LeasedRun
+---@field turn_items? integer Replaces TURN_ITEMS, after a turn was too large for one transaction.
 
 ---@class holt.workflow.Turn
 ---@field record holt.workflow.Record Of the call, as it is after the turn.
@@ -76,7 +80,7 @@ local function new_turn(run, call)
     end
   end
   for _, item in ipairs(tables.sort_by(all, "index")) do
-    local has_room = #turn.ended < TURN_ITEMS and bytes < TURN_BYTES
+    local has_room = #turn.ended < (run.turn_items or TURN_ITEMS) and bytes < TURN_BYTES
     if has_room and (item.ended or item.lost) then
       bytes = bytes + #(item.value or "")
       count(turn.record, item)
@@ -132,7 +136,7 @@ end
 ---@return string|nil problem
 local function fill(run, call, turn, page)
   local counts, bytes = assert(turn.record.counts), 0
-  local room = math.min(TURN_ITEMS, (call.options.limit or defaults.each.limit) - #turn.open)
+  local room = math.min(run.turn_items or TURN_ITEMS, (call.options.limit or defaults.each.limit) - #turn.open)
   local kind = call.target.kind == "queue" and "job" or "child"
   for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
     local item, name = page.list[index - page.offset], item_name(call, index)
@@ -199,7 +203,7 @@ end
 ---@param turn holt.workflow.Turn
 ---@return any ...
 local function advance(run, call, turn)
-  return commit(run, call, function(t)
+  local ok, err = commit(run, call, function(t)
     for _, item in ipairs(turn.ended) do
       collect(t, run, call, item)
     end
@@ -211,6 +215,12 @@ local function advance(run, call, turn)
     end
     writes.write(t, run, call, turn.record)
   end)
+  local size = math.max(#turn.ended, #turn.launches)
+  if size > 1 and errors.is(err) and err.code == "too_large" then
+    run.turn_items = size // 2
+    return false
+  end
+  return ok, err
 end
 
 ---@param run holt.workflow.LeasedRun
