@@ -20,6 +20,7 @@ static const struct {
     {"condition", "leased", HOLT_IF_LEASED},
     {"condition", "fits", HOLT_IF_FITS},
     {"condition", "range", HOLT_IF_RANGE},
+    {"condition", "not_dead", HOLT_IF_NOT_DEAD},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"job", "rate_slack_ms", HOLT_RATE_SLACK_MS},
     {"job", "remember_ms", HOLT_REMEMBER_USUAL_MS},

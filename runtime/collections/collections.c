@@ -300,12 +300,20 @@ static bool is_leased(struct holt__run *run, const struct holt_object *object,
   return kind->is_leased && kind->is_leased(object, condition->key, condition->revision);
 }
 
+static bool is_dead(struct holt__run *run, const struct holt_object *object,
+                    const struct holt__condition *condition) {
+  if (!object) return false;
+  const struct holt__kind *kind = holt__kind(object->kind);
+  return kind->is_dead && kind->is_dead(run->c, object, condition->key, condition->revision);
+}
+
 static bool holds(struct holt__run *run, const struct holt__condition *condition) {
   const struct holt_object *object = run->objects[condition->object];
   if (condition->type == HOLT_IF_UNCHANGED) return (object ? object->revision : 0) == condition->revision;
   if (condition->type == HOLT_IF_FENCE)
     return !object || holt__fence_admits(run->c, object, condition->revision);
   if (condition->type == HOLT_IF_LEASED) return is_leased(run, object, condition);
+  if (condition->type == HOLT_IF_NOT_DEAD) return !is_dead(run, object, condition);
   if (condition->type == HOLT_IF_RANGE)
     return holt_range_read_holds(object ? &object->tree : &(struct holt_tree){0}, condition->value);
   int64_t sum;

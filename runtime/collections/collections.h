@@ -169,9 +169,9 @@ enum holt_op {
                      * free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it ends */
   /* attempts, whether it has a back-off, its min, max; reply, dead -> as HOLT_OP_REPLY_TO: jobs/terms.h */
   HOLT_OP_OWN,
-  HOLT_OP_PARK,     /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/park.h */
-  HOLT_OP_PICK,     /* letter; its queue -> DONE, or REFUSED: that is no ready dead letter of this queue. The
-                     * HOLT_OP_RESERVE after it moves the letter back and leases that job, or none */
+  HOLT_OP_PARK, /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/park.h */
+  HOLT_OP_PICK, /* letter; its queue -> DONE, or REFUSED: that is no ready dead letter of this queue. The
+                 * HOLT_OP_RESERVE after it moves the letter back and leases that job, or none */
   HOLT_OPS
 };
 
@@ -239,6 +239,7 @@ enum holt_condition {
   HOLT_IF_LEASED,     /* key: a job u64; revision: the fence of its present lease; from version 3 on */
   HOLT_IF_FITS,       /* revision: this signed number can be added to the counter; from version 4 on */
   HOLT_IF_RANGE,      /* value: a range of keys is as it was read, see range_read.h; from version 5 on */
+  HOLT_IF_NOT_DEAD,   /* key: id; revision: number: the job is no dead letter; from version 5 on */
   HOLT_CONDITIONS
 };
 

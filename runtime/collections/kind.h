@@ -56,6 +56,9 @@ struct holt__kind {
   uint64_t (*estimate)(struct holt__estimate *estimate, const struct holt__op *op);
   /* The condition HOLT_IF_LEASED. NULL: it never holds. */
   bool (*is_leased)(const struct holt_object *object, struct holt_buf key, uint64_t fence);
+  /* The opposite of the condition HOLT_IF_NOT_DEAD. NULL: the kind has no dead letters. */
+  bool (*is_dead)(struct holt_collections *c, const struct holt_object *object, struct holt_buf id,
+                  uint64_t number);
   /* The item was in the object `name` when that was cleared or destroyed. */
   void (*finalize)(struct holt__run *run, const char *name, const struct holt_item *item);
   /* The object is about to be destroyed: put what must outlast it into a batch. NULL: nothing. */

@@ -510,6 +510,9 @@ bool holt__import_identify(struct holt__run *run, const struct holt__op *op, str
 /* Add a job that was accepted before. It gets a new number if its own is taken, or is HOLT_JOB_NONE. */
 void holt__job_readmit(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                        bool is_retry);
+/* Whether `queue` lacks the job, and some queue holds its dead letter. */
+bool holt__job_is_dead(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id,
+                       uint64_t number);
 /* End a leased job as a dead letter. False: it has no dead letter queue, and nothing was done. */
 bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 /* A lease has ended, and the job is not done: it comes again after `delay_ms`, or is a dead letter. */

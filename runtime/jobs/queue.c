@@ -184,6 +184,7 @@ const struct holt__kind holt_queue_kind = {
     .has_waiters = true,
     .estimate = holt__growth_estimate,
     .is_leased = holt__job_is_leased,
+    .is_dead = holt__job_is_dead,
     .finalize = holt__purge_finalize,
     .destroying = destroying,
     .is_orphan = is_hold,

@@ -1,9 +1,34 @@
 /* steer.c - the operations of operators: pause, cancel and promote. */
 #include "jobs/jobs_impl.h"
+#include "jobs/origins.h"
 
 static void pause_queue(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__queue_pause(run, queue, op->numbers[0] != 0, 0);
   holt__run_answer(run, true, NULL);
+}
+
+struct letter_search {
+  struct holt_buf from, id;
+  uint64_t number;
+  bool is_found;
+};
+
+static void search_holder(void *arg, const struct holt_object *holder) {
+  struct letter_search *search = arg;
+  if (holt_queue_letter_of(holder, search->from, search->id, search->number) != HOLT_JOB_NONE)
+    search->is_found = true;
+}
+
+bool holt__job_is_dead(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id,
+                       uint64_t number) {
+  if (id.len > HOLT_JOB_TEXT_MAX) return false;
+  struct holt__job job;
+  bool is_there = holt__job_find(queue, id, number, &job);
+  holt__job_close(&job);
+  if (is_there) return false;
+  struct letter_search search = {.from = holt_buf_text(queue->name), .id = id, .number = number};
+  holt_queues_holding(c, search.from, search_holder, &search);
+  return search.is_found;
 }
 
 /* The id of a canceled job is forgotten, so that the job can be put again. */

@@ -194,6 +194,21 @@ describe("a transaction", function()
     assert.same({ 0, 1 }, { node:queue("mail"):counts().dead, node:queue("pay"):counts().dead })
   end)
 
+  for _, by in ipairs({ "id", "number" }) do
+    it("cancels a job by its " .. by .. " that becomes a dead letter between the body and the commit", function()
+      local mail = node:queue("mail", { attempts = 1 })
+      assert(mail:put("x", { id = "j" }))
+      local job = assert(mail:reserve())
+      local canceling = require("holt").go(function() -- The task begins while the nack is on its way.
+        local _, receipt = assert(node:txn(function(t) return t:cancel(mail, job[by]) end, { optimistic = true, timeout = PATIENCE }))
+        assert.is_true(receipt.is_done)
+      end)
+      assert(job:nack())
+      assert(canceling:join())
+      assert.equal(0, mail:counts().dead)
+    end)
+  end
+
   it("moves the end of a lease when it commits", function()
     assert(queue:put("x"))
     local job = assert(queue:reserve({ visibility = 600 }))

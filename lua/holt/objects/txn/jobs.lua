@@ -15,7 +15,7 @@ local OP, QUEUE, enter, is_job = object.ops("queue"), objects.QUEUE, objects.ent
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local ACK_RULES = { result = { "any" } }
 local PUT_AT_VERSION, RESULT_VERSION, TERMS_VERSION = 3, 4, 5
-local PARK_VERSION = 5
+local PARK_VERSION, NOT_DEAD_VERSION = 5, 5
 
 --- Jobs that wait -----------------------------------------------------------------------------------------------------
 
@@ -83,12 +83,25 @@ function Txn.promote(t, handle, id)
   return steer(draft, place, OP.promote, id)
 end
 
+---If the job becomes a dead letter before the commit, the body runs again and finds that letter.
+---@param t holt.TxnRun
+---@param place integer
+---@param id string|integer
+local function require_not_dead(t, place, id)
+  if objects.version(t) >= NOT_DEAD_VERSION then
+    local number, text = lookup.address(id)
+    objects.want(t, NOT_DEAD_VERSION)
+    t.draft:depend_on(place, object.IF.not_dead, text, number)
+  end
+end
+
 ---@param t holt.TxnRun
 function Txn.cancel(t, handle, id)
   local draft, place = enter(t, handle, "cancel", QUEUE)
   lookup.check_id("t:cancel", id)
   local letter, holder = lookup.locate(t.node, handle.name, id) ---@type any, any
   if not (letter and holder) then
+    require_not_dead(t, place, id)
     return steer(draft, place, OP.cancel, id)
   end
   local _, letters_place, letters = enter_letters(t, handle, holder, "cancel")
