@@ -32,6 +32,10 @@ local RUN_RULES = {
   input = { "boolean" },
   options = { "table" },
 }
+local START_RULES = { options = { "table" } }
+for name in ("name script file listen connect flags args env input prefix program control"):gmatch("%S+") do
+  START_RULES[name] = { "any" }
+end
 local UP_RULES = { args = { "list" }, env = { "table" }, options = { "table" } }
 
 ---@class holt.test.RunOptions
@@ -199,8 +203,8 @@ local BARE_SCRIPT = 'node = require("holt").node {}\n'
 local IS_ANY_PORT = { [true] = true, [":0"] = true, ["127.0.0.1:0"] = true }
 
 -- The substitute for the data folder of a node whose flags name a topology file. `holt run` reports a file that is wrong.
-local function substitute_for_flags(given)
-  local words, env = "\0" .. table.concat(given.flags or {}, "\0"), given.env or {}
+local function substitute_for_flags(given, env)
+  local words = "\0" .. table.concat(given.flags or {}, "\0")
   local path = words:match("\0%-%-topology[=\0]([^\0]+)") or words:match("\0%-t\0([^\0]+)")
   local plan = path and not env.HOLT_DATA and topology.load(path, merged(program.environment, env))
   local own = plan and plan.by_name[given.name]
@@ -218,12 +222,13 @@ function M.direct(given)
     waiting.fail("test.start: connect is a list of nodes or addresses, such as connect = { b }")
   end
   local listen = IS_ANY_PORT[given.listen == nil or given.listen] and ports.address() or given.listen
-  local substitute = substitute_for_flags(given)
+  local added = variables(options.tolerate("test.start", given, START_RULES).options or {})
+  added.HOLT_DATA = added.HOLT_DATA or substitute_for_flags(given, merged(added, given.env))
   local command = setmetatable({ -- a spec may change `given` before a restart
     script = given.file or folder.write(given.name .. ".lua", given.script or BARE_SCRIPT),
     listen = listen and { listen } or {},
     control = given.control and folder.path() .. "/" .. given.control .. ".sock",
-    env = substitute and merged(given.env, { HOLT_DATA = substitute }),
+    env = next(added) and merged(given.env, added),
   }, { __index = given, __newindex = given })
   local one = node.launch(command)
   one._is_direct = true

@@ -116,6 +116,8 @@ function test.wait_until(what, check, options) end
 ---@field env? table<string, string|false> Environment variables; `false` removes a variable.
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field prefix? string[] Words in front of the command, such as `{ "nice" }`.
+---@field options? table Options of holt.node, which win over those of the script. Tables such as `cluster` belong in the script.
+---@field program? string Another program `holt`, for this node.
 ---@field control? string Another name for its control socket, for two nodes of one name.
 
 ---A program with its arguments: `{ "redis-server", "--port", port }`.
