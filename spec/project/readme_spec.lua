@@ -15,6 +15,14 @@ describe("README.md", function()
     assert.is_true(script.line + select(2, script.text:gsub("\n", "")) <= 35)
   end)
 
+  it("has a topology file and a spec beside the script", function()
+    local files = {}
+    for _, block in ipairs(pages.blocks("README.md")) do
+      files[#files + 1] = block.file
+    end
+    assert.same({ "shop.lua", "topology.lua", "spec/shop_spec.lua" }, files)
+  end)
+
   it("leads to each part of the manual", function()
     local listed, count = {}, 0
     for _, link in ipairs(pages.links("README.md")) do
