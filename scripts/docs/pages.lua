@@ -585,6 +585,48 @@ local function control_page()
   return lines
 end
 
+--- The API --------------------------------------------------------------------------------------------------------------------
+
+-- The fields of a request or an answer, without those of the path and the exact twins.
+local function api_fields(object, route)
+  local headers, is_required, words = require("holt.api.places").HEADERS, lists.set(object.required or {}), {}
+  for _, name in ipairs(lists.keys(object.properties or {})) do
+    if not name:find("_exact$") and not route:find("{" .. name .. "}", 1, true) then
+      local field = object.properties[name]
+      local word = ("`%s%s`"):format(headers[name] or name, is_required[name] and "" or "?")
+      local inner = api_fields(field.items or field, "")
+      if inner ~= "" then
+        word = (field.items and "%s (each with %s)" or "%s (with %s)"):format(word, inner)
+      end
+      words[#words + 1] = word
+    end
+  end
+  return table.concat(words, ", ")
+end
+
+local function api_page()
+  local lines, by_route, heading = begin("The operations of the API", prose.api), {}, nil
+  for _, operation in ipairs(require("holt.api").routes) do
+    by_route[operation.route:gsub("^(%u+) (.*)", "%2 %1")] = operation
+  end
+  for _, route in ipairs(lists.keys(by_route)) do
+    local operation, subject = by_route[route], route:match("^/v1/(%a+)"):gsub("^%l", string.upper)
+    if subject ~= heading then
+      heading = subject
+      add(lines, "\n## " .. heading .. "\n")
+    end
+    add(lines, ("- `%s` (`%s`): %s"):format(operation.route, operation.name, markdown.text(escape(operation.summary))))
+    local request, answer = api_fields(operation.request, operation.route), api_fields(operation.answer, "")
+    if request ~= "" then
+      add(lines, "  - Fields: " .. request)
+    end
+    if answer ~= "" then
+      add(lines, (operation.feed and "  - A stream of: " or "  - Answer: ") .. answer)
+    end
+  end
+  return lines
+end
+
 --- All ------------------------------------------------------------------------------------------------------------------------
 
 local function index_page()
@@ -623,6 +665,7 @@ function M.all()
   put("command-line", commands_page())
   put("errors", errors_page())
   put("control-socket", control_page())
+  put("api-operations", api_page())
   put("README", index_page())
   return texts, problems
 end

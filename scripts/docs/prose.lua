@@ -42,6 +42,13 @@ client gets 500 without details.
 | status | `err.code` |
 |---|---|]],
 
+  api = [[
+Manual: [The API for other languages](../use/api.md). See also [statuses, streams and tokens](api.md). A node's `/v1/openapi.json`
+describes each field, and lists the rights of each operation in `x-rights`.
+
+The name behind a route is its `operationId`. Except for streams, that is also an `op` of the [control socket](control-socket.md), with all
+fields in the request: `{"op": "map_get", "name": "conf", "key": "mode"}`.]],
+
   control = [[
 A running node answers the verbs of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
 `/tmp/holt-UID`, which only the node's user and root can enter. Verbs search both folders. `--control PATH` names another place, where no

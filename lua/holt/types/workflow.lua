@@ -44,7 +44,7 @@ function Node:workflows(options) end
 ---@field delay? number As for `queue:put`.
 ---@field at? number As for `queue:put`.
 ---@field priority? integer As for `queue:put`.
----@field key? string Runs of one key run one after the other, each to its end.
+---@field key? string Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for code that fits.
 ---@field tenant? string As for `queue:put`. Children and jobs inherit it.
 ---@field timeout? number Seconds to wait for the cluster.
 

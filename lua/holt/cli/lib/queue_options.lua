@@ -65,8 +65,9 @@ end
 
 ---@type holt.VerbText
 return {
-  summary = "Print a queue's stored options. A flag first changes its option for all workers; the value none removes it. A script that "
-    .. "names the option stores its own value again only when that value changes.",
+  summary = "Print a queue's stored options. A flag first changes its option; the value none removes it. The rate, keep and the limits of "
+    .. "tenants hold for all workers. For any other option, a script that names it goes on using its own value. A script stores its "
+    .. "value again only when that value changes.",
   examples = {
     { "holt queue options mail --node n1", "one option a line" },
     { "holt queue options mail --rate 10 --node n1", "at most ten jobs a second from now on" },
