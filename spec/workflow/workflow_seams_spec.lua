@@ -30,6 +30,21 @@ describe("a fan-out", function()
     end)
   end
 
+  it("goes on while signals come faster than its turns", function()
+    flows.at_client([[
+      queue = node:queue("q")
+      local function pages()
+        did("page")
+        holt.sleep(1)
+        return { ("x"):rep(40):byte(1, -1) }
+      end
+      flow = node:workflow("flow", function(w) return w:each("all", queue, pages) end)]], function(s, at)
+      s:eval(at, "flow:start('r') for _ = 1, 25 do assert(flow:signal('r', 'news')) holt.sleep(0.2) end")
+      assert.equal(40, s:eval(at, "queue:counts().ready"))
+      assert.same({ "page" }, flows.done(s))
+    end)
+  end)
+
   for state, ending in pairs({ done = "queue:clear()", canceled = "queue:clear() flow:cancel('r')" }) do
     it(("is %s although collect writes more for its items than one transaction takes #slow"):format(state), function()
       flows.at_member([[

@@ -162,10 +162,11 @@ end
 
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
+---@param is_guarded boolean A signal or a cancel refuses the turn. Only a wait needs that at each try.
 ---@param body fun(t: holt.Txn)
 ---@return any ...
-local function commit(run, call, body)
-  local ok, err, abortion = writes.commit(run, true, function(t)
+local function commit(run, call, is_guarded, body)
+  local ok, err, abortion = writes.commit(run, is_guarded, function(t)
     t:discard(run.store.runs, run.key .. links.backoff_name(call.name))
     body(t)
   end)
@@ -192,7 +193,7 @@ local function turn_page(run, call, former)
     return nil, ("fan-out '%s': %s"):format(call.name, text)
   end
   local record = record_of(run, call)
-  return commit(run, call, function(t)
+  return commit(run, call, false, function(t)
     writes.write(t, run, call, record)
     t:set(run.store.runs, run.key .. items.prefix(call.name), { kind = "each", each = call.name, place = record.place, value = text })
   end)
@@ -203,7 +204,7 @@ end
 ---@param turn holt.workflow.Turn
 ---@return any ...
 local function advance(run, call, turn)
-  local ok, err = commit(run, call, function(t)
+  local ok, err = commit(run, call, not call.is_again, function(t)
     for _, item in ipairs(turn.ended) do
       collect(t, run, call, item)
     end
@@ -229,7 +230,7 @@ end
 ---@return any ...
 local function await_any(run, call, turn)
   local _, due = deadlock.resolve(run, turn.open, call.reason)
-  return commit(run, call, function(t)
+  return commit(run, call, true, function(t)
     for _, item in t:pairs(run.store.runs, { prefix = run.key .. items.prefix(call.name) .. "-" }) do
       if item.ended or item.lost then
         return
