@@ -164,10 +164,12 @@ enum holt_op {
   HOLT_OP_RETRY_ONE,    /* job; from -> DONE: this ready dead letter has gone back, or REFUSED */
   HOLT_OP_REPLACE,  /* time, job -> as HOLT_OP_CLEAR and HOLT_OP_SKIP_TO. The replies of the removed jobs are
                      * held back for that time, because an import may bring these jobs back */
-  HOLT_OP_IDENTIFY, /* job, count, origin number or HOLT_JOB_NONE, time; worker id -> DONE: the next `count`
-                     * jobs that the command pushes or puts back get the numbers from `job` on, if these are
-                     * free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it ends */
-  /* attempts, whether it has a back-off, its min, max; reply, dead -> as HOLT_OP_REPLY_TO: jobs/terms.h */
+  HOLT_OP_IDENTIFY, /* job, count, origin number or HOLT_JOB_NONE, time; worker id, idempotency key -> DONE:
+                     * the next `count` jobs that the command pushes or puts back get the numbers from `job`
+                     * on, if these are free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it
+                     * ends */
+  /* attempts, has back-off, its min, max; reply, dead, idempotency key -> as HOLT_OP_REPLY_TO: jobs/terms.h
+   */
   HOLT_OP_OWN,
   HOLT_OP_PARK, /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/park.h */
   HOLT_OP_PICK, /* letter; its queue -> DONE, or REFUSED: that is no ready dead letter of this queue. The

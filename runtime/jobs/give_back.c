@@ -49,7 +49,8 @@ static size_t results_max(struct holt__command_view view) {
   struct holt__op op = {0};
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) holt__op_next(&view, &op);
-  return view.op_count + (size_t)(op.op == HOLT_OP_RESERVE ? op.numbers[1] >> HOLT_RESERVE_MORE_SHIFT : 0);
+  if (op.op != HOLT_OP_RESERVE) return view.op_count;
+  return view.op_count + (size_t)((op.numbers[1] & ~HOLT_RESERVE_KNOWS_KEYS) >> HOLT_RESERVE_MORE_SHIFT);
 }
 
 int holt_reserve_give_back(struct holt_buf reserve, struct holt_buf digest, struct holt_give_back *out) {

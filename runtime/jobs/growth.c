@@ -74,7 +74,8 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
     return e->follows_put ? 2 * HOLT__ITEM_BYTES + RECORD_BYTES + op->texts[0].len : 0;
   case HOLT_OP_OWN:
     if (!e->follows_put) return 0;
-    return 2 * HOLT__ITEM_BYTES + RECORD_BYTES + HOLT__TERMS_BYTES + op->texts[0].len + op->texts[1].len;
+    return 2 * HOLT__ITEM_BYTES + RECORD_BYTES + HOLT__TERMS_BYTES + op->texts[0].len + op->texts[1].len +
+           HOLT__IDENTITY_BYTES + op->texts[2].len;
   case HOLT_OP_REMEMBER:
     return 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 32);
   case HOLT_OP_CONFIGURE:
@@ -95,8 +96,8 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
     ack(e, target, op);
     return 0;
   case HOLT_OP_IDENTIFY:
-    if (op->numbers[2] == HOLT_JOB_NONE && op->texts[0].len == 0) return 0;
-    return HOLT__IDENTITY_BYTES + op->texts[0].len;
+    if (op->numbers[2] == HOLT_JOB_NONE && op->texts[0].len + op->texts[1].len == 0) return 0;
+    return HOLT__IDENTITY_BYTES + op->texts[0].len + op->texts[1].len;
   case HOLT_OP_CLEAR:
   case HOLT_OP_REPLACE:
   case HOLT_OP_DESTROY:

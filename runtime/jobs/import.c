@@ -77,9 +77,10 @@ bool holt__import_identify(struct holt__run *run, const struct holt__op *op, str
   job->number = identity->numbers[NUMBER]++;
   job->origin = identity->numbers[ORIGIN] + 1;
   job->worker_id = identity->texts[0];
+  job->idempotency_key = identity->texts[1];
   identity->numbers[COUNT]--;
-  identity->numbers[ORIGIN] = HOLT_JOB_NONE; /* These two belong to the first job. */
-  identity->texts[0].len = 0;
+  identity->numbers[ORIGIN] = HOLT_JOB_NONE; /* These three belong to the first job. */
+  identity->texts[0].len = identity->texts[1].len = 0;
   return true;
 }
 
@@ -135,7 +136,10 @@ static void reply_to(struct holt__run *run, struct holt_object *queue, const str
   bool is_done = load_added(run, queue, &job);
   if (is_done) {
     struct holt_writer terms = {0};
-    if (op->op == HOLT_OP_OWN) holt__terms_write(&terms, op);
+    if (op->op == HOLT_OP_OWN) {
+      holt__terms_write(&terms, op);
+      job.idempotency_key = op->texts[2];
+    }
     job.reply = op->texts[0];
     job.terms = holt_buf(terms.data, terms.len);
     holt__job_store(run, queue, &job);
@@ -188,8 +192,8 @@ const struct holt__op_type holt__op_skip_to = {
 const struct holt__op_type holt__op_reply_to = {
     {.name = "reply_to", .op = HOLT_OP_REPLY_TO, .texts = 1, .version = 4}, reply_to};
 const struct holt__op_type holt__op_own = {
-    {.name = "own", .op = HOLT_OP_OWN, .numbers = 4, .texts = 2, .version = 5}, reply_to};
+    {.name = "own", .op = HOLT_OP_OWN, .numbers = 4, .texts = 3, .version = 5}, reply_to};
 const struct holt__op_type holt__op_recall = {
     {.name = "recall", .op = HOLT_OP_RECALL, .numbers = 2, .texts = 3, .version = 4}, recall};
 const struct holt__op_type holt__op_identify = {
-    {.name = "identify", .op = HOLT_OP_IDENTIFY, .numbers = 4, .texts = 1, .version = 5}, identify};
+    {.name = "identify", .op = HOLT_OP_IDENTIFY, .numbers = 4, .texts = 2, .version = 5}, identify};

@@ -20,7 +20,12 @@ enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY mov
 enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
 enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
 /* No rank has these bits: see the answer to a reserve, work.c. IS_KEPT: the job's result is wanted. */
-enum { HOLT_JOB_FLAGS = 0xf0, HOLT_JOB_HAS_TENANT = 1, HOLT_JOB_IS_KEPT = 2 };
+enum {
+  HOLT_JOB_FLAGS = 0xf0,
+  HOLT_JOB_HAS_TENANT = 1,
+  HOLT_JOB_IS_KEPT = 2,
+  HOLT_JOB_HAS_IDEMPOTENCY_KEY = 4
+};
 #define HOLT_JOB_NONE UINT64_MAX /* as the number of a job, or as an age */
 
 struct holt_job_info {
@@ -33,12 +38,13 @@ struct holt_job_info {
   uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
   uint64_t holder;  /* the member that has its lease */
   struct holt_buf key, id, tenant, error, traceback, body;
-  struct holt_buf from;      /* of a dead letter: the queue it was in */
-  uint64_t origin_number;    /* and its number there; HOLT_JOB_NONE: not known */
-  struct holt_buf worker_id; /* The id that workers see, unless it is empty: see name.c. */
-  struct holt_buf reply;     /* the queue that its end is reported to */
-  struct holt_buf terms;     /* See terms.h. */
-  struct holt_buf history;   /* see holt_job_attempts, which also needs: */
+  struct holt_buf from;            /* of a dead letter: the queue it was in */
+  uint64_t origin_number;          /* and its number there; HOLT_JOB_NONE: not known */
+  struct holt_buf worker_id;       /* The id that workers see, unless it is empty: see name.c. */
+  struct holt_buf idempotency_key; /* From its owner, or empty. */
+  struct holt_buf reply;           /* the queue that its end is reported to */
+  struct holt_buf terms;           /* See terms.h. */
+  struct holt_buf history;         /* see holt_job_attempts, which also needs: */
   uint64_t now_ms;
 };
 
@@ -89,6 +95,9 @@ enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each 
  * wants. The answer has a result for each job, and then a refusal if there were fewer. Older versions ignore
  * it. */
 enum { HOLT_RESERVE_MORE_SHIFT = 32, HOLT_RESERVE_COUNT_MAX = 10000 };
+
+/* The top bit of that half is no part of the count. It says that the worker can read idempotency keys. */
+#define HOLT_RESERVE_KNOWS_KEYS (UINT64_C(1) << 63)
 
 struct holt_queue_settings {
   uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */

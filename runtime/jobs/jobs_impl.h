@@ -22,7 +22,7 @@ enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 };          /* a low
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
 enum { HOLT__FRONT = 0 }; /* The place of the ready jobs that go before all others of their line. */
-enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 19 };
+enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 21 };
 /* The first byte of the reference of a deadline. The number of a job follows HOLT__DUE_JOB. */
 enum { HOLT__REF_HOLD = 'h', HOLT__REF_ID = 'i', HOLT__DUE_JOB = 'j', HOLT__REF_RESULT = 'k' };
 
@@ -53,6 +53,7 @@ struct holt__job {
   uint64_t position;         /* Orders it in place of its number, unless it is 0: see import.c. */
   uint64_t origin;           /* Of a dead letter: its number in the queue `from`, plus 1; 0: not known. */
   struct holt_buf worker_id; /* The id that workers see, unless it is empty: see name.c. */
+  struct holt_buf idempotency_key;    /* From its owner, or empty. */
   uint8_t digits[HOLT__DIGITS_BYTES]; /* Room for `worker_id`. */
   struct holt_buf key, id, dead, error, traceback, from;
   struct holt_buf tenant, reply;
@@ -88,7 +89,7 @@ static inline bool holt__job_has_delay(const struct holt__job *job, uint64_t now
 
 /* Whether its record has the fields of version 5. */
 static inline bool holt__job_has_identity(const struct holt__job *job) {
-  return (job->position | job->origin | job->worker_id.len) != 0;
+  return (job->position | job->origin | job->worker_id.len | job->idempotency_key.len) != 0;
 }
 
 /* The deadline that its state needs; 0: none. alarm.c wakes a job that waits for a time of day. */

@@ -58,6 +58,7 @@ static uint64_t send_back(struct holt__run *run, struct holt_object *queue, stru
                           .key = letter->key,
                           .id = letter->id,
                           .worker_id = letter->worker_id,
+                          .idempotency_key = letter->idempotency_key,
                           .tenant = letter->tenant,
                           .error = letter->error,
                           .traceback = letter->traceback,

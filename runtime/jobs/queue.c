@@ -67,9 +67,10 @@ static bool is_fitting(const struct holt__op *op) {
     return op->numbers[0] <= HOLT__FAR_MS && op->numbers[1] < NUMBER_END;
   case HOLT_OP_IDENTIFY:
     if (op->numbers[2] >= NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
-    if (op->numbers[3] > HOLT__FAR_MS) return false;
+    if (op->numbers[3] > HOLT__FAR_MS || op->texts[1].len > UINT8_MAX) return false;
     return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
   case HOLT_OP_OWN:
+    if (op->texts[2].len > UINT8_MAX) return false;
     if (op->numbers[0] > UINT32_MAX || op->texts[1].len > UINT8_MAX) return false;
     return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
   case HOLT_OP_PICK:

@@ -14,8 +14,8 @@
  * queue for its reply, u16 + bytes; then the body, unless the job is ready.
  *
  * From version 5 on, WITH_IDENTITY may stand in place of the state. Then these precede the key: the state u8,
- * position, origin u64, and the worker id, u16 + bytes. And the queue for the reply may be empty: then the
- * terms and that queue follow, each u16 + bytes.
+ * position, origin u64, the worker id and the idempotency key, each u16 + bytes. And the queue for the reply
+ * may be empty: then the terms and that queue follow, each u16 + bytes.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
@@ -80,7 +80,7 @@ static bool read_identity(const uint8_t **at, const uint8_t *end, struct holt__j
   job->position = holt_get_u64(*at + 1);
   job->origin = holt_get_u64(*at + 9);
   *at += 17;
-  return read_text(at, end, &job->worker_id);
+  return read_text(at, end, &job->worker_id) && read_text(at, end, &job->idempotency_key);
 }
 
 static bool read_reply(const uint8_t **at, const uint8_t *end, struct holt__job *job) {
@@ -113,7 +113,7 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->requeued_at = is_requeued ? holt_get_u64(at + AT_REQUEUED_AT) : 0;
   at += head_bytes_of(at[AT_STATE]);
   job->position = job->origin = 0;
-  job->worker_id = holt_buf(NULL, 0);
+  job->worker_id = job->idempotency_key = holt_buf(NULL, 0);
   if (job->state == WITH_IDENTITY && !read_identity(&at, end, job)) return false;
   job->has_limit = job->state == DELAYED_WITH_LIMIT;
   if (job->has_limit) job->state = HOLT_JOB_DELAYED;
@@ -294,7 +294,8 @@ static uint8_t *put_identity(uint8_t *at, uint8_t state, const struct holt__job 
   at[0] = state;
   holt_put_u64(at + 1, job->position);
   holt_put_u64(at + 9, job->origin);
-  return holt__job_put_text(at + 17, job->worker_id);
+  at = holt__job_put_text(at + 17, job->worker_id);
+  return holt__job_put_text(at, job->idempotency_key);
 }
 
 static uint8_t *put_reply(uint8_t *at, const struct holt__job *job) {
@@ -326,7 +327,7 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
     if (job->terms.len > 0) text_bytes += 4 + job->terms.len;
   }
   bool has_identity = holt__job_has_identity(job);
-  if (has_identity) text_bytes += HOLT__IDENTITY_BYTES + job->worker_id.len;
+  if (has_identity) text_bytes += HOLT__IDENTITY_BYTES + job->worker_id.len + job->idempotency_key.len;
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
   bool is_timed = job->state == HOLT_JOB_DELAYED && job->at_ms != 0;
   uint8_t state = job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state;

@@ -52,6 +52,7 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .key = job->key,
       .id = job->id,
       .worker_id = job->worker_id,
+      .idempotency_key = job->idempotency_key,
       .origin_number = job->origin - 1,
       .tenant = job->tenant,
       .error = job->error,

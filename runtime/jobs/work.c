@@ -44,15 +44,22 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
 
 /* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
  * from, error, traceback; then the body. From version 4 on, HOLT_JOB_FLAGS may stand in place of the rank. A
- * worker of that version gets the tenant as a further text. */
-static void answer_job(struct holt__run *run, const struct holt__job *job, bool knows_tenants, bool is_kept) {
-  bool has_tenant = knows_tenants && job->tenant.len > 0;
+ * worker of that version gets the tenant as a further text. The idempotency key follows, for a worker that
+ * can read it. */
+static void answer_job(struct holt__run *run, const struct holt__job *job, const struct holt__op *op,
+                       bool is_kept) {
+  bool has_tenant = (op->numbers[4] & HOLT_PACE_HAS_STAMP) && job->tenant.len > 0;
+  bool has_key = (op->numbers[1] & HOLT_RESERVE_KNOWS_KEYS) && job->idempotency_key.len > 0;
   uint8_t flags = (has_tenant ? HOLT_JOB_HAS_TENANT : 0) | (is_kept ? HOLT_JOB_IS_KEPT : 0);
   struct holt_writer out = {0};
   struct holt_buf id = job->worker_id.len > 0 ? job->worker_id : job->id;
   struct holt_buf texts[] = {job->key, id, job->from, job->error, job->traceback};
   size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) len += 2 + texts[i].len;
+  if (has_key) {
+    flags |= HOLT_JOB_HAS_IDEMPOTENCY_KEY;
+    len += 2 + job->idempotency_key.len;
+  }
   uint8_t *at = holt_writer_grow(&out, len);
   holt_put_u64(at, job->number);
   holt_put_u64(at + 8, job->fence);
@@ -61,6 +68,7 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, bool 
   at += ANSWER_HEAD_BYTES;
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) at = holt__job_put_text(at, texts[i]);
   if (has_tenant) at = holt__job_put_text(at, job->tenant);
+  if (has_key) at = holt__job_put_text(at, job->idempotency_key);
   run->leased_bytes += len;
   if (job->body.len > 0) memcpy(at, job->body.data, job->body.len);
   holt__run_answer_bytes(run, true, holt_buf(out.data, out.len));
@@ -100,13 +108,14 @@ static void reserve_one(struct holt__run *run, struct holt_object *queue, const 
   if (job.terms.len > 0) holt__terms_apply(&job);
   holt__history_begin(run, &job);
   bool is_kept = job.reply.len > 0 || holt__result_is_kept(queue);
-  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, is_kept);
+  answer_job(run, &job, op, is_kept);
   holt__job_move(run, queue, &job, HOLT__MOVE_RESERVE);
   holt__job_close(&job);
 }
 
 static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  uint64_t more = run->c->version >= 5 ? op->numbers[1] >> HOLT_RESERVE_MORE_SHIFT : 0;
+  uint64_t more =
+      run->c->version >= 5 ? (op->numbers[1] & ~HOLT_RESERVE_KNOWS_KEYS) >> HOLT_RESERVE_MORE_SHIFT : 0;
   reserve_one(run, queue, op);
   bool has_leased = run->was_done;
   for (; more > 0 && run->was_done && run->extra_results + 1 < HOLT_RESERVE_COUNT_MAX; more--) {

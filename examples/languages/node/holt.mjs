@@ -547,7 +547,7 @@ export class Workflow {
 /**
  * @typedef {{ verb: string, fields?: string, result?: string }} Step An operation on a lease. `fields` is JSON text without its braces.
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
- *   error?: string }} Reserved
+ *   error?: string, idempotency_key?: string }} Reserved
  * @typedef {{ client: [string[], ClientOptions], queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string }} Settings
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
@@ -574,6 +574,7 @@ export class Job {
   /** @param {Reserved} fields */
   constructor(fields) {
     this.id = fields.id;
+    this.idempotencyKey = fields.idempotency_key ?? fields.id;
     this.body = fields.body;
     this.key = fields.key;
     this.tenant = fields.tenant;

@@ -45,6 +45,7 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field traceback? string
 ---@field from? string Of a dead letter: the queue that it was in.
 ---@field origin_number? integer Of a dead letter: its number in that queue.
+---@field idempotency_key? string Of the job of a run.
 ---@field worker_id? string The id that its workers have seen, if `put` did not give it or another job has it now.
 ---@field history? holt.Attempt[]
 ---@field own_attempts? integer The run of a workflow owns the job, and allows so many attempts; 0: as for the queue.
@@ -122,6 +123,7 @@ M.RULES = {
   key = text(1024, true),
   id = text(1024),
   worker_id = text(1024),
+  idempotency_key = text(255),
   tenant = text(core.constants.limit.tenant),
   seconds = seconds("seconds"),
   error = text(65535),
@@ -167,7 +169,7 @@ end
 
 ---The fields of a job besides its body, in the order of an export.
 M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
-  "traceback", "origin_number", "worker_id", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead" }
+  "traceback", "origin_number", "worker_id", "idempotency_key", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead" }
 
 ---Seconds as milliseconds, rounded up unless the rest is an error of the float.
 ---@param value number|nil
@@ -249,6 +251,7 @@ function M.next_jobs(view, now)
       from = job.from,
       origin_number = job.origin_number,
       worker_id = job.worker_id,
+      idempotency_key = job.idempotency_key,
       history = M.history_of(job, now),
     }
     local limit = seconds_of(job.limit_ms)
@@ -302,7 +305,7 @@ end
 ---@param hold_ms integer For how long the replies of the replaced jobs are held back from now on.
 ---@return table arguments The second counts the jobs, which get consecutive numbers.
 function M.identify(job, hold_ms)
-  return { job.number, 1, job.origin_number or core.constants.job.none, hold_ms, job.worker_id or "" }
+  return { job.number, 1, job.origin_number or core.constants.job.none, hold_ms, job.worker_id or "", job.idempotency_key or "" }
 end
 
 ---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
@@ -340,7 +343,7 @@ function M.reply_back(job, version)
   end
   local has_backoff = job.own_backoff_min and 1 or 0
   local min, max = M.ms(job.own_backoff_min), M.ms(job.own_backoff_max or job.own_backoff_min)
-  return { op.own, { job.own_attempts, has_backoff, min, max, job.reply, job.own_dead or "" } }
+  return { op.own, { job.own_attempts, has_backoff, min, max, job.reply, job.own_dead or "", job.idempotency_key or "" } }
 end
 
 ---The stored options of a queue, and the time that is left of its pause, as an export has them.
@@ -607,7 +610,7 @@ local function add_identity(list, job, last)
     return nil
   end
   local is_consecutive = last and job.number == last[1] + last[2]
-  local needs_own = job.origin_number or job.worker_id
+  local needs_own = job.origin_number or job.worker_id or job.idempotency_key
   if last and is_consecutive and not needs_own then
     last[2] = last[2] + 1
     return last

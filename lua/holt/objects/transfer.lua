@@ -310,7 +310,7 @@ local function command(step, first, last)
   end
   local is_last = step.steps_left == 0 and last == #step.items
   if is_last and step.kind == "queue" then -- No further job comes back.
-    since(5, list, ops.identify, false, false, { 0, 0, core.constants.job.none, 0, "" })
+    since(5, list, ops.identify, false, false, { 0, 0, core.constants.job.none, 0, "", "" })
   end
   return object.submit(step.node, core.now() + step.timeout, false, { step.box }, step.conditions, list)
 end

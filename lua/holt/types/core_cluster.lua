@@ -466,6 +466,7 @@ function core.object_past(box, since, prefix) end
 ---@field own_backoff_max_ms? integer
 ---@field own_dead? string
 ---@field worker_id? string
+---@field idempotency_key? string
 ---@field delay_ms? integer
 ---@field at_ms? integer
 ---@field limit_ms? integer The longest time that it still waits for `at_ms`.

@@ -6,6 +6,7 @@
 ---@class holt.Job
 ---@field body any The value that was put.
 ---@field id string The `id` of `queue:put`, else its number as a string.
+---@field idempotency_key string For other systems. The job of a workflow's run has one like a step's `key`; for other jobs it is `id`.
 ---@field key string|nil Jobs of one key run one at a time, in order.
 ---@field tenant string|nil As given to `queue:put`.
 ---@field number integer What `queue:put` returned.

@@ -2,6 +2,7 @@
 -- @module holt.workflow.starting
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
+local keys = require("holt.workflow.keys")
 local object = require("holt.objects.object")
 local producer = require("holt.workflow.producer")
 local quota = require("holt.cluster.quota")
@@ -81,6 +82,7 @@ function Workflow.internal.start(self, t, id, input, opts)
     return false
   end
   head.started = clock.now(self.node)
+  head.seed = keys.seed_in(t, self.store.name, id)
   store.start(t, self.store, id, head, opts)
   return true
 end

@@ -91,6 +91,7 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_terms(L, job);
   set_text(L, "from", job->from);
   set_text(L, "worker_id", job->worker_id);
+  set_text(L, "idempotency_key", job->idempotency_key);
   if (job->origin_number != HOLT_JOB_NONE) set_integer(L, "origin_number", job->origin_number);
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);

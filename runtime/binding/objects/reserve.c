@@ -88,6 +88,7 @@ static uint64_t check_count(lua_State *L, int place) {
 static void check_reserve(lua_State *L, struct holt_op_args *args) {
   for (int i = 0; i < TEXT - NUMBERS; i++) args->numbers[i] = (uint64_t)luaL_checkinteger(L, NUMBERS + i);
   args->numbers[1] |= (check_count(L, COUNT) - 1) << HOLT_RESERVE_MORE_SHIFT;
+  args->numbers[1] |= HOLT_RESERVE_KNOWS_KEYS;
   args->texts[0].data = (const uint8_t *)luaL_checklstring(L, TEXT, &args->texts[0].len);
   luaL_argcheck(L, args->texts[0].len <= HOLT_KEY_MAX, TEXT, "too long");
 }

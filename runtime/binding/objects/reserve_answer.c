@@ -18,6 +18,7 @@ enum name {
   ERROR,
   TRACEBACK,
   TENANT,
+  IDEMPOTENCY_KEY,
   NUMBER,
   FENCE,
   ATTEMPTS,
@@ -31,10 +32,24 @@ enum name {
   HAS_REFUSAL,
   NAME_COUNT
 };
-static const char *const NAMES[NAME_COUNT] = {
-    "key",        "id",    "from",     "error",           "traceback",  "tenant",
-    "number",     "fence", "attempts", "is_kept",         "body",       "queue",
-    "visibility", "ends",  "outcome",  "is_acknowledged", "has_refusal"};
+static const char *const NAMES[NAME_COUNT] = {"key",
+                                              "id",
+                                              "from",
+                                              "error",
+                                              "traceback",
+                                              "tenant",
+                                              "idempotency_key",
+                                              "number",
+                                              "fence",
+                                              "attempts",
+                                              "is_kept",
+                                              "body",
+                                              "queue",
+                                              "visibility",
+                                              "ends",
+                                              "outcome",
+                                              "is_acknowledged",
+                                              "has_refusal"};
 
 static void push_name(lua_State *L, int name) {
   lua_pushvalue(L, lua_upvalueindex(2 + name));
@@ -70,6 +85,19 @@ static void push_digits(lua_State *L, uint64_t number) {
   lua_pushlstring(L, digits + at, sizeof digits - at);
 }
 
+/* A job without a key of its own has its id as the key. */
+static void set_idempotency_key(lua_State *L, struct holt_reader *in, uint8_t flags) {
+  push_name(L, IDEMPOTENCY_KEY);
+  if (flags & HOLT_JOB_HAS_IDEMPOTENCY_KEY) {
+    struct holt_buf key = holt_read_bytes(in, holt_read_u16(in));
+    lua_pushlstring(L, (const char *)key.data, key.len);
+  } else {
+    push_name(L, ID);
+    lua_rawget(L, -3);
+  }
+  lua_rawset(L, -3);
+}
+
 /* Push a job. 0, or a code with a sentence: the job has no body, because its codec has refused it. */
 static int push_job(lua_State *L, const struct lua_object *queue, struct holt_buf bytes,
                     struct holt_err *err) {
@@ -93,6 +121,7 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
       push_digits(L, number);
     lua_rawset(L, -3);
   }
+  set_idempotency_key(L, &in, flags);
   luaL_argcheck(L, !in.failed, BYTES, "a job is cut short");
   set_argument(L, OF_QUEUE, QUEUE);
   set_argument(L, OF_VISIBILITY, VISIBILITY);

@@ -540,6 +540,7 @@ class Job:
         self.tenant: str | None = fields.get("tenant")
         self.attempts: int = fields["attempts"]
         self.fence: int = fields["fence"]
+        self.idempotency_key: str = fields.get("idempotency_key", self.id)
         self.error: str | None = fields.get("error")
         self.signal = threading.Event()
         self._outcome: _Step | None = None

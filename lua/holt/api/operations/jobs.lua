@@ -77,7 +77,7 @@ local function reserve(call, request)
       job:give_back()
     else
       list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
-        error = job.error, tenant = job.tenant }
+        error = job.error, tenant = job.tenant, idempotency_key = job.idempotency_key ~= job.id and job.idempotency_key or nil }
     end
   end
   call:reach("dead_letters", dead)
@@ -188,6 +188,7 @@ return {
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("With this attempt."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
+      idempotency_key = schema.bytes("Of the job of a workflow's run, whose `id` can repeat. Where it is absent, use `id`."),
     }, "lease", "id", "body", "attempts", "fence")),
     visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
     timeout = { type = "number", description = "The queue's option: the seconds after which a worker should nack its job." },

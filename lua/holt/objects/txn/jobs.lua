@@ -231,8 +231,9 @@ end
 ---@param item any
 ---@param opts holt.PutOptions With the name of a queue as `reply`.
 ---@param terms holt.QueueValues Its attempts, back-off and dead letter queue.
+---@param idempotency_key string
 ---@return boolean has_terms
-local function put_owned(t, handle, item, opts, terms)
+local function put_owned(t, handle, item, opts, terms, idempotency_key)
   if objects.version(t) < TERMS_VERSION then
     Txn.put(t, handle, item, opts)
     return false
@@ -243,7 +244,7 @@ local function put_owned(t, handle, item, opts, terms)
   draft:put(place, handle[1], item, puts.operation(handle, opts))
   local has_backoff = terms.backoff_min and 1 or 0
   local min, max = terms.backoff_min or 0, terms.backoff_max or 0
-  draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, opts.reply, terms.dead or "")
+  draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, opts.reply, terms.dead or "", idempotency_key)
   return true
 end
 

@@ -11,6 +11,7 @@ local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local items = require("holt.workflow.branches.items")
+local keys = require("holt.workflow.keys")
 local launches = require("holt.workflow.branches.launch")
 local links = require("holt.workflow.branches.links")
 local show = require("holt.util.show")
@@ -106,6 +107,7 @@ local function collect(t, run, call, item)
   end
   local outcome = { index = item.index, id = item.id, error = item.error, lost = item.lost, is_taken = item.is_taken }
   outcome.item, outcome.result = store.unpack(item.input), store.unpack(item.value)
+  keys.note_caller(t, run, call.name, item.id)
   local ok, why = call.options.collect(t, outcome)
   if ok == nil and why ~= nil then
     t:abort(why)

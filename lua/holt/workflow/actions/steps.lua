@@ -5,6 +5,7 @@ local core = require("holt.core")
 local crashes = require("holt.workflow.crashes")
 local errors = require("holt.errors")
 local jobs = require("holt.jobs.job")
+local keys = require("holt.workflow.keys")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.replay")
@@ -14,7 +15,6 @@ local unrecorded = require("holt.workflow.unrecorded")
 local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
-local KEY_BYTES = 16
 local NONE = {}
 local OTHER_FIELD = "a step's function reads the field '%s' of its argument, which is { key, attempt }; "
   .. "to call it without that, pass function() return f() end"
@@ -24,16 +24,6 @@ local WAITS_IN_TXN = "its body calls something that waits; read and write throug
 ---@alias holt.workflow.StepOutcome "done"|"failed"|"unrecordable"
 
 --- The function -------------------------------------------------------------------------------------------------------
-
--- Other systems remember these keys, so every release must derive the same ones. The time of the start tells the runs of one id apart.
----@param run holt.workflow.LeasedRun
----@param name string
----@return string
-local function key_of(run, name)
-  local started_ms = math.floor(run.head.started * 1000 + 0.5)
-  local identity = string.pack("<zzzi8i8", run.store.name, run.id, name, started_ms, run.head.round or 0)
-  return core.to_hex(core.digest("sha256", identity):sub(1, KEY_BYTES))
-end
 
 -- A function with an optional parameter may take a step's argument for its own options.
 local Step = {}
@@ -51,7 +41,7 @@ end
 ---@return holt.Step ...
 local function argument_for(run, call, place)
   if core.parameter_count(call.f) >= place and not options.is_own(call.f) then
-    return setmetatable({ key = key_of(run, call.name), attempt = run.job.attempts }, Step)
+    return setmetatable({ key = keys.of_step(run, call.name), attempt = run.job.attempts }, Step)
   end
 end
 
@@ -139,6 +129,7 @@ local function call_txn(run, call, record)
   local outcome, why
   local ok, err, abortion = writes.insist(run, function(t)
     outcome = "done" -- An abort by the body leaves this function.
+    keys.note_caller(t, run, call.name)
     outcome, why = fill(run, call, record, call.f(t, argument_for(run, call, 2)))
     if outcome ~= "done" then
       t:abort(why)

@@ -2,6 +2,7 @@
 -- @module holt.workflow.branches.launch
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
+local keys = require("holt.workflow.keys")
 local must = require("holt.util.must")
 local queue_values = require("holt.jobs.option_values")
 local store = require("holt.workflow.store")
@@ -82,7 +83,7 @@ end
 local function put_job(t, run, launch, record)
   local opts = store.put_options(record.id, launch.options)
   opts.reply = store.names(run.store.name).replies
-  local has_terms = txn_jobs.put_owned(t, launch.target, launch.input, opts, launch.terms)
+  local has_terms = txn_jobs.put_owned(t, launch.target, launch.input, opts, launch.terms, keys.of_branch(run, launch))
   if not has_terms and next(launch.terms) then
     error(("job '%s': the options 'attempts' and 'backoff' work once all members are upgraded"):format(record.id), 0)
   end
@@ -111,6 +112,7 @@ local function start_child(t, run, launch, record, is_again)
   end
   local parent = { workflow = run.store.name, id = run.id, name = launch.name }
   local head = { input = launch.input, started = record.began, version = launch.target.version, parent = parent }
+  head.seed = keys.of_branch(run, launch)
   store.start(t, child, record.id, head, launch.options)
 end
 

@@ -41,7 +41,7 @@ for sort, names in pairs({
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
   job = "item* priority key* group* id* tenant* reply* remember delay at number state attempts age from* error* traceback* history"
-    .. " origin_number worker_id* own_attempts own_backoff_min own_backoff_max own_dead*",
+    .. " origin_number worker_id* idempotency_key* own_attempts own_backoff_min own_backoff_max own_dead*",
   result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
   pause = "paused_tenant* seconds",

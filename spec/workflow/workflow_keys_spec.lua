@@ -1,0 +1,75 @@
+-- The idempotency keys of what a run begins: children, jobs and other runs.
+local flows = require("spec.helper.flows")
+
+local FAMILY = [[
+  slips = node:queue("slips")
+  slips:work(function(_, job) did(job.idempotency_key) end)
+  local child = node:workflow("child", { keep = 1 }, function(w)
+    w:step("pay", function(step) did(step.key .. " " .. w.id) end)
+    w:job("slip", slips, 1)
+  end)
+  names = { "ada", "bob" }
+  flow = node:workflow("flow", { keep = 1 }, function(w, round)
+    w:join(w:start("one", child))
+    w:each("children", child, { 1, 1 })
+    w:each("named", child, w:step("list", function() return names end), { id = function(name) return name .. round end })
+    w:each("jobs", slips, { 1, 1 }, { collect = function(t, outcome) t:start(child, round .. "-" .. outcome.index) end })
+    w:txn("txn", function(t) t:start(child, "txn" .. round) end)
+    if round == 1 then w:again(2) end
+  end)
+  runs, jobs = node:map("workflow.flow.runs", { key_codec = "raw" }), node:queue("workflow.flow.jobs")]]
+local KEYS = 2 * (8 * 2 + 2) -- Each round has eight children with two keys, and two jobs.
+
+local function assert_keys(s, distinct, uses)
+  assert.equal(distinct * uses, #flows.done(s))
+  for key, count in pairs(flows.counts(s)) do
+    assert.same({ 32, uses }, { #key:match("^%x*"), count })
+  end
+end
+
+describe("the keys of children and jobs", function()
+  it("are the same when an import makes their parent begin them again", function()
+    flows.at_member(FAMILY, function(s, at)
+      s:eval(at, "flow:start('r', 1, { delay = 2 }); saved = { assert(runs:export()), (assert(jobs:export())) }")
+      s:run(10)
+      for _, name in ipairs(s.nodes) do
+        s:eval(name, "names = { 'bob', 'ada' }")
+      end
+      s:eval(at, "assert(runs:import(saved[1])); assert(jobs:import(saved[2]))")
+      s:run(10)
+      assert_keys(s, KEYS, 2)
+    end)
+  end)
+
+  it("differ between the runs of one id", function()
+    flows.at_client(FAMILY, function(s, at)
+      for _ = 1, 2 do
+        assert.is_true(s:eval(at, "flow:start('r', 1)"))
+        s:run(10)
+      end
+      assert_keys(s, 2 * KEYS, 1)
+    end)
+  end)
+end)
+
+describe("job.idempotency_key", function()
+  it("lasts through imports, a dead letter and its retry, and is the id of an ordinary job", function()
+    flows.at_member([[
+      slips = node:queue("slips", { attempts = 5 })
+      flow = node:workflow("flow", function(w) w:put("slip", slips, 1) end)
+      function take()
+        job = assert(slips:reserve { wait = 5 })
+        did(job.idempotency_key)
+        return job.id
+      end]], function(s, at)
+      s:eval(at, "flow:start('r')")
+      assert.equal("flow/r/slip", s:eval(at, "take()"))
+      s:eval(at, "job:snooze(0); assert(slips:import(slips:export())); take(); job:fail('no')")
+      s:run(2)
+      s:eval(at, "local dead = node:queue('slips.dead'); assert(dead:import(dead:export())); assert(slips:retry())")
+      assert.equal("flow/r/slip", s:eval(at, "take()"))
+      assert_keys(s, 1, 3)
+      assert.equal("plain", s:eval(at, "slips:put(1, { id = 'plain' }); return slips:reserve().idempotency_key"))
+    end, { errors = "ignore" })
+  end)
+end)
