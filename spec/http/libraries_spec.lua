@@ -205,6 +205,19 @@ for language, driver in pairs(DRIVERS) do
       assert.same({ "ready", 0 }, { job.state, job.attempts })
     end)
 
+    it("gives a handler the idempotency key of a run's job, and else the id", function()
+      open("keys", "keep = 60")
+      put("keys", "plain", { tells_key = true })
+      start("work", "keys")
+      assert.equal("plain", result("keys", "plain").value)
+      local key = nodes.n1:eval([[
+        local queue = node:queue("keys")
+        local flow = node:workflow("keyed", function(w) return w:job("tell", queue, { tells_key = true }) end)
+        flow:start("r")
+        return (select(2, flow:result("r", { wait = 20 })))]])
+      assert.matches("^" .. ("%x"):rep(32) .. "$", key)
+    end)
+
     it("leaves the exit to a program that handles SIGTERM itself", function()
       put("own", "one", { size = 0 })
       local worker = start("work", "own", { listens = true })

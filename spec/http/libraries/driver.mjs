@@ -22,6 +22,7 @@ async function handle(job) {
   if (body.fail) job.fail(body.fail);
   if (body.raise) throw new Error(`${body.raise}\0\ud800`);
   if (body.nan) return [NaN];
+  if (body.tells_key) return job.idempotencyKey;
   return body.odd ? 1n : { attempts: job.attempts, tenant: job.tenant, text: "x".repeat(body.size ?? 0) };
 }
 
