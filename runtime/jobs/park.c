@@ -3,27 +3,43 @@
 
 #include <string.h>
 
+#include "base/rand.h"
 #include "jobs/admission.h"
 
 static const char MISFIT[] = "waits for code that fits: "; /* As in lua/holt/workflow/fit.lua. */
+
+/* In place of a revision, the hold has this mark of the queue with its letter. A copy of the letter in
+ * another queue, which anyone may import, has no power over the key. */
+static uint64_t mark_of(const struct holt_object *letters) {
+  return holt_hash_bytes(0, letters->name, strlen(letters->name));
+}
+
+static bool load(const struct holt_object *queue, uint64_t number, struct holt__hold *hold) {
+  uint8_t room[HOLT__HOLD_REF_BYTES];
+  struct holt_buf ref = holt__hold_ref(room, number, HOLT__PARKED_FENCE);
+  return holt__hold_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), hold);
+}
 
 static void release(struct holt__run *run, struct holt_object *queue, uint64_t number) {
   uint8_t room[HOLT__HOLD_REF_BYTES];
   holt__hold_end(run, queue, holt__hold_ref(room, number, HOLT__PARKED_FENCE));
 }
 
-static void keep_key(struct holt__run *run, struct holt_object *queue, uint64_t number, struct holt_buf key) {
+static void keep_key(struct holt__run *run, struct holt_object *queue, uint64_t number, struct holt_buf key,
+                     const struct holt_object *letters) {
   release(run, queue, number); /* An import may have given the number of a parked job to this one. */
   struct holt__hold hold = {.number = number,
                             .fence = HOLT__PARKED_FENCE,
                             .until_ms = holt__job_after(run, HOLT__FAR_MS),
+                            .revision = mark_of(letters),
                             .key = key};
   holt__hold_store(run, queue, &hold);
 }
 
 void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   HOLT_ASSERT(job->state == HOLT_JOB_LEASED);
-  if (holt__job_is_ordered(job)) keep_key(run, queue, job->number, job->key);
+  const struct holt_object *letters = holt__other_queue(run, queue->name, job->dead, &queue->options);
+  if (letters && holt__job_is_ordered(job)) keep_key(run, queue, job->number, job->key, letters);
 }
 
 bool holt__park_is_misfit(const struct holt__run *run, const struct holt_object *queue,
@@ -42,30 +58,34 @@ void holt__park_import(struct holt__run *run, const struct holt_object *letters,
   /* The right to write another queue must not be enough to block the runs of a workflow. */
   if (strncmp(letters->name, origin->name, strlen(origin->name)) != 0) return;
   if (run->c->batches) holt__holds_adopt(run, origin);
-  if (holt_queue_first_of_key(origin, key) == HOLT_JOB_NONE) keep_key(run, origin, letter->origin - 1, key);
+  if (holt_queue_first_of_key(origin, key) != HOLT_JOB_NONE) return;
+  holt__job_skip_to(run, origin, letter->origin); /* Later jobs of the key must sort behind its number. */
+  keep_key(run, origin, letter->origin - 1, key, letters);
 }
 
 bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job) {
-  uint8_t room[HOLT__HOLD_REF_BYTES];
-  struct holt_buf ref = holt__hold_ref(room, job->number, HOLT__PARKED_FENCE);
   struct holt__hold hold;
-  if (!holt__hold_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), &hold)) return false;
-  return holt__is_same(hold.key, job->key);
+  return load(queue, job->number, &hold) && holt__is_same(hold.key, job->key);
 }
 
 void holt__park_end(struct holt__run *run, const struct holt_object *letters,
                     const struct holt__job *letter) {
   HOLT_ASSERT(letter->origin != 0);
   struct holt_object *origin = holt__other_queue(run, letters->name, letter->from, NULL);
-  if (origin) release(run, origin, letter->origin - 1);
+  struct holt__hold hold;
+  if (!origin || !load(origin, letter->origin - 1, &hold)) return;
+  if (hold.revision == mark_of(letters) && holt__is_same(hold.key, letter->key))
+    release(run, origin, hold.number);
 }
 
-static void release_all(struct holt__run *run, struct holt_object *queue) {
+static void release_all(struct holt__run *run, struct holt_object *queue, uint64_t mark) {
   uint8_t room[HOLT__HOLD_REF_BYTES];
   struct holt_buf first = holt__hold_ref(room, 0, HOLT__PARKED_FENCE);
   struct holt__hold hold;
-  while (holt__hold_read(holt__seek(&queue->sides[HOLT__MORE], first, first.len - 8), &hold))
-    release(run, queue, hold.number);
+  while (holt__hold_read(holt__seek(&queue->sides[HOLT__MORE], first, first.len - 8), &hold)) {
+    if (hold.revision == mark) release(run, queue, hold.number);
+    first = holt__hold_ref(room, hold.number + 1, HOLT__PARKED_FENCE);
+  }
 }
 
 void holt__park_end_all(struct holt__run *run, const struct holt_object *letters) {
@@ -75,6 +95,6 @@ void holt__park_end_all(struct holt__run *run, const struct holt_object *letters
   while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN) {
     struct holt_buf from = holt_buf(item->bytes + 1, item->key_len - 1);
     struct holt_object *origin = holt__other_queue(run, letters->name, from, NULL);
-    if (origin) release_all(run, origin);
+    if (origin) release_all(run, origin, mark_of(letters));
   }
 }

@@ -205,8 +205,7 @@ static void fail(struct holt__run *run, struct holt_object *queue, const struct 
   holt__growth_trim_failure(run->c, &job);
   job.attempts_max = job.attempts;
   if (job.dead.len == 0) job.dead = op->texts[2];
-  if (op->op == HOLT_OP_PARK && holt__other_queue(run, queue->name, job.dead, &queue->options))
-    holt__park_begin(run, queue, &job);
+  if (op->op == HOLT_OP_PARK) holt__park_begin(run, queue, &job);
   holt__job_come_again(run, queue, &job, true, backoff_ms(&job));
   holt__job_close(&job);
 }

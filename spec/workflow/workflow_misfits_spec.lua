@@ -117,6 +117,19 @@ describe("a misfit", function()
     end)
   end
 
+  it("keeps its key when a copy of its letter leaves another queue", function()
+    at_cluster(function(s)
+      park(s, 2, { key = "ada" })
+      for _, verb in ipairs({ "pop", "clear", "destroy" }) do
+        s:eval("n1", [[local copy = node:queue("copy")
+          assert(copy:import(node:queue("workflow.flow.jobs.dead"):export()))
+          assert(copy[...](copy))]], verb)
+        s:run(2)
+        assert.same({ "r1 charge" }, flows.done(s))
+      end
+    end)
+  end)
+
   for _, options in ipairs({ { rate = 5 }, { per_tenant = { rate = 5, workers = 1 } } }) do
     it(("keeps to the option %s, at a cost that grows with the runs"):format(next(options)), function()
       local entries = {}

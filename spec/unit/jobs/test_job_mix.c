@@ -16,6 +16,7 @@ struct mix {
   } leases[LEASES];
 };
 
+static const char DEAD[] = "workflow.w.jobs.dead", MISFIT[] = "waits for code that fits: why";
 static const char *const TENANTS[] = {"", "", "a", "b", "ab"};
 static const char *const KEYS[] = {"", "", "", "k", "l"};
 static const char *const IDS[] = {"", "", "", "", "", "x", "2", "5", "9", "20", "holt.job.5", "holt.job.9"};
@@ -59,7 +60,7 @@ static void load(struct mix *m) {
 }
 
 static void put_with_reply(struct mix *m, const char *queue, struct holt_op_args args) {
-  struct holt_op_args reply = {.numbers = {BELOW(4), 0, 5, 80}, .texts = {[1] = holt_buf_text("dead")}};
+  struct holt_op_args reply = {.numbers = {BELOW(4), 0, 5, 80}, .texts = {[1] = holt_buf_text(DEAD)}};
   reply.numbers[1] = BELOW(2);
   reply.texts[0] = ONE_OF(m->queues);
   uint8_t op = BELOW(2) ? HOLT_OP_OWN : HOLT_OP_REPLY_TO;
@@ -86,6 +87,27 @@ static void produce(struct mix *m, const char *queue) {
     run(m, queue, HOLT_OP_PUT_FOR, args, 0);
 }
 
+/* A job or a dead letter comes with a number that the queue may have given, or is about to give. */
+static void import(struct mix *m, const char *queue) {
+  const struct holt_object *origin = holt_collections_find(m->replayed.c, m->queues[0]);
+  uint64_t tail = origin ? origin->tail : 0;
+  uint64_t number = (tail > 4 ? tail - 4 : 0) + BELOW(8);
+  struct holt_op_args identity = {.numbers = {number, 1, queue == DEAD ? number : HOLT_JOB_NONE}};
+  struct holt_op_args job = {.value = holt_buf_text("body"), .texts = {ONE_OF(KEYS)}};
+  job.texts[2] = holt_buf_text(MISFIT);
+  job.texts[4] = holt_buf_text(queue == DEAD ? m->queues[0] : "");
+  job.texts[5] = ONE_OF(TENANTS);
+  if (BELOW(20) == 0) run(m, queue, HOLT_OP_REPLACE, (struct holt_op_args){.numbers = {100}}, 0);
+  replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_IDENTIFY, &identity, HOLT_OP_PUT_BACK_FOR, &job);
+  replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_IDENTIFY, &identity, HOLT_OP_PUT_BACK_FOR, &job);
+  assert_same(m);
+}
+
+static uint64_t recent_letter(struct mix *m) {
+  const struct holt_object *letters = holt_collections_find(m->replayed.c, DEAD);
+  return letters && letters->tail > 4 ? letters->tail - 1 - BELOW(4) : BELOW(4);
+}
+
 static void work(struct mix *m, const char *queue) {
   static const uint8_t ENDINGS[] = {HOLT_OP_ACK,       HOLT_OP_FINISH,        HOLT_OP_NACK,
                                     HOLT_OP_FAIL,      HOLT_OP_EXTEND,        HOLT_OP_PROGRESS,
@@ -93,13 +115,13 @@ static void work(struct mix *m, const char *queue) {
   struct lease *lease = &m->leases[BELOW(LEASES)];
   struct holt_op_args args = {.value = holt_buf_text("sum"),
                               .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(4)},
-                              .texts = {holt_buf_text("why")}};
+                              .texts = {holt_buf_text(MISFIT)}};
   if (lease->queue && BELOW(6) == 0)
     run(m, lease->queue, HOLT_OP_UNRESERVE,
         (struct holt_op_args){.numbers = {lease->revision, lease->due_ms}}, 0);
   else if (lease->queue)
     run(m, lease->queue, ENDINGS[BELOW(sizeof ENDINGS)], args, 0);
-  args = (struct holt_op_args){.numbers = {500, 2, 10, 50}, .texts = {holt_buf_text("dead")}};
+  args = (struct holt_op_args){.numbers = {500, 2, 10, 50}, .texts = {holt_buf_text(DEAD)}};
   struct holt_result job = run(m, queue, HOLT_OP_RESERVE, args, 0);
   if (job.is_done)
     *lease = (struct lease){queue, result_number(job, 0), result_number(job, 1), m->replayed.revision,
@@ -117,9 +139,10 @@ static void steer(struct mix *m, const char *queue) {
   else if (choice < 25)
     run(m, queue, HOLT_OP_CONFIGURE, (struct holt_op_args){.numbers = {option, BELOW(3) * value}}, 0);
   else if (choice < 35)
-    run(m, "dead", HOLT_OP_RETRY, (struct holt_op_args){.numbers = {2}}, 0);
+    run(m, DEAD, HOLT_OP_RETRY, (struct holt_op_args){.numbers = {2}}, 0);
   else if (choice >= 90)
-    run(m, "q", HOLT_OP_PICK, (struct holt_op_args){.numbers = {BELOW(8)}, .texts = {holt_buf_text("dead")}},
+    run(m, m->queues[0], HOLT_OP_PICK,
+        (struct holt_op_args){.numbers = {recent_letter(m)}, .texts = {holt_buf_text(DEAD)}},
         HOLT_OP_RESERVE);
   else if (choice < 45)
     run(m, queue, HOLT_OP_PAUSE_TENANT,
@@ -129,7 +152,7 @@ static void steer(struct mix *m, const char *queue) {
 }
 
 static void work_off(struct mix *m) {
-  run(m, "dead", HOLT_OP_CLEAR, (struct holt_op_args){0}, 0); /* This frees the keys of parked jobs. */
+  run(m, DEAD, HOLT_OP_CLEAR, (struct holt_op_args){0}, 0); /* This frees the keys of parked jobs. */
   for (int refused = 0; refused < 5;) {
     struct holt_result job =
         run(m, m->queues[0], HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {500}}, 0);
@@ -153,14 +176,19 @@ static void members_agree_and_nothing_stays_behind(void **state) {
   (void)state;
   for (uint64_t seed = 1; seed <= SEEDS; seed++) {
     const char *name = seed <= SEEDS / 2 ? "q" : "workflow.w.jobs";
+    uint8_t version = seed % 3 == 0 ? 4 : 5;
     struct mix *m = &(struct mix){
-        .queues = {name, name, name, "dead"}, .replayed = replica_new(5), .loaded = replica_new(5)};
+        .queues = {name, name, name, DEAD}, .replayed = replica_new(version), .loaded = replica_new(version)};
     holt_rand_seed(&m->rand, seed);
     holt_collections_set_quota(m->replayed.c, (struct holt_quota){.max_bytes = seed % 2 * 20000});
     for (int step = 0; step < STEPS; step++) {
-      static void (*const ACTS[])(struct mix *, const char *) = {produce, produce, work, work, steer};
+      static void (*const ACTS[])(struct mix *, const char *) = {produce, produce, work, work, steer, import};
+      if (step == STEPS / 3) {
+        holt_collections_set_version(m->loaded.c, 5);
+        holt_collections_set_version(m->replayed.c, 5);
+      }
       if (step % 20 == 0) load(m);
-      ACTS[BELOW(5)](m, m->queues[BELOW(4)]);
+      ACTS[BELOW(6)](m, m->queues[BELOW(4)]);
       pass(m, BELOW(20));
     }
     work_off(m);
