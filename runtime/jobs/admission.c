@@ -162,6 +162,12 @@ bool holt_queue_holds_new_runs(const struct holt_collections *c, const struct ho
   return holt__queue_has_runs(c, queue) && free_permits(c, queue) == 0;
 }
 
+uint64_t holt_queue_fan_out_max(const struct holt_collections *c, const struct holt_object *queue) {
+  if (!holt__queue_has_runs(c, queue) || !is_above(c, LIMITED_PERCENT)) return 0;
+  uint64_t limit = holt__quota_half_reserve(c);
+  return c->bytes < limit ? 1 + (limit - c->bytes) / RUN_BYTES : 1;
+}
+
 uint64_t holt_queue_supply(const struct holt_collections *c, const struct holt_object *queue) {
   uint64_t available = holt_queue_available(queue);
   if (!holt__queue_has_runs(c, queue)) return available;

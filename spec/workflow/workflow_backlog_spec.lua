@@ -42,6 +42,13 @@ local BACKLOGS = {
       w:join(children)
       step(w, "b", 10)
     end)]] },
+  { "fan out over more items than the reserve can hold", [[
+    node:workflow("part", { keep = 1 }, function(w) w:step("grow", function() return ("x"):rep(500) end) w:sleep("nap", 0.1) end)
+    work(function(w, number)
+      step(w, "a", 10)
+      if number <= 6 then assert(w:each("items", parts, { ("x"):rep(60):byte(1, -1) })) end
+      step(w, "b", 10)
+    end)]] },
   { "fail once", [[
     local tried = {}
     work(function(w)

@@ -19,4 +19,16 @@ function M.holds(run)
   return figures.holds_new_runs and HELD or nil
 end
 
+---How many items a fan-out may have open. More could use up the room that they need in order to end.
+---@param run holt.workflow.Run
+---@param limit integer What the script allows.
+---@return integer
+function M.fan_out_limit(run, limit)
+  local figures = lookup.prepare(run.store.jobs, "counts", {})
+  if not figures then
+    return 1 -- The next turn asks again.
+  end
+  return math.min(limit, figures.fan_out_max or limit)
+end
+
 return M

@@ -4,6 +4,7 @@
 -- Each turn is one transaction. It stores the next page of items; or it counts the items that have ended and begins further ones; or
 -- it waits for the end of any item.
 -- @module holt.workflow.actions.each
+local admission = require("holt.workflow.admission")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.branches.deadlock")
@@ -138,7 +139,8 @@ end
 ---@return string|nil problem
 local function fill(run, call, turn, page)
   local counts, bytes = assert(turn.record.counts), 0
-  local room = math.min(run.turn_items or TURN_ITEMS, (call.options.limit or defaults.each.limit) - #turn.open)
+  local limit = admission.fan_out_limit(run, call.options.limit or defaults.each.limit)
+  local room = math.min(run.turn_items or TURN_ITEMS, limit - #turn.open)
   local kind = call.target.kind == "queue" and "job" or "child"
   for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
     local item, name = page.list[index - page.offset], item_name(call, index)
