@@ -200,6 +200,24 @@ for _, source in ipairs({ "snapshot", "log" }) do
       end
     end)
 
+    it("has a misfit that keeps its key, and none that fitting code has taken", function()
+      local order = {}
+      assert.equal(1, node:queue("workflow." .. place .. "misfits.jobs"):counts().dead)
+      assert.equal("key", node:workflow(place .. "misfits"):get("later").held_by.kind)
+      local flow <close> = node:workflow(place .. "misfits", function(w)
+        local charge = w:step("charge", function() return "new" end)
+        w:wait("go")
+        w:step("last", function() table.insert(order, w.id .. " " .. charge) end)
+      end)
+      assert(flow:result("later", { wait = 20 }))
+      assert.same({ "parked recorded", "later new" }, order)
+    end)
+
+    it("keeps the attempts of a job that a run owns, and holds its dead letter", function()
+      assert(node:queue(place .. "prints"):reserve():nack({ error = "no paper" }))
+      assert.equal(2, node:queue(place .. "prints.dead"):counts().delayed)
+    end)
+
     it("gives one reply for each purged job", function()
       assert.equal(0, node:queue(place .. "purged"):size())
       assert.equal(1000, node:queue(place .. "replies"):size())

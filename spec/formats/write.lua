@@ -155,6 +155,12 @@ local function write_ranges(place)
   assert(runs == 3, runs)
 end
 
+local function await(flow, id, state)
+  repeat
+    holt.sleep(0.05)
+  until flow:get(id).state == state
+end
+
 -- The input and the signals of the large run are entries of their own.
 local function write_runs(place)
   local flow = node:workflow(place .. "runs", function(w)
@@ -164,13 +170,53 @@ local function write_runs(place)
   for _, size in ipairs({ 1, 5000 }) do
     local id = "r" .. size
     assert(flow:start(id, ("x"):rep(size)))
-    repeat
-      holt.sleep(0.05)
-    until flow:get(id).state == "waiting"
+    await(flow, id, "waiting")
     assert(flow:signal(id, "note", "a", { id = "once" }))
     assert(flow:signal(id, "note", "b"))
   end
   flow:close()
+end
+
+-- The misfit "picked" has met code that fits, and "parked" still keeps its key from "later".
+local function write_misfits(place)
+  local function deploy(names)
+    return node:workflow(place .. "misfits", function(w)
+      w:step(names[w.id] or "charge", function() return "recorded" end)
+      w:wait("go")
+    end)
+  end
+  local flow = deploy({})
+  for _, id in ipairs({ "parked", "picked" }) do
+    assert(flow:start(id, nil, { key = id }))
+    await(flow, id, "waiting")
+  end
+  assert(flow:start("later", nil, { key = "parked" }))
+  assert(flow:signal("later", "go"))
+  flow:close()
+  flow = deploy({ parked = "pay", picked = "pay" })
+  for _, id in ipairs({ "parked", "picked" }) do
+    assert(flow:signal(id, "go"))
+    await(flow, id, "stuck")
+  end
+  flow:close()
+  flow = deploy({ parked = "pay" })
+  await(flow, "picked", "done")
+  flow:close()
+end
+
+-- Two runs own a job each. The first job has failed, and its dead letter is held.
+local function write_owned_jobs(place)
+  local prints = node:queue(place .. "prints", { attempts = 9 })
+  local flow = node:workflow(place .. "owners", function(w)
+    w:job("print", prints, w.id, { attempts = 1 })
+    w:wait("go")
+  end)
+  for _, id in ipairs({ "first", "second" }) do
+    assert(flow:start(id))
+    await(flow, id, "waiting")
+  end
+  flow:close()
+  assert(prints:reserve():nack({ error = "no paper" }))
 end
 
 -- An entry of the log sends 256 replies of a purge, so a snapshot that the purge triggers still owes the others.
@@ -206,9 +252,11 @@ local function write_version_5(place, snapshot_threshold)
   write_snooze(place)
   write_ranges(place)
   write_runs(place)
+  write_misfits(place)
+  write_owned_jobs(place)
   write_purge(place, snapshot_threshold)
   node:close()
 end
 
-write_version_5("snapshot-", 150)
+write_version_5("snapshot-", 250)
 write_version_5("log-")
