@@ -92,6 +92,28 @@ for _, where in ipairs({ "member", "client" }) do
       end)
     end
 
+    it("a full quota drains through an import of its jobs and restarts of members #slow", function()
+      scenario(function(s, at)
+        local count = s:eval(at, "fill(50)")
+        s:eval(at, BACKLOGS[4][2] .. [[holt.sleep(0.3)
+          jobs = node:queue("workflow.flow.jobs")
+          assert(jobs:pause())
+          holt.sleep(2)]])
+        s:eval("n1", "assert(node:set_quota(...))", 8 * QUOTA)
+        s:eval(at, "assert(jobs:import(assert(jobs:export())))")
+        s:eval("n1", "assert(node:set_quota(...))", QUOTA)
+        s:eval(at, "jobs:resume()")
+        for _, member in ipairs({ "n3", "n2", "n3" }) do
+          s:crash(member)
+          s:run(1.3)
+          s:restart(member)
+          s:run(1.3)
+        end
+        run_until(s, at, "open() == 0")
+        assert.equal(2 * count, s:eval(at, "calls"))
+      end)
+    end)
+
     it("runs that wait for days do not hold up the others #slow", function()
       scenario(function(s, at)
         local count = s:eval(at, "fill()")

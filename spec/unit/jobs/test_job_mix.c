@@ -197,7 +197,25 @@ static void members_agree_and_nothing_stays_behind(void **state) {
   }
 }
 
+static void an_imported_misfit_precedes_the_jobs_that_come_later(void **state) {
+  (void)state;
+  enum { NUMBER = 7 };
+  const char *name = "workflow.w.jobs";
+  struct replica b = replica_new(5);
+  struct holt_op_args job = {.value = holt_buf_text("body"), .texts = {holt_buf_text("k")}}, letter = job;
+  struct holt_op_args identity = {.numbers = {0, 1, NUMBER}}, one = {.numbers = {1}};
+  letter.texts[2] = holt_buf_text(MISFIT);
+  letter.texts[4] = holt_buf_text(name);
+  replica_run(&b, HOLT_KIND_QUEUE, name, HOLT_OP_PUSH, &job, 0, NULL);
+  replica_run(&b, HOLT_KIND_QUEUE, DEAD, HOLT_OP_IDENTIFY, &identity, HOLT_OP_PUT_BACK_FOR, &letter);
+  replica_run(&b, HOLT_KIND_QUEUE, name, HOLT_OP_PUT_FOR, &job, 0, NULL);
+  replica_run(&b, HOLT_KIND_QUEUE, DEAD, HOLT_OP_RETRY, &one, 0, NULL);
+  assert_int_equal(holt_queue_first_of_key(holt_collections_find(b.c, name), job.texts[0]), NUMBER);
+  replica_free(&b);
+}
+
 int main(void) {
-  const struct CMUnitTest tests[] = {cmocka_unit_test(members_agree_and_nothing_stays_behind)};
+  const struct CMUnitTest tests[] = {cmocka_unit_test(members_agree_and_nothing_stays_behind),
+                                     cmocka_unit_test(an_imported_misfit_precedes_the_jobs_that_come_later)};
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
