@@ -60,7 +60,9 @@ end
 
 local function unknown_option(name, known)
   local near, all = meant(name, known), table.concat(known, ", ")
-  if near then
+  if near == all then
+    return ("unknown option '%s', did you mean '%s'?"):format(name, near)
+  elseif near then
     return ("unknown option '%s', did you mean '%s'? There are: %s"):format(name, near, all)
   elseif known[1] then
     return ("unknown option '%s'; there are: %s"):format(name, all)
