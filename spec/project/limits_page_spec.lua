@@ -55,9 +55,7 @@ local CONSTANTS = {
   { "branches of an author that forks", "runtime/dag/dag.c", "[.]branches_max" },
   { "damaged entries under repair", "runtime/journal", "HOLT__DAMAGES_MAX" },
   { "headers of a request", "runtime/http", "FIELDS_MAX" },
-  { "each output of `holt.process.run`", "lua/holt/process.lua", "OUTPUT_MAX" },
   { "steps of events kept for `holt why`", "runtime/events", "HOLT_TRACE_STEPS" },
-  { "sets of labels of a metric", "lua/holt/metric.lua", "SERIES_MAX" },
   { "path of a control socket", "runtime/admin", "HOLT_CONTROL_PATH_MAX" },
   { "request on the control socket", "runtime/admin", "HOLT_CONTROL_LINE_MAX" },
 }
@@ -71,6 +69,12 @@ describe("docs/reference/limits.md", function()
       count = count + 1
     end
     assert.is_true(count >= 19)
+  end)
+
+  it("has the defaults of processes and metrics", function()
+    local defaults = require("holt.util.defaults")
+    assert.equal(defaults.metric.max_series, limits["sets of labels of a metric"])
+    assert.equal(defaults.process_run.max_bytes, limits["each output of `holt.process.run`"])
   end)
 
   it("has the constants of the source", function()

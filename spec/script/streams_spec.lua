@@ -89,11 +89,13 @@ describe("a signal that comes twice within milliseconds", function()
     print("up")]]
 
   it("closes the node of `holt run` in good order", function()
-    local program = nodes.holt("run", nodes.write("n.lua", SCRIPT), "--control=none")
+    local program = nodes.holt("run", nodes.write("n.lua", SCRIPT), "--control=none", "--listen=127.0.0.1:0")
     program:wait_output("up")
-    program.process:kill("TERM")
-    program.process:kill("INT")
+    for _, name in ipairs({ "STOP", "TERM", "INT", "CONT" }) do
+      program.process:kill(name)
+    end
     assert.same(0, (program:wait()))
+    assert.matches("closed", program:output("stdout"))
   end)
 
   it("closes the nodes of `holt up` in good order", function()
