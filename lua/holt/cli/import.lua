@@ -11,6 +11,7 @@
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local import_runs = require("holt.cli.lib.import_runs")
 local input = require("holt.cli.journal.input")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
@@ -76,6 +77,7 @@ function Import:add(number, item)
   end
   self.items[#self.items + 1], self.lines[#self.lines + 1] = item, string.pack("<i8", number)
   self.bytes = self.bytes + #item
+  import_runs.note(self.objects[#self.objects], item)
   local largest, sort = self.largest[self.objects[#self.objects]], sort_of(item)
   if not largest[sort] or #item > #largest[sort].item then
     largest[sort] = { line = number, item = item }
@@ -242,6 +244,7 @@ function Import:try(carrier, is_strict)
       replaces = try(carrier, of, sample)
     end
     if replaces then
+      import_runs.check(carrier, of)
       term.say("import: warning: " .. IN_USE, of.name, replaces)
     end
     if of.version and is_strict then
@@ -310,6 +313,9 @@ function Import:write(carrier)
     if not self.largest[of].pause then -- The input says nothing about a pause.
       switch(of, passes.RESUME)
     end
+  end
+  for _, of in ipairs(worked) do
+    pcall(carrier.ask, carrier, "find_orphans", { name = of.name }) -- An older node cannot. A retry finds these runs too.
   end
 end
 

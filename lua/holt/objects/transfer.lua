@@ -10,6 +10,7 @@ local maps = require("holt.objects.map")
 local merging = require("holt.workflow.merging")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
+local orphans = require("holt.workflow.orphans")
 local pinned = require("holt.objects.pinned")
 local registry = require("holt.objects.registry")
 local schedule = require("holt.schedule")
@@ -409,6 +410,12 @@ function actions.try(node, request)
     answer.replaces = view and about.next > 0 and about.size or nil
   end
   return answer
+end
+
+---After an import into this queue of a workflow: look for the runs that have come without their jobs or children.
+function actions.find_orphans(node, request)
+  orphans.note_removal(node, request.name)
+  return {}
 end
 
 ---Answer one request of the shell.

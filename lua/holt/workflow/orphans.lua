@@ -1,14 +1,18 @@
 --- Open runs whose jobs an operator has removed from the workflow's queues. Each gets a dead letter. So it is counted, listed and
--- reported like any stuck run, and a retry or cancel reaches it.
+-- reported like any stuck run, and a retry or cancel reaches it. So does a run that waits for a missing branch.
 -- @module holt.workflow.orphans
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
+local links = require("holt.workflow.branches.links")
+local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
+local missing = require("holt.workflow.branches.missing")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
 local revival = require("holt.workflow.revival")
 local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -45,6 +49,24 @@ local function find(self)
   return found
 end
 
+---@param t holt.Txn
+---@param self holt.workflow.Store
+---@param id string
+---@param letters string The queue for dead letters.
+---@param why string
+---@param job? holt.StoredJob The one that the letter replaces.
+local function put_letter(t, self, id, letters, why, job)
+  local key = store.head_key(id)
+  local head = t:get(self.runs, key)
+  local placement = job or head
+  t:set(self.runs, key, head) -- A revival at the same time has to look again.
+  local letter = { id = id, tenant = placement.tenant, key = placement.key, priority = placement.priority, error = why,
+    from = self.jobs.name }
+  local op, args = contents.put_back(letter --[[@as any]], LETTER_VERSION, 0)
+  local draft, place = revival.enter_letters(t, self, letters)
+  draft:operate(place, op, nil, must(core.msgpack_encode(head.started)), table.unpack(args --[[@as table]]))
+end
+
 -- A run whose time has not come gets its job back at once, because the retry of a dead letter would begin it early.
 ---@param t holt.Txn
 ---@param self holt.workflow.Store
@@ -59,11 +81,57 @@ local function adopt(t, self, id, letters)
     revival.revive(t, self, id)
     return
   end
-  t:set(self.runs, key, head) -- A revival at the same time has to look again.
-  local letter = { id = id, tenant = head.tenant, key = head.key, priority = head.priority, error = M.ERROR, from = self.jobs.name }
-  local op, args = contents.put_back(letter --[[@as any]], LETTER_VERSION, 0)
-  local draft, place = revival.enter_letters(t, self, letters)
-  draft:operate(place, op, nil, must(core.msgpack_encode(head.started)), table.unpack(args --[[@as table]]))
+  put_letter(t, self, id, letters, M.ERROR)
+end
+
+-- Mark the missing branches of a run. If it waits for one, it is stuck at once. Otherwise its worker sees the marks at the join.
+---@param t holt.Txn
+---@param self holt.workflow.Store
+---@param id string
+---@param records table<string, holt.workflow.Record>
+---@param letters string
+local function mark_missing(t, self, id, records, letters)
+  local marked, awaited = {}, nil
+  for _, name in ipairs(lists.keys(records)) do
+    local key = store.head_key(id) .. name
+    local record = t:get(self.runs, key)
+    local is_same = links.is_record_of(record, records[name]) and record.began == records[name].began
+    if is_same and missing.is_suspect(self, id, record) then
+      local child = missing.child_of(self, id, record)
+      if child then -- It had ended before its parent was imported.
+        store.deliver(t, self, { id = id, name = name }, record, { value = child.value, error = child.error })
+      else
+        marked[key] = record
+        awaited = record.is_awaited and record or awaited
+      end
+    end
+  end
+  local job, holder = lookup.locate(self.node, self.jobs.name, id)
+  local is_stuck = not job or holder ~= nil
+  if awaited and not is_stuck then
+    is_stuck = assert(job).state == "delayed"
+    if is_stuck then
+      t:cancel(self.jobs, id)
+      put_letter(t, self, id, letters, missing.words(awaited), job)
+    else
+      t:promote(self.jobs, id)
+    end
+  end
+  for key, record in pairs(marked) do
+    t:set(self.runs, key, tables.merged(record, { is_missing = true, is_reported = is_stuck or nil }))
+  end
+end
+
+---Find the runs that miss a branch. Raises error tables.
+---@param self holt.workflow.Store
+---@param only? string The id of the one run to look at.
+function M.collect_branches(self, only)
+  local _ <close> = quota.use_reserve()
+  local found = missing.find(self, only)
+  for _, id in ipairs(lists.keys(found)) do
+    local letters = self.jobs:dead_letter_queue() or store.names(self.name).dead
+    must(self.node:txn(function(t) mark_missing(t, self, id, found[id], letters) end, { optimistic = true }))
+  end
 end
 
 ---Find the orphans among all open runs, and make them stuck. Raises error tables.
@@ -79,6 +147,7 @@ function M.collect(self)
       end
     end, { optimistic = true }))
   end
+  M.collect_branches(self)
 end
 
 local searches = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, "due"|"running">> By workflow.
@@ -101,8 +170,8 @@ end
 ---@param node holt.Node
 ---@param queue_name string
 function M.note_removal(node, queue_name)
-  local name, role = store.workflow_of(queue_name)
-  if not name or role == "replies" then
+  local name = store.workflow_of(queue_name)
+  if not name then
     return
   end
   searches[node] = searches[node] or {}

@@ -281,7 +281,15 @@ function Workflow:retry(id, opts)
     checks.name("workflow:retry", "option 'skip'", given.skip)
   end
   if is_one then
-    return retry(self, checks.name("workflow:retry", "an id", id, ID_MAX), given)
+    local run_id = checks.name("workflow:retry", "an id", id, ID_MAX)
+    local count, problem = retry(self, run_id, given)
+    if count ~= 0 then
+      return count, problem
+    end
+    return object.caught(pcall(function()
+      orphans.collect_branches(self.store, run_id)
+      return must(retry(self, run_id, given))
+    end))
   end
   local progress, err = M.retry_selected(self, given, { is_whole = true })
   return progress and progress.count, err

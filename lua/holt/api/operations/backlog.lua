@@ -11,6 +11,7 @@ local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 local tenants = require("holt.jobs.tenants")
+local workflow_store = require("holt.workflow.store")
 
 local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the jobs in one list; the job that passes it is the last
@@ -202,6 +203,22 @@ local function retry_all(call, request)
   return { count = count }
 end
 
+local SAMPLE_JOBS = 1000
+
+-- A workflow whose runs have put some of the first jobs of the queue.
+---@param queue holt.Queue
+---@return string|nil
+local function workflow_with_jobs(queue)
+  local left = SAMPLE_JOBS
+  for job in queue:jobs({ or_bytes = true }) do
+    local name = not job.from and workflow_store.workflow_of(job.reply or "")
+    left = left - 1
+    if name or left == 0 then
+      return name or nil
+    end
+  end
+end
+
 local READS = { name = "read", searched_letters = "read" }
 local MOVES = { name = "write", searched_letters = "read", dead_letters = "write", origin = "write" }
 
@@ -270,12 +287,16 @@ return {
   object_queue_purge = {
     method = "queue_purge", verb = "queue purge QUEUE", rights = { name = "write" }, errors = { "not_found" },
     summary = "Remove everything from a queue. Gives how many items it held, with leased ones.",
-    request = schema.object({ name = NAME }, "name"), answer = {},
+    request = schema.object({ name = NAME,
+      with_workflow = schema.boolean("Answer with `count`, and a `workflow` that has put one of the first 1,000 jobs.") }, "name"),
+    answer = {},
     run = function(call, request)
       local queue = call:find(request, QUEUE)
       local counts = must(queue:counts(call:reading(request)))
+      local workflow = request.with_workflow and workflow_with_jobs(queue) or nil
       must(queue:clear({ timeout = call.timeout }))
-      return counts.ready + counts.leased + counts.delayed + counts.waiting
+      local count = counts.ready + counts.leased + counts.delayed + counts.waiting
+      return request.with_workflow and { count = count, workflow = workflow } or count
     end,
   },
   object_queue_pause = {

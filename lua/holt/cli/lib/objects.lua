@@ -198,7 +198,8 @@ M.keys = verbs.new("keys", {
 })
 
 M.destroy = verbs.new("destroy", {
-  summary = "Remove an object of any kind from the cluster, with all that it holds. Exit code 1 when there is none.",
+  summary = "Remove an object of any kind from the cluster, with all that it holds. Runs of workflows that wait for the jobs of a "
+    .. "queue fail, as after a purge. Exit code 1 when there is none.",
   examples = {
     { "holt destroy stock --node n1", "the map and its entries; the name is free again" },
     { "holt destroy lock:ledger --force --node n1", "a held lock; the holder notices at the next renewal" },

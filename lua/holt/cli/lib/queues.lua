@@ -340,8 +340,19 @@ M.retry = {
 
 M.purge = {
   summary = "Remove all jobs of a queue in any state, with its results and remembered ids, and print how many jobs it had. Their workers "
-    .. "lose their leases.",
+    .. "lose their leases. Runs of workflows that wait for these jobs fail and undo their steps, unless their code handles the error.",
   examples = { { "holt queue purge mail.dead --node n1", "the dead letters of 'mail'" } },
+  prepare = function(request)
+    request.with_workflow = true
+  end,
+  show = function(answer)
+    local purged = type(answer) == "table" and answer or { count = answer } -- An older node gives only the number.
+    verbs.print_json(purged.count)
+    if purged.workflow then
+      term.say("runs of workflow '%s' had jobs in this queue; they fail and undo their steps, unless their code handles the error",
+        purged.workflow)
+    end
+  end,
 }
 
 M.options = require("holt.cli.lib.queue_options")

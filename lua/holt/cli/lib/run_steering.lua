@@ -31,6 +31,10 @@ function M.show_count(answer, values, request)
     answer, count = page, count + page.count
   end
   verbs.print_json(values.json and { count = count } or count)
+  if count == 0 and request.skip then
+    term.say("no stuck run%s has a record '%s' to skip; holt workflow get shows the steps of a run",
+      request.tenant and " of this tenant" or "", jobs.text(request.skip))
+  end
   return 0
 end
 

@@ -81,6 +81,12 @@ function M.list(runs)
   return M.aligned(rows)
 end
 
+---@param counts { begun: integer, done: integer, failed: integer }
+---@return string
+local function counts_text(counts)
+  return ("%d begun, %d done, %d failed"):format(counts.begun, counts.done, counts.failed)
+end
+
 ---What a step that has not ended waits for, and the command that helps.
 ---@param run holt.RunInfo
 ---@param step holt.StepInfo
@@ -102,8 +108,7 @@ local function awaited(run, step)
   elseif step.kind == "job" then
     return ("waits for a job in queue '%s'"):format(text(step.target)), "see: " .. M.command("queue get", step.target, step.id)
   elseif step.counts then
-    local counts = assert(step.counts)
-    return ("waits for items in '%s': %d begun, %d done, %d failed"):format(text(step.target), counts.begun, counts.done, counts.failed)
+    return ("waits for items in '%s': %s"):format(text(step.target), counts_text(step.counts))
   end
 end
 
@@ -114,6 +119,9 @@ local function step_row(run, step)
   local seconds = step.ended and step.ended - step.began
   local outcome = step.error and "failed: " .. text(step.error)
     or table.concat({ step.signal and "got '" .. text(step.signal) .. "' " or "", value_text(step.value) or "" })
+  if step.counts and not step.error then
+    outcome = counts_text(step.counts)
+  end
   return { text(step.name), step.kind, time_text(step.began),
     not seconds and "-" or seconds < 2 and ("%.0f ms"):format(1000 * seconds) or jobs.span(seconds or 0),
     not step.ended and (run.ended and "not ended" or awaited(run, step)) or brief(outcome, BRIEF_MAX) }
@@ -169,7 +177,7 @@ local function advice(run)
       M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
   elseif run.state == "stuck" then
     return "The run is stuck; " .. M.remedy(run.workflow, run.id)
-  elseif step and awaited(run, step) then
+  elseif step and not step.counts and awaited(run, step) then
     local words, command = awaited(run, step)
     return "The run " .. words .. (command and "; " .. command or "")
   elseif hold then

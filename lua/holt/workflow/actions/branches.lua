@@ -5,7 +5,9 @@ local deadlock = require("holt.workflow.branches.deadlock")
 local fan_out = require("holt.workflow.actions.each")
 local launches = require("holt.workflow.branches.launch")
 local lists = require("holt.util.lists")
+local missing = require("holt.workflow.branches.missing")
 local quota = require("holt.cluster.quota")
+local relaunch = require("holt.workflow.branches.relaunch")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -45,7 +47,7 @@ end
 local function replace_lost(run, call)
   local record = tables.merged(run.records[call.name])
   if record.is_reported then
-    record.lost, record.is_reported, record.is_late = nil, nil, nil
+    record.lost, record.is_reported, record.is_late, record.is_missing = nil, nil, nil, nil
     return begin(run, call, record)
   end
   record.is_reported = true
@@ -72,6 +74,13 @@ end
 
 -- Wait for one of them, chosen by chance: whatever the order of their ends, n of them wake the run about log n times.
 function ACTIONS.join(run, call)
+  for _, branch in ipairs(call.branches) do
+    local record = run.records[branch.name]
+    if missing.is_marked(record) then
+      local launch = { name = branch.name, record = record, target = branch.target, input = branch.input, options = branch.options }
+      return relaunch.resolve(run, branch, launch, REASONS[call.state])
+    end
+  end
   local awaited = call.branches[math.random(#call.branches)]
   if run.records[awaited.name].lost then
     return replace_lost(run, awaited)
@@ -83,7 +92,7 @@ function ACTIONS.join(run, call)
   local is_over
   local ok, err = writes.commit(run, true, function(t)
     local present = tables.merged(t:get(run.store.runs, run.key .. awaited.name), { is_awaited = true })
-    is_over = present.ended or present.lost
+    is_over = present.ended or present.lost or present.is_missing
     if not is_over then
       writes.snooze(t, run, due)
       writes.write(t, run, awaited, present)

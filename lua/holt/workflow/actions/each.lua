@@ -15,6 +15,9 @@ local items = require("holt.workflow.branches.items")
 local keys = require("holt.workflow.keys")
 local launches = require("holt.workflow.branches.launch")
 local links = require("holt.workflow.branches.links")
+local lists = require("holt.util.lists")
+local missing = require("holt.workflow.branches.missing")
+local relaunch = require("holt.workflow.branches.relaunch")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -142,11 +145,12 @@ local function fill(run, call, turn, page)
   local limit = admission.fan_out_limit(run, call.options.limit or defaults.each.limit)
   local room = math.min(run.turn_items or TURN_ITEMS, limit - #turn.open)
   local kind = call.target.kind == "queue" and "job" or "child"
+  local keeps_input = call.options.collect or type(call.input) == "function" -- A missing item may begin again after its page is gone.
   for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
     local item, name = page.list[index - page.offset], item_name(call, index)
     local packed, err = store.pack(item)
     local record = { kind = kind, each = call.name, index = index, place = turn.record.place, is_awaited = true }
-    record.began, record.input = clock.now(run.store.node), call.options.collect and packed
+    record.began, record.input = clock.now(run.store.node), keeps_input and packed or nil
     local launch = { name = name, record = record, target = call.target, input = item, options = options_for(call, item, index) }
     -- The reply of a job finds its record by the job's id. A child's head names the record, so its id can be plainer.
     local id = kind == "job" and store.branch_id(run, name) or store.branch_id(run, call.name) .. "/" .. index
@@ -236,7 +240,7 @@ local function await_any(run, call, turn)
   local _, due = deadlock.resolve(run, turn.open, call.reason)
   return commit(run, call, true, function(t)
     for _, item in t:pairs(run.store.runs, { prefix = run.key .. items.prefix(call.name) .. "-" }) do
-      if item.ended or item.lost then
+      if item.ended or item.lost or item.is_missing then
         return
       end
     end
@@ -258,9 +262,27 @@ local function conclude(run, call, record)
   record.ended = clock.now(run.store.node)
 end
 
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@return any ...
+local function resolve_missing(run, call, record)
+  local item = store.unpack(record.input)
+  if item == nil then
+    item = call.input[record.index]
+  end
+  local options = options_for(call, item, record.index)
+  local launch = { name = item_name(call, record.index), record = record, target = call.target, input = item, options = options }
+  return relaunch.resolve(run, call, launch, call.reason)
+end
+
 ---@type holt.workflow.Action
 local function take_turn(run, call)
   local turn = new_turn(run, call)
+  local absent = lists.filter(turn.open, missing.is_marked)[1]
+  if absent then
+    return resolve_missing(run, call, absent)
+  end
   local counts = assert(turn.record.counts)
   if not call.reason and counts.failed <= (call.options.failures or defaults.each.failures) then
     local total = type(call.input) == "table" and #call.input or nil

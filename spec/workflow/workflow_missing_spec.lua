@@ -1,0 +1,53 @@
+-- Runs whose jobs, replies or children are gone.
+local flows = require("spec.helper.flows")
+
+local SCRIPT = [[
+  queue = node:queue("slips")
+  queue:work({ workers = 2 }, function(n) holt.sleep(3) did(n) end)
+  child = node:workflow("child", function(w, n)
+    w:sleep("rest", 8)
+    w:step("do", function() did(n) end)
+  end)
+  flow = node:workflow("flow", function(w, how)
+    if how == "jobs" then return w:join { w:put("a", queue, "a"), w:put("b", queue, "b") } end
+    if how == "late" then
+      local both = { w:put("a", queue, "a"), w:put("b", queue, "b") }
+      w:sleep("rest", 10)
+      return w:join(both)
+    end
+    if how == "children" then return w:join { w:start("a", child, "a"), w:start("b", child, "b") } end
+    if how == "list" then return w:each("all", queue, { "a", "b" }) end
+    return w:each("all", queue, function(cursor) return { cursor or "a" }, not cursor and "b" or nil end)
+  end)
+  replies = node:queue("workflow.flow.replies")
+]]
+
+for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flows.at_client }) do
+  describe("a run with missing branches at a " .. where, function()
+    for _, how in ipairs({ "jobs", "late", "list", "pages" }) do
+      it("is stuck after a purge of replies, until a retry or a cancel: " .. how, function()
+        scenario(SCRIPT, function(s, at)
+          s:eval(at, ("replies:pause() flow:start('r', %q) flow:start('c', %q) holt.sleep(7)"):format(how, how))
+          assert.equal(0, s:eval(at, "flow:retry()"))
+          s:eval(at, "replies:clear() replies:resume()")
+          assert.matches("is gone", flows.await(s, at, "r", "stuck").error)
+          flows.await(s, at, "c", "stuck")
+          s:eval(at, "flow:cancel('c')")
+          flows.await(s, at, "c", "canceled")
+          assert.equal(1, s:eval(at, "flow:retry()"))
+          flows.await(s, at, "r", "done")
+          assert.same({ a = 3, b = 3 }, flows.counts(s))
+        end)
+      end)
+    end
+
+    it("starts its children again at a retry", function()
+      scenario(SCRIPT, function(s, at)
+        s:eval(at, "flow:start('r', 'children') holt.sleep(2) child.store.runs:clear()")
+        assert.equal(1, s:eval(at, "flow:retry('r')"))
+        flows.await(s, at, "r", "done")
+        assert.same({ a = 1, b = 1 }, flows.counts(s))
+      end)
+    end)
+  end)
+end
