@@ -86,7 +86,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field store holt.workflow.Store
 ---@field id string
 ---@field key string Of its head.
----@field tenant? string That of its job. Whoever replays the run sets it.
+---@field tenant? string That of its job. The caller of the replay sets it.
 ---@field head holt.workflow.Head
 ---@field revision integer Of its head.
 ---@field records table<string, holt.workflow.Record>

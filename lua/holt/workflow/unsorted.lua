@@ -2,7 +2,7 @@
 --
 -- - Keys that are no strings have the same order in every process, and keep it.
 -- - Keys that the names of records mention go first, in the order of those records.
--- - Otherwise nobody can know for which keys the steps were done. A run that stands in the middle of such a loop is stuck.
+-- - Otherwise the records do not tell for which keys the steps were done. A run that stands in the middle of such a loop is stuck.
 -- @module holt.workflow.unsorted
 local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
