@@ -85,31 +85,6 @@ test.sim("a booking waits two days for its approval, and no longer", options { s
   assert.same({ { group = 6000, forgotten = 0 }, 50 }, { balances, seats(s) })
 end)
 
-test.sim("only the approved booking keeps its money and its seats", options({ faults = "all", seeds = 5 }, "20"), function(s)
-  local balances, letters = stand_in(s)
-  s:at(40, s.calm)
-  book(s, "group", 5)
-  call(s, "signal", "group", "approved", nil, { id = "review" })
-  for _, id in ipairs { "refused", "canceled", "forgotten" } do
-    book(s, id, 2)
-  end
-  call(s, "signal", "refused", "refused", nil, { id = "review" })
-  call(s, "cancel", "canceled")
-  render(s, "group")
-  assert.same({ true, "Ticket group" }, { call(s, "result", "group") })
-  for _, id in ipairs { "refused", "canceled", "forgotten" } do
-    assert.is_false((call(s, "result", id)))
-    assert.equal(0, balances[id] or 0)
-    assert.is_nil(letters[id .. 1])
-  end
-  for i = 1, 5 do
-    assert.equal("Ticket group", letters["group" .. i].text)
-  end
-  s:calm()
-  s:ready()
-  assert.same({ 600, 5 }, { balances.group, seats(s) })
-end)
-
 test.sim("a bad deploy is rolled back, and no booking is lost", options { seeds = 1 }, function(s)
   local good = "examples/booking/booking.lua"
   local file <close> = assert(io.open(good))
@@ -141,4 +116,29 @@ test.sim("a bad deploy is rolled back, and no booking is lost", options { seeds 
   call(s, "retry", "during", { skip = "screen" })
   render(s, "during")
   assert.same({ { before = 120, during = 240 }, 3 }, { balances, seats(s) })
+end)
+
+test.sim("only the approved booking keeps its money and its seats", options({ faults = "all", seeds = 5 }, "20"), function(s)
+  local balances, letters = stand_in(s)
+  s:at(40, s.calm)
+  book(s, "group", 5)
+  call(s, "signal", "group", "approved", nil, { id = "review" })
+  for _, id in ipairs { "refused", "canceled", "forgotten" } do
+    book(s, id, 2)
+  end
+  call(s, "signal", "refused", "refused", nil, { id = "review" })
+  call(s, "cancel", "canceled")
+  render(s, "group")
+  assert.same({ true, "Ticket group" }, { call(s, "result", "group") })
+  for _, id in ipairs { "refused", "canceled", "forgotten" } do
+    assert.is_false((call(s, "result", id)))
+    assert.equal(0, balances[id] or 0)
+    assert.is_nil(letters[id .. 1])
+  end
+  for i = 1, 5 do
+    assert.equal("Ticket group", letters["group" .. i].text)
+  end
+  s:calm()
+  s:ready()
+  assert.same({ 600, 5 }, { balances.group, seats(s) })
 end)
