@@ -61,7 +61,8 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
     holt__job_disarm(run->c, queue, job);
     if (ending->is_forced) free_id(run, queue, job, true);
   }
-  if (has_outcome) holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result);
+  bool is_revoked = ending->is_forced || end.how == HOLT__END_PURGE;
+  if (has_outcome) holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result, is_revoked);
   if (!queue) return;
   if (has_outcome && run->c->version >= ending->result_version) holt__result_keep(run, queue, job, result);
   if (ending->outcome == HOLT_JOB_DONE) holt__flow_finished(run->c, queue);

@@ -5,6 +5,7 @@
  *
  *   'h' fence number, big-endian -> the end of the lease, its revision u64; key, tenant, each u16 + bytes
  *
+ * For a job with an owner, the queue and id of its delayed reply (reply.c) follow, each u16 + bytes.
  * The key of that item is the reference of its deadline.
  *
  * The holds of a destroyed queue are orphans. They wait in a batch (collections/finalizer.c) that is due when
@@ -29,6 +30,11 @@ bool holt__hold_read(const struct holt_item *item, struct holt__hold *hold) {
   hold->revision = holt_read_u64(&in);
   hold->key = holt_read_bytes(&in, holt_read_u16(&in));
   hold->tenant = holt_read_bytes(&in, holt_read_u16(&in));
+  hold->reply = hold->reply_id = holt_buf(NULL, 0);
+  if (holt_reader_left(&in) > 0) {
+    hold->reply = holt_read_bytes(&in, holt_read_u16(&in));
+    hold->reply_id = holt_read_bytes(&in, holt_read_u16(&in));
+  }
   return !in.failed;
 }
 
@@ -39,6 +45,10 @@ static struct holt_item *item_new(const struct holt__run *run, const struct holt
   holt_write_u64(&out, hold->revision);
   holt__job_put_text(holt_writer_grow(&out, 2 + hold->key.len), hold->key);
   holt__job_put_text(holt_writer_grow(&out, 2 + hold->tenant.len), hold->tenant);
+  if (hold->reply.len > 0) {
+    holt__job_put_text(holt_writer_grow(&out, 2 + hold->reply.len), hold->reply);
+    holt__job_put_text(holt_writer_grow(&out, 2 + hold->reply_id.len), hold->reply_id);
+  }
   struct holt_buf ref = holt__hold_ref(room, hold->number, hold->fence);
   struct holt_item *item = holt_item_new(ref, holt_buf(out.data, out.len), run->revision);
   holt_writer_free(&out);
@@ -61,6 +71,10 @@ static struct holt__hold hold_of(const struct holt__job *job) {
                             .revision = job->record->revision,
                             .tenant = job->tenant};
   if (holt__job_is_ordered(job)) hold.key = job->key;
+  if (holt__terms_await_worker(job)) {
+    hold.reply = job->reply;
+    hold.reply_id = job->id;
+  }
   return hold;
 }
 
@@ -155,7 +169,8 @@ void holt__holds_adopt(struct holt__run *run, struct holt_object *queue) {
 /* --- Beginning ------------------------------------------------------------------------------------------ */
 
 void holt__hold_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (run->c->version < 5 || !holt__job_blocks_others(job)) return;
+  if (run->c->version < 5) return;
+  if (!holt__job_blocks_others(job) && !holt__terms_await_worker(job)) return;
   struct holt__hold hold = hold_of(job);
   holt__hold_store(run, queue, &hold);
 }

@@ -13,6 +13,7 @@ void holt__hold_end(struct holt__run *run, struct holt_object *queue, struct hol
     holt__key_release(run, queue, hold.key);
     holt__job_unblock_next(run, queue, hold.key);
   }
+  if (hold.reply.len > 0) holt__reply_release(run, queue->name, hold.reply, hold.reply_id);
   holt_item_drop(item);
 }
 

@@ -349,7 +349,11 @@ enum { HOLT__SHORT_ERROR_BYTES = 200 };
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result);
 /* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
-                      struct holt_job_result result);
+                      struct holt_job_result result, bool is_revoked);
+/* Whether the reply to a cancel or purge of this job waits until its worker has stopped. */
+bool holt__terms_await_worker(const struct holt__job *job);
+/* The worker has stopped: make the reply with this id in the queue `reply` ready. */
+void holt__reply_release(struct holt__run *run, const char *queue, struct holt_buf reply, struct holt_buf id);
 /* Tell the watchers that a job has left; with HOLT_JOB_NONE, that all have. */
 void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number);
 void holt__result_forget(struct holt__run *run, struct holt_object *queue, uint64_t number);
@@ -444,6 +448,7 @@ struct holt__hold {
   uint64_t number, fence, until_ms;
   uint64_t revision; /* of the job's last record */
   struct holt_buf key, tenant;
+  struct holt_buf reply, reply_id; /* The queue and id of a reply that waits for the hold, or empty. */
 };
 
 enum { HOLT__HOLD_REF_BYTES = 17 };

@@ -3,7 +3,10 @@
  * The entry of the log that ends the job pushes the reply: a map in canonical MessagePack with `id`, `queue`
  * and `state`, and with `error` and `result` if there are any.
  *
- * - The state is full: the reply loses a large result, and is pushed all the same.
+ * - The state is full: the reply loses a large result, and is pushed all the same. An owner (terms.h) needs
+ *   the result in order to end, so it gets it beside the reserve, up to twice the quota.
+ * - A job with an owner is removed while it runs: the reply has the job's id, and is delayed until the lease
+ *   or the hold (hold.c) ends. So the owner does not undo what the worker is still doing.
  * - The queue was destroyed, or an import has not brought it: it begins anew.
  * - An object of another kind has taken its name: there is no reply. */
 #include "base/utf8.h"
@@ -45,20 +48,57 @@ static bool is_small(const struct holt__job *job, struct holt_buf value) {
   return value.len > 0 && value.len <= job->body.len + HOLT__SHORT_ERROR_BYTES;
 }
 
-void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
-                      struct holt_job_result result) {
+static bool may_overdraw(const struct holt_collections *c, const struct holt__job *job,
+                         struct holt_buf value) {
+  if (job->terms.len == 0 || value.len == 0) return false;
+  return (c->bytes + value.len) / 2 <= c->quota.max_bytes;
+}
+
+static struct holt_object *open_replies(struct holt__run *run, const char *queue, struct holt_buf name) {
   static const uint8_t CODECS[] = {HOLT_REPLY_KEY_CODEC, HOLT_REPLY_VALUE_CODEC};
-  if (job->reply.len == 0) return;
   struct holt_buf options = holt_buf(CODECS, sizeof CODECS);
-  struct holt_object *replies = holt__other_queue(run, queue, job->reply, &options);
+  return holt__other_queue(run, queue, name, &options);
+}
+
+static void delay(struct holt__run *run, struct holt_object *replies, struct holt__job *reply,
+                  const struct holt__job *job) {
+  uint64_t other;
+  reply->due_ms = job->due_ms;
+  if (job->id.len == 0 || holt__id_is_duplicate(replies, run->c->version, job->id, &other)) return;
+  reply->id = job->id;
+  holt__id_claim(run, replies, reply->id);
+  holt__id_remember(run, replies, reply->id, reply->number, 0);
+}
+
+void holt__reply_release(struct holt__run *run, const char *queue, struct holt_buf reply,
+                         struct holt_buf id) {
+  struct holt_object *replies = open_replies(run, queue, reply);
+  if (!replies) return;
+  struct holt__job job;
+  if (holt__job_find(replies, id, HOLT_JOB_NONE, &job) && holt__job_can_move(&job, HOLT__MOVE_PROMOTE)) {
+    job.due_ms = 0;
+    holt__job_move(run, replies, &job, HOLT__MOVE_PROMOTE);
+  }
+  holt__job_close(&job);
+}
+
+void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
+                      struct holt_job_result result, bool is_revoked) {
+  if (job->reply.len == 0) return;
+  struct holt_object *replies = open_replies(run, queue, job->reply);
   if (!replies) return;
   uint8_t digits[HOLT__DIGITS_BYTES];
   result.id = holt__job_worker_id(job, digits);
-  if (run->c->version < 5 || !is_small(job, result.value)) result = holt__result_trim(run->c, result);
+  bool needs_room = run->c->version < 5 || !is_small(job, result.value);
+  bool is_overdraft = needs_room && may_overdraw(run->c, job, result.value);
+  if (needs_room && !is_overdraft) result = holt__result_trim(run->c, result);
   struct holt_writer body = {0};
   pack_reply(&body, queue, &result);
   struct holt__job reply = {
       .number = holt__job_number(run, replies), .rank = HOLT__RANK, .body = holt_buf(body.data, body.len)};
+  if (is_revoked && holt__terms_await_worker(job)) delay(run, replies, &reply, job);
   holt__job_admit(run, replies, &reply);
+  if (is_overdraft && !holt__quota_fits_half_reserve(run->c, 0))
+    holt__quota_raise_reserve(run->c, result.value.len);
   holt_writer_free(&body);
 }

@@ -34,3 +34,8 @@ void holt__terms_apply(struct holt__job *job) {
   job->backoff_min_ms = terms.backoff_min_ms;
   job->backoff_max_ms = terms.backoff_max_ms;
 }
+
+bool holt__terms_await_worker(const struct holt__job *job) {
+  bool has_owner = job->terms.len > 0 && job->reply.len > 0;
+  return has_owner && job->state == HOLT_JOB_LEASED;
+}

@@ -262,3 +262,24 @@ describe("a run that kills its worker", function()
     end)
   end
 end)
+
+describe("a slow disk", function()
+  it("is not logged as a cancel", function()
+    flows.at_member([[
+      slips = node:queue("slips", { visibility = 30 })
+      slips:work(function(_, job)
+        holt.sleep(5)
+        node:txn(function(t) t:ack(job) end, { timeout = 0.1 })
+        holt.sleep(20)
+      end)]], function(s, at)
+      s:eval(at, "slips:put(1) holt.sleep(1)")
+      for i = 1, 3 do
+        s:slow_disk(i, 0.3)
+      end
+      s:run(30)
+      local log = s:output(1) .. s:output(2) .. s:output(3)
+      assert.matches("its worker's own report", log)
+      assert.not_matches("canceled while it ran", log)
+    end, { errors = "ignore" })
+  end)
+end)

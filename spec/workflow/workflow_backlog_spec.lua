@@ -60,6 +60,19 @@ local BACKLOGS = {
     local prints = node:queue("prints")
     prints:work(function() holt.sleep(0.1) return true end)
     work(function(w) step(w, "a", 500) w:job("print", prints, 1) step(w, "b", 2000) end)]] },
+  { "wait for jobs with large results", [[
+    local prints = node:queue("prints")
+    prints:work(function() holt.sleep(0.1) return ("x"):rep(20000) end, { workers = 4 })
+    work(function(w) step(w, "a", 500) assert(#w:job("print", prints, 1) == 20000) step(w, "b", 500) end)]] },
+  { "fan out over children with jobs", [[
+    local prints = node:queue("prints")
+    prints:work(function() holt.sleep(0.1) return ("x"):rep(3000) end, { workers = 8 })
+    node:workflow("part", { keep = 1 }, function(w) return #w:job("print", prints, 1) end)
+    work(function(w, number)
+      step(w, "a", 10)
+      if number <= 30 then assert(w:each("items", parts, { 1, 2, 3, 4, 5 })) end
+      step(w, "b", 10)
+    end)]] },
 }
 
 local function run_until(s, at, condition)

@@ -111,3 +111,45 @@ describe("an undo", function()
     end, { errors = "ignore" })
   end)
 end)
+
+describe("the undos of a run whose job is at work", function()
+  local SCRIPT = [[
+    parcels = node:queue("parcels", { visibility = 20 })
+    flow = node:workflow("flow", function(w, input)
+      w:undo("refund", function() did("refund") end)
+      %s
+    end)]]
+  local SHIP, CANCEL = "return w:job('ship', parcels, 1)", "flow:cancel('a')"
+
+  local function scenario(body, command, f)
+    flows.at_client(SCRIPT:format(body), function(s, at)
+      s:eval(at, "flow:start('a') holt.sleep(1) job = assert(parcels:reserve())")
+      s:eval(at, command)
+      s:run(5)
+      assert.same({}, flows.done(s))
+      f(s, at)
+      assert.same({ "refund" }, flows.done(s))
+    end)
+  end
+
+  for _, case in ipairs({
+    { "a cancel", SHIP, CANCEL },
+    { "a time-out", "return w:job('ship', parcels, 1, { timeout = 2 })", "true" },
+    { "a cancel of the job and then of the run", SHIP, "parcels:cancel(job.id) " .. CANCEL },
+    { "a cancel of a fan-out", "w:each('ship', parcels, { 1 })", CANCEL },
+    { "a cancel in a later round", "if input then w:wait('go') end w:put('ship', parcels, 1) return w:again(1)", CANCEL },
+  }) do
+    it("wait until its worker lets go, after " .. case[1], function()
+      scenario(case[2], case[3], function(s, at)
+        assert.is_nil((s:eval(at, "(job:ack())")))
+        s:run(1)
+      end)
+    end)
+  end
+
+  for _, command in ipairs({ CANCEL, "parcels:clear()" }) do
+    it("wait until its lease is over, after " .. command, function()
+      scenario(SHIP, command, function(s) s:run(17) end)
+    end)
+  end
+end)

@@ -73,6 +73,16 @@ function M.revoke(job)
   found_lost(job)
 end
 
+---Whether the holder may have ended the lease itself, by a command whose outcome is unknown.
+---@param job table
+---@return boolean
+function M.may_have_ended(job)
+  if job.txn_error and job.txn_error.outcome then
+    return true
+  end
+  return job.may_be_reported == true
+end
+
 ---The work on a job whose lease is lost has stopped: free its key. If that fails, the key is free when the lease would have expired.
 ---@param job holt.Job
 ---@param timeout? number

@@ -63,11 +63,10 @@ end
 ---@param now number
 ---@return boolean
 local function is_watched(job, now)
-  if job.is_over or job.may_be_reported then
+  if job.is_over or jobs.may_have_ended(job) then
     return false
   end
-  local is_txn_unknown = job.txn_error and job.txn_error.outcome
-  return not is_txn_unknown and now < job.ends
+  return now < job.ends
 end
 
 ---The keys of `queue.leases` are jobs that were reserved by hand, and workers that have a job.

@@ -73,7 +73,9 @@ local function lose(worker, job)
     jobs.revoke(job)
   end
   local text = "%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it"
-  if job.is_revoked then
+  if job.is_revoked and jobs.may_have_ended(job) then
+    text = "%s: queue '%s': the lease of job %s has ended, perhaps by its worker's own report, whose outcome is unknown"
+  elseif job.is_revoked then
     text = "%s: queue '%s': job %s was canceled while it ran"
   end
   core.log("warn", text:format(job.queue.node.name, job.queue.name, job.id))

@@ -152,7 +152,7 @@ function Workflow:start(id, input, options) end
 ---@param value? any
 ---@param options? holt.SignalOptions
 ---@return boolean|nil
----@return holt.Error? err not_found, too_large, limit, no_quorum, unknown, timeout, closed
+---@return holt.Error? err not_found, too_large, limit, full, no_quorum, unknown, timeout, closed
 function Workflow:signal(id, name, value, options) end
 
 ---Tell a run to undo its steps and end. False if already ended. With a selection in place of the id, returns how many runs it canceled.

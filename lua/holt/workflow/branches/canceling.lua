@@ -2,9 +2,11 @@
 -- @module holt.workflow.branches.canceling
 local admin = require("holt.jobs.admin")
 local clock = require("holt.cluster.clock")
+local core = require("holt.core")
 local deadlock = require("holt.workflow.branches.deadlock")
 local links = require("holt.workflow.branches.links")
 local lists = require("holt.util.lists")
+local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local revival = require("holt.workflow.revival")
 local store = require("holt.workflow.store")
@@ -45,19 +47,33 @@ local function remove_job(run, link)
   return was_there
 end
 
--- Cancel a child, which then undoes its steps; or a job, for which nothing waits.
+---Whether a job was removed while it ran, and the run has yet to hear that its worker has stopped. See runtime/jobs/reply.c.
+---@param run holt.workflow.LeasedRun
+---@param link { kind?: string, id?: string }
+---@return boolean
+function M.is_stopping(run, link)
+  if link.kind ~= "job" then
+    return false
+  end
+  local replies = store.names(run.store.name).replies
+  local reply = must(writes.retrying(run.job, core.queue_job, run.store.node, replies, lookup.address(link.id)))
+  return reply ~= nil
+end
+
+-- Cancel a child, which then undoes its steps. A job has been removed, and stays open until its worker has stopped.
 ---@param run holt.workflow.LeasedRun
 ---@param link holt.workflow.Record
 ---@param reason string
 ---@param note fun(t: holt.Txn, is_open: boolean) Adds to the transaction.
 local function cancel(run, link, reason, note)
+  local is_stopping = M.is_stopping(run, link)
   must(writes.commit(run, false, function(t)
     local child = open_child(t, run, link)
     if child then
       store.cancel(t, child, link.id, reason)
       revival.revive(t, child, link.id)
     end
-    note(t, child ~= nil)
+    note(t, child ~= nil or is_stopping)
   end))
 end
 
@@ -125,7 +141,9 @@ function M.earlier(run, reason)
   end
   local awaited = entries[math.random(#entries)]
   must(writes.commit(run, false, function(t)
-    if open_child(t, run, awaited.value) then
+    local is_linked = t:get(run.store.runs, awaited.key) ~= nil
+    local goes_on = open_child(t, run, awaited.value) or M.is_stopping(run, awaited.value)
+    if is_linked and goes_on then
       t:set(run.store.runs, awaited.key, tables.merged(awaited.value, { is_awaited = true }))
       writes.snooze(t, run, clock.now(run.store.node) + RECHECK)
     else

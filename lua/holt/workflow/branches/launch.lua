@@ -1,5 +1,6 @@
 --- Beginning a child or a job: `prepare` checks it and chooses its id, and `begin` is a part of a transaction.
 -- @module holt.workflow.branches.launch
+local canceling = require("holt.workflow.branches.canceling")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.keys")
@@ -51,7 +52,7 @@ local function prepare_job(run, launch)
   launch.terms = queue_values.of({ attempts = opts.attempts, backoff = opts.backoff })
   launch.terms.dead = opts.attempts and jobs.letters_of(queue)
   launch.record.id = free_id(launch.record.id, function(id)
-    return must(writes.retrying(run.job, queue.get, queue, id))
+    return must(writes.retrying(run.job, queue.get, queue, id)) or canceling.is_stopping(run, { kind = "job", id = id })
   end)
 end
 
