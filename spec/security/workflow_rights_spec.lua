@@ -1,0 +1,148 @@
+-- The rights that the manual names for workflows: they are enough for a worker, and `produce` and `read` steer nothing.
+local holt = require("holt")
+local test = require("holt.test")
+
+local HUB = [[
+  holt = require "holt"
+  node = holt.node { cluster = { name = "shop", members = 1 } }
+  assert(node:ready(60))
+  mail = node:queue("mail", { attempts = 1 })
+  mail:work(function(n) return n > 0 and n or nil, "negative" end)
+  flow = node:workflow("flow")
+  order = node:workflow("order", { attempts = 1 }, function(w)
+    assert(w.id ~= "stuck", "broken")
+    w:wait("paid")
+  end)
+  web = node:http { listen = "127.0.0.1:0", api_tokens = arg[1] }
+]]
+local CLIENT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { name = "shop", client = true } }
+  is_ready = assert(node:ready(60))
+]]
+
+local function keys(verb, name, rules)
+  local words = { "keys", verb, "--dir", test.folder() .. "/keys", name }
+  for _, rule in ipairs(rules or {}) do
+    table.move({ "--allow", rule }, 1, 2, #words + 1, words)
+  end
+  local program = test.holt(words)
+  assert.equal(0, program:wait(), program:output())
+  return "--keys=" .. program:output("stdout")
+end
+
+local SECRET = ("s"):rep(16)
+
+-- The client's certificate and the hub's token have these rules.
+local function start(...)
+  local rules = { "use shop", ... }
+  keys("init")
+  local file = test.write("tokens", ("web %s allow %s"):format(SECRET, table.concat(rules, "; allow ")))
+  local hub = test.start { name = "hub", script = HUB, args = { file }, flags = { keys("issue", "hub") } }
+  hub:wait_for("web ~= nil")
+  local link = { "--connect", hub:address(), keys("issue", "web", rules) }
+  local client = test.start { name = "web", script = CLIENT, listen = false, flags = link }
+  client:wait_for("is_ready")
+  return hub, client, link
+end
+
+describe("a worker with only the rights that it needs #slow", function()
+  local function outcome(hub, client)
+    local run = hub:eval("flow:result('r', { wait = 20 }) return flow:get('r')")
+    assert.not_matches("may not", hub:output() .. client:output())
+    return run
+  end
+
+  it("fans out over children and jobs, and removes the letter of a failed job", function()
+    local hub, client = start("write workflow.flow.>", "write workflow.child.>", "write mail", "write mail.dead", "write sum")
+    client:eval([[
+      local mail, sum = node:queue("mail"), node:counter("sum")
+      local child = node:workflow("child", function(_, n) return n end)
+      local opts = { limit = 2, failures = 1, collect = function(t, item) t:add(sum, item.result or 0) end }
+      flow = node:workflow("flow", function(w)
+        w:each("children", child, function() return { 1, 2, 3 } end, opts)
+        return w:each("jobs", mail, { 10, -1, 20 }, opts).failed
+      end)
+      assert(flow:start("r"))]])
+    assert.equal(1, outcome(hub, client).result)
+    assert.equal(36, hub:eval("node:counter('sum'):get()"))
+    hub:wait_for("mail:counts().dead == 0")
+  end)
+
+  it("undoes with a transaction and a job", function()
+    local hub, client = start("write workflow.flow.>", "write mail", "write mail.dead", "write sum")
+    client:eval([[
+      local mail, sum = node:queue("mail"), node:counter("sum")
+      flow = node:workflow("flow", function(w)
+        w:undo("refund", function()
+          local amount = w:job("ask", mail, 7, { attempts = 2, timeout = 600 })
+          return w:txn("pay back", function(t) t:add(sum, amount) end)
+        end)
+        return nil, "refused"
+      end)
+      assert(flow:start("r"))]])
+    assert.equal("failed", outcome(hub, client).state)
+    assert.equal(7, hub:eval("node:counter('sum'):get()"))
+  end)
+
+  it("parks a misfit, adopts it, and takes its large signals", function()
+    local hub, client = start("write workflow.flow.>")
+    client:eval([[
+      function deploy(step)
+        if flow then flow:close() end
+        flow = node:workflow("flow", function(w, input)
+          w:step(step, function() end)
+          return #input + #select(2, w:wait("a")) + #select(2, w:wait("b"))
+        end)
+      end
+      deploy("charge")
+      assert(flow:start("r", ("i"):rep(50000)))]])
+    hub:wait_for("flow:get('r').state == 'waiting'")
+    client:eval([[deploy("pay") assert(flow:signal("r", "b", ("b"):rep(30000))) assert(flow:signal("r", "a", ("a"):rep(20000)))]])
+    hub:wait_for("flow:get('r').state == 'stuck'")
+    client:eval([[deploy("charge")]])
+    hub:wait_for("flow:get('r').state ~= 'stuck'")
+    assert.equal(100000, outcome(hub, client).result)
+  end)
+end)
+
+-- Each row has the call in Lua, the request, and the words for the shell.
+local STEERING = {
+  { "pause()", "POST pause {}", "pause order" },
+  { "pause { tenant = 't' }", 'POST pause {"tenant":"t"}', "pause order --tenant t" },
+  { "resume()", "POST resume {}", "resume order" },
+  { "configure { rate = 1 }", 'PATCH options {"options":{"rate":1}}', "options order --rate 1" },
+  { "retry()", "POST retry_all {}", "retry order --state stuck" },
+  { "retry { tenant = 't' }", 'POST retry_page {"tenant":"t"}', "retry order --tenant t" },
+  { "cancel { tenant = 't' }", 'POST cancel_page {"tenant":"t"}', "cancel order --tenant t" },
+  { "cancel { state = 'open', force = true }", 'POST cancel_page {"state":"open","force":true}', "cancel order --state open --force" },
+}
+
+for _, right in ipairs({ "produce", "read" }) do
+  describe(("the right %s for a workflow #slow"):format(right), function()
+    it("steers nothing at a client, the API or the shell", function()
+      local hub, client, link = start(right .. " workflow.order.>")
+      hub:eval("order:start('open', 1, { tenant = 't' }) order:start('stuck', 1, { tenant = 't' })")
+      hub:wait_for("order:counts().stuck == 1 and order:counts().waiting == 1")
+      local STATE = "{ order:counts(), (order:options()), order.store.runs:page().entries }"
+      local before, url = hub:eval(STATE), ("http://%s/v1/workflows/order/"):format(hub:eval("web.address"))
+      for _, row in ipairs(STEERING) do
+        assert.equal("denied", client:eval(("local _, err = node:workflow('order'):%s return err and err.code"):format(row[1])), row[1])
+        local method, path, body = row[2]:match("(%S+) (%S+) (.+)")
+        local request = { method = method, body = body, headers = { Authorization = "Bearer " .. SECRET } }
+        assert.equal(403, assert(holt.http.request(url .. path, request)).status, row[2])
+      end
+      client:stop()
+      for _, row in ipairs(STEERING) do
+        local words = { "workflow" }
+        for word in row[3]:gmatch("%S+") do
+          words[#words + 1] = word
+        end
+        local program = test.holt(table.move(link, 1, #link, #words + 1, words))
+        assert.equal(1, program:wait(), program:output())
+        assert.matches("[denied]", program:output(), 1, true)
+      end
+      assert.same(before, hub:eval(STATE))
+    end)
+  end)
+end
