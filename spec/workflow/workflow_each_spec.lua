@@ -1,4 +1,5 @@
 local flows = require("spec.helper.flows")
+local test = require("holt.test")
 
 -- An item takes as many seconds as its number says. A negative one fails.
 local TARGETS = [[
@@ -106,5 +107,42 @@ describe("w:each", function()
       assert.equal(1200, flows.await(s, at, "r", "done").result.done)
       assert.same({ 1200 * 1201 // 2, 0 }, { s:eval(at, "sum:get(), " .. OPEN) })
     end)
+  end)
+end)
+
+describe("the cost of w:each #slow", function()
+  it("has no round trip for each job at a client", function()
+    flows.at_client([[
+      queue = node:queue("numbers")
+      flow = node:workflow("flow", function(w) return w:each("all", queue, { ("x"):rep(100):byte(1, -1) }) end)]], function(s, at)
+      s:delay(0.05, at)
+      assert.equal(100, s:eval(at, "flow:start('r') holt.sleep(3) return queue:counts().ready"))
+    end)
+  end)
+
+  -- This needs a real node, because the simulation checks each call with a second replay.
+  it("has no replay of a long list for each item, but one after a change of the run", function()
+    local node = test.start { name = "a", script = [[
+      node = require("holt").node { cluster = { members = 1 } }
+      assert(node:ready(60))
+      replays, queue = 0, node:queue("numbers")
+      flow = node:workflow("flow", function(w)
+        replays = replays + 1
+        local list = w:step("list", function() return { ("x"):rep(300):byte(1, -1) } end)
+        w:undo("tidy", function() return w:txn("note", function(t) t:add(node:counter("undos"), 1) end) end)
+        return nil, w:each("all", queue, list, { limit = 2 }).done .. " are done"
+      end)
+      is_started = assert(flow:start("r"))]] }
+    node:wait_for("is_started")
+    for i = 1, 5 do
+      node:eval("assert(queue:reserve({ wait = 20 }):ack())")
+      node:wait_for(("flow:get('r').steps[2].counts.done == %d and flow:get('r').state == 'waiting'"):format(i))
+    end
+    local replays = node:eval("replays")
+    assert.is_true(replays <= 2) -- The check of open runs at the start of the script may add one.
+    node:eval("flow:signal('r', 'note') queue:work(function() end)")
+    node:wait_for("flow:get('r').state == 'failed'")
+    assert.same({ "300 are done", 1 }, node:eval("{ flow:get('r').error, (node:counter('undos'):get()) }"))
+    assert.is_true(node:eval("replays") > replays)
   end)
 end)

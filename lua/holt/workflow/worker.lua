@@ -17,6 +17,7 @@ local fit = require("holt.workflow.fit")
 local jobs = require("holt.jobs.job")
 local queue_options = require("holt.jobs.options")
 local rehearsal = require("holt.workflow.rehearsal")
+local replay_cache = require("holt.workflow.replay_cache")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -124,7 +125,7 @@ function M.work(workflow, job)
   if err or job.is_over then
     return nil, err
   end
-  run.replay = replays.new(workflow.f, run)
+  run.replay = replay_cache.take(run) or replays.new(workflow.f, run)
   local _ <close> = not run.head.cancel and defer(heed_late_cancel, run) or nil
   repeat
     local call = run.replay:next()

@@ -18,6 +18,7 @@ local links = require("holt.workflow.branches.links")
 local lists = require("holt.util.lists")
 local missing = require("holt.workflow.branches.missing")
 local relaunch = require("holt.workflow.branches.relaunch")
+local replay_cache = require("holt.workflow.replay_cache")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -154,7 +155,7 @@ local function fill(run, call, turn, page)
     local launch = { name = name, record = record, target = call.target, input = item, options = options_for(call, item, index) }
     -- The reply of a job finds its record by the job's id. A child's head names the record, so its id can be plainer.
     local id = kind == "job" and store.branch_id(run, name) or store.branch_id(run, call.name) .. "/" .. index
-    local problem = err and err.message or launches.prepare(run, launch, id)
+    local problem = err and err.message or launches.check(run, launch, id)
     if problem then
       return ("item %d: %s"):format(index, problem)
     end
@@ -238,7 +239,7 @@ end
 ---@return any ...
 local function await_any(run, call, turn)
   local _, due = deadlock.resolve(run, turn.open, call.reason)
-  return commit(run, call, true, function(t)
+  local ok, err = commit(run, call, true, function(t)
     for _, item in t:pairs(run.store.runs, { prefix = run.key .. items.prefix(call.name) .. "-" }) do
       if item.ended or item.lost or item.is_missing then
         return
@@ -246,6 +247,10 @@ local function await_any(run, call, turn)
     end
     writes.snooze(t, run, due)
   end)
+  if ok and not call.reason then
+    replay_cache.keep(run, call)
+  end
+  return ok, err
 end
 
 ---@param run holt.workflow.LeasedRun
@@ -298,6 +303,7 @@ local function take_turn(run, call)
     if problem then
       return writes.stick_at(run, call, problem)
     end
+    launches.choose_job_ids(run, turn.launches)
   end
   if #turn.open + #turn.launches == 0 then
     conclude(run, call, turn.record)

@@ -8,6 +8,7 @@ local must = require("holt.util.must")
 local queue_values = require("holt.jobs.option_values")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local tasks = require("holt.script.tasks")
 local timers = require("holt.workflow.branches.timers")
 local txn_jobs = require("holt.objects.txn.jobs")
 local writes = require("holt.workflow.writes")
@@ -20,7 +21,7 @@ local ID_MAX = core.constants.limit.job_text - 10 -- This leaves room for the su
 ---@field name string Of its record.
 ---@field record holt.workflow.Record
 ---@field target any A workflow or a queue.
----@field input any That of a child is packed by `prepare`.
+---@field input any That of a child is packed by `check`.
 ---@field options table
 ---@field terms? holt.QueueValues Of a job.
 
@@ -45,23 +46,18 @@ local function prepare_child(launch)
   return err and "its input: " .. err.message
 end
 
----@param run holt.workflow.LeasedRun
 ---@param launch holt.workflow.Launch
-local function prepare_job(run, launch)
+local function prepare_job(launch)
   local queue, opts = launch.target, launch.options
   launch.terms = queue_values.of({ attempts = opts.attempts, backoff = opts.backoff })
   launch.terms.dead = opts.attempts and jobs.letters_of(queue)
-  launch.record.id = free_id(launch.record.id, function(id)
-    return must(writes.retrying(run.job, queue.get, queue, id)) or canceling.is_stopping(run, { kind = "job", id = id })
-  end)
 end
 
----Raises the error of a read.
 ---@param run holt.workflow.LeasedRun
 ---@param launch holt.workflow.Launch
 ---@param id string For a branch without the option `id`.
 ---@return string|nil problem Why the run is stuck.
-function M.prepare(run, launch, id)
+function M.check(run, launch, id)
   local record = launch.record
   launch.options = tables.merged({ tenant = run.job.tenant }, launch.options)
   record.target, record.id = launch.target.name, launch.options.id or id
@@ -73,8 +69,43 @@ function M.prepare(run, launch, id)
   elseif record.kind == "child" then
     return prepare_child(launch)
   end
-  prepare_job(run, launch)
+  prepare_job(launch)
   return nil
+end
+
+---The reads run side by side, so a client waits for one round trip. Raises the error of a read.
+---@param run holt.workflow.LeasedRun
+---@param launches holt.workflow.Launch[] They have passed `check`.
+function M.choose_job_ids(run, launches)
+  local reads = {}
+  for _, launch in ipairs(launches) do
+    local queue, record = launch.target, launch.record
+    if record.kind == "job" then
+      reads[#reads + 1] = function()
+        record.id = free_id(record.id, function(id)
+          return must(writes.retrying(run.job, queue.get, queue, id)) or canceling.is_stopping(run, { kind = "job", id = id })
+        end)
+      end
+    end
+  end
+  if #reads == 1 then
+    reads[1]()
+  elseif #reads > 1 then
+    must(tasks.all(reads))
+  end
+end
+
+---`check` and `choose_job_ids` for one branch.
+---@param run holt.workflow.LeasedRun
+---@param launch holt.workflow.Launch
+---@param id string
+---@return string|nil problem
+function M.prepare(run, launch, id)
+  local problem = M.check(run, launch, id)
+  if not problem then
+    M.choose_job_ids(run, { launch })
+  end
+  return problem
 end
 
 ---@param t any
