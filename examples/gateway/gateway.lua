@@ -19,7 +19,7 @@ local INTERVAL = tonumber(os.getenv("GATEWAY_INTERVAL")) or 10 -- seconds from o
 -- A cluster of one gives it transactions and a queue on its own disk. It is linked to the centre, and no member there.
 local node = holt.node { cluster = { name = "gateway", members = 1 } }
 local open, newest = node:map("open"), node:map("newest") -- by sensor: the summary of this interval; the time of its last reading
-local uplink = node:queue("uplink", { backoff = { min = 1, max = 10 } })
+local uplink = node:queue("uplink", { backoff = { min = 1, max = 10 }, visibility = 5 }) -- after a crash, a batch under way waits so long
 local readings = holt.metric("gateway_readings", "counter", { help = "Readings by result: counted, copy or malformed." })
 
 local function is_finite(value)
