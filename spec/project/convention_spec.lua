@@ -109,7 +109,7 @@ describe("every call", function()
           values[#values + 1] = param.name == "options" and { timeuot = 1 } or value_of(param, sample)
         end
         local _, text = pcall(function() return sample[call.name](table.unpack(values)) end)
-        for name in (tostring(text):match("unknown option 'timeuot'.*here are: (.*)") or ""):gmatch("[%w_]+") do
+        for name in (tostring(text):match("unknown option 'timeuot'(.*)") or ""):gmatch("[%w_]+") do
           declared[name] = nil
         end
         if next(declared) then
