@@ -3,18 +3,24 @@
  * A run grows with each step, and frees its memory only at its end. If all runs of a backlog began, none
  * would have room to end. So:
  *
- * - A run that has begun goes to the front of its tenant's line, and is never held back.
+ * - A run that has begun goes to the front of its tenant's line.
  * - After a failed attempt it does so only near the quota. Else failing runs could occupy every worker.
  * - A new run needs a permit. The number of permits shrinks with the room that is left.
  * - A permit is free when its run ends, or after some seconds, so runs that wait for days block nothing.
  * - While runs need permits, a child counts as begun, since its parent needs it in order to end.
  * - The second half of the reserve is for begun runs. There a queue has one permit, and only while it has
  *   hardly any begun runs whose end could make room.
+ * - Begun runs that sleep can all grow later. So in the reserve a begun run needs a finishing permit, which
+ *   it keeps through short sleeps. While none is free, only their holders are leased.
+ * - A finishing permit expires, so a run that never ends cannot starve the others.
+ * - Near the quota the leases are limited too, or those under way could use up the reserve.
  *
  * In sides[HOLT__MORE]:
  *
  *   'a'                      -> the number of permits that are taken u64
  *   'a' number, big-endian   -> when the permit of this job is free u64
+ *   'F', 'F' number          -> the same for finishing permits
+ *   'W' number               -> 1 u64: this holder of a finishing permit is ready
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "jobs/admission.h"
@@ -27,15 +33,16 @@ enum {
   NEAR_PERCENT = 80,
   PERMIT_MS = 1000,
   NEAR_PERMIT_MS = 10000,
-  RUN_BYTES = 64 << 10, /* The room for one permit: the largest result of a step. */
+  FINISHING_MS = 3600 * 1000,
+  RUN_BYTES = 64 << 10,    /* The room for one permit: the largest result of a step. */
+  HALF_RESERVE_SHARE = 16, /* Half of the reserve is this part of the quota. */
   FEW = 4,
   COUNTED_MAX = 32, /* The supply counts so many begun runs. */
   PERMIT_KEY_BYTES = 9,
+  WOKEN = 'W',
 };
 
 #define UNLIMITED UINT64_MAX
-
-static const uint8_t TAKEN_KEY[] = {HOLT__REF_PERMIT};
 
 static bool is_above(const struct holt_collections *c, uint64_t percent) {
   return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes / 100 * percent;
@@ -63,14 +70,14 @@ static void store(struct holt__run *run, struct holt_object *queue, struct holt_
     holt__run_side_take(run, queue, HOLT__MORE, key);
 }
 
-static struct holt_buf permit_key(uint8_t out[PERMIT_KEY_BYTES], uint64_t number) {
-  out[0] = HOLT__REF_PERMIT;
+static struct holt_buf permit_key(uint8_t out[PERMIT_KEY_BYTES], uint8_t kind, uint64_t number) {
+  out[0] = kind;
   holt__position_key(out + 1, number);
   return holt_buf(out, PERMIT_KEY_BYTES);
 }
 
-static void count_taken(struct holt__run *run, struct holt_object *queue, int step) {
-  struct holt_buf key = holt_buf(TAKEN_KEY, sizeof TAKEN_KEY);
+static void count_taken(struct holt__run *run, struct holt_object *queue, uint8_t kind, int step) {
+  struct holt_buf key = holt_buf(&kind, 1);
   store(run, queue, key, load(queue, key) + (uint64_t)step);
 }
 
@@ -88,38 +95,105 @@ static uint64_t all_permits(const struct holt_collections *c, const struct holt_
 static uint64_t free_permits(const struct holt_collections *c, const struct holt_object *queue) {
   uint64_t permits = all_permits(c, queue);
   if (permits == UNLIMITED) return UNLIMITED;
-  uint64_t taken = load(queue, holt_buf(TAKEN_KEY, sizeof TAKEN_KEY));
+  uint64_t taken = load(queue, holt_buf(&(uint8_t){HOLT__REF_PERMIT}, 1));
   return permits > taken ? permits - taken : 0;
 }
 
-void holt__admission_take(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (has_begun(job) || all_permits(run->c, queue) == UNLIMITED) return;
-  uint8_t room[PERMIT_KEY_BYTES];
-  struct holt_buf key = permit_key(room, job->number);
-  if (load(queue, key) != 0) return;
-  uint64_t until_ms = holt__job_after(run, is_above(run->c, NEAR_PERCENT) ? NEAR_PERMIT_MS : PERMIT_MS);
-  store(run, queue, key, until_ms);
-  holt__due_add(run->c, queue, until_ms, key);
-  count_taken(run, queue, 1);
+static uint64_t left_of(uint64_t all, uint64_t used) {
+  return all > used ? all - used : 0;
 }
 
-void holt__admission_release(struct holt__run *run, struct holt_object *queue, uint64_t number) {
+static bool is_in_reserve(const struct holt_collections *c) {
+  return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes;
+}
+
+/* How many runs that have no finishing permit may be leased now. */
+static uint64_t free_leases(const struct holt_collections *c, const struct holt_object *queue) {
+  if (!is_above(c, NEAR_PERCENT)) return UNLIMITED;
+  uint64_t middle = holt__quota_half_reserve(c);
+  uint64_t fitting = left_of(middle + c->quota.max_bytes / HALF_RESERVE_SHARE, c->bytes) / RUN_BYTES;
+  uint64_t leases = left_of(FEW + fitting, queue->tallies[HOLT_JOB_LEASED]);
+  if (!is_in_reserve(c)) return leases;
+  uint64_t taken = load(queue, holt_buf(&(uint8_t){HOLT__REF_FINISHING}, 1));
+  uint64_t permits = left_of(fitting + (c->bytes > middle ? 1 : 2), taken);
+  return permits < leases ? permits : leases;
+}
+
+static void take(struct holt__run *run, struct holt_object *queue, uint8_t kind, uint64_t number,
+                 uint64_t for_ms) {
   uint8_t room[PERMIT_KEY_BYTES];
-  struct holt_buf key = permit_key(room, number);
+  struct holt_buf key = permit_key(room, kind, number);
+  if (load(queue, key) != 0) return;
+  uint64_t until_ms = holt__job_after(run, for_ms);
+  store(run, queue, key, until_ms);
+  holt__due_add(run->c, queue, until_ms, key);
+  count_taken(run, queue, kind, 1);
+}
+
+void holt__admission_take(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  if (has_begun(job)) {
+    if (is_in_reserve(run->c)) take(run, queue, HOLT__REF_FINISHING, job->number, FINISHING_MS);
+  } else if (all_permits(run->c, queue) != UNLIMITED) {
+    take(run, queue, HOLT__REF_PERMIT, job->number,
+         is_above(run->c, NEAR_PERCENT) ? NEAR_PERMIT_MS : PERMIT_MS);
+  }
+}
+
+static void note_woken(struct holt__run *run, struct holt_object *queue, uint64_t number, bool is_woken) {
+  uint8_t room[PERMIT_KEY_BYTES];
+  struct holt_buf key = permit_key(room, WOKEN, number);
+  if (load(queue, key) != is_woken) store(run, queue, key, is_woken);
+}
+
+static void wake_workers(struct holt__run *run, struct holt_object *queue) {
+  if (holt_queue_available(queue) == 0) return;
+  holt__flow_stir(run->c, queue);
+  holt__run_tell(run, queue, HOLT_CHANGE_INSERT, NULL, NULL);
+}
+
+void holt__admission_release(struct holt__run *run, struct holt_object *queue, uint8_t kind,
+                             uint64_t number) {
+  uint8_t room[PERMIT_KEY_BYTES];
+  struct holt_buf key = permit_key(room, kind, number);
   uint64_t until_ms = load(queue, key);
   if (until_ms == 0) return;
   holt__due_remove(run->c, queue, until_ms, key);
   store(run, queue, key, 0);
-  count_taken(run, queue, -1);
-  if (holt_queue_available(queue) == 0) return;
-  holt__flow_stir(run->c, queue);
-  holt__run_tell(run, queue, HOLT_CHANGE_INSERT, NULL, NULL); /* This wakes the workers. */
+  count_taken(run, queue, kind, -1);
+  if (kind == HOLT__REF_FINISHING) note_woken(run, queue, number, false);
+  wake_workers(run, queue);
+}
+
+void holt__admission_ended(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  holt__admission_release(run, queue, HOLT__REF_PERMIT, job->number);
+  holt__admission_release(run, queue, HOLT__REF_FINISHING, job->number);
+  if (job->state == HOLT_JOB_LEASED && is_above(run->c, NEAR_PERCENT)) wake_workers(run, queue);
+}
+
+/* Whether a run will go on by itself before its finishing permit expires. One that has failed may not. */
+static bool goes_on(const struct holt__job *job, uint64_t until_ms) {
+  if (job->state == HOLT_JOB_LEASED) return true;
+  if (job->attempts > 0) return false;
+  if (job->state == HOLT_JOB_READY) return true;
+  bool has_end = job->at_ms == 0 || job->has_limit;
+  return has_end && job->due_ms < until_ms;
+}
+
+void holt__admission_moved(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  uint8_t room[PERMIT_KEY_BYTES];
+  if (job->state == HOLT_JOB_DELAYED && is_above(run->c, NEAR_PERCENT)) wake_workers(run, queue);
+  uint64_t until_ms = load(queue, permit_key(room, HOLT__REF_FINISHING, job->number));
+  if (until_ms == 0) return;
+  if (goes_on(job, until_ms))
+    note_woken(run, queue, job->number, job->state == HOLT_JOB_READY);
+  else
+    holt__admission_release(run, queue, HOLT__REF_FINISHING, job->number);
 }
 
 void holt__admission_restored(struct holt_collections *c, struct holt_object *queue,
                               const struct holt_item *item) {
   if (item->key_len != PERMIT_KEY_BYTES || item->value_len != 8) return;
-  if (item->bytes[0] != HOLT__REF_PERMIT) return;
+  if (item->bytes[0] != HOLT__REF_PERMIT && item->bytes[0] != HOLT__REF_FINISHING) return;
   holt__due_add(c, queue, holt_get_u64(holt_item_value(item).data), holt_item_key(item));
 }
 
@@ -139,7 +213,27 @@ static bool is_begun_item(const struct holt_object *queue, const struct holt_ite
   return holt__job_read_ready(&queue->sides[HOLT__JOBS], ready, &job) && has_begun(&job);
 }
 
+/* The ready item of the oldest holder of a finishing permit whose tenant may work; NULL: none. */
+static struct holt_item *next_woken(const struct holt_collections *c, const struct holt_object *queue) {
+  struct holt_cursor cursor;
+  const struct holt_item *item;
+  holt_cursor_seek(&cursor, &queue->sides[HOLT__MORE], holt_buf(&(uint8_t){WOKEN}, 1));
+  while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == WOKEN) {
+    struct holt__job job;
+    if (item->key_len != PERMIT_KEY_BYTES) continue;
+    if (!holt__job_load(queue, holt__position_of(item->bytes + 1), &job)) continue;
+    uint8_t room[HOLT__READY_KEY_MAX];
+    struct holt_item *ready = holt_tree_get(&queue->tree, holt__job_ready_key(room, &job));
+    if (!holt__tenant_has_room(queue, job.tenant, c->now_ms)) ready = NULL;
+    holt__job_close(&job);
+    if (ready) return ready;
+  }
+  return NULL;
+}
+
 struct holt_item *holt__admission_next(const struct holt_collections *c, const struct holt_object *queue) {
+  struct holt_item *woken = is_above(c, NEAR_PERCENT) ? next_woken(c, queue) : NULL;
+  if (woken || free_leases(c, queue) == 0) return woken;
   struct holt_item *next = holt__turn_next(queue);
   if (!next || free_permits(c, queue) > 0) return next;
   return is_begun_item(queue, next) ? next : holt__turn_next_front(queue);
@@ -162,6 +256,10 @@ bool holt_queue_holds_new_runs(const struct holt_collections *c, const struct ho
   return holt__queue_has_runs(c, queue) && free_permits(c, queue) == 0;
 }
 
+bool holt_queue_holds_begun_runs(const struct holt_collections *c, const struct holt_object *queue) {
+  return holt__queue_has_runs(c, queue) && free_leases(c, queue) == 0;
+}
+
 uint64_t holt_queue_fan_out_max(const struct holt_collections *c, const struct holt_object *queue) {
   if (!holt__queue_has_runs(c, queue) || !is_above(c, LIMITED_PERCENT)) return 0;
   uint64_t limit = holt__quota_half_reserve(c);
@@ -171,6 +269,9 @@ uint64_t holt_queue_fan_out_max(const struct holt_collections *c, const struct h
 uint64_t holt_queue_supply(const struct holt_collections *c, const struct holt_object *queue) {
   uint64_t available = holt_queue_available(queue);
   if (!holt__queue_has_runs(c, queue)) return available;
+  uint64_t leases = free_leases(c, queue);
+  if (leases == 0) return next_woken(c, queue) ? 1 : 0;
+  if (leases < available) available = leases;
   uint64_t permits = free_permits(c, queue);
   if (permits >= available) return available;
   if (!holt__admission_next(c, queue)) return 0;

@@ -2,15 +2,13 @@
 #ifndef HOLT_JOBS_ADMISSION_H
 #define HOLT_JOBS_ADMISSION_H
 
-#include "collections/workflow.h"
 #include "jobs/jobs_impl.h"
+#include "jobs/runs.h"
 
-enum { HOLT__REF_PERMIT = 'a' }; /* The first byte of a key in sides[HOLT__MORE], and of its deadline. */
+/* The kinds of permits: the first byte of a key in sides[HOLT__MORE], and of its deadline. */
+enum { HOLT__REF_PERMIT = 'a', HOLT__REF_FINISHING = 'F' };
 
-/* Whether the jobs of the queue are the runs of a workflow. The functions below are for such queues. */
-static inline bool holt__queue_has_runs(const struct holt_collections *c, const struct holt_object *queue) {
-  return holt__workflow_owns(queue, ".jobs") && c->version >= 5;
-}
+/* These functions are for queues that have runs. */
 
 /* Whether a job that becomes ready goes before the runs that have not begun. */
 bool holt__admission_goes_first(const struct holt__run *run, const struct holt__job *job);
@@ -19,7 +17,11 @@ struct holt_item *holt__admission_next(const struct holt_collections *c, const s
 /* A ready job is about to be leased. It takes a permit if it needs one. */
 void holt__admission_take(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
 /* Free the permit of a job, if it has one. */
-void holt__admission_release(struct holt__run *run, struct holt_object *queue, uint64_t number);
+void holt__admission_release(struct holt__run *run, struct holt_object *queue, uint8_t kind, uint64_t number);
+/* A job has a new state. */
+void holt__admission_moved(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* A job has left the queue. */
+void holt__admission_ended(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
 /* An item of sides[HOLT__MORE] of any queue was loaded from a snapshot. */
 void holt__admission_restored(struct holt_collections *c, struct holt_object *queue,
                               const struct holt_item *item);

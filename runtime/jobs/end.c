@@ -42,7 +42,7 @@ static void remove_job(struct holt__run *run, struct holt_object *queue, const s
   holt__index_age(queue, job->since_ms, -1);
   holt__result_tell(run, queue, job->number);
   free_id(run, queue, job, false);
-  if (holt__queue_has_runs(run->c, queue)) holt__admission_release(run, queue, job->number);
+  if (holt__queue_has_runs(run->c, queue)) holt__admission_ended(run, queue, job);
   if (!holt__job_is_ordered(job)) return;
   holt__key_leave(run, queue, job);
   holt__job_unblock_next(run, queue, job->key);

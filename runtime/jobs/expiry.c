@@ -33,7 +33,8 @@ void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct ho
     holt__hold_end(run, queue, ref);
     break;
   case HOLT__REF_PERMIT:
-    holt__admission_release(run, queue, holt__position_of(ref.data + 1));
+  case HOLT__REF_FINISHING:
+    holt__admission_release(run, queue, ref.data[0], holt__position_of(ref.data + 1));
     break;
   case HOLT__REF_ID:
     holt__id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));

@@ -128,6 +128,7 @@ void holt__job_move(struct holt__run *run, struct holt_object *queue, struct hol
     holt__job_store(run, queue, job);
     holt__job_arm(run->c, queue, job);
   }
+  if (holt__queue_has_runs(run->c, queue)) holt__admission_moved(run, queue, job);
   HOLT_ASSERT(holt__job_fault(queue, job) == NULL);
 }
 

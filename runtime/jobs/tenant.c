@@ -12,7 +12,7 @@
  *
  * Each of these values begins with a deadline, or 0; its key is the reference of that deadline. */
 #include "jobs/tenant.h"
-#include "jobs/admission.h"
+#include "jobs/runs.h"
 
 enum {
   FAILING = 0,    /* the place in `counts` that no state has */

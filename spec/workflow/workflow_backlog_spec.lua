@@ -127,6 +127,25 @@ for _, where in ipairs({ "member", "client" }) do
       end)
     end)
 
+    it("a full quota of runs that grow only after long sleeps drains, and those that wait say why #slow", function()
+      scenario(function(s, at)
+        local count = s:eval(at, where == "client" and "fill(50)" or "fill()")
+        s:eval(at, [[work(function(w)
+          step(w, "a", 10) w:sleep("first", 100) step(w, "b", 3000) w:sleep("second", 100) step(w, "c", 3000)
+        end)]])
+        s:run(150)
+        assert.same({ "quota", 2 }, { s:eval(at, "local run = flow:get('r8') return run.held_by.kind, #run.steps") })
+        s:restart("n2")
+        for _ = 1, count do
+          s:run(200)
+          if s:eval(at, "open() == 0") then
+            break
+          end
+        end
+        assert.same({ 0, 3 * count }, { s:eval(at, "return open(), calls") })
+      end)
+    end)
+
     it("runs that wait for days do not hold up the others #slow", function()
       scenario(function(s, at)
         local count = s:eval(at, "fill()")

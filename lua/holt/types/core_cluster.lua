@@ -490,6 +490,7 @@ function core.object_past(box, since, prefix) end
 ---@field is_over_quota? boolean The cluster's state is larger than its quota.
 ---@field fan_out_max? integer It is the queue of a workflow, and the quota lets a fan-out have only so many items open.
 ---@field holds_new_runs? boolean It is the queue of a workflow, and the quota lets no new run begin now.
+---@field holds_begun_runs? boolean The same for all runs without a finishing permit.
 ---@field waiting integer
 ---@field delayed integer
 ---@field leased integer

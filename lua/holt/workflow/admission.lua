@@ -1,4 +1,4 @@
---- Whether the quota keeps a run from beginning. The cluster decides that: see runtime/jobs/admission.c.
+--- Whether the quota keeps a run from beginning or going on. The cluster decides that: see runtime/jobs/admission.c.
 -- @module holt.workflow.admission
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
@@ -6,17 +6,18 @@ local must = require("holt.util.must")
 local M = {}
 
 local HELD = "the cluster's quota has room for only a few new runs at a time; it begins when others have ended, or the quota is raised"
+local QUEUED = "the cluster's quota has room for only a few runs to go on at a time; it waits for its turn, or for a larger quota"
 
 ---Raises the error of a reader.
 ---@param run holt.workflow.Run Its job is ready.
 ---@return string|nil why Nil if the quota does not hold the run.
 function M.holds(run)
   local has_begun = run.count > 0 or run.head.round ~= nil
-  if has_begun then
-    return nil
-  end
   local figures = must(lookup.prepare(run.store.jobs, "counts", {}))
-  return figures.holds_new_runs and HELD or nil
+  if figures.holds_new_runs and not has_begun then
+    return HELD
+  end
+  return figures.holds_begun_runs and QUEUED or nil
 end
 
 ---How many items a fan-out may have open. More could use up the room that they need in order to end.

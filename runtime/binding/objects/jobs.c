@@ -179,6 +179,10 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
     lua_pushboolean(L, true);
     lua_setfield(L, -2, "holds_new_runs");
   }
+  if (holt_queue_holds_begun_runs(objects, queue)) {
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, "holds_begun_runs");
+  }
   uint64_t fan_out_max = holt_queue_fan_out_max(objects, queue);
   if (fan_out_max != 0) set_integer(L, "fan_out_max", fan_out_max);
   uint64_t max_bytes = holt_collections_quota(objects).max_bytes;
