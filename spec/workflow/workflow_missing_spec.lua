@@ -10,6 +10,7 @@ local SCRIPT = [[
   end)
   flow = node:workflow("flow", function(w, how)
     if how == "jobs" then return w:join { w:put("a", queue, "a"), w:put("b", queue, "b") } end
+    if how == "timed" then return w:job("a", node:queue("idle"), "a", { delay = 20, timeout = 20 }) end
     if how == "late" then
       local both = { w:put("a", queue, "a"), w:put("b", queue, "b") }
       w:sleep("rest", 10)
@@ -37,6 +38,53 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
           assert.equal(1, s:eval(at, "flow:retry()"))
           flows.await(s, at, "r", "done")
           assert.same({ a = 3, b = 3 }, flows.counts(s))
+        end)
+      end)
+    end
+
+    for _, destroy in ipairs({ "assert(node:queue(...):destroy())", "assert(node:destroy(...))" }) do
+      it("is stuck after " .. destroy, function()
+        scenario(SCRIPT, function(s, at)
+          s:eval(at, "replies:pause() flow:start('r', 'jobs') holt.sleep(7)")
+          for _, queue in ipairs({ "jobs", "jobs.dead", "replies" }) do
+            if queue == "replies" then
+              assert.equal(1, s:eval(at, "flow:retry()"))
+              s:run(2)
+            end
+            s:eval(at, destroy, "workflow.flow." .. queue)
+            s:run(2)
+            assert.equal(1, s:eval(at, "flow:counts().stuck"), queue)
+            assert.equal(0, s:eval(at, "flow:counts().running"), queue)
+          end
+          assert.equal(1, s:eval(at, "flow:retry()"))
+          flows.await(s, at, "r", "done")
+        end)
+      end)
+    end
+
+    it("leaves no queue behind if its runs are destroyed first", function()
+      scenario(SCRIPT, function(s, at)
+        s:eval(at, "flow:start('r', 'timed') holt.sleep(2)")
+        for _, part in ipairs({ "runs", "jobs", "replies" }) do
+          s:eval(at, "assert(node:destroy(...))", "workflow.flow." .. part)
+          s:run(2)
+        end
+        for _, part in ipairs({ "runs", "jobs", "replies" }) do
+          assert.equal("not_found", s:eval(at, "select(2, node:destroy(...)).code", "workflow.flow." .. part))
+        end
+      end)
+    end)
+
+    for _, verb in ipairs({ "clear", "destroy" }) do
+      it("keeps the time-out of a job after a " .. verb .. " of replies", function()
+        scenario(SCRIPT, function(s, at)
+          s:eval(at, "flow:start('r', 'timed')")
+          s:run(10)
+          s:eval(at, ("assert(replies:%s())"):format(verb))
+          s:run(27)
+          assert.equal("waiting", s:eval(at, "flow:get('r').state"))
+          s:run(6)
+          assert.matches("did not end within 20 s", s:eval(at, "flow:get('r').error"))
         end)
       end)
     end

@@ -283,7 +283,7 @@ local function report_removals(self)
     end
     return result, ...
   end
-  for _, method in ipairs({ "clear", "cancel", "pop" }) do
+  for _, method in ipairs({ "clear", "cancel", "pop", "destroy" }) do
     rawset(self, method, function(...) return noted(Queue[method](...)) end)
   end
 end

@@ -34,6 +34,10 @@ return function(node, request)
     ok, err = object.submit(node, deadline, false, { box }, {}, { 1, object.ops(kind).destroy, false, false, false })
     core.object_close(box)
   end
+  local may_be_gone = ok ~= nil or assert(err).code == "unknown"
+  if may_be_gone and kind == "queue" then
+    require("holt.workflow.orphans").note_removal(node, name)
+  end
   if ok == nil then
     return nil, err
   end

@@ -10,9 +10,11 @@ local missing = require("holt.workflow.branches.missing")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
+local registry = require("holt.objects.registry")
 local revival = require("holt.workflow.revival")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local timers = require("holt.workflow.branches.timers")
 
 local M = {}
 
@@ -20,6 +22,7 @@ M.ERROR = "its job was removed from the queue; a retry puts it back"
 
 local READ_ENTRIES, TXN_RUNS = 256, 8
 local LETTER_VERSION = 4
+local NO_RUN = ("-"):rep(core.constants.limit.job_text) -- Only a child has so long an id, and that has a slash.
 
 ---@param self holt.workflow.Store
 ---@return { id: string, started: number }[] orphans The oldest first, which is also the order within a key.
@@ -134,11 +137,25 @@ function M.collect_branches(self, only)
   end
 end
 
----Find the orphans among all open runs, and make them stuck. Raises error tables.
+-- A retry moves letters only into a queue that exists. A job that is put and canceled at once brings a destroyed queue back.
+---@param self holt.workflow.Store
+local function restore_queue(self)
+  if registry.find(self.node, self.jobs.name, true) then
+    return
+  elseif must(self.runs:page({ prefix = "open:", limit = 1 })).entries[1] then
+    must(self.node:txn(function(t)
+      t:put(self.jobs, 0, { id = NO_RUN, remember = 0 })
+      t:cancel(self.jobs, NO_RUN)
+    end, { optimistic = true }))
+  end
+end
+
+---Find the orphans among all open runs, and make them stuck. Put back lost timers. Raises error tables.
 ---@param self holt.workflow.Store
 function M.collect(self)
   local _ <close> = quota.use_reserve()
   local found = find(self)
+  restore_queue(self)
   local letters = self.jobs:dead_letter_queue() or store.names(self.name).dead
   for first = 1, #found, TXN_RUNS do
     must(self.node:txn(function(t)
@@ -148,6 +165,7 @@ function M.collect(self)
     end, { optimistic = true }))
   end
   M.collect_branches(self)
+  timers.restore(self)
 end
 
 local searches = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, "due"|"running">> By workflow.

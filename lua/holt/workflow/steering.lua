@@ -179,7 +179,7 @@ local function retry(self, id, opts)
   end)
 end
 
--- A destroyed queue leaves orphans that nothing has reported. The search reads all open runs, so known stuck runs go first.
+-- A node that stops right after a purge leaves unreported orphans. The search reads all open runs, so known stuck runs go first.
 ---@param self holt.workflow.Handle
 ---@param timeout? number
 local function find_unreported(self, timeout)
