@@ -1,9 +1,9 @@
--- The script of the README grows and shrinks on real processes, by the steps of docs/run/members.md.
+-- The script of the README, begun with one member, grows and shrinks on real processes, by the steps of docs/run/members.md.
 local files = require("spec.helper.files")
 local test = require("holt.test")
 
 -- Every member takes orders from its first moment. An order is printed once it is acknowledged.
-local SCRIPT = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```") .. [[
+local SCRIPT = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```"):gsub("members = 3", "members = 1") .. [[
   local holt = require "holt"
   taken = 0
   writer = holt.go(function()
