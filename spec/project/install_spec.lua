@@ -71,7 +71,7 @@ describe("holt, installed into a folder that was moved since,", function()
 
   it("begins a project with the booking, whose specs pass", function()
     local said = as_documented("holt new trips --from booking && cd trips && HOLT_TEST_TIMEOUT=60 holt test")
-    assert.matches("\n4 successes / 0 failures / 0 errors", said, 1, true)
+    assert.matches("\n5 successes / 0 failures / 0 errors", said, 1, true)
     assert.equal(output_of("ls examples/booking | grep -v __pycache__ | sort"),
       as_documented("find trips -type f -printf '%f\\n' | sort"))
     assert.equal("", as_documented("grep -r examples/booking trips || true"))
@@ -143,7 +143,7 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal("tail", offered("holt", "journal", "ta"))
     assert.equal("--node --control --timeout --seconds --tenant --connect --keys --secret-file --channel --cluster --transport --help",
       offered("holt", "queue", "pause", "--"))
-    assert.equal("runs retry result", offered("holt", "workflow", "r"))
+    assert.equal("runs retry result resume", offered("holt", "workflow", "r"))
     assert.equal("failed failing", offered("holt", "workflow", "runs", "--state", "f"))
     assert.equal("share", offered("holt", "run", "sh"))
     assert.equal("name_in_use", offered("holt", "explain", "name"))
