@@ -1,9 +1,17 @@
 /* language.c - what the C API of Lua offers, and its standard library lacks or makes costly. */
 #include "binding/binding.h"
 
+enum { ROOM_MAX = 1 << 16 }; /* A larger table grows as usual. */
+
+static int check_room(lua_State *L, int index) {
+  lua_Integer count = luaL_checkinteger(L, index);
+  luaL_argcheck(L, count >= 0, index, "0 or more were expected");
+  return count < ROOM_MAX ? (int)count : ROOM_MAX;
+}
+
 /* new_table(items, fields) -> an empty table with room for so many; Lua would rehash it at 1, 2, 4, … */
 static int l_new_table(lua_State *L) {
-  lua_createtable(L, (int)luaL_checkinteger(L, 1), (int)luaL_checkinteger(L, 2));
+  lua_createtable(L, check_room(L, 1), check_room(L, 2));
   return 1;
 }
 
