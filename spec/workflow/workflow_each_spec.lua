@@ -110,6 +110,26 @@ describe("w:each", function()
   end)
 end)
 
+describe("the last page of w:each", function()
+  for cursor, state in pairs({ ["false"] = "done", ["holt.null"] = "done", ["''"] = "stuck" }) do
+    it("does not lead back to the first with the cursor " .. cursor, function()
+      flows.at_member("local last = " .. cursor .. [[
+
+        queue = node:queue("names")
+        queue:work(function(name) did(name) holt.sleep(1) end)
+        local function page(after)
+          if after == "a" then return { "b" }, last end
+          return { "a" }, "a"
+        end
+        flow = node:workflow("flow", function(w) return w:each("all", queue, page) end)]], function(s, at)
+        s:eval(at, "flow:start('r') holt.sleep(4)")
+        assert.same({ a = 1, b = state == "done" and 1 or nil }, flows.counts(s))
+        flows.await(s, at, "r", state)
+      end)
+    end)
+  end
+end)
+
 describe("the cost of w:each #slow", function()
   it("has no round trip for each job at a client", function()
     flows.at_client([[

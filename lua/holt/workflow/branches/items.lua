@@ -1,6 +1,7 @@
 --- The items of `w:each`: a list, or the pages that a function returns. A page is stored until its items have begun, so each item
 -- begins once, whatever a later call of the function would return.
 -- @module holt.workflow.branches.items
+local core = require("holt.core")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -57,6 +58,12 @@ function M.fetch(call, former)
   local problem = M.list_problem(list)
   if problem then
     return "invalid", "its function: " .. problem
+  end
+  -- Given one of these cursors, most sources would begin again with their first page.
+  if cursor == false or cursor == core.null then
+    cursor = nil
+  elseif cursor == "" then
+    return "invalid", "its function returned an empty text as the cursor; return nil after the last page"
   end
   local has_stayed = former and store.pack(cursor) == given
   if has_stayed and #list > 0 then
