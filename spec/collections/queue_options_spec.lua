@@ -44,7 +44,8 @@ describe("the options of a queue", function()
         holt.sleep(1)
         assert(queue:counts().leased == 4 and queue:configure { keep = 600 })
         assert(first:ack { result = "x" } and node:txn(function(t) t:ack(second, { result = "xx" }) end))
-        assert(select(2, workers:close { timeout = 1 }).code == "timeout")]])
+        assert(select(2, workers:close { timeout = 1 }).code == "timeout")
+        assert(workers:close() and queue:counts().leased == 0)]])
       for id, size in pairs { ack = 1, txn = 2, small = 3, large = 50000 } do
         assert.same({ true, ("x"):rep(size) }, { s:eval(name, "return queue:result(..., { wait = 20 })", id) })
       end

@@ -515,6 +515,7 @@ function Workers:close(opts)
   self.is_closed = true
   stop_taking(self)
   if not join(self, timeout, core.current()) then
+    self.is_closed = false -- The next call waits again.
     return errors.fail("timeout", ("queue '%s': jobs still run after %g s; no further job is taken"):format(self.queue.name, timeout))
   end
   return true
