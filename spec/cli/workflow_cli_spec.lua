@@ -103,6 +103,7 @@ describe("holt workflow", function()
       workflow("start", "pack", "\255\27", "\254")
       assert.is_true(node:eval([[node:workflow("pack"):get("\255\27").input == "\254"]]))
       prints("^id +\\xff\\x1b\n", "get", "pack", "\255\27")
+      says(0, "looks like JSON but is not UTF", "start", "pack", "latin", '{"name": "Zo\235"}')
     end)
 
     it("says what is wrong with its arguments, and starts nothing", function()

@@ -50,6 +50,10 @@ end
 local function read_value(request, field, values)
   local text = request[field]
   if not text or values.text or not utf8.len(text) then
+    local may_be_json = text and text:find("^[%s\xFE\xFF]*[{[]") -- UTF-16 begins with these two bytes.
+    if may_be_json and not values.text then
+      term.say("the %s looks like JSON but is not UTF-8, so the run gets it as a text; convert it with iconv, or give --text", field)
+    end
     request[field], request[field .. "_exact"] = text and show.utf8(text), jsonable.exact(text)
     return nil
   end
@@ -133,10 +137,11 @@ texts.runs = {
     { "json", help = "one JSON object a run" },
   },
   show = function(answer, values, request)
-    if answer.runs[1] and not answer.cursor and (values.tenant or values.after) then
+    local is_narrowed = values.tenant or values.after
+    if answer.runs[1] and not answer.cursor and is_narrowed then
       term.say("this node or its member runs an older holt, which has no --tenant and --after; restart it with this release")
       return 1
-    elseif not answer.runs[1] and (values.tenant or values.after) then
+    elseif not answer.runs[1] and is_narrowed then
       term.say("workflow '%s' has no such run", request.name)
       return 1
     elseif not answer.runs[1] then
