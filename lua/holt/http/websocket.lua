@@ -131,7 +131,8 @@ function Socket:send(value, is_binary, opts)
   if self.code then
     return closed(self)
   end
-  return write(self, self.framer:frame((is_binary or not utf8.len(text)) and "binary" or "text", text), timeout)
+  local is_text = not is_binary and utf8.len(text)
+  return write(self, self.framer:frame(is_text and "text" or "binary", text), timeout)
 end
 
 function Socket:close(code, reason)

@@ -159,7 +159,10 @@ function M.await(node, name, ids, wait, timeout, queue)
   end
   local _ <close> = enlist(node, name, numbers, gate)
   local _ <close> = queue and M.tie(queue, gate)
-  while pending == #ids and core.now() < deadline and not (queue and queue.closed) do
+  while pending == #ids and core.now() < deadline do
+    if queue and queue.closed then
+      break
+    end
     gate:wait(math.max(0, deadline - core.now()))
     gate:shut()
     list, pending = look(node, name, numbers, given_ids)

@@ -572,7 +572,8 @@ function M.change_detached(node, name, lease, ttl, timeout)
   end
   local door = enter(node, name)
   local _ <close> = defer(leave, door)
-  return object.change(door, "lock", ttl and OP.renew or OP.release, { timeout = timeout }, { numbers = { ticket, ttl and ms(ttl) } })
+  local op = ttl and OP.renew or OP.release
+  return object.change(door, "lock", op, { timeout = timeout }, { numbers = { ticket, ttl and ms(ttl) } })
 end
 
 ---The names of the nodes that hold it, as this member, or the member of this client, knows them.

@@ -14,6 +14,17 @@ function M.days_of(year, month, day)
   return year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5 + day - 719469
 end
 
+---@param year integer
+---@param month integer
+---@param day integer
+---@return boolean
+function M.has_day(year, month, day)
+  if month < 1 or month > 12 then
+    return false
+  end
+  return day >= 1 and M.days_of(year, month, day) < M.days_of(year, month + 1, 1)
+end
+
 ---The same time of day, so many months later. A day that the month lacks becomes its last day.
 ---@param clock integer Seconds since 1970 by the clocks of any zone.
 ---@param months integer

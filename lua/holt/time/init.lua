@@ -188,7 +188,7 @@ local function read(given)
     return nil, "it must end with Z or an offset such as +02:00: this name does not tell the offset; set PostgreSQL's DateStyle to ISO"
   elseif not offset then
     return nil, "it must end with Z or an offset such as +02:00"
-  elseif month < 1 or month > 12 or day < 1 or calendar.days_of(year, month, day) >= calendar.days_of(year, month + 1, 1) then
+  elseif not calendar.has_day(year, month, day) then
     return nil, "there is no such day"
   end
   local time = calendar.days_of(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset

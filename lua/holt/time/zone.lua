@@ -216,7 +216,7 @@ end
 ---@return integer
 local function local_offset(time)
   local there, utc = os.date("*t", time), os.date("!*t", time)
-  local days = there.year ~= utc.year and (there.year > utc.year and 1 or -1) or there.yday - utc.yday
+  local days = there.year == utc.year and there.yday - utc.yday or there.year - utc.year -- Across New Year they are one day apart.
   return days * DAY + (there.hour - utc.hour) * 3600 + (there.min - utc.min) * 60 + there.sec - utc.sec
 end
 

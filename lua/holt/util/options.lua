@@ -189,7 +189,9 @@ local function are_fitting(options, rules)
     local kind = type(value)
     local is_plain
     if kind == "number" then
-      is_plain = rule[1] == "seconds" and value >= (rule.min or 0) and not rule.max
+      if rule[1] == "seconds" and not rule.max then
+        is_plain = value >= (rule.min or 0)
+      end
     else
       is_plain = PLAIN[rule[1]] == kind and not rule.values
     end

@@ -37,7 +37,8 @@ end
 function M.of_branch(run, launch)
   local record, id = launch.record, launch.options.id
   local index = not id and record.index
-  return hash(string.pack("<zzi8", M.of_step(run, record.each or launch.name), id or "", index or 0))
+  local call_key = M.of_step(run, record.each or launch.name)
+  return hash(string.pack("<zzi8", call_key, id or "", index or 0))
 end
 
 ---Note the call on whose behalf a transaction runs a function of the script.

@@ -236,7 +236,8 @@ function M.extend(Workflow)
     elseif outcome.state == "stuck" then
       return errors.fail("stuck", ("run '%s' of workflow '%s' is stuck: %s"):format(id, self.name, outcome.error))
     end
-    local when = (opts.wait or 0) > 0 and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"
+    local has_waited = (opts.wait or 0) > 0
+    local when = has_waited and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"
     local why = outcome.error and (" (%s)"):format(outcome.error) or ""
     return errors.fail("timeout", ("run '%s' of workflow '%s' has not ended %s%s"):format(id, self.name, when, why))
   end

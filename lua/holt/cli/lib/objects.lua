@@ -65,8 +65,12 @@ end
 local function show_entry(answer, values, request)
   local key = request.key
   local is_doubtful = key and not values.json_key and type(M.value_of(key)) ~= "string"
+  local shown = key or "its head"
+  if values.json_key and key ~= nil then
+    shown = json.encode(key) or shown
+  end
   return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; for a key of another type, give --json-key"
-    or "'%s' has nothing under %s", request.name, values.json_key and key ~= nil and json.encode(key) or key or "its head")
+    or "'%s' has nothing under %s", request.name, shown)
 end
 
 local JSON = { "json", help = "print texts as JSON too" }

@@ -143,7 +143,11 @@ end
 ---@return holt.SimReport
 function M.run(settings, f)
   local first, began = settings.seed or defaults.sim.seed, core.now()
-  local count = settings.is_real and 1 or settings.seeds or settings.seed and 1 or defaults.sim.seeds
+  local default_count = settings.seed and 1 or defaults.sim.seeds
+  local count = settings.seeds or default_count
+  if settings.is_real then
+    count = 1
+  end
   local report = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, changes = {}, marks = {} }
   local show = progress(count)
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}

@@ -85,7 +85,8 @@ function M.present(run, reason)
   for _, name in ipairs(lists.keys(records)) do
     local record = records[name]
     local is_open = record.id and not record.ended
-    if record.kind == "job" and not record.undo and (is_open or record.error) then
+    local may_be_queued = is_open or record.error
+    if record.kind == "job" and not record.undo and may_be_queued then
       local was_there = remove_job(run, record)
       if record.each and not was_there then -- Its reply is on the way, and `collect` must hear how it has really ended.
         is_open = false

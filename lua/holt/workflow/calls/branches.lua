@@ -159,7 +159,12 @@ function Run:join(given, ...)
     options.surplus("w:join", (...))
   end
   local is_single = type(given) ~= "table" or getmetatable(given) == Branch
-  local branches = is_single and { given or false } or as_first_joined(replay, given)
+  local branches
+  if is_single then
+    branches = { given or false }
+  else
+    branches = as_first_joined(replay, given)
+  end
   local calls = calls_of(replay, branches)
   await(replay, calls)
   local records, results, why = replay.run.records, {}, nil

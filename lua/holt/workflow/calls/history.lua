@@ -89,12 +89,16 @@ end
 function M.await_record(self, method, call)
   local record = M.visit(self, method, call)
   self.unvisited = self.unvisited - (record and 1 or 0)
-  while not (record and (record.ended or record.id)) or self.is_canceled do
+  while true do
+    if record and not self.is_canceled then
+      if record.ended or record.id then
+        return record
+      end
+    end
     M.heed_cancel(self, call.label)
     coroutine.yield(call)
     record = self.run.records[call.name]
   end
-  return record
 end
 
 -- The same for a call that has not entered its replay yet.
