@@ -295,7 +295,13 @@ void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf
 static bool is_leased(struct holt__run *run, const struct holt_object *object,
                       const struct holt__condition *condition) {
   if (!object) return false;
-  if (holt__workflow_owns(object, ".jobs")) run->is_of_workflow = true;
+  if (holt__workflow_owns(object, ".jobs") && condition->key.len == 8) {
+    run->is_of_workflow = true;
+    run->run_queue = object;
+    run->run_number = holt_get_u64(condition->key.data);
+  }
+  if (run->is_of_workflow || holt__workflow_owns(object, ".replies"))
+    run->may_overdraw = run->c->version >= 5;
   const struct holt__kind *kind = holt__kind(object->kind);
   return kind->is_leased && kind->is_leased(object, condition->key, condition->revision);
 }
@@ -410,7 +416,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.answer = answer;
   run.leased_bytes = 0;
   run.extra_results = 0;
-  run.is_silent = run.was_done = run.has_batch = run.is_of_workflow = false;
+  run.is_silent = run.was_done = run.has_batch = run.is_of_workflow = run.may_overdraw = false;
   run.added = UINT64_MAX;
   run.prefix.op = 0;
   uint32_t at = 0;
@@ -434,6 +440,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
     answer_error(&run, HOLT_EQUOTA, 0);
     return;
   }
+  uint64_t before_bytes = c->bytes;
   for (uint32_t i = 0; i < view.object_count; i++) need(&run, &view, i);
   run.is_silent = view.is_silent;
   holt__ops_begin(&view);
@@ -447,6 +454,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
     if (run.objects[op.object]) run.uses[op.object] |= run.was_done ? USE_WRITTEN : USE_ASKED;
   }
   if (run.extra_results > 0) holt_put_u32(answer->data + count_at, view.op_count + run.extra_results);
+  if (run.may_overdraw) holt__quota_note_overdraft(c, before_bytes);
   if (c->version >= 3) end_unused(&run, &view);
   if (run.has_batch) holt__finalizer_run(&run);
 }

@@ -14,13 +14,16 @@ struct holt__run {
   struct holt_collections *c;
   uint64_t revision;
   bool is_silent;
-  struct holt_writer *answer; /* NULL: no answer is needed */
-  bool was_done;              /* the result of the previous operation */
-  uint32_t extra_results;     /* in the answer, beyond one for each operation */
-  size_t leased_bytes;        /* of the jobs in the answer */
-  bool has_batch;             /* The command has left items to finalize. */
-  bool is_of_workflow;        /* The command needs the lease of a run of a workflow. */
-  uint64_t added;             /* The number of the last item that an operation has added to a queue. */
+  struct holt_writer *answer;          /* NULL: no answer is needed */
+  bool was_done;                       /* the result of the previous operation */
+  uint32_t extra_results;              /* in the answer, beyond one for each operation */
+  size_t leased_bytes;                 /* of the jobs in the answer */
+  bool has_batch;                      /* The command has left items to finalize. */
+  bool is_of_workflow;                 /* The command needs the lease of a run of a workflow. */
+  bool may_overdraw;                   /* It needs such a lease, or that of a reply to a run. */
+  const struct holt_object *run_queue; /* With `is_of_workflow`: the queue of that run. */
+  uint64_t run_number;                 /* With `is_of_workflow`: the number of its job. */
+  uint64_t added;         /* The number of the last item that an operation has added to a queue. */
   struct holt__op prefix; /* An earlier operation that modifies later ones. Its `op` is 0 if there is none. */
   struct holt_object *objects[HOLT_COMMAND_OBJECTS_MAX]; /* NULL: it does not exist */
   uint8_t uses[HOLT_COMMAND_OBJECTS_MAX];                /* of each: enum use in collections.c */

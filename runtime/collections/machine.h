@@ -182,6 +182,10 @@ uint64_t holt__quota_half_reserve(const struct holt_collections *c);
 bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t bytes);
 /* The state grows by up to `bytes` in a way that cannot be refused: move the reserve above that. */
 void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes);
+/* The size up to which the runs of workflows may overdraw the reserve. */
+uint64_t holt__quota_ceiling(const struct holt_collections *c);
+/* A run has written. What it has added beyond half of the reserve takes no room from other workers. */
+void holt__quota_note_overdraft(struct holt_collections *c, uint64_t before_bytes);
 uint64_t holt__quota_tree_bytes(const struct holt_tree *tree);
 
 #endif /* HOLT_COLLECTIONS_MACHINE_H */

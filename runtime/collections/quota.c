@@ -4,7 +4,8 @@
  * operations add, less what they certainly remove.
  *
  * These commands may use the reserve: those that say so, those that acknowledge a job, and those that add
- * only to locks, subscriptions and remote maps.
+ * only to locks, subscriptions and remote maps. The runs of workflows may overdraw it, up to a ceiling.
+ * jobs/admission.c keeps them away from that.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "collections/quota.h"
@@ -20,6 +21,7 @@ enum {
   OP_BYTES_MAX = 18 * HOLT__ITEM_BYTES + 3072, /* what one operation adds beside its keys, values and texts */
   COPIES_MAX = 3,                              /* of one of these in the state */
   RESERVE_SHARE = 8,
+  OVERDRAFT_BYTES_MIN = 4 << 20,
 };
 
 /* --- Counting ------------------------------------------------------------------------------------------ */
@@ -192,7 +194,7 @@ static uint64_t reserve_begin(struct holt_quota quota) {
 
 /* `view` stands before its operations, and is read to its end. `objects`: NULL where one does not exist. */
 static bool admits(const struct holt_collections *c, struct holt_quota quota, struct holt__command_view *view,
-                   struct holt_object *const *objects) {
+                   struct holt_object *const *objects, bool may_overdraw) {
   struct holt__estimate e = {.version = c->version};
   for (uint32_t i = 0; i < view->object_count; i++) {
     e.targets[i] = (struct holt__target){.object = objects[i], .is_new = !objects[i]};
@@ -210,6 +212,7 @@ static bool admits(const struct holt_collections *c, struct holt_quota quota, st
   for (uint32_t i = 0; i < view->object_count; i++) freed += freed_bytes(&e.targets[i]);
   if (view->may_use_reserve || e.has_ack || !e.adds_data)
     limit = reserve_begin(quota) + limit / RESERVE_SHARE;
+  if (may_overdraw && limit < holt__quota_ceiling(c)) limit = holt__quota_ceiling(c);
   return e.added <= freed || c->bytes + (e.added - freed) <= limit;
 }
 
@@ -229,7 +232,7 @@ bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view) 
   if (c->bytes <= c->quota.max_bytes) c->quota.found_bytes = 0;
   if (is_far(c, c->quota, view)) return true;
   struct holt_reader ops = view->rest;
-  bool is_admitted = admits(c, c->quota, view, run->objects);
+  bool is_admitted = admits(c, c->quota, view, run->objects, run->may_overdraw);
   view->rest = ops;
   return is_admitted;
 }
@@ -253,6 +256,16 @@ void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes) {
   quota->found_bytes = raised < c->bytes ? raised : c->bytes;
 }
 
+uint64_t holt__quota_ceiling(const struct holt_collections *c) {
+  uint64_t quota = c->quota.max_bytes;
+  return quota + (quota > OVERDRAFT_BYTES_MIN ? quota : OVERDRAFT_BYTES_MIN);
+}
+
+void holt__quota_note_overdraft(struct holt_collections *c, uint64_t before_bytes) {
+  if (c->bytes <= before_bytes || holt__quota_fits_half_reserve(c, 0)) return;
+  if (c->bytes <= holt__quota_ceiling(c)) holt__quota_raise_reserve(c, c->bytes - before_bytes);
+}
+
 bool holt_quota_admits(struct holt_collections *c, struct holt_quota quota, struct holt_buf command,
                        bool may_use_reserve) {
   struct holt__command_view view;
@@ -267,5 +280,5 @@ bool holt_quota_admits(struct holt_collections *c, struct holt_quota quota, stru
   struct holt__condition condition;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   view.may_use_reserve = may_use_reserve;
-  return admits(c, quota, &view, objects);
+  return admits(c, quota, &view, objects, false);
 }

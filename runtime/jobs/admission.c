@@ -14,6 +14,13 @@
  *   it keeps through short sleeps. While none is free, only their holders are leased.
  * - A finishing permit expires, so a run that never ends cannot starve the others.
  * - Near the quota the leases are limited too, or those under way could use up the reserve.
+ * - A leased run may overdraw the reserve, up to the ceiling. The more is overdrawn, the longer a holder
+ * keeps its finishing permit through waits of any kind: see `patience_ms`.
+ * - The youngest holder lets one of its children in the same queue take a further permit.
+ *
+ * Why a backlog drains: a holder either ends and frees its memory, or loses its permit and leaves its growth
+ * behind. Such growth raises the patience, to a year at half of the way to the ceiling. So the patience comes
+ * to exceed the time that a run takes. From then on each holder ends, and has the other half to do so.
  *
  * In sides[HOLT__MORE]:
  *
@@ -21,6 +28,9 @@
  *   'a' number, big-endian   -> when the permit of this job is free u64
  *   'F', 'F' number          -> the same for finishing permits
  *   'W' number               -> 1 u64: this holder of a finishing permit is ready
+ *   'G' number               -> an hour after this holder got its permit u64
+ *   'C' inverted number      -> the number of this holder's first child in this queue u64, or NO_CHILD
+ *   'O'                      -> the smallest size of the state that a holder has met in this overdraft u64
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "jobs/admission.h"
@@ -39,13 +49,27 @@ enum {
   FEW = 4,
   COUNTED_MAX = 32, /* The supply counts so many begun runs. */
   PERMIT_KEY_BYTES = 9,
+  DOUBLINGS_MAX = 25, /* So many doublings of a second give a year. */
   WOKEN = 'W',
+  GRANTED = 'G',
+  CHILDREN = 'C',
+  OVERDRAFT = 'O',
 };
 
 #define UNLIMITED UINT64_MAX
+#define NO_CHILD  UINT64_MAX
 
 static bool is_above(const struct holt_collections *c, uint64_t percent) {
   return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes / 100 * percent;
+}
+
+/* An overdraft moves the reserve of other workers. It must not admit more runs, so this mark stays. */
+static uint64_t reserve_middle(const struct holt_collections *c) {
+  return c->quota.max_bytes + c->quota.max_bytes / HALF_RESERVE_SHARE;
+}
+
+static bool is_overdrawn(const struct holt_collections *c) {
+  return c->quota.max_bytes != 0 && c->bytes > reserve_middle(c) + c->quota.max_bytes / HALF_RESERVE_SHARE;
 }
 
 /* A retry brings no fence, but the history or the error. */
@@ -83,7 +107,7 @@ static void count_taken(struct holt__run *run, struct holt_object *queue, uint8_
 
 static uint64_t all_permits(const struct holt_collections *c, const struct holt_object *queue) {
   if (!is_above(c, LIMITED_PERCENT)) return UNLIMITED;
-  uint64_t limit = holt__quota_half_reserve(c);
+  uint64_t limit = reserve_middle(c);
   if (c->bytes > limit) {
     uint64_t under_way = queue->tallies[HOLT_JOB_LEASED] + queue->tallies[HOLT_JOB_DELAYED];
     return under_way < FEW ? 1 : 0;
@@ -110,7 +134,7 @@ static bool is_in_reserve(const struct holt_collections *c) {
 /* How many runs that have no finishing permit may be leased now. */
 static uint64_t free_leases(const struct holt_collections *c, const struct holt_object *queue) {
   if (!is_above(c, NEAR_PERCENT)) return UNLIMITED;
-  uint64_t middle = holt__quota_half_reserve(c);
+  uint64_t middle = reserve_middle(c);
   uint64_t fitting = left_of(middle + c->quota.max_bytes / HALF_RESERVE_SHARE, c->bytes) / RUN_BYTES;
   uint64_t leases = left_of(FEW + fitting, queue->tallies[HOLT_JOB_LEASED]);
   if (!is_in_reserve(c)) return leases;
@@ -128,10 +152,34 @@ static void take(struct holt__run *run, struct holt_object *queue, uint8_t kind,
   store(run, queue, key, until_ms);
   holt__due_add(run->c, queue, until_ms, key);
   count_taken(run, queue, kind, 1);
+  if (kind != HOLT__REF_FINISHING) return;
+  store(run, queue, permit_key(room, GRANTED, number), until_ms);
+  store(run, queue, permit_key(room, CHILDREN, ~number), NO_CHILD);
+}
+
+/* Only growth counts as overdraft. A state may also be large because its quota was lowered. */
+static void note_overdraft(struct holt__run *run, struct holt_object *queue) {
+  struct holt_buf key = holt_buf(&(uint8_t){OVERDRAFT}, 1);
+  uint64_t base = load(queue, key);
+  if (!is_overdrawn(run->c) || queue->sides[HOLT__JOBS].count == 0) {
+    if (base != 0) store(run, queue, key, 0);
+  } else if (base == 0 || run->c->bytes < base) {
+    store(run, queue, key, run->c->bytes);
+  }
+}
+
+/* How long a holder keeps its finishing permit, whatever it waits for. */
+static uint64_t patience_ms(const struct holt_collections *c, const struct holt_object *queue) {
+  uint64_t base = load(queue, holt_buf(&(uint8_t){OVERDRAFT}, 1));
+  uint64_t doubling_bytes = left_of(holt__quota_ceiling(c), base) / 2 / DOUBLINGS_MAX;
+  if (base == 0 || doubling_bytes == 0) return 0;
+  uint64_t doublings = left_of(c->bytes, base) / doubling_bytes;
+  if (doublings > DOUBLINGS_MAX) doublings = DOUBLINGS_MAX;
+  return ((UINT64_C(1) << doublings) - 1) * 1000;
 }
 
 void holt__admission_take(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (has_begun(job)) {
+  if (has_begun(job) || is_overdrawn(run->c)) {
     if (is_in_reserve(run->c)) take(run, queue, HOLT__REF_FINISHING, job->number, FINISHING_MS);
   } else if (all_permits(run->c, queue) != UNLIMITED) {
     take(run, queue, HOLT__REF_PERMIT, job->number,
@@ -160,13 +208,18 @@ void holt__admission_release(struct holt__run *run, struct holt_object *queue, u
   holt__due_remove(run->c, queue, until_ms, key);
   store(run, queue, key, 0);
   count_taken(run, queue, kind, -1);
-  if (kind == HOLT__REF_FINISHING) note_woken(run, queue, number, false);
+  if (kind == HOLT__REF_FINISHING) {
+    note_woken(run, queue, number, false);
+    store(run, queue, permit_key(room, GRANTED, number), 0);
+    store(run, queue, permit_key(room, CHILDREN, ~number), 0);
+  }
   wake_workers(run, queue);
 }
 
 void holt__admission_ended(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   holt__admission_release(run, queue, HOLT__REF_PERMIT, job->number);
   holt__admission_release(run, queue, HOLT__REF_FINISHING, job->number);
+  note_overdraft(run, queue);
   if (job->state == HOLT_JOB_LEASED && is_above(run->c, NEAR_PERCENT)) wake_workers(run, queue);
 }
 
@@ -179,15 +232,41 @@ static bool goes_on(const struct holt__job *job, uint64_t until_ms) {
   return has_end && job->due_ms < until_ms;
 }
 
+static void note_child(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  if (!run->is_of_workflow || run->run_queue != queue) return;
+  if (has_begun(job) || job->number + 1 != queue->tail) return;
+  uint8_t room[PERMIT_KEY_BYTES];
+  struct holt_buf key = permit_key(room, CHILDREN, ~run->run_number);
+  if (load(queue, key) == NO_CHILD) store(run, queue, key, job->number);
+}
+
+/* When the finishing permit of a job in this state expires. */
+static uint64_t permit_end_ms(const struct holt_collections *c, const struct holt_object *queue,
+                              const struct holt__job *job) {
+  uint8_t room[PERMIT_KEY_BYTES];
+  uint64_t usual_ms = load(queue, permit_key(room, GRANTED, job->number));
+  uint64_t patient_ms = left_of(usual_ms, FINISHING_MS) + patience_ms(c, queue);
+  return usual_ms > patient_ms && goes_on(job, usual_ms) ? usual_ms : patient_ms;
+}
+
 void holt__admission_moved(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   uint8_t room[PERMIT_KEY_BYTES];
   if (job->state == HOLT_JOB_DELAYED && is_above(run->c, NEAR_PERCENT)) wake_workers(run, queue);
-  uint64_t until_ms = load(queue, permit_key(room, HOLT__REF_FINISHING, job->number));
+  note_child(run, queue, job);
+  struct holt_buf key = permit_key(room, HOLT__REF_FINISHING, job->number);
+  uint64_t until_ms = load(queue, key);
   if (until_ms == 0) return;
-  if (goes_on(job, until_ms))
-    note_woken(run, queue, job->number, job->state == HOLT_JOB_READY);
-  else
+  note_overdraft(run, queue);
+  uint64_t end_ms = permit_end_ms(run->c, queue, job);
+  if (end_ms <= run->c->now_ms) {
     holt__admission_release(run, queue, HOLT__REF_FINISHING, job->number);
+    return;
+  }
+  note_woken(run, queue, job->number, job->state == HOLT_JOB_READY);
+  if (end_ms == until_ms) return;
+  holt__due_remove(run->c, queue, until_ms, key);
+  store(run, queue, key, end_ms);
+  holt__due_add(run->c, queue, end_ms, key);
 }
 
 void holt__admission_restored(struct holt_collections *c, struct holt_object *queue,
@@ -213,22 +292,45 @@ static bool is_begun_item(const struct holt_object *queue, const struct holt_ite
   return holt__job_read_ready(&queue->sides[HOLT__JOBS], ready, &job) && has_begun(&job);
 }
 
-/* The ready item of the oldest holder of a finishing permit whose tenant may work; NULL: none. */
+/* NULL: the job is not ready, or its tenant may not work. */
+static struct holt_item *ready_item(const struct holt_collections *c, const struct holt_object *queue,
+                                    uint64_t number) {
+  struct holt__job job;
+  if (!holt__job_load(queue, number, &job)) return NULL;
+  uint8_t room[HOLT__READY_KEY_MAX];
+  struct holt_item *ready = holt_tree_get(&queue->tree, holt__job_ready_key(room, &job));
+  if (!holt__tenant_has_room(queue, job.tenant, c->now_ms)) ready = NULL;
+  holt__job_close(&job);
+  return ready;
+}
+
+/* A ready child of the youngest holder. With its lease it becomes the youngest holder, so its siblings wait.
+ */
+static struct holt_item *next_child(const struct holt_collections *c, const struct holt_object *queue) {
+  const struct holt_item *item = holt__seek(&queue->sides[HOLT__MORE], holt_buf(&(uint8_t){CHILDREN}, 1), 1);
+  if (!item || item->value_len != 8) return NULL;
+  uint8_t first[8];
+  struct holt_cursor cursor;
+  holt__position_key(first, holt_get_u64(holt_item_value(item).data));
+  holt_cursor_seek(&cursor, &queue->sides[HOLT__JOBS], holt_buf(first, sizeof first));
+  for (int i = 0; i < COUNTED_MAX && (item = holt_cursor_next(&cursor)) != NULL; i++) {
+    struct holt_item *ready = ready_item(c, queue, holt__position_of(item->bytes));
+    if (ready) return ready;
+  }
+  return NULL;
+}
+
+/* The ready item of the oldest holder of a finishing permit, or else of a holder's child; NULL: none. */
 static struct holt_item *next_woken(const struct holt_collections *c, const struct holt_object *queue) {
   struct holt_cursor cursor;
   const struct holt_item *item;
   holt_cursor_seek(&cursor, &queue->sides[HOLT__MORE], holt_buf(&(uint8_t){WOKEN}, 1));
   while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == WOKEN) {
-    struct holt__job job;
     if (item->key_len != PERMIT_KEY_BYTES) continue;
-    if (!holt__job_load(queue, holt__position_of(item->bytes + 1), &job)) continue;
-    uint8_t room[HOLT__READY_KEY_MAX];
-    struct holt_item *ready = holt_tree_get(&queue->tree, holt__job_ready_key(room, &job));
-    if (!holt__tenant_has_room(queue, job.tenant, c->now_ms)) ready = NULL;
-    holt__job_close(&job);
+    struct holt_item *ready = ready_item(c, queue, holt__position_of(item->bytes + 1));
     if (ready) return ready;
   }
-  return NULL;
+  return is_overdrawn(c) ? next_child(c, queue) : NULL;
 }
 
 struct holt_item *holt__admission_next(const struct holt_collections *c, const struct holt_object *queue) {
@@ -262,7 +364,7 @@ bool holt_queue_holds_begun_runs(const struct holt_collections *c, const struct 
 
 uint64_t holt_queue_fan_out_max(const struct holt_collections *c, const struct holt_object *queue) {
   if (!holt__queue_has_runs(c, queue) || !is_above(c, LIMITED_PERCENT)) return 0;
-  uint64_t limit = holt__quota_half_reserve(c);
+  uint64_t limit = reserve_middle(c);
   return c->bytes < limit ? 1 + (limit - c->bytes) / RUN_BYTES : 1;
 }
 

@@ -4,7 +4,7 @@
  * and `state`, and with `error` and `result` if there are any.
  *
  * - The state is full: the reply loses a large result, and is pushed all the same. An owner (terms.h) needs
- *   the result in order to end, so it gets it beside the reserve, up to twice the quota.
+ *   the result in order to end, so it gets it beside the reserve, up to the quota's ceiling.
  * - A job with an owner is removed while it runs: the reply has the job's id, and is delayed until the lease
  *   or the hold (hold.c) ends. So the owner does not undo what the worker is still doing.
  * - The queue was destroyed, or an import has not brought it: it begins anew.
@@ -51,7 +51,7 @@ static bool is_small(const struct holt__job *job, struct holt_buf value) {
 static bool may_overdraw(const struct holt_collections *c, const struct holt__job *job,
                          struct holt_buf value) {
   if (job->terms.len == 0 || value.len == 0) return false;
-  return (c->bytes + value.len) / 2 <= c->quota.max_bytes;
+  return c->bytes + value.len <= holt__quota_ceiling(c);
 }
 
 static struct holt_object *open_replies(struct holt__run *run, const char *queue, struct holt_buf name) {

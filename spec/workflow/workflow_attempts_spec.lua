@@ -219,8 +219,9 @@ describe("a result that the full state has no room for", function()
         local count = 0
         repeat count = count + 1 until not node:map("ballast"):set(count, ("x"):rep(20000))
       end)]], function(s, at)
+      s:eval("n1", "for i = 1, 9 do node:map('ballast'):set(-i, ('x'):rep(500000)) end") -- This is above the ceiling.
+      s:eval(at, "flow:start('a'); node:queue('fill'):put(1, { delay = 1 }); holt.sleep(0.2)")
       assert(s:eval("n1", "node:set_quota(256 << 10)"))
-      s:eval(at, "flow:start('a'); holt.sleep(0.2); node:queue('fill'):put(1)")
       s:run(12)
       assert.same({}, flows.await(s, at, "a", "running").steps)
       assert.matches("run 'a' waits with the result of step 'charge'", s:output(at))

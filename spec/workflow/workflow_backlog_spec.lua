@@ -85,6 +85,68 @@ local function run_until(s, at, condition)
   error(("%s does not hold: %d runs are open"):format(condition, s:eval(at, "open()")), 2)
 end
 
+-- The runs take a short nap first, so that many have begun before any grows. `grow` is called once for each step that a run needs.
+local OVERDRAFTS = {
+  { "grow and then sleep for a day", 2, [[grow(w, "a", 30000) w:sleep("day", 86400) grow(w, "b", 3000)]] },
+  { "have the largest results", 3, [[grow(w, "a", 65000) grow(w, "b", 65000) w:sleep("short", 1) grow(w, "c", 65000)]] },
+  { "fan out over slow children", 4, [[grow(w, "a", 60000) assert(w:each("items", parts, { 1, 2, 3 }))]] },
+  { "wait for slow children of their own workflow", 3, [[
+    grow(w, "a", 60000) w:join({ w:start("one", flow), w:start("two", flow) })]] },
+  { "start many children by hand", 100, [[
+    local children = {}
+    for i = 1, 100 do children[i] = w:start("child " .. i, parts) end
+    w:join(children)]], runs = 5 },
+  { "wait for jobs that write and have large results", 1, [[grow(w, "a", 60000) assert(#w:job("print", prints, 1) == 60000)]] },
+}
+
+local OVERDRAWING = [[
+  peak, prints = 0, node:queue("prints")
+  function grow(w, name, bytes)
+    w:step(name, function()
+      calls, peak = calls + 1, math.max(peak, node:status().cluster.state_bytes)
+      return ("x"):rep(bytes)
+    end)
+  end
+  local function child(w) grow(w, "a", 6000) w:sleep("hours", 7200) end
+  node:workflow("part", { keep = 1 }, child)
+  prints:work(function(_, job) holt.sleep(1) assert(node:map("printed"):set(job.id, true)) return ("x"):rep(60000) end)
+  work(function(w, number)
+    if not number then return child(w) end
+    if number > %d then return end
+    w:sleep("nap", 600)
+    %s
+  end)
+]]
+
+describe("beyond the reserve", function()
+  for _, shape in ipairs(OVERDRAFTS) do
+    it(("runs that %s drain #slow"):format(shape[1]), function()
+      flows.at_member(SCRIPT, function(s, at)
+        local runs = shape.runs or 100
+        s:eval(at, "assert(node:set_quota(...)) fill()", QUOTA)
+        s:eval(at, OVERDRAWING:format(runs, shape[3]))
+        for _ = 1, 200 do
+          s:run(DAY)
+          if s:eval(at, "open() == 0") then
+            break
+          end
+        end
+        assert.same({ 0, runs * shape[2] }, { s:eval(at, "return open(), calls") })
+        assert.is_true(s:eval(at, "peak") < QUOTA + (5 << 19))
+      end)
+    end)
+  end
+
+  it("runs whose kept results fill the state go on when `keep` has passed #slow", function()
+    flows.at_member(SCRIPT, function(s, at)
+      local count = s:eval(at, "assert(node:set_quota(...)) return fill()", QUOTA)
+      s:eval(at, [[work(function(w) step(w, "a", 10) return ("x"):rep(20000) end, { keep = 30 })]])
+      run_until(s, at, "open() == 0")
+      assert.equal(count, s:eval(at, "calls"))
+    end, { errors = "ignore" })
+  end)
+end)
+
 for _, where in ipairs({ "member", "client" }) do
   local function scenario(f)
     flows["at_" .. where](SCRIPT, function(s, at)
@@ -176,7 +238,8 @@ for _, where in ipairs({ "member", "client" }) do
         s:eval(at, [[work(function(w) w:step("a", function() holt.sleep(5) return ("x"):rep(50000) end) end)
           flow:start("r") holt.sleep(1)]])
         assert.is_nil(s:eval(at, "flow:get('r').held_by"))
-        s:eval("n1", "node:map('ballast'):set('a', ('x'):rep(100000)) assert(node:set_quota(64 << 10)) holt.sleep(10)")
+        s:eval("n1", "for i = 1, 9 do node:map('ballast'):set(i, ('x'):rep(500000)) end")
+        s:eval("n1", "assert(node:set_quota(64 << 10)) holt.sleep(10)")
         assert.equal("quota", s:eval(at, "flow:get('r').held_by.kind"))
         s:eval("n1", "assert(node:set_quota(64 << 20))")
         flows.await(s, at, "r", "done")
