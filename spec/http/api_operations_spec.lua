@@ -1,7 +1,9 @@
 -- The operations of the API, at a member and at a client, in one process.
 local api = require("holt.api")
+local backoff = require("holt.util.backoff")
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
+local once = require("holt.api.once")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -238,6 +240,36 @@ for _, place in ipairs { "member", "client" } do
         ok("DELETE", path)
         assert.equal(0, member:map("m"):size())
       end
+    end)
+
+    it("gives a code to the refusals of the server itself", function()
+      assert.same({ 404, "invalid" }, (refusal("GET", "/nothing")))
+      assert.same({ 405, "invalid" }, (refusal("PATCH", "/queues/q/reserve", "{}")))
+      local web = node:http { listen = "127.0.0.1:0", api = true, max_body_bytes = 10, max_header_bytes = 1000 }
+      url = web:before(function() return false end).url
+      assert.same({ 413, "too_large" }, (refusal("POST", "/queues/q/jobs", ("x"):rep(11))))
+      assert.same({ 431, "too_large" }, (refusal("GET", "/queues/q", nil, { Long = ("x"):rep(1000) })))
+      assert.same({ 403, "denied" }, (refusal("GET", "/queues/q")))
+    end)
+
+    it("gives `duplicates` to a repeat that comes before the first put has noted them", function()
+      local amend, new_backoff, note = once.amend, backoff.new, nil
+      finally(function() once.amend, backoff.new = amend, new_backoff end)
+      function once.amend(call, answer)
+        note = function() amend(call, answer) end
+      end
+      local function put()
+        local body = '{"jobs":[{"body":1,"id":"a"},{"body":2,"id":"b"},{"body":3}]}'
+        return ok("POST", "/queues/q/jobs", body, { ["Idempotency-Key"] = "p" }).duplicates
+      end
+      assert(node:queue("q"):put(1, { id = "a" }))
+      assert.same({ true, false, false }, put())
+      assert.same({ true, true, false }, put()) -- The note never comes.
+      function backoff.new() -- The note comes while the repeat waits.
+        return { sleep = note }
+      end
+      assert.same({ true, false, false }, put())
+      assert.equal(3, node:queue("q"):size())
     end)
 
     it("puts jobs for a time, and says which were duplicates, to a repeat too", function()

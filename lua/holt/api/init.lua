@@ -25,6 +25,7 @@ local M = {}
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
+---@field late_fields? table<string, fun(request: table): any> The fields that `once.amend` adds, each with its value if it never does.
 ---@field is_for_producers? boolean The right `produce` does in place of `rights`.
 ---@field uses_objects? boolean It reads or writes shared objects. This follows from `rights`.
 ---@field has_etag? boolean

@@ -20,6 +20,7 @@ local uuid = require("holt.uuid")
 local M = {}
 
 local REMEMBER = 3600 -- seconds
+local AMEND_WAIT = 1 -- Seconds that a repeat waits for the first request to amend its record.
 local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
 local fail = calls.fail
@@ -65,6 +66,25 @@ local function recall(call)
   end
   outcome.answer.revision = outcome.answer.revision and entry.revision
   return outcome.answer
+end
+
+---Like `recall`, but waits for the fields that the first request adds after its commit. Its member may have died before that.
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function recall_amended(call, request)
+  local answer = recall(call)
+  local pauses, deadline = backoff.new(), core.now() + AMEND_WAIT
+  for name, fallback in pairs(call.operation.late_fields or {}) do
+    while answer[name] == nil and core.now() < deadline do
+      pauses:sleep(deadline)
+      answer = recall(call)
+    end
+    if answer[name] == nil then
+      answer[name] = fallback(request)
+    end
+  end
+  return answer
 end
 
 ---Run a transaction on one object, with the record of the request if it has a key.
@@ -199,7 +219,7 @@ function M.run(call, request, answer)
   end
   local ok, result = pcall(answer, call, request)
   if result == REPEATED then
-    return recall(call)
+    return recall_amended(call, request)
   elseif withdraw and (ok and call.has_left or not ok and has_changed_nothing(result)) then
     settle(call.node, withdraw)
   elseif withdraw and (ok or errors.is(result) and result.code ~= "canceled") then

@@ -95,7 +95,7 @@ end
 ---@param status integer
 ---@param message string
 function Connection:refuse(status, message)
-  local head, body = responses.encode(responses.refusal(status, message, status == 503 and responses.RETRY_SOON or nil))
+  local head, body = responses.encode(self.server:refusal(status, message, status == 503 and responses.RETRY_SOON or nil))
   self.server:count(status)
   if self:write(head .. "Connection: close\r\n\r\n" .. body) then
     self:linger()
@@ -147,7 +147,8 @@ local function read_request(self, parser)
       return self:refuse(503, refusal)
     elseif outcome == "refused" then
       local most = found == 413 and settings.max_body_bytes or (found == 414 or found == 431) and settings.max_header_bytes
-      return self:refuse(found, most and ("%s; at most %d bytes are taken"):format(at, most) or at)
+      local option = found == 413 and "max_body_bytes" or "max_header_bytes"
+      return self:refuse(found, most and ("%s; at most %d bytes are taken (%s)"):format(at, most, option) or at)
     elseif outcome == "head" and found.version == "1.1" and (found.headers.expect or ""):lower() == "100-continue" then
       self:enter("reading") -- The write may wait, and meanwhile the connection may have to make room.
       self:write("HTTP/1.1 100 Continue\r\n\r\n")
@@ -230,7 +231,7 @@ local function handle(self, request, path)
   local status, body, headers = self.server.answer(request, path, self)
   local refusal = status == Connection.TAKE_OVER and self.server:move(self, "waiting")
   if refusal then
-    return encode(responses.refusal(503, refusal, responses.RETRY_SOON))
+    return encode(self.server:refusal(503, refusal, responses.RETRY_SOON))
   end
   return encode(status, body, headers)
 end
@@ -238,16 +239,16 @@ end
 local function after_failure(self, failure)
   local value = failure.value
   if errors.is(value) and value.http_status then
-    return responses.refusal(value.http_status, value.message)
+    return self.server:refusal(value.http_status, value.message, nil, value.code)
   elseif self.is_overdue then
     local text = ("the handler did not return within %g s (handler_timeout)"):format(self.server.settings.handler_timeout)
     self.server:report(self.label, { value = errors.new("timeout", text), traceback = failure.traceback })
-    return responses.refusal(504, text)
+    return self.server:refusal(504, text)
   elseif self.server.is_closed then
-    return responses.refusal(503, "the server is closing")
+    return self.server:refusal(503, "the server is closing", nil, "unknown") -- The handler has begun.
   end
   self.server:report(self.label, failure)
-  return responses.refusal(500, "the handler raised an error; the log of the node has it")
+  return self.server:refusal(500, "the handler raised an error; the log of the node has it")
 end
 
 local function send_pieces(self, body, length, is_chunked)

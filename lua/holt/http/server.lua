@@ -13,6 +13,7 @@ local Lru = require("holt.http.lru")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local read_files = require("holt.net.tls").read_all
+local responses = require("holt.http.response")
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
 local tls_secret = require("holt.util.tls_secret")
@@ -27,6 +28,11 @@ local LAST_CALL = 0.25 -- seconds in which a connection to a shared port may beg
 local TOLD_EVERY = 60
 local DAY = 24 * 3600
 local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlier
+
+-- The code of a refusal by its status; any other is `invalid`. Clients act on these codes: they would take `not_found` for a missing
+-- entry and not for a wrong path, and they repeat a request that has not arrived (408) only after `unreachable`.
+local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [414] = "too_large", [431] = "too_large",
+  [500] = "internal", [503] = "limit", [504] = "unknown" }
 
 ---@class holt.HttpServer
 ---@field node holt.Node
@@ -48,6 +54,20 @@ Server.__index = Server
 ---@param status integer
 function Server:count(status)
   self.answers[status] = (self.answers[status] or 0) + 1
+end
+
+---The answer to a request that the server itself refuses. On a port with the API it has a code, as the errors of operations do.
+---@param status integer
+---@param message string
+---@param headers? table
+---@param code? string Default: the usual code of the status.
+---@return integer, table, table?
+function Server:refusal(status, message, headers, code)
+  local _, body = responses.refusal(status, message)
+  if self.settings.api then
+    body.code = code or CODES[status] or "invalid"
+  end
+  return status, body, headers
 end
 
 ---Tell the node's `error` listeners, or the log, what a handler raised.

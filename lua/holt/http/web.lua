@@ -161,10 +161,10 @@ local function no_route(self, request, path)
   self.routes:find("", path, allowed)
   self.built_in:find("", path, allowed)
   if not next(allowed) then
-    return responses.refusal(404, "there is no route for " .. request.path)
+    return self.server:refusal(404, "there is no route for " .. request.path)
   end
   local methods = table.concat(lists.keys(allowed), ", ")
-  return responses.refusal(405, ("%s takes %s"):format(request.path, methods), { Allow = methods })
+  return self.server:refusal(405, ("%s takes %s"):format(request.path, methods), { Allow = methods })
 end
 
 -- The script's routes come first, but one with parameters does not hide /metrics and its like.
@@ -180,14 +180,14 @@ end
 local function answer(self, request, path, connection)
   local route, params = route_of(self, request.method, path)
   if self.server.is_closed and connection.since_request > self.server.drained_at and not (route and self.reserved[path]) then
-    return responses.refusal(503, "the server is closing", responses.RETRY_SOON)
+    return self.server:refusal(503, "the server is closing", responses.RETRY_SOON, "closed")
   end
   connection.web = self
   request.params, connection.label = params, route and route.label or "web:before"
   for i = 1, #self.filters do
     local status, body, headers = self.filters[i](request)
     if status == false then
-      return responses.refusal(403, "this request is not allowed")
+      return self.server:refusal(403, "this request is not allowed")
     elseif status ~= true and (status ~= nil or body ~= nil) then
       return status, body, headers
     end

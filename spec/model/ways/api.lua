@@ -121,10 +121,9 @@ for _, op in ipairs({ "put", "push" }) do
       return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at,
         tenant = job.tenant }, "body")
     end) })
-  end, function(o, s)
+  end, function(o)
     local duplicates = list(o.jobs, function(job) return job.is_duplicate end)
-    return ok({ ids = list(o.jobs, function(job) return job.id end),
-      duplicates = s.is_repeated and values.either(duplicates) or duplicates })
+    return ok({ ids = list(o.jobs, function(job) return job.id end), duplicates = duplicates })
   end)
 end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)

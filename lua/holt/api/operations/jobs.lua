@@ -59,6 +59,17 @@ local function put(call, request)
   return { ids = ids, duplicates = duplicates, numbers = has_nameless and numbers or nil }
 end
 
+---If the result of the first put is lost, a repeat reports its own: each id had been put before.
+---@param request table
+---@return boolean[]
+local function duplicates_of_repeat(request)
+  local duplicates = {}
+  for i, job in ipairs(request.jobs) do
+    duplicates[i] = job.id ~= nil
+  end
+  return duplicates
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -172,10 +183,11 @@ return {
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
     }, "body"), 1, BATCH_MAX) }, "name", "jobs"),
     answer = schema.object({ ids = schema.list("The id of each job.", schema.text(ID)),
-      duplicates = schema.list("For each job, whether it was skipped as a duplicate. A repeat can lack this field.", schema.boolean("")),
+      duplicates = schema.list("For each job, whether it was skipped as a duplicate.", schema.boolean("")),
       numbers = schema.list("If a job has no id: the number of each. A later id can take over its digits, never the number.",
         schema.integer("")),
-    }, "ids"),
+    }, "ids", "duplicates"),
+    late_fields = { duplicates = duplicates_of_repeat },
     run = put,
   },
   job_reserve = {
