@@ -150,6 +150,9 @@ local function send(self, entry, subject)
   if before then
     fields[#fields + 1], fields[#fields + 2] = "Nats-Expected-Last-Msg-Id", before.hash
   end
+  if line.state ~= "up" or not before then -- During an outage the entry waits in the journal: in the buffer it would hold up a stop.
+    assert(line:await_login(core.now() + line.config.timeout))
+  end
   assert(line:admit(#entry.payload + HEADER_BYTES + #self.id + #self.stream))
   local flight = line:ask(subject, entry.payload, table.unpack(fields)) --[[@as holt.NatsFlight]]
   flight.position, flight.hash = entry.position, entry.hash
