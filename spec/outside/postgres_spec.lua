@@ -134,6 +134,14 @@ describe("holt.postgres", function()
     assert.equal(tostring(count), server:psql("select count(*) from t"))
   end)
 
+  it("takes a value of a column's new type right after a migration", function()
+    server:psql("create table v (x text)")
+    assert(db:execute("insert into v values ($1)", "é"))
+    server:psql("truncate v; alter table v alter x type jsonb using x::jsonb")
+    assert(db:execute("insert into v values ($1)", { a = 1 }))
+    assert.equal('{"a": 1}', server:psql("table v"))
+  end)
+
   it("bounds a result, and reads a large one through a cursor", function()
     local small, sql = client(nil, { max_bytes = 200000 }), "select generate_series(1, $1) n"
     connection.GRACE = PATIENCE -- the server's confirmation comes behind megabytes of rows

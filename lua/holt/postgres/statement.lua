@@ -218,7 +218,13 @@ function M.run(pool, connection, call, may_commit)
   if problem then
     return errors.fail("codec", ("%s: the SQL %s; pass values as parameters"):format(connection.label, problem))
   end
+  local remembered = pool.types[call.sql]
   local texts, is_binary = encode(pool, connection, call)
+  local has_used_memory = remembered ~= nil and pool.types[call.sql] == remembered
+  if not texts and has_used_memory then -- A column may have another type by now.
+    pool.types[call.sql] = nil
+    texts, is_binary = encode(pool, connection, call)
+  end
   if not texts then
     pool.types[call.sql] = nil
     return nil, is_binary --[[@as holt.Error]]
