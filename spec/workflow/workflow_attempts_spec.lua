@@ -264,6 +264,58 @@ describe("a run that kills its worker", function()
   end
 end)
 
+describe("a run that has lost two workers", function()
+  local function as_suspect(code, f)
+    flows.at_client(([[
+      flow = node:workflow("flow", { attempts = 1, visibility = 2 }, function(w)
+        w:step("work", function()
+          if w.id:find("deadly") then os.exit(137) end
+          if w.id == "suspect" then node:counter("calls"):add(1) holt.sleep(3) %s end
+        end)
+      end)]]):format(code), function(s, at)
+      s:eval("n1", "flow = node:workflow('flow'); flow:start('suspect')")
+      for call = 1, 3 do
+        s:eval("n1", ("while node:counter('calls'):get() < %d do holt.sleep(0.1) end"):format(call))
+        if call < 3 then
+          s:crash(at)
+          s:restart(at)
+        end
+      end
+      f(s, function(seconds)
+        for _ = 1, seconds do
+          s:run(1)
+          if s:state(at) ~= "running" then
+            s:restart(at)
+          end
+        end
+      end)
+    end, { errors = "ignore" })
+  end
+
+  it("spends no attempt when deadly runs arrive", function()
+    as_suspect("", function(s, supervise)
+      s:eval("n1", "for i = 1, 3 do flow:start('deadly' .. i) end")
+      supervise(50)
+      flows.await(s, "n1", "suspect", "done")
+      assert.equal(3, s:eval("n1", "flow:counts().stuck"))
+    end)
+  end)
+
+  it("can wait for another run in its step", function()
+    as_suspect("flow:start('other') repeat holt.sleep(1) until flow:get('other').state == 'done'", function(s)
+      flows.await(s, "n1", "suspect", "done")
+    end)
+  end)
+
+  it("gets stuck if it kills its worker after the others have stopped waiting", function()
+    as_suspect("flow:start('other' .. node:counter('calls'):get()) holt.sleep(17) os.exit(137)", function(s, supervise)
+      supervise(60)
+      flows.await(s, "n1", "suspect", "stuck")
+      assert.equal(4, s:eval("n1", "node:counter('calls'):get()"))
+    end)
+  end)
+end)
+
 describe("a slow disk", function()
   it("is not logged as a cancel", function()
     flows.at_member([[

@@ -34,6 +34,8 @@ local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster i
 ---@field run? holt.Scope The last run of the script for which `own` was stored.
 ---@field closing holt.Gate It opens when the handle is closed.
 ---@field is_storing? boolean A task still tries that.
+---@field are_lost? boolean The queue has lost its stored `remember`. Each workflow stores one, so its queue was destroyed.
+---@field has_remember? boolean The options that were last read have it.
 
 --- The policy ---------------------------------------------------------------------------------------------------------
 
@@ -97,7 +99,11 @@ function M.learn(queue)
   if not figures then
     return nil, err
   elseif figures.stamp ~= queue.settings.stamp then
-    queue.settings.stamp = figures.stamp
+    local settings, has_remember = queue.settings, (figures.settings or {}).remember ~= nil
+    if settings.has_remember and not has_remember then
+      settings.are_lost = true
+    end
+    settings.stamp, settings.has_remember = figures.stamp, has_remember
     make_policy(queue, figures.settings)
   end
   return figures
@@ -293,6 +299,17 @@ function M.await(queue, timeout)
     queue.begun:wait(deadline - core.now())
   end
   return math.max(0, deadline - core.now())
+end
+
+---Store the handle's options again, in a queue that was destroyed and has come back.
+---@param queue holt.Queue
+function M.restore(queue)
+  local settings = queue.settings
+  if settings.run and not settings.is_storing then
+    start(queue, settings.run)
+  end
+  M.await(queue)
+  settings.are_lost = false
 end
 
 ---Initialise the fields of a new handle.

@@ -110,6 +110,9 @@ function M.work(workflow, job)
     return nil, problem
   elseif has_old_members then
     return nil, select(2, await_upgrade(workflow, job))
+  elseif workflow.store.jobs.settings.are_lost then -- This lease has bypassed the script's limits.
+    queue_options.restore(workflow.store.jobs)
+    return nil, select(2, writes.give_back(job, 0))
   elseif clock.state(workflow.node) == "unknown" then
     return nil, select(2, job:snooze(NO_TIME))
   end
@@ -128,6 +131,9 @@ function M.work(workflow, job)
   run.replay = replay_cache.take(run) or replays.new(workflow.f, run)
   local _ <close> = not run.head.cancel and defer(heed_late_cancel, run) or nil
   repeat
+    if not crashes.admit(run) then
+      return nil, select(2, writes.give_back(job, 0))
+    end
     local call = run.replay:next()
     if core.is_simulated then
       rehearsal.check_repeatable(run.replay, call)
