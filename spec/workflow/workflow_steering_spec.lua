@@ -174,3 +174,39 @@ describe("the age of the oldest ready run", function()
     end)
   end)
 end)
+
+describe("a forced cancel of many runs", function()
+  for _, state in ipairs { "open", "waiting" } do
+    it(("that are %s lets no later run of a key begin"):format(state), function()
+      flows.at_member([[
+        flow = node:workflow("flow", function(w)
+          w:step("first", function() did(w.id) end)
+          w:wait("go")
+        end)]], function(s, at)
+        s:eval(at, "for i = 1, 140 do flow:start('r' .. i, nil, { key = 'k' .. i % 70 }) end")
+        s:run(2)
+        assert.equal(140, s:eval(at, ("flow:cancel { state = '%s', force = true }"):format(state)))
+        assert.equal(70, #flows.done(s))
+      end)
+    end)
+  end
+end)
+
+describe("the destroyed queue of a workflow", function()
+  for where, scenario in pairs({ member = flows.at_member, client = flows.at_client }) do
+    it("gets the script's options back before a run begins at a " .. where, function()
+      scenario([[
+        flow = node:workflow("flow", { attempts = 7, per_tenant = { workers = 1 } }, function(w)
+          w:step("long", function() did(w.id) holt.sleep(20) end)
+        end)]], function(s, at)
+        s:run(1)
+        assert(s:eval("n2", "require('holt.objects.destroy')(node, { name = 'workflow.flow.jobs' })"))
+        s:run(1)
+        s:eval(at, "node:txn(function(t) for i = 1, 4 do t:start(flow, 'r' .. i, nil, { tenant = 'acme' }) end end)")
+        s:run(5)
+        assert.same({ attempts = 7, per_tenant = { workers = 1 } }, s:eval(at, "flow:options()"))
+        assert.equal(1, #flows.done(s))
+      end)
+    end)
+  end
+end)

@@ -2,11 +2,13 @@
 --
 -- A pass reads the dead letters, and then the other jobs in the order of their numbers, which no change of state disturbs. It takes only
 -- as many jobs from a list as the list had at first. So it ends although new runs start, and retried runs get stuck again.
+-- A cancel first takes the runs that wait for their keys, because the end of the run before them would let them begin.
 -- A cursor is the list, the number of jobs that are left to take, and the position, joined by dots.
 -- @module holt.workflow.selection
 local errors = require("holt.errors")
 local job_listing = require("holt.jobs.listing")
 local listing = require("holt.workflow.listing")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local tasks = require("holt.script.tasks")
@@ -22,6 +24,7 @@ local PAGE_JOBS, AT_ONCE = 256, 32
 ---@field state string
 ---@field tenant? string
 ---@field timeout? number For each run.
+---@field frees_keys? boolean `act` ends runs.
 ---@field act fun(id: string): boolean|nil, holt.Error? Returns whether it has changed the run.
 
 ---@class holt.workflow.Progress
@@ -39,6 +42,20 @@ local function start_of(self, selection, list)
   return ("%s.%d."):format(list, size)
 end
 
+-- The lists of a pass, in their order.
+---@param selection holt.workflow.Selection
+---@return string[]
+local function lists_of(selection)
+  local names = { FIRST_LIST[selection.state] }
+  if selection.state == "open" then
+    table.insert(names, "live")
+  end
+  if selection.frees_keys and (selection.state == "open" or selection.state == "waiting") then
+    table.insert(names, 1, "waiting")
+  end
+  return names
+end
+
 -- The jobs after a cursor, and the cursor of the next page if there is one.
 ---@param self holt.workflow.Store
 ---@param selection holt.workflow.Selection
@@ -48,9 +65,9 @@ end
 local function read(self, selection, cursor)
   local list, digits, position = cursor:match("^(%l+)%.(%d+)%.(.*)$")
   local left = digits and math.tointeger(tonumber(digits))
-  local is_open = selection.state == "open"
-  local is_own_list = list == FIRST_LIST[selection.state] or is_open and list == "live"
-  if not (left and is_own_list) then
+  local names = lists_of(selection)
+  local place = lists.find(names, list)
+  if not (left and place) then
     listing.refuse_cursor()
   end
   ---@cast left integer
@@ -61,10 +78,10 @@ local function read(self, selection, cursor)
   if page.has_more and left > #page.jobs then
     must(page.cursor, errors.new("wrong_version", job_listing.NO_PAGES))
     return page.jobs, ("%s.%d.%s"):format(list, left - #page.jobs, page.cursor)
-  elseif is_open and list == "dead" then
-    return page.jobs, "live"
+  elseif list == "waiting" and not page.jobs[1] then
+    return read(self, selection, start_of(self, selection, names[place + 1]))
   end
-  return page.jobs
+  return page.jobs, names[place + 1]
 end
 
 ---@param state string
@@ -79,8 +96,12 @@ end
 ---@param selection holt.workflow.Selection
 ---@param progress holt.workflow.Progress
 local function advance(self, selection, progress)
-  local cursor = progress.cursor or start_of(self, selection, FIRST_LIST[selection.state])
-  local jobs, following = read(self, selection, cursor == "live" and start_of(self, selection, "live") or cursor)
+  local names = lists_of(selection)
+  local cursor = progress.cursor or names[1]
+  if lists.find(names, cursor) then
+    cursor = start_of(self, selection, cursor)
+  end
+  local jobs, following = read(self, selection, cursor)
   local at, failure = 0, nil
   local function act(id)
     local is_changed, err = object.caught(pcall(selection.act, id))

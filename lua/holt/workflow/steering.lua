@@ -156,7 +156,8 @@ function M.cancel_selected(self, opts, how)
     end
     return cancel(self, id, opts, true)
   end
-  return selections.apply(self.store, { state = opts.state or "open", tenant = opts.tenant, timeout = opts.timeout, act = act }, how)
+  local selection = { state = opts.state or "open", tenant = opts.tenant, timeout = opts.timeout, frees_keys = true, act = act }
+  return selections.apply(self.store, selection, how)
 end
 
 --- Retry --------------------------------------------------------------------------------------------------------------
