@@ -51,6 +51,55 @@ describe("an export of busy workflows #slow", function()
   end
 end)
 
+describe("an import beside an operator and new runs #slow", function()
+  -- `meanwhile` is called once, just before the node writes the queue "slips".
+  local script = [[
+    node = require("holt").node { cluster = { members = 1 } }
+    slips = node:queue("slips", { attempts = 3 })
+    pay = node:workflow("pay", function(w) return w:job("slip", slips, 1) end)
+    local transfer = require("holt.objects.transfer")
+    local answer = transfer.answer
+    function transfer.answer(at, request)
+      local f = request.action == "write" and request.name == "slips" and meanwhile
+      if f then meanwhile = nil f() end
+      return answer(at, request)
+    end
+    is_up = node:ready(600) and slips:options() and pay:options()]]
+
+  it("keeps the longer pause, and ends that of an interrupted import", function()
+    local path, node = test.folder() .. "/runs.ndjson", start("a", script)
+    local function pause_after(code)
+      node:eval(code)
+      shell(node, "import", path)
+      local counts = node:eval("node:queue('workflow.pay.jobs'):counts()")
+      node:eval("pay:resume()")
+      return counts.resumes_in and math.ceil(counts.resumes_in / 3600) or counts.is_paused
+    end
+    shell(node, "export", "workflow.pay", "slips", "--output", path)
+    assert.is_true(pause_after("pay:pause()"))
+    assert.equal(2, pause_after("pay:pause { seconds = 7000 }"))
+    assert.is_true(pause_after("function meanwhile() pay:pause() end"))
+    node:eval("function meanwhile() error('interrupted') end")
+    assert.not_equal(0, test.holt("import", path, "--control=" .. node.control):wait())
+    assert.is_false(pause_after("assert(node:queue('workflow.pay.jobs'):counts().is_paused)"))
+    node:eval("pay:pause { seconds = 7000 }")
+    shell(node, "export", "workflow.pay", "--output", path)
+    assert.equal(2, pause_after("pay:resume()"))
+    assert.is_true(pause_after("pay:pause()"))
+    assert.same({}, node:eval("node:map('workflow.pay.runs', { key_codec = 'raw' }):page().entries"))
+  end)
+
+  it("keeps a job that a run puts after the check", function()
+    local path, node = test.folder() .. "/slips.ndjson", start("a", script)
+    shell(node, "export", "slips", "--output", path)
+    node:eval("function meanwhile() pay:start('late') repeat require('holt').sleep(0.01) until slips:counts().ready == 1 end")
+    local program = test.holt("import", path, "--control=" .. node.control)
+    assert.equal(1, program:wait())
+    assert.matches("pay/late/slip", program:output("stderr"))
+    assert.equal(1, node:eval("slips:counts().ready"))
+  end)
+end)
+
 describe("an imported misfit", function()
   it("stays before the later runs of its key, under the options of this cluster", function()
     local script = [[
@@ -104,6 +153,9 @@ describe("the shell and the jobs of runs #slow", function()
     end
     source:eval("round:start('r')")
     source:wait_for("pay:counts().waiting == 1")
+    assert.matches("holt export workflow.round workflow.pay$", said(source, 0, "export", "workflow.round"))
+    assert.matches("holt export workflow.pay slips workflow.round$", said(source, 0, "export", "workflow.pay"))
+    assert.not_matches("warning", said(source, 0, "export", "workflow.round", "workflow.pay", "slips"))
     shell(source, "export", "workflow.round", "workflow.pay", "--output", path)
     shell(source, "export", "workflow.pay", "slips", "--output", path .. "2")
     shell(source, "import", path .. "2")

@@ -2,6 +2,7 @@
 local aside = require("holt.cli.lib.aside")
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local export_runs = require("holt.cli.lib.export_runs")
 local field = require("holt.cli.lib.entries.field")
 local lists = require("holt.util.lists")
 local store = require("holt.workflow.store")
@@ -107,10 +108,15 @@ local function tell_codecs(name, about)
   end
 end
 
-local function export_entries(carrier, about, write)
+local function export_entries(carrier, about, write, needed)
+  local has_runs = select(2, store.workflow_of(about.name)) == "runs"
   repeat
     local answer = carrier:ask("read", { view = about.id, pin = about.pin })
-    write(writing.entries(about, core.from_base64(answer.bytes), answer.beside))
+    local bytes = assert(core.from_base64(answer.bytes))
+    write(writing.entries(about, bytes, answer.beside))
+    if has_runs and not answer.beside then
+      export_runs.note(needed, bytes, about.now)
+    end
   until answer.bytes == ""
 end
 
@@ -137,7 +143,7 @@ local function export_jobs(carrier, about, write, exported)
   end
 end
 
-local function export_one(carrier, found, write, exported)
+local function export_one(carrier, found, write, exported, needed)
   local name = found.name
   if not found.pin and select(2, store.workflow_of(name)) == "runs" then
     term.say("export: this node runs an older holt, so '%s' fits its queues only if the workflow's workers are stopped", name)
@@ -160,7 +166,7 @@ local function export_one(carrier, found, write, exported)
   if about.kind == "queue" then
     export_jobs(carrier, about, write, exported)
   else
-    export_entries(carrier, about, write)
+    export_entries(carrier, about, write, needed)
   end
 end
 
@@ -177,10 +183,10 @@ local function run(carrier, names, path)
   local write = file and function(text)
     transfer.must(file:write(text))
   end or to_stdout
-  local exported = lists.set(lists.pluck(chosen, "name"))
+  local exported, needed = lists.set(lists.pluck(chosen, "name")), {}
   for _, found in ipairs(chosen) do
     if field.OPTIONS[found.kind] then
-      export_one(carrier, found, write, exported)
+      export_one(carrier, found, write, exported, needed)
     else
       term.say("export: %s '%s' is left out: %s", found.kind, found.name, ELSEWHERE[found.kind] or "this holt does not know its kind")
     end
@@ -188,6 +194,7 @@ local function run(carrier, names, path)
   if file then
     transfer.must(file:finish())
   end
+  export_runs.warn(needed, exported, names)
   return 0
 end
 

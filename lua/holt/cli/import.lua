@@ -24,6 +24,7 @@ local transfer = require("holt.cli.lib.transfer")
 
 local STEP_BYTES, STEP_LINES = 128 * 1024, 1000
 local LONGEST = 64 * 1024 * 1024 -- bytes of a line: the largest entry, with every byte escaped
+local GUARDED_TRIES = 3
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
 local HALF_DONE = "a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
@@ -169,19 +170,47 @@ end
 ---@param of holt.ImportedObject
 ---@param items string
 ---@param steps_left? integer How many further steps write this object.
+---@param revision? integer The one that the object must have.
 ---@return boolean has_answered
 ---@return table answer Or why there is none: { message, exit, code, is_unsure }.
-local function send(carrier, action, of, items, steps_left)
+local function send(carrier, action, of, items, steps_left, revision)
   items = of.version and without_new(items) or items
   local request = { name = of.name, kind = of.kind, options = core.to_base64(of.options), items = core.to_base64(items) }
   request.version, request.has_old_members = of.version, of.version == 2 or nil -- an older node reads the latter
-  request.steps_left = steps_left or 0
+  request.steps_left, request.revision = steps_left or 0, revision
   request.merges = passes.role_of(of) and true
   local ok, answer = pcall(carrier.ask, carrier, action, request)
   if not ok and (type(answer) ~= "table" or not answer.exit) then
     error(answer, 0)
   end
   return ok, answer
+end
+
+-- Send the step that empties a queue, if no run has put a job there since the last check. A busy queue overtakes every check; it is
+-- replaced if none of them has found a job of a run.
+---@param carrier holt.Carrier
+---@param of holt.ImportedObject
+---@param items string
+---@param steps_left integer
+---@param done string
+---@return boolean has_answered
+---@return table answer
+local function replace(carrier, of, items, steps_left, done)
+  local serves_runs, ok, answer = false, false, {}
+  for _ = 1, GUARDED_TRIES do
+    local _, present = send(carrier, "try", of, NOTHING)
+    if present.replaces and import_runs.check(carrier, of, done) then
+      serves_runs = true
+    end
+    ok, answer = send(carrier, "write", of, items, steps_left, present.revision)
+    if answer.code ~= "contended" then
+      return ok, answer
+    end
+  end
+  if serves_runs then
+    return ok, answer
+  end
+  return send(carrier, "write", of, items, steps_left)
 end
 
 ---@param exit integer
@@ -244,7 +273,7 @@ function Import:try(carrier, is_strict)
       replaces = try(carrier, of, sample)
     end
     if replaces then
-      import_runs.check(carrier, of)
+      import_runs.check(carrier, of, "nothing was changed")
       term.say("import: warning: " .. IN_USE, of.name, replaces)
     end
     if of.version and is_strict then
@@ -259,7 +288,7 @@ end
 ---@param pass string
 ---@param has_workflows boolean
 function Import:write_pass(carrier, pass, has_workflows)
-  local last = 0
+  local last, is_begun = 0, {}
   local function done(code)
     if has_workflows then
       return HALF_DONE
@@ -274,7 +303,13 @@ function Import:write_pass(carrier, pass, has_workflows)
       return (string.unpack("<i8", lines, 8 * i - 7))
     end
     self.steps_left[of.name] = math.max(0, self.steps_left[of.name] - 1)
-    local ok, answer = send(carrier, "write", of, items, self.steps_left[of.name])
+    local ok, answer
+    if of.kind == "queue" and not (is_begun[of.name] or passes.role_of(of)) then
+      is_begun[of.name] = true
+      ok, answer = replace(carrier, of, items, self.steps_left[of.name], done())
+    else
+      ok, answer = send(carrier, "write", of, items, self.steps_left[of.name])
+    end
     if not ok then
       stop(answer.is_unsure and 6 or answer.exit, done(answer.code), "lines %d to %d: %s%s", line(1), line(#lines // 8), answer.message,
         answer.is_unsure and "; they may or may not have been imported" or "")

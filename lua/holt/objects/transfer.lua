@@ -319,7 +319,13 @@ end
 -- Write all in one step; if that is too large for one entry of the log, split it in halves.
 local function write(step, first, last)
   local ok, err = command(step, first, last)
-  if ok ~= nil then
+  if ok ~= nil and step.is_guarded then
+    if not object.applied(function(_, is_applied) return is_applied end, nil, ok, err) then
+      return first - 1, errors.new("contended", "the queue has jobs of workflow runs, and keeps changing; pause it and those workflows")
+    end
+    step.is_guarded, step.conditions = false, {}
+    return last
+  elseif ok ~= nil then
     return last
   elseif err.code == "wrong_version" and step.version == 5 then -- The shell itself tries the versions before 4, and warns of them.
     step.version = 4
@@ -379,33 +385,44 @@ local function write_all(node, request, conditions)
     kind = request.kind,
     items = unpack_items(bytes),
     conditions = conditions,
+    is_guarded = request.revision ~= nil,
     steps_left = request.steps_left,
     version = request.has_old_members and 2 or request.version or 5,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
+  local finish
   if request.name == schedule.MAP and request.kind == "map" and conditions ~= NEVER then
     write_claims(step)
   elseif request.merges and conditions ~= NEVER then
     must(node:barrier(step.timeout))
-    merging.keep_known(node, request.name, step.items)
+    finish = merging.keep_known(node, request.name, step.items)
   end
   step.box = core.object_new(node, object.number(request.kind), request.name, options, 0, 0, step.timeout)
   local done, err = write(step, 1, #step.items)
   core.object_close(step.box)
+  if finish and not err then
+    finish()
+  end
   return { done = done, code = err and err.code, message = err and err.message }
 end
 
 ---Write entries in as few steps as possible: { done, code, message }, where `done` counts the entries that are certainly written.
+---With `revision` it writes only if the object still has that revision.
 function actions.write(node, request)
-  return write_all(node, request, {})
+  return write_all(node, request, request.revision and { 1, object.IF.unchanged, false, false, request.revision } or {})
 end
 
 ---The same without effect: the command passes every check on its way, and then fails by its condition.
 ---For a queue that has ever had a job, `replaces` is the number of jobs that it has now. `version`: the newest that this node writes.
+---A queue that would be replaced also gets its `revision`.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
   answer.version = 5
   if request.kind == "queue" and not answer.code and not request.merges then
+    local found, err = registry.find(node, request.name, true)
+    if not err then
+      answer.revision = found and found.revision or 0
+    end
     local view <close>, about = core.queue_view(node, request.name)
     answer.replaces = view and about.next > 0 and about.size or nil
   end

@@ -17,7 +17,7 @@ end
 ---The first item whose field has this value, and its place.
 ---@generic T
 ---@param list T[]
----@param field string
+---@param field string|integer
 ---@param value any
 ---@return T|nil
 ---@return integer|nil

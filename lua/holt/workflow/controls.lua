@@ -1,6 +1,7 @@
 --- What operators do to a whole workflow: pause it, resume it, and change its options. All of that is stored with its queue.
 -- @module holt.workflow.controls
 local arguments = require("holt.util.arguments")
+local import_pause = require("holt.workflow.import_pause")
 local listing = require("holt.workflow.listing")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
@@ -48,7 +49,14 @@ M.methods = Workflow
 ---@return true|nil
 ---@return holt.Error? err
 function Workflow:pause(opts)
-  return self.store.jobs:pause(listing.check("workflow:pause", opts, PAUSE_RULES))
+  local given = listing.check("workflow:pause", opts, PAUSE_RULES)
+  local ok, err = self.store.jobs:pause(given)
+  if not ok then
+    return nil, err
+  elseif not given.tenant then
+    import_pause.extend(self.store, given)
+  end
+  return true
 end
 
 ---@param opts? { tenant?: string, timeout?: number }

@@ -2,6 +2,7 @@
 -- holt.cli.lib.import_passes writes the head of a run last. So a run that an interrupted import has left counts as unknown.
 -- @module holt.workflow.merging
 local core = require("holt.core")
+local import_pause = require("holt.workflow.import_pause")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
@@ -50,6 +51,7 @@ end
 ---@param node holt.Node
 ---@param object_name string Of an object of a workflow.
 ---@param items any[][] As in holt.objects.transfer.
+---@return function|nil finish To be called once the items are written.
 function M.keep_known(node, object_name, items)
   local name, role = store.workflow_of(object_name)
   local self = store.open(node, assert(name))
@@ -59,11 +61,16 @@ function M.keep_known(node, object_name, items)
       item[1] = "skip" -- The numbers of the imported jobs are still set aside.
     elseif sort == "settings" and role == "jobs" then
       item[2] = with_own_options(self, item[2])
+    elseif sort == "set" and item[2]:find("^" .. import_pause.PREFIX) then
+      items[i] = { "create" }
     elseif sort == "set" and knows_entry(self, item[2]) then
       items[i] = { "create" }
     elseif sort == "job" and role ~= "replies" and knows_job(self, item[2]) then
       items[i] = { "create" }
     end
+  end
+  if role == "jobs" or role == "replies" then
+    return import_pause.merge(self, role, items)
   end
 end
 

@@ -8,7 +8,7 @@ local transfer = require("holt.cli.lib.transfer")
 local M = {}
 
 local REFUSAL = "queue '%s' has jobs of workflow runs that the input lacks (%d, such as '%s'), and those runs would fail; "
-  .. "let these jobs finish, or export without this queue; nothing was changed"
+  .. "let these jobs finish, or export without this queue; %s"
 
 ---@class holt.ImportedObject
 ---@field jobs_of_runs? table<string, true> By id.
@@ -34,13 +34,17 @@ end
 ---Stop if the queue has a job of a run that the input does not bring back.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
-function M.check(carrier, of)
+---@param done string What the import has changed so far.
+---@return boolean has_jobs_of_runs
+function M.check(carrier, of, done)
   local view = carrier:ask("view", { name = of.name, whole = true }).id
   local brought, count, example = of.jobs_of_runs or {}, 0, nil
+  local has_any = false
   repeat
     local bytes = assert(core.from_base64(carrier:ask("read", { view = view }).bytes))
     local piece = bytes ~= "" and select(2, core.msgpack_decode(bytes)) or {}
     for _, job in ipairs(piece.jobs or {}) do
+      has_any = has_any or is_of_run(job)
       local is_removed = not (job.from or brought[job.id]) -- A dead letter has sent its reply.
       if is_removed and is_of_run(job) then
         count, example = count + 1, example or job.id
@@ -48,8 +52,9 @@ function M.check(carrier, of)
     end
   until bytes == ""
   if example then
-    transfer.fail(REFUSAL, of.name, count, jobs.text(example))
+    transfer.fail(REFUSAL, of.name, count, jobs.text(example), done)
   end
+  return has_any
 end
 
 return M
