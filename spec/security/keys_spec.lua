@@ -111,6 +111,18 @@ describe("holt keys", function()
     assert.is_false(own(read("n2.keys")).is_revoked)
   end)
 
+  it("keeps the rules of a revoked name that is issued again, unless the flags say otherwise", function()
+    local function again(...)
+      done("revoke", "shop")
+      done("issue", "shop", ...)
+      return own(read("shop.keys")).rules
+    end
+    done("issue", "shop", "--allow", "share sales")
+    assert.equal("allow share sales", again())
+    assert.equal("allow emit sold", again("--allow", "emit sold"))
+    assert.is_nil(again("--no-rules"))
+  end)
+
   it("takes expired certificates off the list, and makes a lost list anew", function()
     done("issue", "n1")
     done("issue", "n2")

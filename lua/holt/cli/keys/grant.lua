@@ -13,11 +13,12 @@ M.FLAGS = {
   { "days", value = "N", help = "how long the certificate is valid (365)", kind = "integer", min = 1 },
   { "allow", value = "RULE", help = "what the node may do, \"VERB PATTERN\"; everything else is then denied", is_repeatable = true },
   { "deny", value = "RULE", help = "what it may not do, \"VERB PATTERN\"", is_repeatable = true },
+  { "no-rules", help = "the node may do everything, whatever its last certificate allowed" },
 }
 
----The rules that the flags give, as one text; "": none.
+---The rules that the flags give, as one text. "": all is allowed; nil: the flags do not say.
 ---@param values table
----@return string
+---@return string|nil
 function M.rules(values)
   local rules = {}
   for _, word in ipairs({ "allow", "deny" }) do
@@ -28,7 +29,24 @@ function M.rules(values)
       rules[#rules + 1] = word .. " " .. rule
     end
   end
+  if values.no_rules and rules[1] then
+    transfer.fail("--no-rules does not go with --allow and --deny; give one or the other")
+  elseif not values.no_rules and not rules[1] then
+    return nil
+  end
   return table.concat(rules, ";")
+end
+
+---The rules of a new certificate: the given ones, or else those of the last certificate of that name.
+---@param given? string
+---@param before? holt.Issued
+---@return string
+function M.inherit(given, before)
+  if given or not (before and before.rules) then
+    return given or ""
+  end
+  term.note("%s keeps its rules: %s\nOther rules need --allow and --deny, or --no-rules.", before.name, (before.rules:gsub("[;\n]%s*", "; ")))
+  return before.rules
 end
 
 ---Print where the node's file is, and what to type next.

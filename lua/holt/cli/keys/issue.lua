@@ -8,7 +8,8 @@ local transfer = require("holt.cli.lib.transfer")
 return {
   name = "keys issue",
   usage = "holt keys issue NAME [options]",
-  summary = "Make NAME.keys, the one file that a node of that name needs.",
+  summary = "Make NAME.keys, the one file that a node of that name needs. After a revoked or expired certificate, the rules stay unless "
+    .. "others are given.",
   examples = {
     { "holt keys issue n2", "keys/n2.keys, good for a year" },
     { "holt keys issue gauge --allow \"emit readings.>\"", "a node that may emit readings, and nothing else" },
@@ -24,7 +25,7 @@ return {
       transfer.fail("%s has a certificate, good until %s; %s makes a new one", name, index.date(before.expires):sub(1, 10),
         folder.command(authority.path, "renew " .. folder.quote(name)))
     end
-    grant.tell(authority:issue(name, rules, values.days or grant.DAYS))
+    grant.tell(authority:issue(name, grant.inherit(rules, before), values.days or grant.DAYS))
     return 0
   end,
 }
