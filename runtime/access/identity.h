@@ -11,7 +11,7 @@ struct holt_identity {
   unsigned refs;
   char *names;              /* of its certificate: each with its zero, an empty one ends them */
   struct holt_rules *rules; /* NULL: the node may do everything */
-  int64_t until_s;          /* the end of its certificate, in seconds since 1970 */
+  int64_t from_s, until_s;  /* the dates of its certificate, in seconds since 1970 */
 };
 
 /* One reference. `names` is copied, `rules` taken. */

@@ -114,7 +114,7 @@ int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *confi
                        struct holt_transport **out, struct holt_err *err) {
   struct holt_tls_keys *keys = NULL;
   int rc = holt__tls_keys_new(config->keys, config->is_web, &keys, err);
-  if (rc == 0) rc = holt__tls_keys_check(keys, now_s(env), err);
+  if (rc == 0) rc = holt__tls_keys_check_revoked(keys, err);
   if (rc != 0) {
     holt__tls_keys_free(keys);
     if (config->from != NULL) holt_err_prefix(err, "%s", config->from);
@@ -157,7 +157,8 @@ int holt_transport_tls_renew(struct holt_transport *transport, const char *name,
   /* With the same certificate as before only the trust in others has changed, which counts at any time. */
   bool is_same = rc == 0 && X509_cmp(SSL_CTX_get0_certificate(keys->context),
                                      SSL_CTX_get0_certificate(tls->keys->context)) == 0;
-  if (rc == 0 && !is_same) rc = holt__tls_keys_check(keys, now_s(transport->env), err);
+  if (rc == 0 && !is_same) rc = holt_tls_check_dates(keys->identity, now_s(transport->env), err);
+  if (rc == 0 && !is_same) rc = holt__tls_keys_check_revoked(keys, err);
   if (rc != 0) {
     holt__tls_keys_free(keys);
     return rc;

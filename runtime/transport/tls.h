@@ -15,14 +15,15 @@ struct holt_tls_config {
 };
 
 /* Errors, with a sentence: HOLT_EINVAL no private key, none that fits a certificate, or no authority;
- * HOLT_ECORRUPT; HOLT_EEXPIRED and HOLT_EREVOKED the node's own certificate is. */
+ * HOLT_ECORRUPT; HOLT_EREVOKED the node's own certificate is revoked.
+ * The certificate's dates are no error, since the clock may be wrong: they are checked at each handshake. */
 int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *config,
                        struct holt_transport **out, struct holt_err *err);
 /* Use other keys for new connections. Connections whose certificate is revoked now, whose authority is not
  * trusted any more, or whose handshake is not finished, end on a later turn; others go on, unless the node's
- * own rules are other ones: then all end, so that the next handshake shows them. Errors as above, and
- * HOLT_EWRONGNAME: the certificate is not for the node `name`; then the present keys stay. A web server has
- * no name, and its connections go on. */
+ * own rules are other ones: then all end, so that the next handshake shows them. Errors as above,
+ * HOLT_EEXPIRED, and HOLT_EWRONGNAME: the certificate is not for the node `name`; then the present keys stay.
+ * A web server has no name, and its connections go on. */
 int holt_transport_tls_renew(struct holt_transport *transport, const char *name, struct holt_buf keys,
                              struct holt_err *err);
 /* TLS over a connection that came in, which is taken. Set the callbacks of the result at once. */
@@ -50,6 +51,8 @@ const char *holt_transport_tls_version(const struct holt_stream *stream);
 
 /* Which node the keys are for, and until when (seconds since 1970). Borrowed until the next renewal. */
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport);
+/* HOLT_EEXPIRED, with a sentence: the node's own certificate is not valid at `now_s`. */
+int holt_tls_check_dates(const struct holt_identity *own, int64_t now_s, struct holt_err *err);
 
 /* Whether the node that a stream has dialled has put its handshake into a queue. False without TLS. */
 bool holt_transport_tls_is_queued(const struct holt_stream *stream);

@@ -27,8 +27,8 @@ int holt__tls_keys_new(struct holt_buf pem, bool is_web, struct holt_tls_keys **
 /* Its `identity` is NULL without a certificate. */
 int holt__tls_keys_for_sockets(const struct holt_tls_socket_config *config, struct holt_tls_keys **out,
                                struct holt_err *err);
-/* HOLT_EEXPIRED or HOLT_EREVOKED: other nodes would refuse the node's own certificate. */
-int holt__tls_keys_check(const struct holt_tls_keys *keys, int64_t now_s, struct holt_err *err);
+/* HOLT_EREVOKED: other nodes would refuse the node's own certificate. */
+int holt__tls_keys_check_revoked(const struct holt_tls_keys *keys, struct holt_err *err);
 void holt__tls_keys_free(struct holt_tls_keys *keys);
 /* Whether both certificates have the same rules, word for word. */
 bool holt__tls_has_same_rules(const struct holt_tls_keys *one, const struct holt_tls_keys *other);

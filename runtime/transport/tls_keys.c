@@ -18,6 +18,8 @@
 #include "base/mem.h"
 #include "transport/tls_impl.h"
 
+enum { DATE_BYTES = 32 };
+
 /* --- What a certificate proves -------------------------------------------------------------------- */
 
 static void add_name(struct holt_writer *names, const ASN1_STRING *string) {
@@ -62,6 +64,7 @@ int holt__tls_identify(const X509 *certificate, struct holt_identity **out, stru
   struct holt_rules *rules;
   int rc = read_rules(certificate, &rules, err);
   *out = holt_identity_new((const char *)names.data, rules);
+  (*out)->from_s = seconds_of(X509_get0_notBefore(certificate));
   (*out)->until_s = seconds_of(X509_get0_notAfter(certificate));
   holt_writer_free(&names);
   if (rc == 0) return 0;
@@ -197,24 +200,32 @@ static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, bool is_
   return 0;
 }
 
-int holt__tls_keys_check(const struct holt_tls_keys *keys, int64_t now_s, struct holt_err *err) {
+static const char *date_of(int64_t seconds, char out[DATE_BYTES]) {
+  time_t time = (time_t)seconds;
+  struct tm tm;
+  if (gmtime_r(&time, &tm) == NULL) return "(no date)";
+  strftime(out, DATE_BYTES, "%Y-%m-%d %H:%M UTC", &tm);
+  return out;
+}
+
+int holt_tls_check_dates(const struct holt_identity *own, int64_t now_s, struct holt_err *err) {
+  char limit[DATE_BYTES], now[DATE_BYTES];
+  if (now_s > own->until_s)
+    return holt_err_set(err, HOLT_EEXPIRED,
+                        "the certificate of '%s' expired on %s, and its machine's clock says %s; correct the "
+                        "clock, or make a new one (holt keys renew %s)",
+                        own->names, date_of(own->until_s, limit), date_of(now_s, now), own->names);
+  if (now_s < own->from_s)
+    return holt_err_set(err, HOLT_EEXPIRED,
+                        "the certificate of '%s' is not valid before %s, and its machine's clock says %s; "
+                        "correct the clock",
+                        own->names, date_of(own->from_s, limit), date_of(now_s, now));
+  return 0;
+}
+
+int holt__tls_keys_check_revoked(const struct holt_tls_keys *keys, struct holt_err *err) {
   X509 *own = SSL_CTX_get0_certificate(keys->context);
   const char *name = keys->identity->names;
-  time_t from = (time_t)seconds_of(X509_get0_notBefore(own)), until = (time_t)keys->identity->until_s;
-  char date[32];
-  struct tm tm;
-  if (now_s > until) {
-    strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", gmtime_r(&until, &tm));
-    return holt_err_set(err, HOLT_EEXPIRED,
-                        "the certificate of '%s' expired on %s; make a new one (holt keys renew %s)", name,
-                        date, name);
-  }
-  if (now_s < from) {
-    strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", gmtime_r(&from, &tm));
-    return holt_err_set(err, HOLT_EEXPIRED,
-                        "the certificate of '%s' is not valid before %s; is the clock of this machine right?",
-                        name, date);
-  }
   STACK_OF(X509) *chain = NULL;
   SSL_CTX_get0_chain_certs(keys->context, &chain);
   if (holt__tls_judge_again(keys, own, chain, err) != HOLT_EREVOKED)

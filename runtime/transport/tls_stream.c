@@ -203,13 +203,22 @@ static void break_off(struct tls_stream *s, const struct holt_err *err) {
   end(s, err->code);
 }
 
+/* A clock by which the node's own certificate is not valid cannot judge the dates of others. */
+static int check_own_dates(const struct tls_stream *s, struct holt_err *err) {
+  return holt_tls_check_dates(s->tls->keys->identity, (int64_t)holt_env_wall_s(s->tls->transport.env), err);
+}
+
+static void explain_refusal(const struct tls_stream *s, struct holt_err *err) {
+  if (holt__tls_why_refused(&s->verdict, err) == HOLT_EEXPIRED) (void)check_own_dates(s, err);
+}
+
 /* OpenSSL gave up: it has written an alert, unless the other side sent one. */
 static void fail(struct tls_stream *s) {
   struct holt_err err;
   if (s->tls->is_for_sockets)
     holt__tls_why_socket_failed(&s->verdict, ERR_peek_error(), s->address, &err);
   else if (s->verdict.error != 0)
-    holt__tls_why_refused(&s->verdict, &err);
+    explain_refusal(s, &err);
   else
     holt__tls_why_failed(ERR_peek_error(), &err);
   ERR_clear_error();
@@ -409,7 +418,9 @@ static void identify(struct tls_stream *s) {
   struct holt_err err;
   X509 *certificate = SSL_get0_peer_certificate(s->ssl);
   HOLT_ASSERT(certificate != NULL);
-  if (holt__tls_identify(certificate, &s->stream.identity, &err) == 0) return;
+  int rc = holt__tls_identify(certificate, &s->stream.identity, &err);
+  if (rc == 0) rc = check_own_dates(s, &err);
+  if (rc == 0) return;
   snprintf(s->why, sizeof s->why, "%s", err.message);
   s->stream.refusal = err.code;
   s->stream.why = s->why;

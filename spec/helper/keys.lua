@@ -55,10 +55,14 @@ end
 ---Make the keys of a node, again if it has some; returns their file.
 ---@param name string
 ---@param days? integer Default 300; with 0 the certificate has expired.
+---@param delay? integer Days until it becomes valid.
 ---@return string path
-function Authority:issue(name, days)
+function Authority:issue(name, days, delay)
   openssl(self, "req -new " .. NEW_KEY .. " -keyout DIR/%s.key -subj '/CN=%s' -out DIR/%s.csr", name, name, name)
   local span = days == 0 and "-startdate 20200101000000Z -enddate 20200102000000Z" or "-days " .. (days or 300)
+  if delay then
+    span = span .. os.date("! -startdate %Y%m%d%H%M%SZ", os.time() + delay * 86400)
+  end
   openssl(self, "ca -batch -notext -config DIR/config %s -in DIR/%s.csr -out DIR/%s.crt", span, name, name)
   run(("cd %s && cat %s.key ca.pem %s.crt > new && mv new %s.pem"):format(self.folder, name, name, name))
   return ("%s/%s.pem"):format(self.folder, name)

@@ -24,6 +24,7 @@ local function start(name, given)
   table.insert(given.flags, "--log-level=info")
   if given.keys then
     table.insert(given.flags, "--keys=" .. given.keys)
+    given.keys = nil
   end
   return nodes.start(given)
 end

@@ -228,6 +228,9 @@ local function print_status(status)
   elseif status.cluster then
     print_cluster(status)
   end
+  if status.certificate and status.certificate.problem then
+    term.print("keys     NO NEW LINKS: " .. status.certificate.problem)
+  end
   if status.cluster and status.cluster.clock_wrong then
     term.print("clock    WRONG: " .. clock.problem(status.cluster))
   end

@@ -55,17 +55,38 @@ function M.problem(settings)
   return nil
 end
 
--- Warn once a day while the node's certificate is about to end.
-local function warn_of_end(node, told_at)
-  local ends = core.node_certificate(node)
-  local now = os.time()
-  if not ends or ends - now > SOON or now - told_at < DAY then
-    return told_at
+---The dates of the node's certificate, for its status.
+---@param node holt.Node
+---@return { expires: integer, problem?: string }|nil
+function M.certificate(node)
+  local expires, problem = core.node_certificate(node)
+  return expires and { expires = expires, problem = problem }
+end
+
+---Tell when the node's certificate becomes valid or invalid. Repeat each day that it is invalid or about to end.
+---@param node holt.Node
+---@param told { at: number, is_invalid: boolean } The last warning.
+local function tell_of_dates(node, told)
+  local ends, problem = core.node_certificate(node)
+  if not ends then
+    return
+  elseif told.is_invalid ~= (problem ~= nil) then
+    told.at, told.is_invalid = -math.huge, problem ~= nil
+    if not problem then
+      core.log("info", ("%s: this node's certificate is valid now, so links are possible"):format(node.name))
+    end
   end
-  local when = ends > now and ("ends in %d days"):format((ends - now) // DAY) or "has expired, and no new link is possible"
-  core.log("warn", ("%s: this node's certificate %s (%s); make a new one: holt keys renew %s"):format(node.name, when,
-    os.date("!%Y-%m-%d %H:%M UTC", ends), node.name))
-  return now
+  local left = ends - os.time()
+  if core.now() < told.at + DAY then
+    return
+  elseif problem then
+    told.at = core.now()
+    core.log("warn", ("%s: no new link is possible: %s"):format(node.name, problem))
+  elseif left <= SOON then
+    told.at = core.now()
+    core.log("warn", ("%s: this node's certificate ends in %d days (%s); make a new one: holt keys renew %s"):format(node.name,
+      left // DAY, os.date("!%Y-%m-%d %H:%M UTC", ends), node.name))
+  end
 end
 
 ---The rules of the node's own certificate, if it has any.
@@ -82,15 +103,24 @@ local function rules_of(node, text)
   end
 end
 
-local function take(node, path, text)
-  local ok, err = core.node_renew_keys(node, text)
-  if ok then
+---@param node holt.Node
+---@param path string
+---@param text string
+---@param is_retry boolean These keys were refused before, and the log has said so.
+---@return boolean is_untimely They are not valid by this node's clock, which may change.
+local function take(node, path, text, is_retry)
+  local _, err = core.node_renew_keys(node, text)
+  if not err then
     node.own_rules = rules_of(node, text)
     core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
-  else
+    return false
+  end
+  local is_untimely = err.code == "expired"
+  if not (is_retry and is_untimely) then
     core.log("warn", ("%s: the keys in %s have changed and cannot be used, the former ones stay in use: %s"):format(node.name, path,
       tostring(err)))
   end
+  return is_untimely
 end
 
 ---Look after the keys until the task is canceled: take changed ones, warn of a certificate that ends.
@@ -105,14 +135,15 @@ function M.watch(node, path, text)
     core.log("warn", ("other users of this machine can read %s, which holds a private key; chmod 600 %s"):format(exposed, exposed))
   end
   return core.go(function()
-    local told_at, problem = 0, nil
+    local told = { at = -math.huge, is_invalid = false }
+    local is_untimely, problem = false, nil
     while true do
-      told_at = warn_of_end(node, told_at)
+      tell_of_dates(node, told)
       core.sleep(M.interval)
       local found, err = M.read(path)
-      if found and found ~= text then
+      if found and (found ~= text or is_untimely) then
+        is_untimely = take(node, path, found, found == text)
         text = found
-        take(node, path, text)
       elseif err and err.message ~= problem then
         core.log("warn", ("%s: the former keys stay in use: %s"):format(node.name, err.message))
       end

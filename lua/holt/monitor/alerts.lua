@@ -180,8 +180,10 @@ return function(node, status, seen, rules)
   for _, line in ipairs(limits.lines(reached)) do
     add("warning", "limit", "Limit %s", line)
   end
-  local ends = core.node_certificate(node)
-  if ends and ends < os.time() + SOON then
+  local ends, problem = core.node_certificate(node)
+  if problem then
+    add("error", "expired", "No new link is possible: %s", problem)
+  elseif ends and ends < os.time() + SOON then
     add("warning", "expired", "The certificate of this node ends on %s", os.date("!%Y-%m-%d", ends))
   end
   for server in pairs(require("holt.http.web").servers(node)) do

@@ -35,6 +35,10 @@ local STATS = {
   { "lua_memory_bytes", "memory", "Memory of the Lua state." },
   { "resident_memory_bytes", "resident", "Resident memory of the process." },
 }
+local CERTIFICATE = {
+  { "certificate_expiry_timestamp_seconds", "expires", "When the node's certificate ends." },
+  { "certificate_valid", "is_valid", "Whether the node's certificate is valid by the node's clock. At 0 it makes no new link." },
+}
 local LINKS = {
   { "link_up", "up", "Whether the link is up." },
   { "link_buffered_messages", "buffered", "Messages that the peer has not acknowledged." },
@@ -317,8 +321,10 @@ return function(node, rules)
   end
   local identity = metric.label("node", node.name) .. "," .. metric.label("version", core.version)
   put(out, { { "info", 1, "The node's name and version." } }, { [identity] = { 1 } })
-  put(out, { { "certificate_expiry_timestamp_seconds", 1, "When the node's certificate ends." } },
-    { [""] = { (core.node_certificate(node)) } })
+  local expires, problem = core.node_certificate(node)
+  if expires then
+    put(out, CERTIFICATE, { [""] = { expires = expires, is_valid = problem and 0 or 1 } })
+  end
   put(out, STATS, { [""] = stats })
   put(out, LINKS, links)
   put(out, { { "slow_receiver_lag_seconds", "lag", "The lag of a receiver that holds up events here." } },

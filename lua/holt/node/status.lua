@@ -11,6 +11,7 @@ local lists = require("holt.util.lists")
 local peers = require("holt.link.peers")
 local peers_of = require("holt.monitor.peers")
 local tables = require("holt.util.tables")
+local tls = require("holt.link.tls")
 
 local M = {}
 
@@ -108,6 +109,7 @@ function Node:status()
     memory = core.memory().bytes,
     tasks = core.task_count(),
     drain_timeout = drain.timeout_of(self),
+    certificate = tls.certificate(self),
     limits = limits.of(self),
     journals = codec.array(journals.of(self)),
   })

@@ -271,6 +271,7 @@ function core.node_renew_keys(node, text) end
 
 ---@param node table
 ---@return integer|nil until The end of its own certificate, in seconds since 1970; nil without TLS.
+---@return string? problem Why the certificate is not valid by this node's clock.
 function core.node_certificate(node) end
 
 ---@param node table

@@ -554,13 +554,18 @@ static int l_renew_keys(lua_State *L) {
   return 1;
 }
 
-/* node_certificate(node) -> the end of its own certificate in seconds since 1970; nil without TLS */
+/* node_certificate(node) -> the end of its own certificate in seconds since 1970, and why it is not valid
+ * now; nil without TLS */
 static int l_certificate(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   const struct holt_identity *identity = node->node == NULL ? NULL : holt_node_identity(node->node);
   if (identity == NULL) return 0;
   lua_pushinteger(L, (lua_Integer)identity->until_s);
-  return 1;
+  struct holt_err err;
+  int64_t now_s = (int64_t)holt_env_wall_s(holt_script_env(holt_script_of(L)));
+  if (holt_tls_check_dates(identity, now_s, &err) == 0) return 1;
+  lua_pushstring(L, err.message);
+  return 2;
 }
 
 static int l_identity(lua_State *L) {

@@ -378,13 +378,10 @@ static void a_certificate_of_the_future_is_refused(void **state) {
   (void)state;
   struct holt_writer keys = keys_of(&ours, "n1", 100, START_S + 3 * 24 * 3600);
   struct holt_node_config config = with_tls("n1", &keys);
-  struct holt_err err;
-  struct holt_node *node;
-  struct holt_env *env = holt_sim_host(room, "n1");
-  assert_int_equal(holt_node_new(env, &config, &ops, NULL, &node, &err), HOLT_EEXPIRED);
-  assert_non_null(strstr(err.message, "clock"));
-  holt_env_free(env);
+  start_secure(&n0, "n0", &ours);
+  start(&n1, "n1", &config);
   holt_writer_free(&keys);
+  assert_refused(HOLT_EEXPIRED, "the certificate of 'n1' is not valid yet", "clock");
 }
 
 static void the_certificate_of_another_node_is_refused(void **state) {

@@ -67,6 +67,11 @@ local function link(settings, deadline)
   if not is_made then
     return nil, { errors.new("invalid", errors.is(node) and node.message or (tostring(node):gsub("^.-holt%.node: ", ""))) }
   end
+  local _, untimely = core.node_certificate(node)
+  if untimely then
+    core.node_close(node, true, 0)
+    return nil, { errors.new("invalid", ("%s: %s"):format(settings.keys, untimely)) }
+  end
   local failures, seen, refusals = {}, {}, 0
   local delay ---@type holt.Error? Why a member that has answered does not serve it yet.
   local function note(err)
