@@ -37,3 +37,9 @@ bool holt_identity_is(const struct holt_identity *identity, const char *name) {
   }
   return false;
 }
+
+void holt_signatory_close(struct holt_signatory *signatory) {
+  holt_identity_release(signatory->identity);
+  free(signatory->rules);
+  *signatory = (struct holt_signatory){0};
+}

@@ -21,4 +21,13 @@ void holt_identity_release(struct holt_identity *identity); /* harmless for NULL
 /* Whether the certificate is good for a node of that name. */
 bool holt_identity_is(const struct holt_identity *identity, const char *name);
 
+/* Who has signed a proof. The holder of the struct decides what its dates and its revocation mean. */
+struct holt_signatory {
+  struct holt_identity *identity;
+  char *rules;    /* as a text; NULL: it has none */
+  int64_t from_s; /* the start of its certificate */
+  bool is_revoked;
+};
+void holt_signatory_close(struct holt_signatory *signatory); /* leaves it empty */
+
 #endif /* HOLT_ACCESS_IDENTITY_H */

@@ -574,6 +574,19 @@ const struct holt_identity *holt_node_identity(const struct holt_node *node) {
   return node->has_tls ? holt_transport_tls_identity(node->transport) : NULL;
 }
 
+int holt_node_prove(const struct holt_node *node, const char *purpose, struct holt_buf statement,
+                    struct holt_writer *out, struct holt_err *err) {
+  if (!node->has_tls) return holt_err_set(err, HOLT_EUNSUPPORTED, "the node has no keys");
+  return holt_transport_tls_prove(node->transport, purpose, statement, out, err);
+}
+
+int holt_node_check_proof(const struct holt_node *node, const char *purpose, struct holt_buf statement,
+                          struct holt_buf proof, struct holt_signatory *out, struct holt_err *err) {
+  *out = (struct holt_signatory){0};
+  if (!node->has_tls) return holt_err_set(err, HOLT_EUNSUPPORTED, "the node has no keys");
+  return holt_transport_tls_check(node->transport, purpose, statement, proof, out, err);
+}
+
 int holt_node_connect(struct holt_node *node, const char *address, struct holt_peer **out,
                       struct holt_err *err) {
   if (node->is_closing) return holt_err_set(err, HOLT_ECLOSED, "the node is closed");

@@ -76,6 +76,11 @@ int holt_node_listen(struct holt_node *node, const char *address, char actual[12
 int holt_node_renew_keys(struct holt_node *node, struct holt_buf keys, struct holt_err *err);
 /* What the node's own certificate says; NULL without TLS. Borrowed until the next renewal. */
 const struct holt_identity *holt_node_identity(const struct holt_node *node);
+/* As holt_transport_tls_prove and holt_transport_tls_check. HOLT_EUNSUPPORTED: the node has no keys. */
+int holt_node_prove(const struct holt_node *node, const char *purpose, struct holt_buf statement,
+                    struct holt_writer *out, struct holt_err *err);
+int holt_node_check_proof(const struct holt_node *node, const char *purpose, struct holt_buf statement,
+                          struct holt_buf proof, struct holt_signatory *out, struct holt_err *err);
 int holt_node_connect(struct holt_node *node, const char *address, struct holt_peer **out,
                       struct holt_err *err);
 /* Drop today's peers without reconnecting; go on listening. */

@@ -5,6 +5,7 @@
 #ifndef HOLT_TRANSPORT_TLS_H
 #define HOLT_TRANSPORT_TLS_H
 
+#include "access/identity.h"
 #include "transport/transport.h"
 
 struct holt_tls_config {
@@ -53,6 +54,16 @@ const char *holt_transport_tls_version(const struct holt_stream *stream);
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport);
 /* HOLT_EEXPIRED, with a sentence: the node's own certificate is not valid at `now_s`. */
 int holt_tls_check_dates(const struct holt_identity *own, int64_t now_s, struct holt_err *err);
+
+/* Append a proof that this node has made `statement`. It holds for this `purpose` only. HOLT_EUNSUPPORTED. */
+int holt_transport_tls_prove(const struct holt_transport *transport, const char *purpose,
+                             struct holt_buf statement, struct holt_writer *out, struct holt_err *err);
+/* Check a proof against this node's authorities, without a clock. A revoked certificate is no error: see
+ * out->is_revoked. The caller closes `out`, which is empty after an error. Errors, with a sentence:
+ * HOLT_EPROTOCOL malformed or wrongly signed; HOLT_EAUTHORITY; HOLT_EDENIED its rules cannot be read. */
+int holt_transport_tls_check(const struct holt_transport *transport, const char *purpose,
+                             struct holt_buf statement, struct holt_buf proof, struct holt_signatory *out,
+                             struct holt_err *err);
 
 /* Whether the node that a stream has dialled has put its handshake into a queue. False without TLS. */
 bool holt_transport_tls_is_queued(const struct holt_stream *stream);

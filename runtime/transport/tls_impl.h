@@ -3,6 +3,7 @@
  *   tls.c         the transport: listening, dialling, renewing keys
  *   tls_stream.c  one connection
  *   tls_keys.c    keys from PEM, and what a certificate proves
+ *   tls_proof.c   signed statements
  *   tls_why.c     why a certificate is refused, for both sides
  */
 #ifndef HOLT_TRANSPORT_TLS_IMPL_H

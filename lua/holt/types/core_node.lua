@@ -274,6 +274,23 @@ function core.node_renew_keys(node, text) end
 ---@return string? problem Why the certificate is not valid by this node's clock.
 function core.node_certificate(node) end
 
+---Sign a statement with the key of the node's certificate. The proof holds for this purpose only.
+---@param node holt.Node
+---@param purpose string
+---@param statement string
+---@return string|nil proof
+---@return holt.Error? err
+function core.node_prove(node, purpose, statement) end
+
+---Check a proof against the node's authorities and revocation lists. The caller judges the dates, in seconds since 1970.
+---@param node holt.Node
+---@param purpose string
+---@param statement string
+---@param proof string
+---@return { names: string[], rules: string|nil, starts: integer, ends: integer }|nil signatory
+---@return holt.Error? err
+function core.node_check_proof(node, purpose, statement, proof) end
+
 ---@param node table
 ---@return { name: string, id: string, boot: string }|nil
 ---@return holt.Error? err

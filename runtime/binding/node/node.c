@@ -568,6 +568,59 @@ static int l_certificate(lua_State *L) {
   return 2;
 }
 
+static struct holt_buf check_bytes(lua_State *L, int index) {
+  size_t len;
+  const char *bytes = luaL_checklstring(L, index, &len);
+  return holt_buf(bytes, len);
+}
+
+/* node_prove(node, purpose, statement) -> proof | nil, err */
+static int l_prove(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  const char *purpose = luaL_checkstring(L, 2);
+  struct holt_buf statement = check_bytes(L, 3);
+  if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  struct holt_writer proof = {0};
+  struct holt_err err;
+  int rc = holt_node_prove(node->node, purpose, statement, &proof, &err);
+  if (rc == 0) lua_pushlstring(L, (const char *)proof.data, proof.len);
+  holt_writer_free(&proof);
+  return rc == 0 ? 1 : holt_lua_fail(L, &err);
+}
+
+static void push_signatory(lua_State *L, const struct holt_signatory *signatory) {
+  lua_Integer count = 0;
+  lua_createtable(L, 0, 4);
+  lua_newtable(L);
+  for (const char *name = signatory->identity->names; *name != '\0'; name += strlen(name) + 1) {
+    lua_pushstring(L, name);
+    lua_rawseti(L, -2, ++count);
+  }
+  lua_setfield(L, -2, "names");
+  lua_pushstring(L, signatory->rules);
+  lua_setfield(L, -2, "rules");
+  lua_pushinteger(L, signatory->from_s);
+  lua_setfield(L, -2, "starts");
+  lua_pushinteger(L, signatory->identity->until_s);
+  lua_setfield(L, -2, "ends");
+}
+
+/* node_check_proof(node, purpose, statement, proof) -> { names, rules, starts, ends } | nil, err */
+static int l_check_proof(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  const char *purpose = luaL_checkstring(L, 2);
+  struct holt_buf statement = check_bytes(L, 3), proof = check_bytes(L, 4);
+  if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  struct holt_signatory signatory;
+  struct holt_err err;
+  int rc = holt_node_check_proof(node->node, purpose, statement, proof, &signatory, &err);
+  if (rc == 0 && signatory.is_revoked)
+    rc = holt_err_set(&err, HOLT_EREVOKED, "the certificate of '%s' was revoked", signatory.identity->names);
+  if (rc == 0) push_signatory(L, &signatory);
+  holt_signatory_close(&signatory);
+  return rc == 0 ? 1 : holt_lua_fail(L, &err);
+}
+
 static int l_identity(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
@@ -719,6 +772,8 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_wants_acks", l_wants_acks},
                                        {"node_renew_keys", l_renew_keys},
                                        {"node_certificate", l_certificate},
+                                       {"node_prove", l_prove},
+                                       {"node_check_proof", l_check_proof},
                                        {"node_identity", l_identity},
                                        {"node_stats", l_stats},
                                        {"node_slow", l_slow},
