@@ -64,7 +64,11 @@ local function names_of(what, names)
   return nodes, clients
 end
 
+-- A node that does not listen dials its neighbour instead.
 local function join(nodes, from, to)
+  if nodes[to].listen == false then
+    from, to = to, from
+  end
   table.insert(nodes[from].connect, nodes[to].name)
 end
 
@@ -159,6 +163,9 @@ local function problems(given, rules)
       return ("'%s' is an option of holt.node: write options = { %s = … }"):format(name, name)
     end
   end
+  if rules.listen and given.listen == false then
+    given = merged(given, { listen = {} })
+  end
   return options.problems(given, rules)
 end
 
@@ -186,7 +193,7 @@ local function origins_of(file, node)
   for name in pairs(merged(file.options, node.options)) do
     origins[name] = origins[name] or (node.options or {})[name] ~= nil and "node" or "file"
   end
-  origins.listen, origins.connect = node.listen and "node" or "file", node.connect and "node" or "file"
+  origins.listen, origins.connect = node.listen ~= nil and "node" or "file", node.connect and "node" or "file"
   origins.client = node.client and "node" or origins.client or origins.cluster
   return origins
 end
@@ -254,7 +261,8 @@ function M.resolve(file, path)
     end
     local script, given = node.script or file.script, options_of(file, node)
     local is_leaf = is_client({ client = node.client, options = given })
-    local needs_port = not (node.listen or is_leaf)
+    local only_dials = is_leaf or node.listen == false
+    local needs_port = not (node.listen or only_dials)
     if not script then
       return fail("node '%s' has no script; add script = \"node.lua\" to the file", node.name)
     elseif is_leaf and node.listen then
@@ -268,8 +276,8 @@ function M.resolve(file, path)
     if problem then
       return fail("options of node '%s': %s", node.name, problem)
     end
-    local listen = is_leaf and {} or node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + #listeners)
-    listeners[#listeners + 1] = not is_leaf and node.name or nil
+    local listen = only_dials and {} or node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + #listeners)
+    listeners[#listeners + 1] = not only_dials and node.name or nil
     local resolved = {
       name = node.name,
       script = beside(folder, script),
@@ -296,6 +304,8 @@ function M.resolve(file, path)
       local other = by_name[wanted]
       if other and other.is_client then
         return fail("node '%s' connects to '%s', which is a client and does not listen; name a member", node.name, wanted)
+      elseif other and not other.listen[1] then
+        return fail("node '%s' connects to '%s', which does not listen; one of the two must listen, and the other dial", node.name, wanted)
       elseif not other and not wanted:find(":", 1, true) then
         local near = options.nearest(wanted, lists.keys(by_name))
         return fail("node '%s' connects to '%s', which is neither a node of this file%s nor an address", node.name,

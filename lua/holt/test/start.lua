@@ -93,7 +93,8 @@ end
 ---@field wants string[] Names of nodes that it dials.
 ---@field connect string[] Addresses that it dials besides.
 ---@field listen boolean
----@field is_client? boolean Its door leads nowhere, and only tells the network which process it is.
+---@field is_client? boolean
+---@field only_dials? boolean As for a client, its door leads nowhere, and only tells the network which process it is.
 ---@field args? string[]
 ---@field env? table<string, string>
 ---@field input? boolean
@@ -119,7 +120,7 @@ local function start(plans)
       connect[#connect + 1] = doors[name].address
     end
     local door = plan.listen and doors[plan.name] or nil
-    local listens = door and not plan.is_client or nil
+    local listens = door and not (plan.is_client or plan.only_dials) or nil
     local flags = { plan.is_client and "--client" or listens and "--advertise=" .. door.address }
     flags[#flags + 1] = plan.topology and "--topology=" .. plan.topology or nil
     list[i] = node.launch({
@@ -257,6 +258,9 @@ local function resolve(what, env)
   local nodes = {}
   for i, one in ipairs(plan.nodes) do
     nodes[i] = { name = one.name, options = one.options, client = one.is_client, connect = one.is_client and one.connect or nil }
+    if not one.listen[1] then
+      nodes[i].listen = false
+    end
   end
   local ok, text = pcall(literal.of, nodes, "nodes")
   if not ok then
@@ -277,7 +281,7 @@ function M.up(what, given)
   local plan, path = resolve(what, env)
   local by_address, plans = {}, {}
   for _, one in ipairs(plan.nodes) do
-    if not one.is_client then
+    if one.listen[1] then
       by_address[one.listen[1]] = one.name
     end
   end
@@ -294,6 +298,7 @@ function M.up(what, given)
       connect = addresses,
       listen = true,
       is_client = one.is_client,
+      only_dials = not one.listen[1],
       args = given.args or one.args,
       env = merged(one.env, given.env, { HOLT_DATA = place, HOLT_TEST_DATA = data.prefix() }),
       options = given.options,

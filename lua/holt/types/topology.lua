@@ -21,7 +21,7 @@
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
 ---@field count? integer Make up to 1000 such nodes, numbered after `name`.
----@field listen? string|string[] Default: `host`, and the port that `base_port` gives it.
+---@field listen? string|string[]|false `false`: the node only dials. Default: `host`, and the port that `base_port` gives it.
 ---@field script? string Default: the file's.
 ---@field args? string[] Default: the file's.
 ---@field env? table<string, string> Merged over the file's.

@@ -260,7 +260,7 @@ function M.wipe(run, node)
   run.machines:wipe(node.name)
   node.disk_delay, node.owners.disk_delay = 0, nil
   for _, other in ipairs(run.nodes) do
-    local is_neighbour = not other.is_client and lists.find(other.connect, node.name)
+    local is_neighbour = other.listen[1] and lists.find(other.connect, node.name)
     if is_neighbour and not lists.find(node.connect, other.name) then
       node.connect = lists.joined(node.connect, { other.name })
     end

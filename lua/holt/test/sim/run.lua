@@ -98,6 +98,8 @@ function Run:start(node)
   local given, data = machines:start(node.name, node.starts, node.env)
   if node.is_client then
     given = {}
+  elseif not node.listen[1] then
+    given = { listen = {} }
   end
   given.name, given.connect = node.name, {}
   for i, other in ipairs(node.connect) do

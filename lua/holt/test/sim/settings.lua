@@ -43,6 +43,7 @@ local RULES = {
 ---@field source string
 ---@field connect string[] Names of nodes, or addresses.
 ---@field is_client? boolean
+---@field listen string[] Empty for a node that only dials.
 ---@field is_copy? boolean A drawn change has added it.
 ---@field args string[]
 ---@field env table<string, string>
@@ -79,7 +80,7 @@ end
 local function plans_of(given, resolved, err)
   local names = {}
   for _, node in ipairs((resolved or refuse("%s", err.message)).nodes) do
-    if not node.is_client then
+    if node.listen[1] then
       names[node.listen[1]] = node.name
     end
   end
@@ -225,8 +226,10 @@ function M.plan_of_newcomer(self, what, present, used)
     number = number + 1
   end
   for _, name in ipairs(node.connect or present) do
-    if not (used[name] and used[name].is_client) then
+    if not used[name] or used[name].listen[1] then
       connect[#connect + 1] = name
+    elseif node.connect and not used[name].is_client then
+      refuse("'%s' does not listen; name a node that does", name)
     elseif node.connect then
       refuse("'%s' is a client, which does not listen; name a member", name)
     end
