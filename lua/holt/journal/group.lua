@@ -12,6 +12,7 @@
 -- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
+local acks = require("holt.journal.acks")
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -181,7 +182,9 @@ local function handle_window(self, lock)
     elseif is_active(handler) then
       handler.entry, entry.fence = entry, lock.fence
       local author, sequence, position = entry.author, entry.sequence, entry.position -- the handler may change its table
+      acks.offer(entry, self.place)
       local is_handled = self.handle(log, handler, entry)
+      acks.withdraw(entry)
       handler.entry = nil
       if not is_handled and not is_active(handler) then
         return

@@ -1,6 +1,7 @@
 --- Handlers of a journal's entries: each is a task with a reader of its own, so that a slow one holds up nobody else and
 -- nothing waits in memory. With a cursor or a group an entry counts as handled when the handler has returned.
 -- @module holt.journal.handlers
+local acks = require("holt.journal.acks")
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
@@ -65,6 +66,7 @@ local function handle(log, handler, entry)
   local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
   for attempt = 1, math.huge do
     local ok, err = call(handler, entry)
+    ok = ok or acks.is_repeated(entry)
     if ok or handler.is_off or group.is_lost(handler) then
       return ok
     end

@@ -88,8 +88,10 @@ function Place:save(opts)
       self.is_marked = ok == true
     else
       local keys = {}
-      for i = 1, math.min(#self.dropped, WRITE_KEYS) do
-        keys[i] = self.prefix .. table.remove(self.dropped)
+      for _ = 1, math.min(#self.dropped, WRITE_KEYS // 2) do
+        local author = table.remove(self.dropped)
+        keys[#keys + 1] = self.prefix .. author
+        keys[#keys + 1] = select(2, self:ack_key(author))
       end
       ok, err = map:remove_all(keys, opts)
     end
@@ -102,6 +104,14 @@ function Place:save(opts)
   end
   self.round = self.round + 1
   return true
+end
+
+---Where `t:ack` keeps the highest acknowledged sequence of an author: `ID%#AUTHOR`. No save writes there, so it never goes back.
+---@param author string
+---@return holt.Map map
+---@return string key
+function Place:ack_key(author)
+  return self.log.node:map(MAP), self.prefix:sub(1, -2) .. "%#" .. author
 end
 
 ---Whether the group has yet to deal with this entry.

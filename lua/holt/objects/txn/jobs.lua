@@ -1,6 +1,7 @@
 --- Jobs in a transaction: puts, and reports on leases. `peek`, `pop` and `pairs` of the same body do not see their effects.
 -- lua/holt/types/cluster.lua describes the methods.
 -- @module holt.objects.txn.jobs
+local acks = require("holt.journal.acks")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local lookup = require("holt.jobs.lookup")
@@ -155,7 +156,23 @@ local function release(t, place, job, name, numbers, texts)
 end
 
 ---@param t holt.TxnRun
+---@param entry holt.Entry
+---@param opts any
+local function ack_entry(t, entry, opts)
+  objects.check_open(t, "ack")
+  if not acks.is_offered(entry) then
+    objects.misuse("ack", "an entry can be acknowledged only while its handler runs, and that handler needs the option 'group'")
+  elseif opts ~= nil then
+    objects.misuse("ack", "an entry takes no options")
+  end
+  acks.ack(t, entry)
+end
+
+---@param t holt.TxnRun
 function Txn.ack(t, job, opts)
+  if type(job) == "table" and rawget(job, "author") and not is_job(job) then
+    return ack_entry(t, job, opts)
+  end
   local draft, place = require_lease(t, "ack", job)
   local result = options.check("t:ack", opts, ACK_RULES).result
   if objects.version(t) < RESULT_VERSION then

@@ -1,0 +1,68 @@
+--- `t:ack(entry)`: the handler of a group records its entry within its own transaction, whose writes thus happen once.
+--
+-- - The entry is already recorded, as after a crash or a lost answer: the transaction ends with `exists`, and the entry
+--   counts as handled even if the handler raises that error.
+-- - The member has lost the lock of the group: the fence refuses the transaction.
+-- - The author has forked: of its entries with one sequence only the first is acknowledged, and the others cause a warning.
+-- @module holt.journal.acks
+local core = require("holt.core")
+local errors = require("holt.errors")
+
+local M = {}
+
+---@class holt.EntryOffer
+---@field place holt.Place
+---@field fence integer
+---@field author string
+---@field sequence integer
+---@field is_repeated? boolean A transaction has found it acknowledged.
+
+---@type table<holt.Entry, holt.EntryOffer>
+local offers = setmetatable({}, { __mode = "k" })
+
+---The handler of a group is about to get this entry.
+---@param entry holt.Entry
+---@param place holt.Place
+function M.offer(entry, place)
+  offers[entry] = { place = place, fence = entry.fence, author = entry.author, sequence = entry.sequence }
+end
+
+---The handler has ended, so the place moves on without a transaction.
+---@param entry holt.Entry
+function M.withdraw(entry)
+  offers[entry] = nil
+end
+
+---@param entry holt.Entry
+---@return boolean
+function M.is_offered(entry)
+  return offers[entry] ~= nil
+end
+
+---@param entry holt.Entry
+---@return boolean
+function M.is_repeated(entry)
+  return offers[entry] ~= nil and offers[entry].is_repeated == true
+end
+
+---@param t any The transaction.
+---@param entry holt.Entry One that is offered.
+function M.ack(t, entry)
+  local offer = offers[entry]
+  local map, key = offer.place:ack_key(offer.author)
+  local stored = t:entry(map, key)
+  local is_committed = stored and stored.revision -- What this body has written has no revision yet.
+  if is_committed and stored.value >= offer.sequence then
+    offer.is_repeated = true
+    offer.place:advance(offer.author, stored.value)
+    if offer.place:is_new(entry) then
+      core.log("warn", ("%s: t:ack refuses entry %s: its author has forked, and an entry with its sequence is acknowledged"):format(
+        t.node.name, entry.hash))
+    end
+    t:abort(errors.new("exists", "t:ack: an earlier transaction has acknowledged this entry"))
+  end
+  t:fence(map, offer.fence)
+  t:set(map, key, offer.sequence)
+end
+
+return M
