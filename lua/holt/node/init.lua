@@ -56,6 +56,11 @@ function Node:journal(name, opts)
   return journal.open(self, name, opts, links.advertised(self))
 end
 
+---A shared map of the clients that are online.
+function Node:presence(name, opts)
+  return require("holt.cluster.presence").open(self, name, opts)
+end
+
 local WEB_HOOKS = {
   on_error = function(...)
     return M.report(...)

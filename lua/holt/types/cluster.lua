@@ -84,6 +84,13 @@ function Node:applied(options) end
 ---@return holt.Error? err closed
 function Node:members() end
 
+---A shared map in which the members record their clients by name: `{ online, since, member }`. Call it at every member.
+---`since` is in seconds since 1970. A client that has been offline for 30 days is removed.
+---@param name string Of the map.
+---@param options? { prefix?: string } Record only the clients whose names begin with `prefix`.
+---@return holt.Map
+function Node:presence(name, options) end
+
 ---The name of the leader, nil while none is known.
 ---@return string|nil name
 function Node:leader() end
@@ -853,7 +860,10 @@ function Txn:abort(err) end
 
 ---Acknowledge a job with the writes of this transaction, which therefore happen exactly once. If the lease is lost, the transaction fails
 ---with `timeout`.
----@param job holt.Job
+---
+---The handler of a journal's group can acknowledge its entry in the same way. The transaction fails with `exists` if the entry is
+---already acknowledged, and with `fenced` if another member has taken over.
+---@param job holt.Job|holt.Entry
 ---@param options? { result?: any }
 function Txn:ack(job, options) end
 

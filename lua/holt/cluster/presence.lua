@@ -1,0 +1,160 @@
+--- `node:presence(name)`: the members keep a shared map of the clients that are linked to them. Clients send nothing for it.
+--
+-- Shortly after a change of its links, of the leader or of the map, a member compares the map with its links:
+--
+-- - A client has linked here, or is linked and recorded as offline: it is recorded as online at this member.
+-- - A client is recorded at this member and is not linked, as after a restart: it is recorded as offline.
+-- - The leader does the same for the clients of a member that is not linked to it.
+-- - A write fails: the member compares again, after growing pauses.
+-- @module holt.cluster.presence
+local arguments = require("holt.util.arguments")
+local backoff = require("holt.util.backoff")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local holt = require("holt")
+local must = require("holt.util.must")
+local options = require("holt.util.options")
+local peers_of = require("holt.monitor.peers")
+
+local M = {}
+
+local RULES = { prefix = { "string" } }
+local DELAY, DELAY_MAX = 1, 30 -- Seconds before a comparison, and after many failures.
+local OFFLINE = { ttl = 30 * 24 * 60 * 60 } -- Clients with random names must not fill the map.
+local WRITES_MAX = 100 -- In one transaction.
+local EVENTS = { "peer_disconnected", "leader_changed", "member_left", "quorum_regained" }
+local MAP_EVENTS = { "insert", "update", "remove", "clear", "resync" }
+
+---@class holt.Presence
+---@field node holt.Node
+---@field map holt.Map
+---@field prefix string
+---@field arrived table<string, true> The clients whose latest link to this member is not recorded yet.
+---@field pauses holt.Backoff
+---@field is_due? boolean A timer for the next comparison runs.
+
+---@param self holt.Presence
+---@return table<string, true>
+local function linked_clients(self)
+  local names = {}
+  for _, peer in ipairs(select(2, peers_of(self.node))) do
+    if peer.up and peer.name:sub(1, #self.prefix) == self.prefix then
+      names[peer.name] = true
+    end
+  end
+  return names
+end
+
+---Returns a function that gives the record that a client should get, or nil if its record is right.
+---@param self holt.Presence
+---@param linked table<string, true>
+---@return fun(name: string, record: any): table|nil
+local function corrector(self, linked)
+  local node, is_in_touch, is_leader = self.node, {}, false
+  for _, member in ipairs(must(node:members())) do
+    is_in_touch[member.name] = member.linked
+    if member.self then
+      is_leader = member.leader
+    end
+  end
+  return function(name, record)
+    local is_online = type(record) == "table" and record.online
+    if not is_online then
+      return linked[name] and { online = true, member = node.name, since = os.time() }
+    end
+    local is_here = record.member == node.name
+    local is_orphan = is_leader and not is_in_touch[record.member]
+    if not linked[name] then
+      if is_here or is_orphan then
+        return { online = false, since = os.time() }
+      end
+    elseif not is_here and (self.arrived[name] or is_orphan) then
+      return { online = true, member = node.name, since = record.since }
+    end
+  end
+end
+
+---@param self holt.Presence
+local function compare(self)
+  local records, wrong = {}, {}
+  for name, record in self.map:pairs({ linearizable = true }) do
+    records[name] = record
+  end
+  local linked = linked_clients(self)
+  local correct = corrector(self, linked)
+  for name in pairs(linked) do
+    records[name] = records[name] or false
+  end
+  for name, record in pairs(records) do
+    if correct(name, record) then
+      wrong[#wrong + 1] = name
+    else
+      self.arrived[name] = nil
+    end
+  end
+  for first = 1, #wrong, WRITES_MAX do
+    must(self.node:txn(function(t)
+      for i = first, math.min(first + WRITES_MAX - 1, #wrong) do
+        local record = correct(wrong[i], t:get(self.map, wrong[i]))
+        if record then
+          t:set(self.map, wrong[i], record, not record.online and OFFLINE or nil)
+        end
+      end
+    end))
+  end
+end
+
+---@param self holt.Presence
+---@param delay number
+local function compare_after(self, delay)
+  if self.is_due or not self.node:is_open() then
+    return
+  end
+  self.is_due = true
+  holt.after(delay, function()
+    self.is_due = false
+    local ok, err = pcall(compare, self)
+    if ok then
+      return self.pauses:reset()
+    elseif not errors.is(err) then
+      error(err, 0)
+    elseif not errors.is_transient(err, "canceled", "closed", "contended") then
+      core.log("warn", ("%s: presence is not recorded: %s"):format(self.node.name, tostring(err)))
+    end
+    compare_after(self, self.pauses:next_delay())
+  end)
+end
+
+---@param node holt.Node
+---@param name string
+---@param opts? { prefix?: string }
+---@return holt.Map
+function M.open(node, name, opts)
+  arguments.expect("node:presence", name, "string")
+  local prefix = options.check("node:presence", opts, RULES).prefix or ""
+  local map = node:map(name)
+  if node.backend.has_one_link then
+    return map
+  end
+  local self = { node = node, map = map, prefix = prefix, arrived = {}, pauses = backoff.new(DELAY, DELAY_MAX, false) }
+  local function on_change()
+    compare_after(self, DELAY)
+  end
+  node.events:on("peer_connected", function(peer)
+    self.arrived[peer.name] = true
+    on_change()
+  end)
+  node.events:on("peer_disconnected", function(peer)
+    self.arrived[peer.name or ""] = nil
+  end)
+  for _, event in ipairs(EVENTS) do
+    node.events:on(event, on_change)
+  end
+  for _, event in ipairs(MAP_EVENTS) do
+    map:on(event, on_change)
+  end
+  on_change()
+  return map
+end
+
+return M
