@@ -4,6 +4,7 @@
 local config = require("holt.node.config")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
+local grants = require("holt.link.grants")
 local merged = require("holt.util.tables").merged
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
@@ -137,6 +138,7 @@ local FILE_RULES = {
   script = { "string" },
   base_port = { "integer", min = 1, max = 65535 },
   host = { "string" },
+  authority = { "string" },
   nodes = { "table" },
   env = { "table" },
   args = { "list" },
@@ -148,6 +150,8 @@ local NODE_RULES = {
   connect = { "list" },
   client = { "boolean" },
   count = COUNT,
+  allow = { "list" },
+  deny = { "list" },
   script = { "string" },
   listen = { "string|list" },
   env = { "table" },
@@ -193,6 +197,7 @@ local function origins_of(file, node)
   for name in pairs(merged(file.options, node.options)) do
     origins[name] = origins[name] or (node.options or {})[name] ~= nil and "node" or "file"
   end
+  origins.keys = file.authority and "file" or origins.keys
   origins.listen, origins.connect = node.listen ~= nil and "node" or "file", node.connect and "node" or "file"
   origins.client = node.client and "node" or origins.client or origins.cluster
   return origins
@@ -255,6 +260,7 @@ function M.resolve(file, path)
   if not items then
     return fail("%s", wrong)
   end
+  local rules_of = {} -- by the name of the certificate
   for i, node in ipairs(items) do
     if by_name[node.name] then
       return fail("two nodes are called '%s'; each needs a name of its own", node.name)
@@ -276,6 +282,15 @@ function M.resolve(file, path)
     if problem then
       return fail("options of node '%s': %s", node.name, problem)
     end
+    local grant, refusal = grants.of(file.authority, node, given)
+    if refusal then
+      return fail("node '%s': %s", node.name, refusal)
+    elseif grant then
+      if (rules_of[grant.name] or grant.rules) ~= grant.rules then
+        return fail("the instances of '%s' share a certificate; give them the same rules", grant.name)
+      end
+      given.keys, rules_of[grant.name] = grant.folder .. "/" .. grant.file, grant.rules
+    end
     local listen = only_dials and {} or node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + #listeners)
     listeners[#listeners + 1] = not only_dials and node.name or nil
     local resolved = {
@@ -287,6 +302,7 @@ function M.resolve(file, path)
       env = merged(file.env, node.env),
       args = node.args or file.args or {},
       options = given,
+      grant = grant,
       origins = origins_of(file, node),
       restart = node.restart or file.restart or "never",
     }

@@ -8,6 +8,7 @@ local keeper = require("holt.cli.lib.keeper")
 local launched = require("holt.cli.lib.launched")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local provide = require("holt.cli.keys.provide")
 local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
 local topology = require("holt.topology")
@@ -178,13 +179,24 @@ local function wait_for_members(keepers)
   end
 end
 
+local function provide_keys(list)
+  local grants = lists.pluck(list, "grant")
+  for _, note in ipairs(grants[1] and provide(grants[1].folder, grants) or {}) do
+    term.note("%s", note)
+  end
+end
+
 function verb.run(values, arguments)
   local file = arguments[1]
   local list = verb.chosen(file, values.only)
+  provide_keys(list)
   local group, display, keepers, tasks = children.new(), new_display(list), {}, {}
   local is_told = false
   local host = { group = group, on_line = display.on_line, last_lines = display.last_lines, is_watching = values.watch }
   function host.command(kept)
+    if values.watch then -- The file may have new nodes or rules.
+      provide_keys({ kept.node })
+    end
     return verb.command_of(kept, file, values)
   end
   function host.tell(kept, kind, text)

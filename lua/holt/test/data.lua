@@ -50,4 +50,13 @@ function M.forget()
   places, spec_count = {}, spec_count + 1
 end
 
+---The file of keys that a node gets in place of its own. The authority is in `keys`, in the folder of the spec.
+---@param grant holt.TopologyGrant
+---@return string path
+function M.keys(grant)
+  local path = folder.path() .. "/keys"
+  require("holt.cli.keys.provide")(path, { grant })
+  return path .. "/" .. grant.file
+end
+
 return M

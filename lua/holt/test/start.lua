@@ -300,7 +300,7 @@ function M.up(what, given)
       is_client = one.is_client,
       only_dials = not one.listen[1],
       args = given.args or one.args,
-      env = merged(one.env, given.env, { HOLT_DATA = place, HOLT_TEST_DATA = data.prefix() }),
+      env = merged(one.env, given.env, { HOLT_DATA = place, HOLT_TEST_DATA = data.prefix(), HOLT_KEYS = one.grant and data.keys(one.grant) }),
       options = given.options,
       own_options = one.options,
       topology = path,

@@ -8,6 +8,8 @@
 ---@field script? string The script of each node without its own. Looked for beside the file.
 ---@field base_port? integer The first node listens at this port, the next one port higher, and so on. Needed unless each node has `listen`.
 ---@field host? string Where they listen. Other machines reach them only with `insecure` or `keys` in `options`. Default "127.0.0.1".
+---A folder for keys. Each node gets `NAME.keys` from there; `holt up` makes those that are missing or have other rules.
+---@field authority? string
 ---@field args? string[] Arguments of the scripts.
 ---@field env? table<string, string> Environment variables, besides those of `holt up`.
 ---@field options? holt.NodeOptions Options of `holt.node`. In `data` and `keys`, `{name}` stands for the name of the node.
@@ -20,6 +22,8 @@
 ---`holt up` starts the clients when those nodes are ready, and spreads them over the members.
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
+---@field allow? string[] With `authority`: all that it may do, such as "read prices". `{name}` stands for its name.
+---@field deny? string[] With `authority`: what it may not do.
 ---@field count? integer Make up to 1000 such nodes, numbered after `name`.
 ---@field listen? string|string[]|false `false`: the node only dials. Default: `host`, and the port that `base_port` gives it.
 ---@field script? string Default: the file's.

@@ -2,6 +2,8 @@
  * runs are compared. Times are microseconds since the room was made. */
 #include <stdlib.h>
 
+#include "access/authority.h"
+#include "access/seeded.h"
 #include "base/assert.h"
 #include "base/rand.h"
 #include "binding/binding.h"
@@ -17,6 +19,7 @@ enum { TURN_US = 20 };
 struct room {
   struct holt_guests guests;
   uint64_t began_us;
+  uint64_t chance; /* what OpenSSL draws from while a guest runs */
   bool is_traced;
   struct holt_writer trace; /* four bytes of the hash after each event */
   struct holt_buf expected; /* the trace of an earlier run; anchored as a user value */
@@ -67,7 +70,10 @@ static int l_ask(lua_State *L) {
   struct holt_err err;
   struct holt_buf parcel;
   parcel.data = (const uint8_t *)luaL_checklstring(L, 3, &parcel.len);
-  if (holt_guest_ask(guest, parcel, &err) != 0) return luaL_error(L, "%s", err.message);
+  holt_seeded_start(&check_room(L)->chance);
+  int rc = holt_guest_ask(guest, parcel, &err);
+  holt_seeded_stop();
+  if (rc != 0) return luaL_error(L, "%s", err.message);
   return push_bytes(L, &guest->guests->answer);
 }
 
@@ -130,6 +136,27 @@ static int l_drop(lua_State *L) {
   return 0;
 }
 
+/* keys(name, rules, time of issue) -> the text of a file of keys. The same arguments give the same text, and
+ * the same time gives the same authority. */
+static int l_keys(lua_State *L) {
+  struct holt_writer *keys = &check_room(L)->guests.answer, authority = {0};
+  struct holt_grant grant = {.name = luaL_checkstring(L, 2),
+                             .rules = holt_buf_text(luaL_checkstring(L, 3)),
+                             .days = HOLT_AUTHORITY_DAYS};
+  int64_t now_s = (uint32_t)luaL_checkinteger(L, 4);
+  struct holt_err err;
+  uint64_t chance = UINT32_MAX;
+  keys->len = 0;
+  holt_seeded_start(&chance);
+  holt_authority_new(now_s, keys, &authority);
+  holt_write_bytes(&authority, keys->data, keys->len);
+  chance = holt_hash_bytes(0, grant.name, strlen(grant.name));
+  int rc = holt_authority_issue((struct holt_buf){authority.data, authority.len}, &grant, now_s, keys, &err);
+  holt_seeded_stop();
+  holt_writer_free(&authority);
+  return rc == 0 ? push_bytes(L, keys) : luaL_error(L, "%s", err.message);
+}
+
 /* --- Running -------------------------------------------------------------------------------------- */
 
 static bool is_as_expected(struct room *room) {
@@ -159,7 +186,9 @@ static int l_run(lua_State *L) {
     struct holt_guest *guest = find_guest(room, env, "");
     HOLT_ASSERT(guest != NULL);
     memcpy(name, guest->name, sizeof name);
+    holt_seeded_start(&room->chance);
     holt_guest_step(guest);
+    holt_seeded_stop();
     has_parted = room->is_traced && !is_as_expected(room);
   }
   lua_pushinteger(L, (lua_Integer)(holt_sim_now_us(guests->sim) - room->began_us));
@@ -245,6 +274,7 @@ static int l_sim_room(lua_State *L) {
                                      {"close", l_close},
                                      {"delay_disk", l_delay_disk},
                                      {"wipe", l_wipe},
+                                     {"keys", l_keys},
                                      {"__gc", l_close},
                                      {NULL, NULL}};
   struct holt_sim_config config = {.seed = (uint64_t)luaL_checkinteger(L, 1), .turn_us = TURN_US};

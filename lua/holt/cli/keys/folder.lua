@@ -9,6 +9,7 @@
 -- A failure stops the verb.
 -- @module holt.cli.keys.folder
 local core = require("holt.core")
+local file_of = require("holt.link.grants").file_of
 local index = require("holt.cli.keys.index")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
@@ -51,11 +52,6 @@ end
 ---@return string
 function M.command(path, words)
   return ("holt keys %s%s"):format(words, path ~= DEFAULT and " --dir " .. M.quote(path) or "")
-end
-
--- The file of a node. Names may hold what names of files may not.
-local function file_of(name)
-  return name:gsub("[%%/]", { ["%"] = "%25", ["/"] = "%2F" }):gsub("^%.", "%%2E") .. ".keys"
 end
 
 local function warn_shared(path)

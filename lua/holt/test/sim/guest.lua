@@ -9,7 +9,17 @@ local core = require("holt.core")
 ---@field keys fun(t: table, length: integer, after?: any): any[]
 ---@field first fun(t: table, length: integer): any
 
--- Simulated links are not encrypted, since OpenSSL draws its own random numbers.
+-- The keys of a topology with `authority` are in no file, and never change.
+local function use_keys(text)
+  local tls = require("holt.link.tls")
+  tls.interval = 365 * 24 * 60 * 60
+  function tls.read()
+    return text
+  end
+  require("holt.util.tls_secret").exposed_key = function() end
+end
+
+-- Other keys are files of the real machine, so the links go without them.
 local function simulate_links()
   local config = require("holt.node.config")
   local resolve = config.resolve
@@ -52,8 +62,12 @@ local function prepare(plan)
   function os.exit(code)
     return core.exit(math.tointeger(code) or code == false and 1 or 0)
   end
-  simulate_links()
-  core.is_simulated = true -- sockets are not encrypted either
+  if plan.keys then
+    use_keys(plan.keys)
+  else
+    simulate_links()
+  end
+  core.is_simulated = true -- sockets are not encrypted
   require("holt.test.sim.sandbox")(plan.allowed)
 end
 

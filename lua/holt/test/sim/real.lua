@@ -89,6 +89,10 @@ function Machines:wipe(name)
   self.disks[name] = "." .. self.wipes
 end
 
+function Machines.keys(_, grant)
+  return require("holt.test.data").keys(grant)
+end
+
 function Machines.time_of_day()
   return core.wall()
 end

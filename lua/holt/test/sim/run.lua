@@ -107,6 +107,10 @@ function Run:start(node)
   end
   given = settings.listen ~= false and given or {}
   given.client = node.is_client or nil
+  local keys
+  if node.grant then
+    given.keys, keys = machines:keys(node.grant)
+  end
   for option, value in pairs(node.options) do
     given[option] = given[option] or value
   end
@@ -122,7 +126,7 @@ function Run:start(node)
   machines:send(node.name, parcel.to_node("start", {
     script = node.script, source = node.source, args = node.args, env = node.env, options = given, data = settings.data ~= false and data,
     setup = node ~= self.outside and settings.setup, allowed = settings.allowed, histories = histories, stand_ins = stand_ins,
-    starts = node.starts, hosts = self.hosts, is_real = settings.is_real, folder = data,
+    starts = node.starts, hosts = self.hosts, is_real = settings.is_real, folder = data, keys = keys,
   }))
 end
 

@@ -4,6 +4,7 @@ local changes = require("holt.test.sim.changes")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local faults = require("holt.test.sim.faults")
+local grants = require("holt.link.grants")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
@@ -45,6 +46,7 @@ local RULES = {
 ---@field is_client? boolean
 ---@field listen string[] Empty for a node that only dials.
 ---@field is_copy? boolean A drawn change has added it.
+---@field grant? holt.TopologyGrant
 ---@field args string[]
 ---@field env table<string, string>
 ---@field options table
@@ -91,6 +93,9 @@ local function plans_of(given, resolved, err)
     for i, address in ipairs(node.connect) do
       node.connect[i] = names[address] or address
     end
+    if node.grant then
+      node.options.keys = nil -- The machines provide them.
+    end
     node.source = M.file(node.script).source
     if resolved.path == given.topology then
       node.args, node.env, node.options = given.args or node.args, merged(node.env, given.env), merged(node.options, given.options)
@@ -101,7 +106,7 @@ end
 
 local function resolve(given, nodes, script)
   return plans_of(given, topology.resolve({ script = script, nodes = nodes, args = given.args, env = given.env, options = given.options,
-    base_port = 1 }, "the simulation"))
+    authority = given.grant and given.grant.folder, base_port = 1 }, "the simulation"))
 end
 
 -- Nodes that are only counted or named all dial each other.
@@ -245,6 +250,9 @@ function M.plan_of_newcomer(self, what, present, used)
   end
   local plan = resolve(self.topology and model or self, { node }, self.script or model.script)[1]
   plan.connect = connect
+  if plan.grant and not (node.allow or node.deny) then
+    plan.grant = grants.like(model.grant, plan.name)
+  end
   return plan
 end
 

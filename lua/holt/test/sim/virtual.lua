@@ -6,6 +6,7 @@ local parcel = require("holt.test.sim.parcel")
 
 local NETWORKS, DISKS = { 300, 1000, 5000, 20000 }, { 200, 2000, 10000 } -- a seed has one longest delay of each
 local EPOCH = 1.6e9 -- as in runtime/env/sim.c
+local ISSUED = EPOCH - 30 * 24 * 60 * 60 -- when the certificates were made
 local EVENTS_AT_ONCE = 2000
 local PARCEL, LOG = 0, 1
 local EVENTS = { wake = "a timer or task", deliver = "a message", transmit = "a message", file = "a write to its disk",
@@ -34,6 +35,17 @@ end
 function Machines:start(name, starts)
   self.room:start(name, self.seed * 1000003 + starts)
   return { listen = ":7000" }, "data"
+end
+
+local issued = {} -- Texts of keys by name and rules. They are the same in all runs.
+
+---@param grant holt.TopologyGrant
+---@return string path
+---@return string? text What the node finds there, if that is no real file.
+function Machines:keys(grant)
+  local id = grant.name .. " " .. grant.rules
+  issued[id] = issued[id] or self.room:keys(grant.name, grant.rules, ISSUED)
+  return grant.file, issued[id]
 end
 
 for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes", "wipe" } do

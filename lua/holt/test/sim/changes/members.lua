@@ -4,6 +4,7 @@
 -- the fault of holt or of the script. Each function returns whether it has begun its change.
 -- @module holt.test.sim.changes.members
 local faults = require("holt.test.sim.faults")
+local grants = require("holt.link.grants")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local operator = require("holt.test.sim.changes.operator")
@@ -102,7 +103,8 @@ function M.add(run, change)
   run.is_disturbed = true
   run:tell(("%s is added, and dials %s"):format(change.target, table.concat(connect, ", ")))
   local node = run:add { name = change.target, connect = connect, script = model.script, source = model.source, previous = model.previous,
-    args = model.args, env = model.env, options = model.options, is_client = false, is_copy = true }
+    args = model.args, env = model.env, options = model.options, is_client = false, is_copy = true,
+    grant = model.grant and grants.like(model.grant, change.target) }
   table.insert(run.scenario.nodes, node.name)
   forbid_bootstrap(run, node, statuses[model].cluster)
   introduce(run, node, model)
