@@ -1,0 +1,13 @@
+-- A shop: its till sells with or without a network. Prices come down, and sales go up.
+local holt = require("holt")
+
+local node = holt.node { cluster = { name = "chain", client = true } }
+local prices = node:map("prices", { offline = true })
+local sales = assert(node:journal("sales", { schema = require("sales"), fetch = false }))
+
+-- Returns what the customer pays, once the sale is on the shop's disk.
+function sell(sku, quantity) -- luacheck: ignore 111
+  local cents = quantity * assert(prices:get(sku), "this article has no price")
+  assert(sales:emit("Sale", { sku = sku, quantity = quantity, cents = cents }))
+  return cents
+end
