@@ -98,7 +98,7 @@ function Run:start(node)
   local given, data = machines:start(node.name, node.starts, node.env)
   if node.is_client then
     given = {}
-  elseif not node.listen[1] then
+  elseif node.listen and not node.listen[1] then
     given = { listen = {} }
   end
   given.name, given.connect = node.name, {}
