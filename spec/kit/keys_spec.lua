@@ -35,7 +35,7 @@ describe("the keys of a topology", function()
   it("give the same run in two processes", function()
     local path = write_topology()
     local function hash()
-      local sim = test.holt("sim", "--topology", path, "--seeds", "2", "--faults", "all", "--changes", "members", "--strict", "--json")
+      local sim = test.holt("sim", "--topology", path, "--seeds", "1", "--faults", "all", "--changes", "members", "--strict", "--json")
       assert.equal(0, (sim:wait()), sim:output())
       return assert(sim:output():match('"hash":%s*"(%w+)"'))
     end

@@ -104,7 +104,7 @@ function M.add(run, change)
   run:tell(("%s is added, and dials %s"):format(change.target, table.concat(connect, ", ")))
   local node = run:add { name = change.target, connect = connect, script = model.script, source = model.source, previous = model.previous,
     args = model.args, env = model.env, options = model.options, is_client = false, is_copy = true,
-    grant = model.grant and grants.like(model.grant, change.target) }
+    listen = model.listen, grant = model.grant and grants.like(model.grant, change.target) }
   table.insert(run.scenario.nodes, node.name)
   forbid_bootstrap(run, node, statuses[model].cluster)
   introduce(run, node, model)
