@@ -58,7 +58,7 @@ end
 
 ---A shared map of the clients that are online.
 function Node:presence(name, opts)
-  return require("holt.cluster.presence").open(self, name, opts)
+  return require("holt.node.presence").open(self, name, opts)
 end
 
 local WEB_HOOKS = {

@@ -1,11 +1,14 @@
 --- Keeps the nodes of a spec out of the data folders of a topology: each such folder gets an empty substitute in the folder of the spec.
 -- @module holt.test.data
+local core = require("holt.core")
 local folder = require("holt.test.folder")
 local paths = require("holt.util.paths")
 
 local M = {}
 
 local exists, is_temporary, is_within = paths.exists, paths.is_temporary, paths.is_within
+
+local KEYS_DAYS = 365
 
 local places = {} -- where the nodes of this spec keep their data, by the path that the topology has
 local serial, spec_count = 0, 0
@@ -55,7 +58,16 @@ end
 ---@return string path
 function M.keys(grant)
   local path = folder.path() .. "/keys"
-  require("holt.cli.keys.provide")(path, { grant })
+  local files <close> = assert(core.keys_folder(path))
+  if not paths.read(path .. "/authority.pem") then
+    local certificate, key = core.keys_authority()
+    assert(files:write("authority.key", key))
+    assert(files:write("issued.ndjson", ""))
+    assert(files:write("authority.pem", certificate))
+  end
+  local certificate, key = assert(paths.read(path .. "/authority.pem")), assert(paths.read(path .. "/authority.key"))
+  local own = assert(core.keys_issue(certificate .. key, grant.name, grant.rules, KEYS_DAYS))
+  assert(files:write(grant.file, own .. certificate))
   return path .. "/" .. grant.file
 end
 

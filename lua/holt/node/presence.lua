@@ -6,15 +6,15 @@
 -- - A client is recorded at this member and is not linked, as after a restart: it is recorded as offline.
 -- - The leader does the same for the clients of a member that is not linked to it.
 -- - A write fails: the member compares again, after growing pauses.
--- @module holt.cluster.presence
+-- @module holt.node.presence
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local holt = require("holt")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local peers_of = require("holt.monitor.peers")
+local tasks = require("holt.script.tasks")
 
 local M = {}
 
@@ -111,7 +111,7 @@ local function compare_after(self, delay)
     return
   end
   self.is_due = true
-  holt.after(delay, function()
+  tasks.after(delay, function()
     self.is_due = false
     local ok, err = pcall(compare, self)
     if ok then
