@@ -137,6 +137,8 @@ int holt_dag_horizon_told(struct holt_dag *dag, const struct holt_dag_horizon *h
 /* What this holder has to tell others of `author`, in a horizon of its own at the beginning of each link and
  * when it changes; false: nothing, all of it is here. */
 bool holt_dag_horizon_ref(const struct holt_dag *dag, uint32_t author, struct holt_dag_ref *out);
+/* The next author from `*author` on who was excused since it was given here last; false: none. */
+bool holt_dag_next_excused(struct holt_dag *dag, uint32_t *author);
 /* This holder drops the entries of `author` up to `number` of `chain`, by its retention. `ref` is filled with
  * what belongs into the horizon to be signed. Keep openings in the store all the same: newcomers need them.
  * HOLT_EINVAL when `number` is behind the tip or not above the present horizon. Errors of hash_at. */

@@ -17,7 +17,7 @@ struct holt__dag_author {
   uint32_t live;                           /* of these not buried */
   uint32_t same;                           /* next author whose key has the same hash */
   uint32_t next_changed;
-  bool has_opening, is_forked, is_changed;
+  bool has_opening, is_forked, is_changed, is_newly_excused;
 };
 
 struct holt__dag_chain {

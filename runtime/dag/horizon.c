@@ -71,6 +71,16 @@ bool holt_dag_horizon_ref(const struct holt_dag *dag, uint32_t author, struct ho
   return true;
 }
 
+bool holt_dag_next_excused(struct holt_dag *dag, uint32_t *author) {
+  for (; *author < dag->author_count; ++*author) {
+    struct holt__dag_author *a = &dag->authors[*author];
+    bool is_news = a->is_newly_excused && a->excused > a->horizon;
+    a->is_newly_excused = false;
+    if (is_news) return true;
+  }
+  return false;
+}
+
 /* Frees those of one source, or all; what stays is put into a new map. */
 static void told_drop(struct holt_dag *dag, const uint64_t *source) {
   struct holt_map old = dag->told;

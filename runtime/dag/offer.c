@@ -222,6 +222,7 @@ static bool is_excused(struct holt_dag *dag, uint32_t author, const struct holt_
   struct holt__dag_author *a = &dag->authors[author];
   if (a->excused >= told->number) return true;
   a->excused = told->number;
+  a->is_newly_excused = true;
   dag->is_horizon_moved = true;
   memcpy(a->excused_hash, told->hash, HOLT_DAG_HASH);
   holt__dag_changed(dag, author);

@@ -119,6 +119,9 @@ uint64_t holt_book_first(const struct holt_book *book) {
 uint64_t holt_book_next(const struct holt_book *book) {
   return book->now.next;
 }
+uint64_t holt_book_marked_ms(const struct holt_book *book) {
+  return book->now.time_ms;
+}
 uint64_t holt_book_bytes(const struct holt_book *book) {
   return book->now.bytes - book->now.dropped;
 }
@@ -311,8 +314,8 @@ static int put_mark(struct holt_book *book, uint64_t time_ms) {
   struct holt_book_state *d = &book->draft;
   uint8_t key[9];
   uint64_t passed = time_ms > d->time_ms ? time_ms - d->time_ms : d->time_ms - time_ms;
-  bool is_due = d->mark == 0 || d->next - d->mark >= MARK_ENTRIES ||
-                d->bytes - d->mark_bytes >= book->mark_bytes || passed >= book->mark_ms;
+  bool is_due = d->mark == 0 || d->next - d->mark >= MARK_ENTRIES || d->bytes - d->mark_bytes >= MARK_BYTES ||
+                passed >= book->mark_ms;
   if (!is_due) return 0;
   d->time_ms = time_ms;
   d->mark = d->next;
@@ -535,8 +538,6 @@ int holt_book_open(const struct holt_book_options *options, struct holt_book **o
   book->hash_of = options->hash;
   book->arg = options->arg;
   book->label = options->label;
-  book->mark_bytes =
-      options->mark_bytes == 0 || options->mark_bytes > MARK_BYTES ? MARK_BYTES : options->mark_bytes;
   book->mark_ms = options->mark_ms == 0 || options->mark_ms > MARK_MS ? MARK_MS : options->mark_ms;
   book->flush = options->flush == 0 ? HOLT_BOOK_FLUSH : options->flush;
   int rc = holt__book_open_tables(book, options->name, err);

@@ -40,9 +40,8 @@ struct holt_book_options {
   /* The key, of up to HOLT_KV_KEY_MAX bytes, that these bytes give to the next entry of their chain if that
    * arrives right after them: they are its *label*. Empty for other entries. Any thread. NULL: no keys. */
   struct holt_buf (*label)(struct holt_buf bytes);
-  /* Marks for retention are made at least each so many bytes and milliseconds; 0, or more: 1 MiB, 10 s. */
-  uint64_t mark_bytes, mark_ms;
-  uint32_t flush; /* hashes kept in memory until they become a run; 0: 32,768, less is for tests */
+  uint64_t mark_ms; /* marks for retention are made at least so often; 0, or more: 10 s */
+  uint32_t flush;   /* hashes kept in memory until they become a run; 0: 32,768, less is for tests */
 };
 
 /* Open or make. Holds the loop up: it reads the newest 65,536 entries at most, whatever the length.
@@ -71,6 +70,8 @@ uint64_t holt_book_first(const struct holt_book *book);
 uint64_t holt_book_next(const struct holt_book *book);
 /* Encoded bytes of the entries kept. */
 uint64_t holt_book_bytes(const struct holt_book *book);
+/* The time of the last mark; 0: there is none. */
+uint64_t holt_book_marked_ms(const struct holt_book *book);
 /* How many of the entries kept are labels. */
 uint64_t holt_book_labels(const struct holt_book *book);
 /* Whether the index of keys has all entries. */
@@ -156,7 +157,7 @@ int holt_book_records(const struct holt_book *book, struct holt_kv_txn *txn, enu
 void holt_book_begin(struct holt_book *book, struct holt_kv_txn *txn);
 /* The entries get the arrivals from holt_book_next on, or behind what this transaction appended before;
  * `first` (may be NULL) receives the first. Needs chain, number, bytes, hash; signature and is_kept where
- * they apply. `time_ms` is the wall clock here, for retention by age. Copied. */
+ * they apply. `time_ms` is the clock for retention by age. Copied. */
 int holt_book_append(struct holt_book *book, const struct holt_book_entry *entries, size_t count,
                      uint64_t time_ms, uint64_t *first);
 /* Put a record; an empty value takes it away. Key of 1 to HOLT_BOOK_KEY_MAX bytes. */
@@ -178,12 +179,10 @@ void holt_book_settle(struct holt_book *book, int status);
 
 /* --- Retention ------------------------------------------------------------------------------------------ */
 
-/* Below which arrival everything may go so that at most so much is kept (0: no limit): exact for entries
- * (labels do not count; a cut of many thousands may fall short), to marks of at most 4,096 entries, 1 MiB or
- * 10 seconds (see holt_book_options) for age and bytes. Times of appending that lie behind `now_ms` are
- * passed by, and one that lies before an earlier one counts as that.
+/* Below which arrival all entries are older than `keep_ms`, as exactly as the marks tell it. Times of
+ * appending that lie behind `now_ms` are passed by, and one that lies before an earlier one counts as that.
  */
-int holt_book_cut(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t keep_ms,
-                  uint64_t keep_entries, uint64_t keep_bytes, uint64_t now_ms, uint64_t *up_to);
+int holt_book_cut(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t keep_ms, uint64_t now_ms,
+                  uint64_t *up_to);
 
 #endif /* HOLT_JOURNAL_BOOK_H */

@@ -100,19 +100,15 @@ int holt_book_drop(struct holt_book *book, uint64_t up_to, size_t max) {
   return rc == 0 && d->first < up_to ? HOLT_EAGAIN : rc;
 }
 
-int holt_book_cut(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t keep_ms,
-                  uint64_t keep_entries, uint64_t keep_bytes, uint64_t now_ms, uint64_t *up_to) {
+int holt_book_cut(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t keep_ms, uint64_t now_ms,
+                  uint64_t *up_to) {
   const struct holt_book_state *now = &book->now;
   struct holt_kv_cursor *cursor;
   struct holt_buf key, value;
   uint8_t first[9] = {'t'};
   uint64_t latest = 0; /* when the entries before the mark had come, as far as the clock tells */
-  uint64_t count = now->next - now->first - now->labels;
-  bool is_over = keep_bytes != 0 && now->bytes - now->dropped > keep_bytes;
+  HOLT_ASSERT(keep_ms > 0);
   *up_to = now->first;
-  if (keep_entries != 0 && count > keep_entries)
-    *up_to = holt__book_behind_oldest(book, txn, count - keep_entries);
-  if (keep_ms == 0 && !is_over) return 0;
   int rc = holt_kv_cursor_open(txn, book->state, &cursor);
   if (rc != 0) return rc;
   for (rc = holt_kv_seek(cursor, holt_buf(first, 9), &key, &value);
@@ -125,16 +121,12 @@ int holt_book_cut(const struct holt_book *book, struct holt_kv_txn *txn, uint64_
         latest == 0 ? UINT64_MAX : latest + book->mark_ms; /* else it would stand further in front */
     if (time_ms <= now_ms && time_ms > latest) latest = time_ms;
     uint64_t came = due < latest ? due : latest; /* what stands before it came no later */
-    bool is_old = keep_ms != 0 && came + keep_ms <= now_ms;
-    bool is_enough = is_over && now->bytes - holt_get_u64(value.data + 8) <= keep_bytes;
-    bool counts = is_enough || (is_old && time_ms <= now_ms);
-    if (counts && arrival > *up_to) *up_to = arrival;
-    if (is_enough) is_over = false;
-    if (!is_old && !is_over) break;
+    if (came + keep_ms > now_ms) break;
+    if (time_ms <= now_ms && arrival > *up_to) *up_to = arrival;
   }
   holt_kv_cursor_close(cursor);
   /* What stands behind the last mark came before the next one was due. */
   uint64_t last = (now->time_ms > latest ? now->time_ms : latest) + book->mark_ms;
-  if (rc == HOLT_ENOTFOUND && keep_ms != 0 && last + keep_ms <= now_ms) *up_to = now->next;
+  if (rc == HOLT_ENOTFOUND && last + keep_ms <= now_ms) *up_to = now->next;
   return rc == HOLT_ENOTFOUND ? 0 : rc;
 }

@@ -73,7 +73,7 @@ struct holt_book {
   void (*hash_of)(void *arg, struct holt_buf bytes, uint8_t out[HOLT_BOOK_HASH]);
   void *arg;
   struct holt_buf (*label)(struct holt_buf bytes);
-  uint64_t mark_bytes, mark_ms;
+  uint64_t mark_ms;
   uint32_t flush;
   uint64_t dropping; /* the loop's: below it entries may be gone already */
   /* The loop's; a worker only reads them. */
@@ -111,9 +111,6 @@ int holt__book_open_tables(struct holt_book *book, const char *name, struct holt
 /* The draft. */
 int holt__book_put_state(struct holt_book *book);
 int holt__book_put_run(struct holt_book *book, uint32_t chain, uint64_t number, uint64_t arrival);
-
-/* The arrival behind the oldest `count` entries that are no labels; for a large count a lower one. */
-uint64_t holt__book_behind_oldest(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t count);
 
 /* The index of keys (book_keys.c), in a writing transaction. */
 int holt__book_keys_add(struct holt_book *book, struct holt_book_entry entry); /* the one at draft.keyed */

@@ -9,7 +9,7 @@
  */
 #include "journal/book_impl.h"
 
-enum { COMMIT_SLICE = 4096, OPENING_SLICE = 65536, COUNTED_MAX = 8192 }; /* entries */
+enum { COMMIT_SLICE = 4096, OPENING_SLICE = 65536 }; /* entries */
 
 static int get(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
                struct holt_book_entry *out) {
@@ -43,14 +43,6 @@ uint64_t holt_book_labels(const struct holt_book *book) {
 
 bool holt_book_has_keys(const struct holt_book *book) {
   return book->now.keyed == book->now.next;
-}
-
-uint64_t holt__book_behind_oldest(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t count) {
-  uint64_t at = book->now.first;
-  if (book->now.labels == 0 || count >= COUNTED_MAX) return at + count;
-  for (struct holt_book_entry entry; count > 0 && at < book->now.next; at++)
-    count -= get(book, txn, at, &entry) != 0 || book->label(entry.bytes).len == 0;
-  return at;
 }
 
 int holt_book_key(const struct holt_book *book, struct holt_kv_txn *txn, const struct holt_book_entry *entry,

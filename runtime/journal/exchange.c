@@ -159,6 +159,7 @@ void holt__exchange_open(struct holt_journal *j, struct holt__station *station, 
 }
 
 void holt__exchange_close(struct holt_journal *j, struct holt__exchange *x) {
+  holt__unshared_look(j);
   holt_dag_source_gone(j->dag, x->station->source);
   holt_dag_link_free(x->link);
   holt_list_remove(&x->node);
@@ -428,6 +429,7 @@ static int take_have(struct holt_journal *j, struct holt__exchange *x, uint8_t f
   if (is_begun) put_cursor(j, x);
   if (is_begun) holt__damages_ask(j, x);
   if (j->confirmer_count > 0) holt__keep_soon(j);
+  holt__unshared_confirm(j, x);
   holt__emits_look(j);
   return rc;
 }

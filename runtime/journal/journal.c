@@ -86,12 +86,12 @@ void holt__journal_tell_fork(struct holt_journal *j, uint32_t chain_number) {
   tell(j, &notice);
 }
 
-void holt__journal_tell_cut(struct holt_journal *j, uint32_t author_number) {
+void holt__journal_tell_cut(struct holt_journal *j, uint32_t author_number, bool is_excused) {
   struct holt_dag_author author;
   char text[2 * HOLT_DAG_KEY + 1];
   holt_dag_author(j->dag, author_number, &author);
   name_author(j, author_number, text);
-  holt__journal_tell(j, HOLT_JOURNAL_TRUNCATED, text, author.horizon, NULL);
+  holt__journal_tell(j, HOLT_JOURNAL_TRUNCATED, text, is_excused ? author.excused : author.horizon, NULL);
 }
 
 static void on_turn(void *arg) {
@@ -213,7 +213,9 @@ static struct holt_journal *find(struct holt_journals *all, const char *name) {
 
 static void take_config(struct holt_journal *j, const struct holt_journal_config *config) {
   holt_dag_options_default(&j->options);
-  if (config->entry_bytes_max > 0) j->options.limits.entry_bytes = config->entry_bytes_max;
+  j->emit_bytes_max = config->entry_bytes_max > 0 ? config->entry_bytes_max : j->options.limits.entry_bytes;
+  j->options.limits.entry_bytes =
+      config->take_bytes_max > 0 ? config->take_bytes_max : HOLT_JOURNAL_ENTRY_MAX;
   j->options.hash_at = holt__journal_hash_at;
   j->options.arg = j;
   j->keep_ms = config->keep_ms;
@@ -298,6 +300,9 @@ static int load(struct holt_journal *j, struct holt_err *err) {
   holt_list_push(&j->all->journals, &j->node);
   holt__view_update(j);
   holt__damages_load(j);
+  holt__age_load(j);
+  holt__tally_load(j);
+  holt__unshared_load(j);
   holt__keep_soon(j);
   return 0;
 }
@@ -371,6 +376,7 @@ bool holt__journal_is_idle(const struct holt_journal *j) {
 /* From now on nobody hears of it; it goes when its workers have let go. */
 void holt__journal_kill(struct holt_journal *j) {
   j->is_dead = true;
+  holt_timer_stop(&j->unshared.timer);
   holt_timer_stop(&j->save);
   holt_timer_stop(&j->keep);
   holt_timer_stop(&j->again);

@@ -81,8 +81,8 @@ struct holt_journal_config {
   /* The directory keys (see holt_journal_status.id) whose entries are taken; 0: everybody's. Copied. */
   const uint8_t (*authors)[32];
   size_t author_count;
-  uint32_t
-      entry_bytes_max; /* encoded; 0: 1 MiB; at most HOLT_JOURNAL_ENTRY_MAX, and the same for all holders */
+  uint32_t entry_bytes_max; /* of own entries, encoded; 0: 1 MiB; at most HOLT_JOURNAL_ENTRY_MAX */
+  uint32_t take_bytes_max;  /* of any entry; 0: HOLT_JOURNAL_ENTRY_MAX, less is for tests */
   /* Keep at most so much; what is older goes. 0: no limit. */
   uint64_t keep_ms, keep_entries, keep_bytes;
   /* Names of nodes: an entry goes only when all of them have it, and without a limit as soon as they do.
@@ -216,6 +216,8 @@ struct holt_journal_status {
   uint64_t emitted, received, duplicates; /* since the start */
   uint64_t branches_refused;              /* runs that would have begun one branch too many of their author */
   uint64_t refused, penned, pen_evicted, forks, damaged, commits;
+  uint64_t unshared;                 /* users' entries of this directory that no other holder has confirmed */
+  uint64_t dropped_unshared;         /* such entries that retention has dropped */
   uint32_t holders, holders_in_step; /* linked now; of these with all that we have */
   bool is_full;                      /* the disk is */
 };

@@ -160,8 +160,35 @@ struct holt__commit {
   struct holt_writer notes;
   struct holt_book_entry *entries; /* scratch of the worker */
   uint32_t entry_cap;
-  uint64_t now_ms; /* wall clock */
+  uint64_t now_ms; /* of holt__age_stamp */
   uint64_t cut_to; /* positions below it go; 0: none */
+};
+
+/* The clock by which entries age. */
+struct holt__age {
+  uint64_t now_ms, opened_ms, saved_ms;
+  uint64_t wall_ms, loop_ms;         /* the other clocks at `now_ms` */
+  uint64_t steady_ms;                /* for how long the wall clock has made no step */
+  uint64_t doubt_ms, doubt_since_ms; /* the latest downtime that was counted, and its end */
+  bool owes_save;
+};
+
+/* The users' entries at the positions from `from` to before `to`. */
+struct holt__tally {
+  uint64_t from, to, entries, bytes;
+  uint64_t saved_to;
+};
+
+/* Those among them that this folder wrote and no other holder has confirmed. */
+struct holt__unshared {
+  uint64_t from, to, count;
+  uint64_t saved_to;
+  uint64_t newest;            /* number of the last durable one in the chain of this start */
+  uint64_t dropped, dropping; /* by retention: so far, and in the commit under way */
+  uint64_t from_before_drop;
+  bool is_confirming; /* a confirmation has yet to be counted */
+  bool has_met_holder, has_warned;
+  struct holt_timer timer;
 };
 
 struct holt_journal {
@@ -179,7 +206,11 @@ struct holt_journal {
   char name[256];
   struct holt_dag_options options;
   uint8_t *authors;                                        /* of options */
-  uint64_t keep_ms, keep_entries, keep_bytes, keep_due_ms; /* due: the next look, wall clock */
+  uint64_t keep_ms, keep_entries, keep_bytes, keep_due_ms; /* due: the next look */
+  struct holt__age age;
+  struct holt__tally tally;
+  struct holt__unshared unshared;
+  uint32_t emit_bytes_max; /* entries of others may have HOLT_JOURNAL_ENTRY_MAX */
   char (*confirmers)[HOLT_NAME_MAX + 1];
   size_t confirmer_count;
   struct holt_dag *dag;
@@ -252,7 +283,7 @@ void holt__journal_tell(struct holt_journal *journal, enum holt_journal_event ev
  * False: they cannot be had (any more). */
 bool holt__journal_fork_proof(struct holt_journal *journal, uint32_t chain, uint8_t proof[2][32]);
 void holt__journal_tell_fork(struct holt_journal *journal, uint32_t chain);
-void holt__journal_tell_cut(struct holt_journal *journal, uint32_t author);
+void holt__journal_tell_cut(struct holt_journal *journal, uint32_t author, bool is_excused);
 /* Let work begin that can, at the end of this turn. */
 void holt__journal_stir(struct holt_journal *journal);
 int holt__journal_hash_at(void *arg, uint32_t chain, uint64_t number, uint8_t out[HOLT_DAG_HASH]);
@@ -287,6 +318,34 @@ void holt__kept_collect(struct holt_journal *journal);
 int holt__kept_write(struct holt__commit *commit); /* on the worker */
 void holt__kept_written(struct holt_journal *journal);
 void holt__kept_unwritten(struct holt_journal *journal);
+/* A note of `count` numbers. False: there is none, and `numbers` is unchanged. */
+bool holt__numbers_load(struct holt_journal *journal, const char *key, uint64_t *numbers, size_t count);
+void holt__numbers_save(struct holt_journal *journal, const char *key, const uint64_t *numbers, size_t count);
+
+/* age.c */
+void holt__age_load(struct holt_journal *journal);
+/* The time of the entries of the commit that begins. */
+uint64_t holt__age_stamp(struct holt_journal *journal);
+/* Brings journal->age up to date, and saves it now and then. */
+void holt__age_look(struct holt_journal *journal);
+void holt__age_close(struct holt_journal *journal);
+
+/* tally.c */
+/* Whether a user emitted this entry, and not holt itself. */
+bool holt__is_users(const struct holt_journal *journal, struct holt_buf bytes);
+void holt__tally_load(struct holt_journal *journal);
+void holt__tally_save(struct holt_journal *journal);
+/* Counts a slice of the new entries. True: there may be more. */
+bool holt__tally_count(struct holt_journal *journal);
+
+/* unshared.c */
+void holt__unshared_load(struct holt_journal *journal);
+/* Brings the count up to date by a slice; a timer does the rest. */
+void holt__unshared_look(struct holt_journal *journal);
+/* This neighbour has told what it has. */
+void holt__unshared_confirm(struct holt_journal *journal, const struct holt__exchange *exchange);
+void holt__unshared_will_drop(struct holt_journal *journal, uint64_t up_to);
+void holt__unshared_committed(struct holt_journal *journal, int status);
 
 /* exchange.c */
 /* Begin with this neighbour; `asks`: it shall tell all it has, for it may have told us before we listened. */

@@ -290,6 +290,9 @@ void holt_journals_close(struct holt_journals *all) {
   HOLT_LIST_EACH(&all->journals, at, next) {
     struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
     j->is_closing = true;
+    holt__age_close(j);
+    holt__unshared_look(j);
+    j->is_save_due = holt__journal_wants_save(j);
     holt__journal_stir(j);
   }
 }

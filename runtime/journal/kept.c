@@ -8,7 +8,7 @@
 #include "journal/journal_impl.h"
 
 static void save_soon(struct holt_journal *j) {
-  if (!holt_timer_is_active(&j->save)) holt_timer_start(&j->save, HOLT__SAVE_MS);
+  if (!holt_timer_is_active(&j->save)) holt_timer_start(&j->save, j->is_closing ? 0 : HOLT__SAVE_MS);
 }
 
 /* --- Cursors ----------------------------------------------------------------------------------------------
@@ -81,6 +81,21 @@ void holt_journal_set_note(struct holt_journal *j, const char *key, struct holt_
   holt_write_bytes(&note->value, value.data, value.len);
   note->is_changed = true;
   save_soon(j);
+}
+
+bool holt__numbers_load(struct holt_journal *j, const char *key, uint64_t *numbers, size_t count) {
+  struct holt_writer note = {0};
+  bool is_found = holt_journal_note(j, key, &note) == 0 && note.len == count * 8;
+  for (size_t i = 0; is_found && i < count; i++) numbers[i] = holt_get_u64(note.data + i * 8);
+  holt_writer_free(&note);
+  return is_found;
+}
+
+void holt__numbers_save(struct holt_journal *j, const char *key, const uint64_t *numbers, size_t count) {
+  struct holt_writer note = {0};
+  for (size_t i = 0; i < count; i++) holt_write_u64(&note, numbers[i]);
+  holt_journal_set_note(j, key, holt_buf(note.data, note.len));
+  holt_writer_free(&note);
 }
 
 /* --- With a commit ----------------------------------------------------------------------------------------

@@ -276,6 +276,9 @@ void holt_journal_status(struct holt_journal *j, struct holt_journal_status *out
   struct holt_dag_status dag;
   holt_dag_status(j->dag, &dag);
   *out = j->counts;
+  holt__unshared_look(j);
+  out->unshared = j->unshared.count;
+  out->dropped_unshared = j->unshared.dropped;
   memcpy(out->id, holt_signer_public(j->all->directory_key), sizeof out->id);
   out->first = holt_book_first(j->book);
   out->next = holt_book_next(j->book);

@@ -70,8 +70,7 @@ int holt_journal_emit(struct holt_journal *j, struct holt_journal_emit *emit, st
   if (j->is_paused) return j->failure.code;
   if (name.len == 0 || name.len > 255 || emit->key.len > HOLT_DAG_LABEL_MAX) return HOLT_EINVAL;
   size_t label = emit->key.len > 0 ? HOLT_DAG_LABEL_HEAD + emit->key.len : 0; /* both fit into one run */
-  if (payload.len + name.len + label + holt__entry_overhead() > j->options.limits.entry_bytes)
-    return HOLT_ETOOLARGE;
+  if (payload.len + name.len + label + holt__entry_overhead() > j->emit_bytes_max) return HOLT_ETOOLARGE;
   if (j->waiting_bytes + payload.len > HOLT__WAITING_BYTES) return HOLT_EBUSY;
   emit->number = 0;
   emit->have = 0;
@@ -284,9 +283,11 @@ void holt__journal_take(struct holt_journal *j, const struct holt_dag_result *re
     if (admitted->source != 0) j->counts.received += count_without_labels(chunk);
     holt__exchange_admitted(j, admitted);
     if (admitted->is_fork) holt__journal_tell_fork(j, admitted->chain);
-    if (admitted->is_cut) holt__journal_tell_cut(j, admitted->author);
+    if (admitted->is_cut) holt__journal_tell_cut(j, admitted->author, false);
   }
   if (result->is_horizon_moved) holt__exchange_horizons(j);
+  for (uint32_t author = 0; result->is_horizon_moved && holt_dag_next_excused(j->dag, &author);)
+    holt__journal_tell_cut(j, author, true);
   if (first == NULL && inbound != NULL) holt__inbound_done(inbound);
 }
 
@@ -570,6 +571,7 @@ static void committed(void *arg, int status, const struct holt_err *err) {
   }
   holt_book_settle(j->book, status);
   holt__damages_settle(j, status);
+  holt__unshared_committed(j, status);
   c->cut_to = 0;
   if (status == 0) {
     bool is_news = !holt_list_is_empty(&c->chunks);
@@ -618,6 +620,7 @@ static void begin_commit(struct holt_journal *j) {
   if (c->is_busy || j->is_broken) return;
   bool is_cut = !j->is_paused && !j->sealing.is_busy && holt_list_is_empty(&j->pending) && holt__keep_look(j);
   if (!has_entries && !j->is_save_due && !is_cut) return;
+  if (has_entries) c->now_ms = holt__age_stamp(j);
   holt_timer_stop(&j->save);
   j->is_save_due = false;
   holt_list_move(&c->chunks, &j->pending); /* bounded: see begin_checking, and one sealing */
@@ -627,7 +630,6 @@ static void begin_commit(struct holt_journal *j) {
   holt_book_will_drop(j->book, c->cut_to);
   c->is_busy = true;
   c->journal = j;
-  c->now_ms = holt__journal_wall_ms(j);
   c->job = (struct holt_kv_job){.write = commit_write, .done = committed, .arg = c};
   holt_kv_submit(j->all->kv, &c->job);
 }

@@ -47,7 +47,7 @@ describe("a node with a journal", function()
     local journal = holt.json.decode(get("/status").body).journals[1]
     assert.same({ "shop", 2, true }, { journal.name, journal.entries, journal.writable })
     local status = assert(holt.process.run({ nodes.executable, "status", "--control", a.control }))
-    assert.matches("journal  shop: 2 entries, 0 of 0 linked holders in step\n", status.stdout, 1, true)
+    assert.matches("journal  shop: 2 entries, 0 of 0 linked holders in step, 1 unshared\n", status.stdout, 1, true)
   end)
 
   it("is unhealthy while another program holds the write lock, and catches up afterwards", function()

@@ -293,8 +293,8 @@ end
 function M.serve(handler, handle, report)
   local id = id_of(handler)
   ---@type holt.GroupMember
-  local self = { handler = handler, id = id, place = places.new(handler.log, id), handle = handle, report = report, position = 0,
-    passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge }
+  local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
+    position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge }
   while not handler.is_off do
     local ok, raised = pcall(take_turn, self)
     handler.lock = nil

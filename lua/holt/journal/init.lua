@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
+local gaps = require("holt.journal.gaps")
 local handlers = require("holt.journal.handlers")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
@@ -42,6 +43,7 @@ local EVENTS = {
   "refused",
   "forked",
   "truncated",
+  "gap",
   "damaged",
   "mended",
   "synced",
@@ -418,7 +420,7 @@ function tells.forked(log, told)
 end
 
 function tells.truncated(log, told)
-  log.events:fire("truncated", told.address, told.number)
+  gaps.truncated(log, told.address, told.number)
 end
 
 function tells.damaged(log, told)

@@ -8,6 +8,7 @@
 -- - Retention has dropped the entries of an author: its record goes, after a margin for members that drop them later.
 -- @module holt.journal.place
 local core = require("holt.core")
+local gaps = require("holt.journal.gaps")
 local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
 
@@ -20,6 +21,7 @@ local WRITE_KEYS = 256 -- in one command
 
 ---@class holt.Place
 ---@field private log holt.Log
+---@field group? string Its name.
 ---@field private prefix string
 ---@field private sequences table<string, integer> By author.
 ---@field private rounds table<string, integer> By author: the save in which it moved last.
@@ -33,10 +35,11 @@ Place.__index = Place
 
 ---@param log holt.Log
 ---@param id string
+---@param group? string
 ---@return holt.Place
-function M.new(log, id)
+function M.new(log, id, group)
   return setmetatable({ log = log, prefix = id .. "#", sequences = {}, rounds = {}, round = 1, moved = {}, dropped = {}, forked = {},
-    is_marked = false }, Place)
+    is_marked = false, group = group }, Place)
 end
 
 ---Read the place from the cluster; what this member could not save stays. Raises an error table.
@@ -134,6 +137,7 @@ end
 ---Raises an error table.
 ---@return integer
 function Place:find_start()
+  gaps.check_place(self.log, self)
   local box = self.log[1]
   local first, start = must(core.journal_bounds(box))
   for _, head in ipairs(core.journal_authors(box) or {}) do
@@ -202,10 +206,24 @@ function Place:prune(horizons)
   end
 end
 
+---The index in `heads` up to which an author without a record may have been pruned.
+---@param heads holt.Head[] In the order of their arrival.
+---@return integer
+function Place:last_forgotten(heads)
+  local known, last = 0, 0
+  for index, head in ipairs(heads) do
+    if self.sequences[head.author] then
+      known, last = known + 1, index
+    end
+  end
+  return known >= MARGIN and last or 0
+end
+
 ---All before this position is dealt with, also the entries that the handler does not want: a successor need not read them.
 ---@param position integer
 ---@return boolean has_new_fork Entries before the position may be new: find the start again.
 function Place:pass(position)
+  gaps.check_place(self.log, self)
   local horizons, has_new_fork = {}, false
   for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
     local author = head.author

@@ -4,6 +4,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local gaps = require("holt.journal.gaps")
 local garbage = require("holt.util.garbage")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
@@ -248,6 +249,7 @@ end
 -- The next batch: true when it has something, false when there is nothing more before the limit, or nothing yet.
 local function fill(self)
   while not self.is_closed do
+    gaps.check_reader(self)
     local list, after, err = core.journal_read(self.log[1], self.position, BATCH, self.names, self.limit, self.key)
     if not list then
       return false, after

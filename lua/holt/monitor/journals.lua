@@ -12,6 +12,8 @@ local M = {}
 M.METRICS = {
   { "journal_writable", "writable", "Whether the journal can write." },
   { "journal_entries", "entries", "Entries that this holder keeps." },
+  { "journal_unshared", "unshared", "Entries of this node that no other holder has confirmed." },
+  { "journal_dropped_unshared_total", "dropped_unshared", "Entries of this node that keep dropped before another holder had them." },
   { "journal_emitted_total", "emitted", "Entries that this node wrote." },
   { "journal_received_total", "received", "Entries that came from other holders." },
   { "journal_commits_total", "commits", "Transactions on the disk." },
@@ -80,8 +82,12 @@ end
 ---@param journal holt.JournalStatus
 ---@return string
 function M.line(journal)
-  return ("%s: %d entries, %d of %d linked holders in step%s"):format(journal.name, journal.entries, journal.holders_in_step,
-    journal.holders, journal.problem and "; NOT WRITABLE: " .. journal.problem or "")
+  local line = ("%s: %d entries, %d of %d linked holders in step"):format(journal.name, journal.entries, journal.holders_in_step,
+    journal.holders)
+  if (journal.unshared or 0) > 0 then
+    line = ("%s, %d unshared"):format(line, journal.unshared)
+  end
+  return line .. (journal.problem and "; NOT WRITABLE: " .. journal.problem or "")
 end
 
 return M

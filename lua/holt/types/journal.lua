@@ -11,7 +11,7 @@
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
----The largest entry, including up to 5 KiB of metadata. At most 4 MiB. Give all holders the same value.
+---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
 ---@field announce? boolean Write an entry `EventPeer` that says where this node listens. Default true.
 ---@field redial? boolean At the start, dial the nodes that this node was linked to before. Default true.
@@ -67,6 +67,8 @@
 ---@field forks integer
 ---@field damaged integer Entries found damaged.
 ---@field commits integer
+---@field unshared integer Kept entries that this node has emitted, at any start, and that no other holder has confirmed.
+---@field dropped_unshared integer Entries of this node that `keep` dropped before another holder had confirmed them.
 ---@field holders integer Currently linked.
 ---@field holders_in_step integer Linked holders that have all of this holder's entries.
 ---@field authors integer
@@ -92,6 +94,7 @@ local Log = {}
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
+---| "gap" # (gap) `keep` dropped entries that were not read: `{ cursor, from, to }` in positions, or `{ group, author, sequence }`.
 ---| "damaged" # (position) An entry is damaged on the disk. Linked holders give it back.
 ---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.

@@ -94,6 +94,8 @@ static int l_journal_status(lua_State *L) {
   set_integer(L, "forks", status.forks);
   set_integer(L, "damaged", status.damaged);
   set_integer(L, "commits", status.commits);
+  set_integer(L, "unshared", status.unshared);
+  set_integer(L, "dropped_unshared", status.dropped_unshared);
   set_integer(L, "holders", status.holders);
   set_integer(L, "holders_in_step", status.holders_in_step);
   set_integer(L, "authors", holt_journal_author_count(journal->journal));

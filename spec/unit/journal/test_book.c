@@ -342,18 +342,17 @@ static void drops_the_oldest(struct machine *m) {
   assert_int_equal(by_number(m, 0, 20), 0);
 }
 
-static uint64_t cut(struct machine *m, uint64_t keep_ms, uint64_t keep_entries, uint64_t keep_bytes,
-                    uint64_t now_ms) {
+static uint64_t cut(struct machine *m, uint64_t keep_ms, uint64_t now_ms) {
   struct holt_kv_txn *txn;
   uint64_t up_to = 0;
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  assert_int_equal(holt_book_cut(m->book, txn, keep_ms, keep_entries, keep_bytes, now_ms, &up_to), 0);
+  assert_int_equal(holt_book_cut(m->book, txn, keep_ms, now_ms, &up_to), 0);
   holt_kv_end(txn);
   return up_to;
 }
 
 /* 100 entries in each of ten batches, a minute apart: each batch has a mark. */
-static void knows_what_is_too_old_and_too_much(struct machine *m) {
+static void knows_what_is_too_old(struct machine *m) {
   static struct batch b;
   const uint64_t minute = 60000;
   for (uint64_t i = 0; i < 10; i++) {
@@ -361,19 +360,11 @@ static void knows_what_is_too_old_and_too_much(struct machine *m) {
     for (uint64_t k = 1; k <= 100; k++) make(&b.made[b.count++], 0, i * 100 + k);
     assert_int_equal(commit(&b), 0);
   }
-  uint64_t bytes = holt_book_bytes(m->book);
-  assert_int_equal(cut(m, 0, 0, 0, 99 * minute), 1);
-  assert_int_equal(cut(m, 0, 1000, 0, 0), 1);
-  assert_int_equal(cut(m, 0, 30, 0, 0), 971);
-  assert_int_equal(cut(m, 5 * minute, 0, 0, 10 * minute), 401); /* of minute 5 and later */
-  assert_int_equal(cut(m, 50 * minute, 0, 0, 10 * minute), 1);
-  assert_int_equal(cut(m, 0, 0, bytes, 0), 1);
-  assert_int_equal(cut(m, 0, 0, bytes * 11 / 20, 0), 501);
-  assert_int_equal(cut(m, 5 * minute, 30, bytes * 11 / 20, 10 * minute), 971); /* the strictest counts */
+  assert_int_equal(cut(m, 5 * minute, 10 * minute), 401); /* of minute 5 and later */
+  assert_int_equal(cut(m, 50 * minute, 10 * minute), 1);
   assert_int_equal(drop(m, 401, SIZE_MAX), 0);
-  assert_int_equal(cut(m, 5 * minute, 0, 0, 10 * minute), 401);
-  assert_int_equal(cut(m, 3 * minute, 0, 0, 10 * minute), 601);
-  assert_int_equal(cut(m, 0, 0, bytes * 11 / 20, 0), 501);
+  assert_int_equal(cut(m, 5 * minute, 10 * minute), 401);
+  assert_int_equal(cut(m, 3 * minute, 10 * minute), 601);
 }
 
 static void append_at(struct machine *m, uint64_t from, uint64_t to, uint64_t minute) {
@@ -391,12 +382,11 @@ static void survives_clocks_that_jump(struct machine *m) {
   append_at(m, 31, 40, 8);
   append_at(m, 41, 50, 0); /* it was set back */
   append_at(m, 51, 60, 9);
-  assert_int_equal(cut(m, 9 * minute, 0, 0, 10 * minute), 1);
-  assert_int_equal(cut(m, 7 * minute, 0, 0, 10 * minute), 21);
-  assert_int_equal(cut(m, 5 * minute, 0, 0, 10 * minute),
-                   31); /* of minute 3: else a mark would stand there */
-  assert_int_equal(cut(m, 2 * minute, 0, 0, 10 * minute), 41);
-  assert_int_equal(cut(m, minute, 0, 0, 10 * minute), 51);
+  assert_int_equal(cut(m, 9 * minute, 10 * minute), 1);
+  assert_int_equal(cut(m, 7 * minute, 10 * minute), 21);
+  assert_int_equal(cut(m, 5 * minute, 10 * minute), 31); /* of minute 3: else a mark would stand there */
+  assert_int_equal(cut(m, 2 * minute, 10 * minute), 41);
+  assert_int_equal(cut(m, minute, 10 * minute), 51);
 }
 
 /* Authors whose clocks differ, stand still, and jump a day ahead or back: the first entry of a time or a
@@ -576,7 +566,7 @@ EVERYWHERE(finds_entries_in_every_way)
 EVERYWHERE(a_refused_transaction_leaves_nothing)
 EVERYWHERE(keeps_records)
 EVERYWHERE(drops_the_oldest)
-EVERYWHERE(knows_what_is_too_old_and_too_much)
+EVERYWHERE(knows_what_is_too_old)
 EVERYWHERE(survives_clocks_that_jump)
 EVERYWHERE(finds_times_whatever_clocks_do)
 EVERYWHERE(the_index_keeps_nothing_that_is_of_no_use)
@@ -980,7 +970,7 @@ int main(int argc, char **argv) {
       cmocka_unit_test(test_a_refused_transaction_leaves_nothing),
       cmocka_unit_test(test_keeps_records),
       cmocka_unit_test(test_drops_the_oldest),
-      cmocka_unit_test(test_knows_what_is_too_old_and_too_much),
+      cmocka_unit_test(test_knows_what_is_too_old),
       cmocka_unit_test(test_survives_clocks_that_jump),
       cmocka_unit_test(test_finds_times_whatever_clocks_do),
       cmocka_unit_test(test_the_index_keeps_nothing_that_is_of_no_use),

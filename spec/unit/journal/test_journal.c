@@ -63,6 +63,7 @@ static void start(struct holder *holder, bool is_durable) {
                                         .keep_ms = keep_ms,
                                         .authors = authors,
                                         .author_count = authors != NULL,
+                                        .take_bytes_max = entry_bytes_max,
                                         .entry_bytes_max = entry_bytes_max};
   static const char centre[1][HOLT_NAME_MAX + 1] = {"h0"};
   journal.is_one_way = is_gateway;
@@ -578,7 +579,7 @@ static void what_was_damaged_and_then_dropped_is_not_mended(void **state) {
   assert_int_equal(holt_journal_first(h[1].journal), 17);
   assert_int_equal(rot_record(room, holt_sim_disk_of(room, "h1", "journal"), "shop/log", 3, 333), 0);
   assert_int_equal(wrong_of(&h[1]), 1);
-  for (int i = 0; i < 2; i++) emit_now(&h[1], "one more"); /* an eighth more may be kept */
+  for (int i = 0; i < 4; i++) emit_now(&h[1], "one more"); /* an eighth more may be kept */
   holt_sim_run(room, 2000);
   assert_int_equal(holt_journal_first(h[1].journal), 21);
   keep_entries = 0;

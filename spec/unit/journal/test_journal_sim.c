@@ -111,6 +111,7 @@ static void start(unsigned i) {
   struct holt_journal_status status;
   struct holt_journal_config journal = {.name = "shop",
                                         .keep_entries = is_keeping && i < KEEPERS ? KEPT : 0,
+                                        .take_bytes_max = liar != NULL ? ENTRY_MAX : 0,
                                         .entry_bytes_max = liar != NULL ? ENTRY_MAX : 0};
   int rc = holt_journal_open(holt_node_journals(holder->node), &journal, &holder->journal, &err);
   if (rc != 0) fail_msg("%s", err.message);
