@@ -205,8 +205,10 @@ describe("authors whose entries are all dropped", function()
           write(s, "a", 1, 1)
           restart(s, "a")
         end
-        write(s, "a", 1, 100)
-        s:run(3)
+        for _ = 1, 2 do -- The second cut drops the entry that names the authors of the first.
+          write(s, "a", 1, 100)
+          s:run(3)
+        end
         for _, name in ipairs { "new", "a" } do
           local before = s:bytes("centre", name)
           restart(s, name)
