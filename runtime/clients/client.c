@@ -49,6 +49,7 @@ static void look_at_leader(struct holt_client *c) {
   else if (c->unwell_ms == 0)
     c->unwell_ms = now_ms(c) | 1;
   c->leader = is_ready ? c->view.leader : 0;
+  holt__trackers_check(c);
   if (c->life != HOLT__CLOSED) holt_cluster_set_leader(c->end.cluster, c->leader);
   holt_cluster_stir(c->end.cluster);
 }
@@ -315,6 +316,7 @@ static void tick(struct holt_cluster *cluster) {
   struct holt_client *c = holt_cluster_owner(cluster);
   holt__dialer_tick(&c->dialer);
   holt__client_clock_tick(c);
+  holt__trackers_check(c);
   holt__questions_end(c, now_ms(c), holt__is_served(c) ? HOLT_ETIMEOUT : HOLT_ENOLEADER);
   while (holt_cluster_requests_expire(&c->opening, now_ms(c), c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER))
     continue;
@@ -426,6 +428,7 @@ static void free_client(struct holt_clients_end *end) {
   struct holt_client *c = end->client;
   holt_cluster_free(end->cluster);
   holt__follows_free(c);
+  holt__trackers_free(c);
   holt_channel_free(&c->channel);
   holt_map_free(&c->question_by_tag);
   free((void *)(uintptr_t)c->about.options.data);
@@ -475,6 +478,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   holt_list_init(&c->questions);
   holt_list_init(&c->unasked);
   holt_list_init(&c->follows);
+  holt_list_init(&c->trackers);
   holt__writes_renew(c);
   *out = &c->end;
   return 0;

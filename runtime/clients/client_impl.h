@@ -4,6 +4,7 @@
  *   writes.c     its session, operations and barriers
  *   questions.c  reads and waits
  *   follows.c    changes of objects
+ *   tracker.c    what offline copies need to know
  *   clock.c      the cluster's time of day
  *   dialer.c     addresses and dials */
 #ifndef HOLT_CLIENTS_CLIENT_IMPL_H
@@ -70,6 +71,9 @@ struct holt_client {
   struct holt_map follow_by_name;
   void (*on_missed)(void *arg, const char *name);
   void *missed_arg;
+  /* tracker.c */
+  struct holt_list trackers;
+  bool has_contact;
   /* clock.c */
   struct holt_day_clock clock;
   struct holt_remote_clock member_clock;
@@ -106,6 +110,11 @@ void holt__follows_watch(struct holt_cluster *cluster, const char *name, bool is
 void holt__follows_welcome(struct holt_client *c, bool is_other_cluster);
 void holt__follows_lost(struct holt_client *c);
 void holt__follows_free(struct holt_client *c);
+
+void holt__trackers_check(struct holt_client *c); /* At each tick, and when `leader` changes. */
+void holt__trackers_sent(struct holt_client *c, const struct holt_cluster_op *op);
+void holt__trackers_answered(struct holt_client *c, uint64_t number, struct holt_buf bytes);
+void holt__trackers_free(struct holt_client *c);
 
 /* Append the request for the time to the HELLO of a new connection. */
 void holt__client_clock_greet(struct holt_client *c, struct holt_writer *hello);

@@ -59,6 +59,7 @@ static bool on_session(struct holt_client *c, uint64_t session, int code, struct
 
 static void send_ops(struct holt_client *c) {
   for (struct holt_cluster_op op = {0}; holt_cluster_take_op(c->end.cluster, &op);) {
+    holt__trackers_sent(c, &op);
     struct holt_writer *out = holt__to_member(c, HOLT__C_OPERATION);
     holt_write_u64(out, c->session);
     holt_write_u64(out, op.seq);
@@ -115,6 +116,7 @@ bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader
   bool is_decided = kind == HOLT__M_ANSWER && holt_read_u8(in) != 0;
   struct holt_buf rest = holt_read_rest(in);
   if (in->failed) return false;
+  if (kind == HOLT__M_ANSWER && byte == 0) holt__trackers_answered(c, number, rest);
   if (kind == HOLT__M_ANSWER && holt_cluster_answer_op(cluster, number, -byte, is_decided, rest))
     c->pauses = 0;
   if (kind == HOLT__M_AGAIN && holt_cluster_return_op(cluster, number, byte != 0)) pause_sending(c);

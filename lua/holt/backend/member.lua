@@ -69,6 +69,14 @@ function M.check(box)
   must(core.object_size(box))
 end
 
+---Open the offline copy of a map, which then answers the reads of `box`. A member needs none.
+---@type fun(map: holt.Map, box: holt.Box): holt.Copy|nil
+function M.open_copy() end
+
+---The copy that would answer a read of this box now.
+---@type fun(box: holt.Box): holt.Copy|nil
+function M.reads_copy() end
+
 ---The names of the holders of a lock.
 ---@type fun(box: holt.Box, timeout?: number): string[]|nil, holt.Error?
 function M.holders(box)

@@ -2,6 +2,7 @@
 local asking = require("holt.cli.lib.ask")
 local clock = require("holt.cluster.clock")
 local backlog = require("holt.jobs.counts")
+local copies = require("holt.monitor.copies")
 local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
@@ -240,6 +241,9 @@ local function print_status(status)
   local flows, queues = workflows.split(status.queues or {})
   print_workflows(flows)
   print_queues(queues)
+  for _, copy in ipairs(status.copies or {}) do
+    term.print("copy     " .. copies.line(copy))
+  end
   for _, journal in ipairs(status.journals or {}) do
     term.print("journal  " .. journals.line(journal))
   end

@@ -102,6 +102,7 @@ function M.attach(node, settings)
     is_client = settings.cluster ~= nil and settings.cluster.client == true,
     stays_learner = settings.cluster ~= nil and settings.cluster.voter == false,
     name = settings.cluster and settings.cluster.name or "default",
+    data = settings.data,
     is_durable = settings.data ~= nil and not (settings.cluster and settings.cluster.client),
     voter = settings.cluster and settings.cluster.voter,
     heartbeat = settings.cluster and settings.cluster.heartbeat or HEARTBEAT,

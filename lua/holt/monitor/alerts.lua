@@ -3,6 +3,7 @@
 local WAY_OUT = require("holt.util.advice")
 local backlog = require("holt.jobs.counts")
 local clock = require("holt.cluster.clock")
+local copies = require("holt.monitor.copies")
 local core = require("holt.core")
 local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
@@ -24,6 +25,7 @@ local ADVICE = { -- of alerts that are no error codes
     .. "`holt member quota SIZE` (docs/run/full-state.md).",
   wrong_clock = "Schedules, `at` and workflows follow the median of the voters' clocks. Check the time service (NTP) of that node "
     .. "and of the voters (docs/run/clocks.md).",
+  stale_copy = "The copy catches up once a member with a leader serves this client. Check its link (docs/use/offline-maps.md).",
   small_member = "This member may run out of memory. Give it more, or lower the quota (docs/run/full-state.md).",
   no_worker = ("No worker has taken or held a job for %d s. Start one; or look into the workers' logs, and at the queue's name and "
     .. "their rights."):format(backlog.UNATTENDED),
@@ -198,6 +200,7 @@ return function(node, status, seen, rules)
   for _, queue in ipairs(status.queues or {}) do
     of_queue(add, queue, status.cluster.quorum)
   end
+  copies.alert(add, status.copies)
   journals.alert(add, has_risen, status.journals)
   return list
 end

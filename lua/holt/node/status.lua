@@ -1,6 +1,7 @@
 --- What a node says about itself: counters, status and settings.
 -- @module holt.node.status
 local codec = require("holt.codec")
+local copies = require("holt.monitor.copies")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local fields = require("holt.node.fields")
@@ -110,6 +111,7 @@ function Node:status()
     tasks = core.task_count(),
     drain_timeout = drain.timeout_of(self),
     certificate = tls.certificate(self),
+    copies = codec.array(copies.of(self)),
     limits = limits.of(self),
     journals = codec.array(journals.of(self)),
   })

@@ -228,6 +228,9 @@ function M.closed(node)
     require("holt.backend.server").closed(node)
   end
   registry.close_all(node)
+  if package.loaded["holt.backend.client.copy"] then
+    require("holt.backend.client.copy").closed(node)
+  end
   if package.loaded["holt.jobs.lease_watch"] then
     require("holt.jobs.lease_watch").on_node_close(node)
   end

@@ -36,6 +36,8 @@ local RULES = tables.merged(M.RULES, {
   key_codec = { "string|table" },
   value_codec = { "string|table" },
   initial = { "table" },
+  offline = { "boolean" },
+  prefix = ranges.RULES.prefix,
   ttl = { "seconds", min = 0.001 },
 })
 local WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, ttl = { "seconds" } }
@@ -359,6 +361,11 @@ function Map:watch(opts)
   return watch.new(self, opts)
 end
 
+---The state of the offline copy: see holt.objects.offline.
+function Map:copy()
+  error(("map:copy: map '%s' has no offline copy; open it with offline = true"):format(self.name), options.script_level())
+end
+
 function Map.internal.changed(self, type, key, old, new, count, bytes)
   local events, watches = self.events, self.watches
   if watches and type == "replaced" then
@@ -411,6 +418,11 @@ function M.new(node, name, given, level)
   local key, value = M.codecs_of("node:map", node, given, level)
   local self = object.new(node, Map, name, { kind = "map", key = key, value = value, events = EVENTS, options = given })
   self.ttl = given.ttl or false -- an existing field is found without the metatable
+  if given.offline then
+    require("holt.objects.offline").adopt(self, given.prefix)
+  elseif given.prefix then
+    error("node:map: option 'prefix' needs offline = true; loops and watches take a prefix of their own", options.script_level())
+  end
   initial.entries(self, entries(self, OP.initial, given.initial or {}), level)
   return self
 end

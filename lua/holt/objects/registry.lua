@@ -44,7 +44,7 @@ function M.of_script(node, kind, name)
   return list
 end
 
----The first handle of `of_script`.
+---The first handle of `of_script`. For an offline map, it is the handle that reads the whole map from the cluster.
 ---@return holt.Object|nil
 function M.first_of_script(node, kind, name)
   local handles = node.objects_open[kind .. "\0" .. name]
@@ -58,7 +58,7 @@ function M.first_of_script(node, kind, name)
       first, least = handles[i], number
     end
   end
-  return first
+  return first and rawget(first, "whole") or first
 end
 
 ---A handle was closed.

@@ -350,6 +350,20 @@ function Container:import(given, options) end
 ---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
+---@field offline? boolean At a client, keep a copy in the data folder, and answer local reads from it.
+---@field prefix? string With `offline`: the copy, loops, `size`, listeners and watches have only the keys that begin with it.
+
+---@class holt.CopyStatus
+---@field name string Of the map.
+---@field prefix? string Of the handle.
+---@field revision integer The copy equals the map at this revision; 0 before the first copy.
+---@field age? number Seconds since the copy was last known to be current. If unknown: `math.huge`, and absent in a status.
+---@field is_age_estimated boolean The node has started since then, so the age depends on its clock.
+---@field is_current boolean The copy has caught up, and follows a member that has a leader.
+---@field entries? integer Absent before the first copy, and at a member.
+---@field bytes? integer Of their keys and values.
+---@field problem? string Why the copy cannot follow, other than a missing link.
+---@field problem_code? string The code of that error.
 
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
@@ -494,6 +508,10 @@ function Map:touch(key, ttl, options) end
 ---@return number|nil seconds
 ---@return holt.Error? err closed
 function Map:ttl_of(key, options) end
+
+---The revision and age of the offline copy. It needs the option `offline`.
+---@return holt.CopyStatus
+function Map:copy() end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
 ---`resync` it first returns the current entries instead.

@@ -145,6 +145,48 @@ function core.cluster_revision(node) end
 ---@return number patience
 function core.object_about(box) end
 
+-- What C provides for the offline copy of a map. The files runtime/binding/objects/copy_*.c describe each function.
+
+---@class holt.Entries
+---@field share fun(self: holt.Entries, prefix?: string): holt.Entries
+---@field covers fun(self: holt.Entries, key: string): boolean
+---@field get fun(self: holt.Entries, key: string): integer?, string?
+---@field size fun(self: holt.Entries): integer, integer
+---@field apply fun(self: holt.Entries, page: string, is_removal?: boolean): true?, holt.Error?
+---@field scan fun(self: holt.Entries, after: any, upto: any, limit?: integer, since?: integer): string, string|false, integer, integer
+---@field diff fun(self: holt.Entries, old: holt.Entries, from?: string): string, string|false
+---@field drain fun(self: holt.Entries): boolean
+---@field close fun(self: holt.Entries)
+
+---@class holt.Folder
+---@field run fun(self: holt.Folder, operation: string, name: string, ...: any): string?, holt.Error?
+---@field close fun(self: holt.Folder)
+
+---@class holt.Tracker
+---@field arm fun(self: holt.Tracker): boolean
+---@field contact fun(self: holt.Tracker): boolean, number
+---@field seen fun(self: holt.Tracker): integer
+---@field take fun(self: holt.Tracker): string
+---@field close fun(self: holt.Tracker)
+
+---@param box holt.Box
+---@param prefix? string
+---@param is_filled? boolean With the entries that this member has now.
+---@return holt.Entries|nil
+---@return holt.Error? err
+function core.object_entries(box, prefix, is_filled) end
+
+---@param box holt.Box
+---@param path string
+---@return holt.Folder|nil
+---@return string|holt.Error names With a "/" after each.
+function core.object_folder(box, path) end
+
+---@param box holt.Box
+---@param gate holt.Gate
+---@return holt.Tracker
+function core.object_tracker(box, gate) end
+
 ---The next entries of a view of `object_pairs`. Each is "<s4s4I8": key, value, revision.
 ---@param view userdata
 ---@param bytes integer About so many.

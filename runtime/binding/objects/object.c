@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
+#include "binding/objects/copy.h"
 #include "binding/objects/object_impl.h"
 #include "binding/script/determinism.h"
 #include "clients/clients.h"
@@ -382,5 +383,8 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_hand_over(L);
   holt__binding_constants(L);
   holt__binding_records(L);
+  holt__binding_copy_entries(L);
+  holt__binding_copy_folder(L);
+  holt__binding_copy_tracker(L);
   luaL_setfuncs(L, functions, 1);
 }

@@ -33,6 +33,10 @@ return {
   with_views = reads.with_views,
   with_contents = reads.with_contents,
   check = reads.check,
+  open_copy = function(map, box)
+    return require("holt.backend.client.copy").open(map, box)
+  end,
+  reads_copy = reads.copy_of,
   only_produces = producer.only_produces,
   holders = function(box, timeout)
     local target = targets.of(box)

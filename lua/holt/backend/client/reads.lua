@@ -265,8 +265,11 @@ end
 ---@param f function
 ---@return any ...
 function M.with_keys(map, keys, f)
+  local copy = M.copy_of(map[1])
   if not object.must_wait(map) then
     return f(map, keys)
+  elseif copy then
+    return copy.readers.with_keys(copy, map, keys, f)
   end
   local target, reads = targets.of(map[1]), {}
   for i, key in ipairs(keys) do
@@ -323,6 +326,29 @@ function M.with_contents(handle, f)
     reads[#reads + 1] = read_of(target, "object_pairs", false, nil, nil, nil)
   end
   return together(target, reads, f, handle)
+end
+
+--- Offline copies -----------------------------------------------------------------------------------------------------
+
+---The copy that answers a read of this box now. The reads of a transaction go to the cluster.
+---@param box holt.Box
+---@return holt.Copy|nil
+function M.copy_of(box)
+  local copy = targets.of(box).copy
+  if copy and not snapshots.of(copy.node) then
+    return copy
+  end
+end
+
+for _, reader in ipairs({ "object_item", "object_size", "object_past", "object_pairs" }) do
+  local ask_member = M[reader]
+  M[reader] = function(box, ...)
+    local copy = M.copy_of(box)
+    if copy then
+      return copy.readers[reader](copy, box, ...)
+    end
+    return ask_member(box, ...)
+  end
 end
 
 return M

@@ -68,6 +68,8 @@ local function snapshot_of(node)
   return current and current.node == node and current or nil
 end
 
+M.of, M.take_timeout = snapshot_of, take_timeout
+
 ---@param count integer
 ---@return integer first Of so many ids for views.
 local function take_ids(count)

@@ -14,6 +14,7 @@ local RAW = core.constants.codec.raw
 ---@field is_checked? boolean The member has found no object of another kind or other options under the name.
 ---@field subject string For messages.
 ---@field text string|false What the member gets.
+---@field copy? holt.Copy It answers the reads.
 ---@field timeout number
 ---@field has_prefixes? boolean The member can tell which keys have a prefix.
 

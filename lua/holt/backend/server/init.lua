@@ -15,6 +15,7 @@ local PARTS = {
   reads = true,
   views = true,
   watches = true,
+  copies = true,
   emitters = true,
   locks = true,
   producers = true,

@@ -89,6 +89,22 @@ local function shelf_of(asker)
   return asker.kept[Shelf] --[[@as holt.ViewShelf]]
 end
 
+---Hold a view of another part for the client.
+---@param asker holt.Asker
+---@param id integer
+---@param view any It has `__close`.
+function M.hold(asker, id, view)
+  shelf_of(asker):put(id, view, 0)
+end
+
+---@param asker holt.Asker
+---@param id integer
+---@return any view Nil if it is not held.
+function M.use(asker, id)
+  M.now.keep(asker, id)
+  return (shelf_of(asker).views[id] or {}).view
+end
+
 -- Each gives a view and what the reader says about it, or nothing if there is no such object.
 ---@type table<string, fun(node: holt.Node, target: holt.ServedTarget, ...: any): any, any>
 local OPEN = {

@@ -1,0 +1,245 @@
+--- The task that keeps an offline copy in step with the cluster.
+--
+-- - Load the copy, and wait for contact. A barrier makes sure that the member does not lag behind the copy.
+-- - Poll for changes, as a watch does. If they are gone, or the cluster is another one, compare the entries.
+-- - Each step builds a new tree and stores it. Only then do reads and listeners see it.
+-- - Contact ends, or a step fails: the copy stays as it is, and the task begins again.
+-- @module holt.backend.client.copy.follower
+local ask = require("holt.backend.client.ask")
+local backoff = require("holt.util.backoff")
+local compare = require("holt.backend.client.copy.compare")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local entries = require("holt.objects.entries")
+local errors = require("holt.errors")
+local must = require("holt.util.must")
+
+local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
+local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
+local TOLD_MAX, TOLD_BYTES = 10000, 4 << 20 -- Listeners get `resync` in place of a larger difference.
+
+local function no_pages() end
+
+---Ask the member, and raise if contact ends first: the next member may lag, or belong to another cluster.
+---@param copy holt.Copy
+---@param is_idle boolean Give up, and return nothing, as soon as the copy is known to be behind.
+---@return any ...
+local function question(copy, is_idle, ...)
+  local results
+  local task = core.go_uncounted(function(...)
+    results = table.pack(ask.wait(copy.node, math.huge, ...))
+    copy.wake:open()
+  end, ...)
+  local _ <close> = defer(task.cancel, task)
+  while copy.tracker:contact() do
+    if results then
+      return must(table.unpack(results, 1, results.n))
+    elseif is_idle and copy:is_behind() then
+      return
+    end
+    copy.wake:shut()
+    core.doze(WAIT_MAX, math.huge, copy.wake)
+  end
+  error(errors.new("no_quorum", "no member with a leader serves this client"), 0)
+end
+
+---The difference as a list of core.object_past; nil if it is too large.
+---@param old holt.Entries
+---@param new holt.Entries
+---@param revision integer
+---@return any[]|nil
+local function net_changes(old, new, revision)
+  local list, bytes = {}, 0
+  for page in entries.difference(old, new) do
+    local at = 1
+    while at <= #page do
+      local key, value, changed, following = core.page_entry(page, at)
+      local _, before = old:get(key)
+      local change = { "insert", key, before or false, value, revision }
+      if changed == 0 then
+        change[1], change[4] = "remove", false
+      elseif before then
+        change[1] = "update"
+      end
+      table.move(change, 1, FIELDS, #list + 1, list)
+      at, bytes = following, bytes + #value + #(before or "")
+      if #list > TOLD_MAX * FIELDS or bytes > TOLD_BYTES then
+        return nil
+      end
+    end
+  end
+  return list
+end
+
+---@param copy holt.Copy
+---@param cluster string
+local function step_by_comparing(copy, cluster)
+  local old, began = copy.entries, core.now()
+  copy.is_in_step = false
+  if not copy.draft then
+    copy.draft = { entries = old and old:share() or copy:empty(), since = copy.revision }
+  end
+  local revision = compare(copy, copy.draft, function(...) return question(copy, false, ...) end)
+  local tree = copy.draft.entries
+  local is_same_history = cluster == copy.cluster and revision >= copy.revision
+  local list = old and is_same_history and net_changes(old, tree, revision)
+  local state = { revision = revision, cluster = cluster, stamp = copy.age:stamp(began) }
+  copy:store(state, tree, old and entries.difference(old, tree) or no_pages)
+  if old and not is_same_history then
+    copy:log("warn", "the cluster was restored or replaced, and the copy has taken its entries")
+    copy.history.era = copy.history.era + 1
+  end
+  copy.draft = nil
+  copy.age:confirm(began)
+  copy.age:freeze()
+  copy:publish(state, tree, list and { from = copy.revision, upto = revision, list = list, is_net = true } or nil)
+end
+
+---@param copy holt.Copy
+---@param list any[]
+---@return string page The changes after the last clear.
+---@return boolean is_cleared
+local function page_of(copy, list)
+  local parts, is_cleared = {}, false
+  for at = 1, #list, FIELDS do
+    if list[at] == "clear" then
+      parts, is_cleared = {}, true
+    else
+      assert(list[at + 4] > copy.revision)
+      parts[#parts + 1] = entries.pack(list[at + 1], list[at + 3], list[at + 4])
+    end
+  end
+  return table.concat(parts), is_cleared
+end
+
+---A watch gets only the clear of a map that is destroyed.
+---@param copy holt.Copy
+---@return boolean
+local function is_destroyed(copy)
+  local reply = question(copy, false, "reads.one", 0, must(core.msgpack_encode("object_size", copy.target.text)))
+  return select(3, must(core.msgpack_decode(reply))) == 0
+end
+
+---@param copy holt.Copy
+---@param list any[]
+---@param upto integer
+---@param confirmed? number When these were all changes that there are.
+local function step_by_changes(copy, list, upto, confirmed)
+  local page, is_cleared = page_of(copy, list)
+  local has_ended = is_cleared and is_destroyed(copy)
+  local tree = is_cleared and copy:empty() or copy.entries:share()
+  local unused <close> = defer(entries.free, tree)
+  must(tree:apply(page))
+  local state = { revision = upto, cluster = copy.cluster, stamp = copy.age:stamp(confirmed) }
+  local pages = { page }
+  copy:store(state, tree, is_cleared and entries.difference(copy.entries, tree) or function() return table.remove(pages) end)
+  unused:dismiss()
+  copy:publish(state, tree, { from = copy.revision, upto = upto, list = list })
+  if has_ended then
+    copy:tell("destroy")
+  end
+end
+
+---One poll, and the step that it calls for.
+---@param copy holt.Copy
+local function poll(copy)
+  local is_idle = not copy:is_behind() and copy.age.is_following
+  local seen, began = copy.tracker:seen(), core.now()
+  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, is_idle and POLL or 0)
+  copy.age:freeze()
+  if list == nil then
+    return
+  elseif not list or upto < copy.revision then
+    return step_by_comparing(copy, copy.cluster)
+  end
+  local is_complete = #list == 0 or upto >= seen
+  local confirmed = is_idle and core.now() - copy.age:get() or began
+  step_by_changes(copy, list, upto, is_complete and confirmed or nil)
+  if is_complete then
+    copy.age:confirm(confirmed)
+    copy:caught_up(seen)
+  end
+end
+
+---It ends only by an error.
+---@param copy holt.Copy
+---@param pauses holt.Backoff
+local function follow(copy, pauses)
+  must(core.cluster_wait(copy.node, "barrier", RETRY_MAX))
+  local cluster = must(core.cluster_status(copy.node)).id
+  if cluster ~= copy.cluster then
+    copy:rebase_writes()
+  end
+  if cluster ~= copy.cluster or copy.draft then
+    step_by_comparing(copy, cluster)
+  end
+  poll(copy)
+  copy:remove_outdated()
+  pauses:reset()
+  while true do
+    poll(copy)
+  end
+end
+
+---@param copy holt.Copy
+local function load(copy)
+  local tree = copy:empty()
+  copy.draft = { entries = tree, since = math.maxinteger } -- After damage, the entries before it need not be fetched.
+  local state = copy.files:load(tree)
+  copy.draft = nil
+  if state then
+    copy.entries, copy.revision, copy.cluster = tree, state.revision, state.cluster
+    copy.age:restore(state.stamp)
+    copy.history:restart(state.revision)
+  end
+end
+
+---@param copy holt.Copy
+local function store_age(copy)
+  copy:store({ revision = copy.revision, cluster = copy.cluster, stamp = copy.age:stamp() }, copy.entries, no_pages)
+end
+
+---Run `f(copy, …)`, and note its failure.
+---@param copy holt.Copy
+---@param f function
+local function attempt(copy, f, ...)
+  local is_done, err = pcall(f, copy, ...)
+  if is_done then
+    return
+  elseif not errors.is(err) then
+    copy:fail(errors.new("protocol", errors.text(err)))
+  elseif err.code == "canceled" or copy.is_closed then
+    error(err, 0)
+  elseif not errors.is_transient(err, "closed") then
+    copy:fail(err)
+  end
+end
+
+---@param copy holt.Copy
+return function(copy)
+  if copy.files then
+    attempt(copy, load)
+  end
+  if copy.draft and copy.draft.entries:size() == 0 then
+    copy.draft = nil
+  end
+  copy.loaded:open()
+  copy:notify()
+  local pauses = backoff.new(0.05, RETRY_MAX)
+  while true do
+    while not copy.tracker:arm() do
+      copy.wake:shut()
+      core.doze(WAIT_MAX, math.huge, copy.wake)
+    end
+    attempt(copy, follow, pauses)
+    local was_following = copy.age.is_following
+    copy.age:freeze()
+    copy.is_in_step = false
+    if was_following then
+      attempt(copy, store_age)
+    end
+    if copy.tracker:contact() then
+      pauses:sleep()
+    end
+  end
+end

@@ -1,0 +1,102 @@
+--- A member compares one revision of a map with a client's offline copy: see holt.backend.client.copy.compare.
+-- It holds that revision among the client's views. A question about a revision that it does not hold gives false.
+-- @module holt.backend.server.copies
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local entries = require("holt.objects.entries")
+local must = require("holt.util.must")
+local targets = require("holt.backend.server.targets")
+local views = require("holt.backend.server.views")
+
+local M = { now = {} }
+
+local CHUNK, PARTS = 4096, 8 -- The entries of a chunk, and the parts into which a range is split.
+local RANGES_MAX, REPLY_BYTES = 256, 128 << 10
+
+---@param asker holt.Asker
+---@param id integer
+---@return holt.Entries|nil
+local function held(asker, id)
+  local view = views.use(asker, id)
+  if not view then
+    return nil
+  end
+  must(asker:may_read(view.name))
+  return view.entries
+end
+
+---@param asker holt.Asker
+---@param id integer
+---@param text string
+---@param prefix? string
+---@return integer revision
+function M.now.open(asker, id, text, prefix)
+  local target = targets.of(asker, text)
+  assert(target.kind == "map" and math.type(id) == "integer", "not a map and an id")
+  local tree = must(core.object_entries(target.ordered, prefix, true))
+  local view = defer(entries.free, tree) --[[@as table]]
+  view.name, view.entries = target.name, tree
+  views.hold(asker, id, view)
+  return must(core.cluster_revision(asker.node))
+end
+
+---The next chunk, as from `entries:scan`.
+---@param asker holt.Asker
+---@param id integer
+---@param after string|false
+---@param since integer
+---@return any ...
+function M.now.chunk(asker, id, after, since)
+  local tree = held(asker, id)
+  if not tree then
+    return false
+  end
+  return tree:scan(after, false, CHUNK, since)
+end
+
+---@param tree holt.Entries
+---@param after string|false
+---@param upto string|false
+---@param count integer
+---@return string|table[] detail
+local function detail_of(tree, after, upto, count)
+  if count <= PARTS then
+    local page, last = tree:scan(after, upto, PARTS, 0)
+    if not last then
+      return page
+    end
+  end
+  local parts = {}
+  repeat
+    assert(#parts < PARTS, "not a part of a chunk")
+    local _, last, found, hash = tree:scan(after, upto, (count + PARTS - 1) // PARTS)
+    parts[#parts + 1] = { last, found, hash }
+    after = last
+  until not last
+  return parts
+end
+
+---For each of the first ranges its entries as a page if they are few, or else the last key, count and hash of each of its parts.
+---@param asker holt.Asker
+---@param id integer
+---@param ranges holt.CopyRange[]
+---@return (string|table[])[]|false details
+function M.now.split(asker, id, ranges)
+  local tree = held(asker, id)
+  if not tree then
+    return false
+  end
+  local details, bytes, walked = {}, 0, 0
+  for i = 1, math.min(#ranges, RANGES_MAX) do
+    local after, upto, count = table.unpack(ranges[i], 1, 3)
+    details[i] = detail_of(tree, after, upto, count)
+    bytes = bytes + #must(core.msgpack_encode(details[i]))
+    walked = walked + math.max(count, 0)
+    if bytes >= REPLY_BYTES or walked >= CHUNK then
+      break
+    end
+  end
+  return details
+end
+
+return M

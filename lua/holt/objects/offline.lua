@@ -1,0 +1,193 @@
+--- The handle of `node:map(name, { offline = true })`. It writes as any map does, and passes each read to one of two inner handles:
+-- `whole` reads the cluster's map, and `nearby` the offline copy. A member has no copy, so there both read its own state.
+-- @module holt.objects.offline
+local check_timeout = require("holt.util.arguments").timeout
+local core = require("holt.core")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local ranges = require("holt.objects.range")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+---@param self table
+---@param key any
+---@return boolean
+local function covers(self, key)
+  local prefix = self.prefix
+  if not prefix then
+    return true
+  end
+  return type(key) == "string" and key:sub(1, #prefix) == prefix
+end
+
+---@param self table
+---@param opts any
+---@return holt.Map
+local function source(self, opts)
+  local is_linearizable = type(opts) == "table" and opts.linearizable
+  return is_linearizable and self.whole or self.nearby
+end
+
+---The options of a loop or watch, within the prefix of the handle.
+---@param self table
+---@param method string
+---@param opts any
+---@return any
+local function narrowed(self, method, opts)
+  if not self.prefix or type(opts or {}) ~= "table" then
+    return opts
+  elseif not opts or opts.prefix == nil then
+    return tables.merged(opts or {}, { prefix = self.prefix })
+  elseif not covers(self, opts.prefix) then
+    local text = "map:%s: option 'prefix' must begin with '%s', the prefix of this handle; for other keys use node:map(name, {})"
+    error(text:format(method, self.prefix), options.script_level())
+  end
+  return opts
+end
+
+---@param map holt.Map
+---@param prefix string
+---@return integer
+local function count_keys(map, prefix)
+  local next_entry, _, _, view = must(core.object_pairs(map[1], true, prefix))
+  local count, _ <close> = 0, view
+  for _ in next_entry do
+    count = count + 1
+  end
+  return count
+end
+
+local Offline = {}
+
+for _, method in ipairs({ "get", "entry" }) do
+  Offline[method] = function(self, key, opts)
+    local map = covers(self, key) and source(self, opts) or self.whole
+    return map[method](map, key, opts)
+  end
+end
+
+for _, method in ipairs({ "pairs", "keys", "values", "page" }) do
+  Offline[method] = function(self, opts)
+    local map = source(self, opts)
+    return map[method](map, narrowed(self, method, opts))
+  end
+end
+
+function Offline:get_all(keys, opts)
+  object.check_keys(self, "get_all", keys)
+  for _, key in ipairs(keys) do
+    if not covers(self, key) then
+      return self.whole:get_all(keys, opts)
+    end
+  end
+  return source(self, opts):get_all(keys, opts)
+end
+
+function Offline:size(opts)
+  local map = source(self, opts)
+  if not self.prefix or self.node.backend.reads_copy(map[1]) then
+    return map:size(opts)
+  end
+  return object.read(map, "size", opts, function()
+    return object.caught(pcall(count_keys, map, self.prefix))
+  end)
+end
+
+function Offline:is_empty(opts)
+  local count, err = self:size(opts)
+  if not count then
+    return nil, err
+  end
+  return count == 0
+end
+
+function Offline:watch(opts)
+  local watch, state, control = self.nearby:watch(narrowed(self, "watch", opts))
+  watch.era = self.kept and self.kept.history.era
+  return watch, state, control
+end
+
+function Offline:export(opts)
+  return self.whole:export(opts)
+end
+
+function Offline:ready(timeout)
+  if not self.kept or self.closed then
+    return self.base.ready(self, timeout)
+  end
+  timeout = check_timeout("map:ready", timeout) or core.cap_timeout(self.timeout)
+  local deadline = core.now() + timeout
+  local size, err = self.nearby:size({ timeout = timeout })
+  if not size then
+    return nil, err
+  end
+  if self.kept.tracker:contact() and self.base.ready(self, math.max(0, deadline - core.now())) then
+    self.kept:refresh(math.max(0, deadline - core.now()))
+  end
+  return true
+end
+
+function Offline:copy()
+  if self.kept then
+    self.kept.loaded:wait(core.cap_timeout(self.timeout))
+    return self.kept:status()
+  end
+  local cluster = core.cluster_status(self.node) or {}
+  local is_current = cluster.quorum == true and core.cluster_has_state(self.node)
+  return { name = self.name, prefix = self.prefix, revision = core.cluster_revision(self.node) or 0, is_current = is_current,
+    age = is_current and 0 or math.huge, is_age_estimated = not is_current }
+end
+
+function Offline:close()
+  if self.kept and not self.closed then
+    self.kept:release(self)
+  end
+  self.whole:close()
+  self.nearby:close()
+  return self.base.close(self)
+end
+
+object.finish(Offline, "map", "kind")
+
+---@param base table The class of maps.
+---@return table
+local function class_of(base)
+  local class = tables.merged(base, Offline)
+  class.base, class.__index, class.__close = base, class, Offline.close
+  class.internal = tables.merged(base.internal, {
+    changed = function(self, type, key, ...)
+      if key == nil or covers(self, key) then
+        base.internal.changed(self, type, key, ...)
+      end
+    end,
+  })
+  return class
+end
+
+local class
+
+---Turn a new handle of a map into an offline one.
+---@param self table
+---@param prefix? string
+function M.adopt(self, prefix)
+  ranges.new(self, "node:map", { prefix = prefix })
+  local base = getmetatable(self)
+  local function inner()
+    local map = object.new(self.node, base, self.name, self.spec)
+    map.ttl = self.ttl
+    return map
+  end
+  self.prefix, self.whole, self.nearby = prefix, inner(), inner()
+  self.kept = self.node.backend.open_copy(self, self.nearby[1])
+  if self.kept then
+    self.nearby.watches = self.kept.history
+    self.watched = object.view(self, self.spec.key, self.spec.value)
+    core.object_close(self.watched) -- The copy tells the listeners, so the member must not.
+  end
+  class = class or class_of(base)
+  setmetatable(self, class)
+end
+
+return M

@@ -1,0 +1,297 @@
+-- The offline copy of a map, in simulation. The members run the same script as the client.
+local test = require("holt.test")
+
+local HOUR, DAY = 3600, 86400
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { members = %d } }
+  prices = node:map("prices", { offline = true, prefix = arg[1], codec = arg[2] })
+  heard = {}
+  for _, event in ipairs(node.name == "c1" and { "insert", "update", "remove", "expire", "clear", "destroy" } or {}) do
+    prices:on(event, function(...) heard[#heard + 1] = table.concat({ event, ... }, " ") end)
+  end
+  function all(options)
+    local found = {}
+    for key, value in prices:pairs(options) do found[key] = value end
+    return found
+  end
+  function code(_, err) return err and err.code end
+  function alerts()
+    local codes = {}
+    for _, alert in ipairs(require("holt.monitor.alerts")(node, node:status(), {}, require("holt.monitor.privacy").ALL)) do
+      codes[alert.code] = true
+    end
+    return codes
+  end
+  function fill(count)
+    for first = 1, count, 1000 do
+      local batch = {}
+      for i = first, first + 999 do batch[("sku%%06d"):format(i)] = 1000 + i %% 1000 end
+      assert(prices:set_all(batch))
+    end
+  end
+]]
+local FRUIT = { apple = 1, apricot = 2, fig = 3 }
+
+local function catch_up(s)
+  s:wait_until("the copy is current", function() return s:eval("c1", "return prices:copy().is_current") end, 600)
+  assert(s:eval("c1", "return prices:ready(60)"))
+end
+
+local function scenario(name, options, f)
+  it(name, function()
+    options.nodes, options.clients, options.seeds = options.nodes or 1, 1, options.seeds or 1
+    options.script = test.write("node.lua", SCRIPT:format(options.nodes))
+    local report = test.sim.run(options, function(s)
+      s:ready()
+      assert(s:eval("n1", "return prices:set_all(..., { timeout = 100 })", FRUIT))
+      catch_up(s)
+      s:eval("c1", "heard = {}")
+      f(s)
+    end)
+    assert(not report.failure, report.failure and report.failure.text)
+  end)
+end
+
+local function boot_offline(s, args)
+  s:cut("c1")
+  s:crash("c1")
+  s:restart("c1", { args = args })
+  s:run(1)
+end
+
+-- Run code at the member while the client is away, and push its changes out of the member's history.
+local function behind_its_back(s, code, ...)
+  s:cut("c1")
+  s:run(120)
+  s:eval("n1", code, ...)
+  s:eval("n1", "for i = 1, 20 do assert(node:map('busy'):set('x', ('x'):rep(500000 + i))) end")
+end
+
+describe("an offline copy", function()
+  scenario("answers all local reads after a boot without a network, and nothing else", {}, function(s)
+    boot_offline(s)
+    assert.same(FRUIT, s:eval("c1", "return all()"))
+    assert.same({ apricot = 2 }, s:eval("c1", "return all { prefix = 'ap', after = 'apple', limit = 1 }"))
+    assert.same({ true, 1, 3, { fig = 3 }, true }, s:eval("c1", [[
+      return { prices:ready(), prices:get("apple"), prices:size(), prices:get_all { "fig", "kiwi" }, prices:page { limit = 2 }.has_more }]]))
+    assert.same({}, s:eval("c1", "return { prices:get('kiwi') }"))
+    for _, call in ipairs({ "prices:set('a', 1)", "prices:get('fig', { linearizable = true })", "prices:export()",
+      "node:txn(function(t) return t:get(prices, 'fig') end)" }) do
+      assert.equal("no_quorum", s:eval("c1", "return code(" .. call .. ")"), call)
+    end
+  end)
+
+  scenario("does not call a key absent before the first copy", {}, function(s)
+    s:cut("c1")
+    s:replace("c1")
+    s:run(1)
+    assert.equal("no_quorum", s:eval("c1", "return code(prices:get('apple'))"))
+    assert.same({ 0, true, true }, s:eval("c1", "return { prices:copy().revision, prices:copy().age == math.huge, alerts().stale_copy }"))
+    s:heal()
+    assert.equal(1, s:eval("c1", "return prices:get('apple', { timeout = 100 })"))
+  end)
+
+  scenario("shows the client's own writes, also of transactions and other handles", { nodes = 3 }, function(s)
+    s:slow_disk("c1", 0.05)
+    assert.same({ 4, 5, 6, 6, 0 }, s:eval("c1", [[
+      local read = {}
+      for i, write in ipairs {
+        function() prices:set("fig", 4) end,
+        function() node:txn(function(t) t:set(prices, "fig", t:get(prices, "fig") + 1) end) end,
+        function() node:map("prices", {}):set("fig", 6) end,
+        function() prices:insert("fig", 7) end,
+        function() prices:clear() end,
+      } do
+        write()
+        read[i] = assert(prices:get_all { "fig" }).fig or 0
+      end
+      return read]]))
+  end)
+
+  scenario("shows nothing that is not on the disk, and refuses only the key of an own write meanwhile", {}, function(s)
+    s:hang_disk("c1")
+    s:eval("n1", "prices:set('apple', 10)")
+    s:eval("c1", "prices:set('fig', 30)")
+    s:run(60)
+    assert.same({ 1, "timeout", false, true }, s:eval("c1", [[
+      return { prices:get("apple"), code(prices:get("fig")), prices:copy().is_current, prices:copy().age >= 60 }]]))
+    s:heal_disk("c1")
+    catch_up(s)
+    assert.same({ apple = 10, apricot = 2, fig = 30 }, s:eval("c1", "return all()"))
+  end)
+
+  scenario("follows expiry, clear, import and destroy, through reloads", {}, function(s)
+    assert(s:reload("c1"))
+    s:eval("c1", "watch = prices:watch { timeout = 1 }")
+    s:eval("n1", [[
+      prices:set("fig", 4, { ttl = 1 })
+      holt.sleep(3)
+      prices:clear()
+      prices:import { kind = "map", entries = { { "kiwi", 5 } } }
+      holt.sleep(1)
+      prices:destroy()]])
+    catch_up(s)
+    assert.same({ "update fig 3 4", "expire fig 4", "clear", "insert kiwi 5", "clear", "destroy" }, s:eval("c1", "return heard"))
+    assert.equal("update expire clear insert clear ", s:eval("c1", "local t = '' for c in watch do t = t .. c.type .. ' ' end return t"))
+    boot_offline(s)
+    assert.same({}, s:eval("c1", "return all()"))
+  end)
+
+  scenario("tells listeners and watches the difference when the history is gone", {}, function(s)
+    s:eval("c1", "watch = prices:watch()")
+    behind_its_back(s, "prices:set('fig', 4) prices:set('fig', 5) prices:remove('apple') prices:set('kiwi', 6)")
+    s:heal()
+    catch_up(s)
+    assert.same({ "insert kiwi 6", "remove apple 1", "update fig 3 5" }, s:eval("c1", "table.sort(heard) return heard"))
+    assert.equal(5, s:eval("c1", "return watch().value"))
+  end)
+
+  scenario("has the same prefix at a client and a member, and asks the cluster for other keys", { args = { "ap" } }, function(s)
+    for _, name in ipairs({ "n1", "c1" }) do
+      assert.same({ { apple = 1, apricot = 2 }, 2, 2, 3, true, 3, false }, s:eval(name, [[
+        return { all(), prices:size(), prices:size { linearizable = true }, prices:get("fig"), prices:copy().is_current,
+          node:object("prices"):size(), (pcall(all, { prefix = "f" })) }]]))
+    end
+    boot_offline(s, { "ap" })
+    assert.equal("no_quorum", s:eval("c1", "return code(prices:get('fig'))"))
+  end)
+
+  scenario("serves a narrower prefix at once, but no other codec, and no old values after a rollback", {}, function(s)
+    boot_offline(s, { "ap", "json" })
+    assert.equal("no_quorum", s:eval("c1", "return code(prices:get('apple'))"))
+    boot_offline(s, { "ap" })
+    assert.same({ apple = 1, apricot = 2 }, s:eval("c1", "return all()"))
+    s:eval("n1", "prices:set('apple', 10)")
+    s:heal()
+    catch_up(s)
+    boot_offline(s, {})
+    assert.equal("no_quorum", s:eval("c1", "return code(prices:get('apple'))"))
+  end)
+
+  scenario("follows another cluster, whose revisions are the same", {}, function(s)
+    s:cut("c1")
+    s:replace("n1")
+    s:run(5)
+    s:eval("n1", "assert(prices:set_all { apple = 7, apricot = 8, fig = 9 })")
+    boot_offline(s)
+    s:eval("c1", "watch = prices:watch { resync = true, since = prices:copy().revision }")
+    s:heal()
+    catch_up(s)
+    assert.same({ apple = 7, apricot = 8, fig = 9 }, s:eval("c1", "return all()"))
+    assert.equal("reset", s:eval("c1", "return watch().type"))
+  end)
+
+  scenario("tells its age with any clock", {}, function(s)
+    local function copy() return s:eval("c1", "return prices:copy()") end
+    s:run(DAY)
+    assert.near(0, copy().age, 30)
+    assert.is_nil(s:eval("c1", "return alerts().stale_copy"))
+    s:cut("c1")
+    s:skew("c1", 5 * DAY)
+    s:run(600)
+    assert.near(615, copy().age, 15)
+    assert.same({ false, false, true }, { copy().is_current, copy().is_age_estimated, s:eval("c1", "return alerts().stale_copy") })
+    s:set_clock("c1", 0)
+    boot_offline(s)
+    assert.equal(math.huge, copy().age)
+    s:skew("c1", 0)
+    assert.near(620, copy().age, 20)
+    assert.is_true(copy().is_age_estimated)
+  end)
+
+  scenario("lives in memory without a data folder, and says so", { data = false }, function(s)
+    s:cut("c1")
+    s:run(120)
+    assert.same(FRUIT, s:eval("c1", "return all()"))
+    assert.matches("in memory only", s:output("c1"))
+  end)
+
+  scenario("costs under a byte a second while nothing changes #slow", {}, function(s)
+    s:go("c1", "while true do holt.sleep(1) end") -- No time is skipped, so all bytes are counted.
+    local function bytes_of_an_hour()
+      s:run(120)
+      local before = s:bytes()
+      s:run(HOUR)
+      return s:bytes() - before
+    end
+    local with_copy = bytes_of_an_hour()
+    s:eval("c1", "prices:close()")
+    local cost = with_copy - bytes_of_an_hour()
+    assert(cost < HOUR, cost)
+  end)
+
+  scenario("fetches under 1 % after 10 of 100,000 prices have changed, and the history is gone #slow", {}, function(s)
+    behind_its_back(s, "fill(100000)")
+    s:heal()
+    catch_up(s)
+    behind_its_back(s, [[
+      for i = 1, 5 do
+        prices:set(("sku%06d"):format(i * 19000), i)
+        prices:remove(("sku%06d"):format(i * 19000 - 9000))
+      end]])
+    s:crash("c1")
+    s:run(DAY)
+    s:restart("n1")
+    boot_offline(s)
+    local before = s:bytes()
+    s:heal()
+    catch_up(s)
+    local cost = s:bytes() - before
+    assert(cost < 100000 * (10 + 3) / 100, cost)
+    assert.same({ 100003 - 5, 2 }, s:eval("c1", "return { prices:size(), prices:get('sku038000'), prices:get('sku010000') }"))
+  end)
+
+  scenario("completes a transfer that takes longer than any connection lasts #slow", {}, function(s)
+    behind_its_back(s, "fill(40000)")
+    s:throttle(20000)
+    s:heal()
+    for _ = 1, 16 do
+      s:run(20)
+      s:drop()
+    end
+    assert.equal(40003, s:eval("c1", "return prices:size()"))
+  end)
+
+  scenario("equals the map after random changes to keys of all types #slow", { seeds = 3 }, function(s)
+    local model = { apple = 1, apricot = 2, fig = 3 }
+    for round = 1, 5 do
+      local set, removed = {}, {}
+      for _ = 1, 6000 // round ^ 3 do
+        local number = s:random(3000)
+        local key = ({ number, -number, number + 0.5, ("k"):rep(number % 300) .. number, "\255" .. number })[number % 5 + 1]
+        set[key] = s:random(2) == 1 and ("v"):rep(s:random(200) == 1 and 150000 or round) or nil
+        model[key], removed[#removed + 1] = set[key], key
+      end
+      behind_its_back(s, "local set, removed = ... assert(prices:remove_all(removed)) assert(prices:set_all(set))", set, removed)
+      s:heal()
+      catch_up(s)
+      boot_offline(s)
+      assert.same(model, s:eval("c1", "return all()"))
+    end
+  end)
+
+  scenario("is one revision and never goes back, whenever the power fails #slow", { nodes = 3, seeds = 5 }, function(s)
+    s:eval("n1", "prices:set_all { a = 0, b = 0 }")
+    catch_up(s)
+    s:go("n1", "for i = 1, math.huge do prices:set_all { a = i, pad = ('x'):rep(9000), b = i } holt.sleep(0.1) end")
+    s:slow_disk("c1", 0.02)
+    local latest = 0
+    local function check()
+      local found = s:eval("c1", "return all()")
+      assert.equal(found.a, found.b)
+      assert(found.a >= latest, "it went back")
+      latest = found.a
+    end
+    for round = 1, 20 do
+      s:heal()
+      s:cut("n" .. 2 + round % 2, { "n1", "n" .. 3 - round % 2 }) -- This member lags.
+      s:run(4 * s:random())
+      check()
+      boot_offline(s)
+      check()
+    end
+    assert(latest > 0)
+  end)
+end)
