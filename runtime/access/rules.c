@@ -30,7 +30,7 @@ static const char *const words[HOLT_RIGHT_COUNT] = {
     [HOLT_MAY_EMIT] = "emit",       [HOLT_MAY_HEAR] = "hear",   [HOLT_MAY_CALL] = "call",
     [HOLT_MAY_SERVE] = "serve",     [HOLT_MAY_WRITE] = "write", [HOLT_MAY_JOIN] = "join",
     [HOLT_MAY_SHARE] = "share",     [HOLT_MAY_USE] = "use",     [HOLT_MAY_READ] = "read",
-    [HOLT_MAY_PRODUCE] = "produce",
+    [HOLT_MAY_PRODUCE] = "produce", [HOLT_MAY_FETCH] = "fetch", [HOLT_MAY_APPEND] = "append",
 };
 
 const char *holt_right_word(enum holt_right right) {
@@ -84,9 +84,9 @@ static int read_rule(struct holt_buf line, bool is_of_token, struct rule *out, s
   out->is_of_locks = is_of_token && is_word(verb, "lock");
   out->right = out->is_of_locks ? HOLT_MAY_WRITE : holt_right_named(verb);
   if (out->right == HOLT_RIGHT_COUNT)
-    return refuse(
-        line, err,
-        "needs one of the verbs emit, hear, call, serve, read, write, produce, use, join and share");
+    return refuse(line, err,
+                  "needs one of the verbs emit, hear, call, serve, read, write, produce, use, join, fetch, "
+                  "append and share");
   if (pattern.len == 0) return refuse(line, err, "has no pattern; '>' covers every name");
   if (rest.len > 0) return refuse(line, err, "has more than one pattern; each needs a rule of its own");
   if (holt_subject_check(out->pattern, out->len, true, err) == 0) return 0;
@@ -157,12 +157,14 @@ void holt_rules_free(struct holt_rules *rules) {
 static bool includes(enum holt_right right, enum holt_right part) {
   if (right == part) return true;
   if (right == HOLT_MAY_WRITE) return part == HOLT_MAY_READ || part == HOLT_MAY_PRODUCE;
+  if (right == HOLT_MAY_SHARE) return part == HOLT_MAY_FETCH || part == HOLT_MAY_APPEND;
   return right == HOLT_MAY_JOIN && part == HOLT_MAY_USE;
 }
 
 /* Rules that only deny keep a node from the objects with "deny join", so that covers its use as a client. */
 static bool is_about(const struct holt_rules *rules, const struct rule *rule, enum holt_right right) {
   if (!rules->is_closed && rule->right == HOLT_MAY_JOIN && right == HOLT_MAY_USE) return true;
+  if (rule->right == HOLT_MAY_SHARE) return includes(HOLT_MAY_SHARE, right);
   if (rule->is_deny && right == HOLT_MAY_PRODUCE) return includes(HOLT_MAY_WRITE, rule->right);
   return rule->is_deny ? includes(right, rule->right) : includes(rule->right, right);
 }

@@ -3,10 +3,11 @@
  * A text of rules is a list of lines, or of parts between ';': "allow VERB PATTERN" or "deny VERB PATTERN",
  * with patterns as for events. As soon as there is one "allow", of whichever verb, all that no "allow" covers
  * is denied; a "deny" wins over every "allow". Some rights include others: write includes read and produce,
- * and join includes use. An "allow" grants what its right includes, and a "deny" denies the rights that
- * include its own. A producer both writes and reads, so denying either denies produce. A member holds all
- * objects, so every "deny read" denies join as well. A rule for the queue of a schedule, holt.schedule.ID,
- * also covers the queue of its dead letters. Pure: no I/O, no clock. */
+ * join includes use, and share is fetch and append, in a "deny" too. An "allow" grants what its right
+ * includes, and a "deny" denies the rights that include its own. A producer both writes and reads, so denying
+ * either denies produce. A member holds all objects, so every "deny read" denies join as well. A rule for the
+ * queue of a schedule, holt.schedule.ID, also covers the queue of its dead letters. Pure: no I/O, no clock.
+ */
 #ifndef HOLT_ACCESS_RULES_H
 #define HOLT_ACCESS_RULES_H
 
@@ -26,6 +27,8 @@ enum holt_right {
   HOLT_MAY_USE,     /* clusters, by name, as a client */
   HOLT_MAY_READ,    /* objects of the cluster, by name, as a client */
   HOLT_MAY_PRODUCE, /* queues and workflows, by name: add work, and read how it has ended */
+  HOLT_MAY_FETCH,   /* journals, by name: get the entries of others */
+  HOLT_MAY_APPEND,  /* journals, by name: write entries */
   HOLT_RIGHT_COUNT
 };
 

@@ -29,6 +29,17 @@
 
 struct holt_dag; /* opaque: defined in dag_impl.h */
 
+struct holt_dag_admitted;
+
+/* The holder's own judgment of what other holders send. Its functions may look at the index. */
+struct holt_dag_gate {
+  /* Whether a run behind the author's opening is taken. The gate reports a refusal itself. */
+  bool (*takes)(void *arg, uint32_t author, const struct holt_dag_run *run, uint64_t source);
+  /* Whether nothing of the author is ever taken, so that it is not demanded as a parent. */
+  bool (*is_excluded)(void *arg, uint32_t author);
+  void (*on_admitted)(void *arg, const struct holt_dag_admitted *admitted);
+};
+
 struct holt_dag_options {
   struct holt_dag_limits limits;
   uint32_t chains_max; /* authors and branches at most; 1,000,000. What would open more is refused (FULL) */
@@ -46,6 +57,7 @@ struct holt_dag_options {
   /* Fills the hash of the entry `number` of `chain`, which was admitted: also one of which the store's commit
    * is still under way. Never asked for tips. 0 or a code. */
   int (*hash_at)(void *arg, uint32_t chain, uint64_t number, uint8_t out[HOLT_DAG_HASH]);
+  const struct holt_dag_gate *gate; /* borrowed; may be NULL */
   void *arg;
 };
 void holt_dag_options_default(struct holt_dag_options *options);
@@ -87,7 +99,7 @@ struct holt_dag_result {
   const uint64_t *evicted; /* sources of runs that the pen had no room for; borrowed until the next offer:
                               tell these holders again what we have, so that they send again */
   size_t evicted_count;
-  bool is_again; /* an opening, refused as NOT_ALLOWED, and so it was before: nothing new */
+  bool is_again; /* NOT_ALLOWED, and reported already: by the gate, or for the same opening */
   bool
       is_horizon_moved; /* tell the other holders (holt_dag_horizon_ref), before you send what was admitted */
 };
@@ -110,6 +122,8 @@ struct holt_dag_want {
 bool holt_dag_next_want(struct holt_dag *dag, struct holt_dag_want *out);
 /* The source is gone (0: whatever the source): what was asked may be asked again. */
 void holt_dag_ask_again(struct holt_dag *dag, uint64_t source);
+/* Take the runs of this source out of the pen. False: it had none. */
+bool holt_dag_pen_drop(struct holt_dag *dag, uint64_t source);
 /* This link has ended: its runs in the pen stay, the horizons that it told are forgotten. */
 void holt_dag_source_gone(struct holt_dag *dag, uint64_t source);
 

@@ -80,6 +80,25 @@ static bool may_write(struct holt_dag *dag, const struct holt_dag_run *run, uint
   return refuse(v, HOLT_DAG_NOT_ALLOWED);
 }
 
+static bool passes_gate(struct holt_dag *dag, const struct holt_dag_run *run, uint32_t author,
+                        uint64_t source, struct verdict *v) {
+  if (dag->options.gate == NULL || source == 0) return true;
+  if (run->first == 1) return true;
+  HOLT_ASSERT(author != HOLT__DAG_NONE);
+  if (dag->options.gate->takes(dag->options.arg, author, run, source)) {
+    holt_map_remove(&dag->barred, holt_hash_bytes(1, run->author, HOLT_DAG_KEY));
+    return true;
+  }
+  bar(dag, run->author);
+  v->is_again = true;
+  return refuse(v, HOLT_DAG_NOT_ALLOWED);
+}
+
+static bool is_stopped_by_gate(const struct holt_dag *dag, uint32_t author) {
+  if (dag->options.gate == NULL || !dag->authors[author].has_opening) return false;
+  return is_barred(dag, dag->authors[author].key) || dag->options.gate->is_excluded(dag->options.arg, author);
+}
+
 /* --- Where it joins --------------------------------------------------------------------------------- */
 
 static int is_same_at(const struct holt_dag *dag, uint32_t chain, const struct holt_dag_run *run,
@@ -210,6 +229,17 @@ static void note_parent(struct holt_dag *dag, uint32_t chain) {
   dag->parents[dag->parent_count++] = chain;
 }
 
+/* Holders that fetch from here are told not to wait for this entry. */
+static void excuse(struct holt_dag *dag, uint32_t author, const struct holt_dag_ref *ref) {
+  struct holt__dag_author *a = &dag->authors[author];
+  if (a->excused >= ref->number) return;
+  a->excused = ref->number;
+  a->is_newly_excused = true;
+  dag->is_horizon_moved = true;
+  memcpy(a->excused_hash, ref->hash, HOLT_DAG_HASH);
+  holt__dag_changed(dag, author);
+}
+
 /* Its source told that it is below a horizon: noted, so that we can tell others. */
 static bool is_excused(struct holt_dag *dag, uint32_t author, const struct holt_dag_ref *ref,
                        uint64_t source) {
@@ -219,13 +249,7 @@ static bool is_excused(struct holt_dag *dag, uint32_t author, const struct holt_
     if (dag->author_count >= dag->options.chains_max) return true;
     author = holt__dag_author_add(dag, ref->author);
   }
-  struct holt__dag_author *a = &dag->authors[author];
-  if (a->excused >= told->number) return true;
-  a->excused = told->number;
-  a->is_newly_excused = true;
-  dag->is_horizon_moved = true;
-  memcpy(a->excused_hash, told->hash, HOLT_DAG_HASH);
-  holt__dag_changed(dag, author);
+  excuse(dag, author, told);
   return true;
 }
 
@@ -241,6 +265,10 @@ static bool parent_is_here(struct holt_dag *dag, const struct holt_dag_ref *ref,
     struct holt__dag_author *a = &dag->authors[author];
     if (ref->number <= a->horizon) return true;
     if (a->has_opening && !holt__dag_is_allowed(dag, a->directory)) return true;
+    if (is_stopped_by_gate(dag, author)) {
+      excuse(dag, author, ref);
+      return true;
+    }
     if (holt__dag_is_full_of(dag, author)) return true; /* it may lie on a branch that is not kept */
   }
   if (is_barred(dag, ref->author) || is_excused(dag, author, ref, source)) return true;
@@ -327,6 +355,7 @@ static void admit(struct holt_dag *dag, const struct holt_dag_run *run, uint64_t
   out.chain = p->chain;
   dag->status.admitted += out.count;
   note_admitted(dag, &out);
+  if (dag->options.gate != NULL && source != 0) dag->options.gate->on_admitted(dag->options.arg, &out);
 }
 
 static bool has_space(struct holt_dag *dag, const struct place *p) {
@@ -340,7 +369,10 @@ static void look_at(struct holt_dag *dag, const struct holt_dag_run *run, uint64
   *v = (struct verdict){.outcome = HOLT_DAG_ADMITTED};
   p.author = holt__dag_author_of(dag, run->author);
   if (!may_write(dag, run, p.author, v)) return;
+  /* The gate sees a chain in order, but a run must not wait in the pen for one that was refused. */
+  if (is_barred(dag, run->author) && !passes_gate(dag, run, p.author, source, v)) return;
   if (!find_place(dag, run, source, &p, v)) return;
+  if (!passes_gate(dag, run, p.author, source, v)) return;
   if (!has_space(dag, &p)) {
     refuse(v, HOLT_DAG_FULL);
     return;

@@ -132,3 +132,12 @@ void holt_dag_ask_again(struct holt_dag *dag, uint64_t source) {
   HOLT_LIST_EACH(&dag->pen, node, following)
     if (source == 0 || penned_of(node)->source == source) penned_of(node)->is_asked = false;
 }
+
+bool holt_dag_pen_drop(struct holt_dag *dag, uint64_t source) {
+  uint32_t before = dag->pen_runs;
+  HOLT_LIST_EACH(&dag->pen, node, following) {
+    struct holt__dag_penned *penned = HOLT_CONTAINER(node, struct holt__dag_penned, node);
+    if (penned->source == source) holt__dag_pen_take(dag, penned);
+  }
+  return dag->pen_runs < before;
+}

@@ -6,21 +6,25 @@
  * that withholds authors ends its full "have" only when it has heard which of them the other knows.
  * - What is told is durable: a full "have" waits until no commit is under way, later news are made from the
  * entries of the commit.
- * - A neighbour whose certificate does not let it share the journal is told and sent nothing.
- * - Message: name of the journal, a byte of flags, then one message of dag/exchange.h. */
+ * - A neighbour whose certificate has no right to the journal is told and sent nothing. One that may only
+ * append is treated as one that only sends, and can ask for its own entries only.
+ * - Message: name of the journal, a byte of flags, then one message of dag/exchange.h, or a proof. */
 #include <stdlib.h>
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "journal/authors.h"
 #include "journal/journal_impl.h"
 #include "link/rights.h"
 
 /* Holders of 0.1.0 ignore all flags but the first. */
 enum {
-  ASKS = 1,    /* answer with all that you have */
-  SELECTS = 2, /* the sender understands greetings and withheld authors */
-  ONE_WAY = 4, /* the sender takes no entries */
-  WAITS = 8    /* the last message of a full "have" that has no end yet */
+  ASKS = 1,          /* answer with all that you have */
+  SELECTS = 2,       /* the sender understands greetings and withheld authors */
+  ONE_WAY = 4,       /* the sender takes no entries */
+  WAITS = 8,         /* the last message of a full "have" that has no end yet */
+  TAKES_PROOFS = 16, /* the sender understands the next flag */
+  PROOF = 32         /* the message is the key of a chain and its proof: see authors.h */
 };
 
 /* --- Sending ----------------------------------------------------------------------------------------------
@@ -29,7 +33,7 @@ enum {
 static void begin_message(struct holt_journal *j, uint8_t flags) {
   j->out.len = 0;
   holt_write_text8(&j->out, j->name);
-  holt_write_u8(&j->out, flags | SELECTS | (j->options.is_one_way ? ONE_WAY : 0));
+  holt_write_u8(&j->out, flags | SELECTS | TAKES_PROOFS | (j->options.is_one_way ? ONE_WAY : 0));
 }
 
 static void post(struct holt_journal *j, const struct holt__exchange *x) {
@@ -79,6 +83,7 @@ static void tell_tips(struct holt_journal *j, const struct holt__exchange *x, co
   holt_write_u16(&j->out, 0);
   for (size_t i = 0; i < count; i++) {
     if (!holt_dag_link_wants_news(x->link, &refs[i])) continue;
+    if (!holt__may_see(j, x, refs[i].author)) continue;
     holt_dag_ref_write(holt_writer_grow(&j->out, HOLT_DAG_REF), &refs[i]);
     holt_write_u8(&j->out, HOLT_DAG_TIP_ONLY);
     told++;
@@ -102,6 +107,35 @@ static void tell_all(struct holt_journal *j, struct holt__exchange *x) {
     begin_message(j, x->asks ? ASKS : 0);
   }
   x->owes_have = x->asks = false;
+}
+
+/* Each proof goes once a connection. */
+static void tell_proof(struct holt_journal *j, struct holt__exchange *x, uint32_t number) {
+  struct holt__author *author = holt__author(j, number);
+  if (!x->takes_proofs || author->proof.len == 0) return;
+  holt__author_renew(j, author);
+  size_t at = (size_t)number * sizeof(uint32_t);
+  while (x->proofs_sent.len <= at) holt_write_u32(&x->proofs_sent, 0);
+  if (holt_get_u32(x->proofs_sent.data + at) == author->proof_version) return;
+  holt_put_u32(x->proofs_sent.data + at, author->proof_version);
+  begin_message(j, PROOF);
+  holt_write_bytes(&j->out, author->key, sizeof author->key);
+  holt_write_bytes(&j->out, author->proof.data, author->proof.len);
+  post(j, x);
+}
+
+/* The successors of revoked proofs, for chains that the neighbour has already. */
+static void tell_reissued(struct holt_journal *j, struct holt__exchange *x) {
+  x->owes_proofs = false;
+  if (holt__own_identity(j) == NULL || x->interest == HOLT_DAG_NAMED) return;
+  for (uint32_t number = 0; number < holt_dag_chain_count(j->dag); number++) {
+    struct holt_dag_chain chain;
+    holt_dag_chain(j->dag, number, &chain);
+    if (!holt_dag_link_holds(x->link, number, chain.first)) continue;
+    struct holt__author *author = holt__author(j, chain.author);
+    holt__author_renew(j, author);
+    if (author->is_reissued) tell_proof(j, x, chain.author);
+  }
 }
 
 static void ask(struct holt_journal *j, const struct holt__exchange *x, const struct holt_dag_ref *ref) {
@@ -137,7 +171,8 @@ struct holt__exchange *holt__exchange_of(struct holt_journal *j, const struct ho
 }
 
 static bool may_share(const struct holt_journal *j, const struct holt__station *station) {
-  return station->link == NULL || holt_link_may(station->link, HOLT_MAY_SHARE, j->name, strlen(j->name));
+  return holt__has_right(j, station->identity, HOLT_MAY_FETCH) ||
+         holt__has_right(j, station->identity, HOLT_MAY_APPEND);
 }
 
 void holt__exchange_open(struct holt_journal *j, struct holt__station *station, bool asks) {
@@ -149,6 +184,9 @@ void holt__exchange_open(struct holt_journal *j, struct holt__station *station, 
     x->link = holt_dag_link_new(j->dag, station->source);
     x->range_chain = HOLT_DAG_NO_CHAIN;
     x->owes_greeting = true;
+    x->may_fetch = holt__has_right(j, station->identity, HOLT_MAY_FETCH);
+    if (!x->may_fetch) x->interest = HOLT_DAG_NAMED;
+    holt_dag_link_set_interest(x->link, x->interest);
     holt_list_push(&j->exchanges, &x->node);
   }
   /* A holder of 0.1.0 that has spoken before we listened answers a full "have" only. */
@@ -160,6 +198,12 @@ void holt__exchange_open(struct holt_journal *j, struct holt__station *station, 
 
 void holt__exchange_close(struct holt_journal *j, struct holt__exchange *x) {
   holt__unshared_look(j);
+  /* Copies of these runs from others were dropped as duplicates, so the exchanges begin anew. */
+  if (holt__is_limited(j, x->station->identity) && holt_dag_pen_drop(j->dag, x->station->source)) {
+    holt__exchange_restart(j);
+    holt__journal_stir(j);
+  }
+  holt_writer_free(&x->proofs_sent);
   holt_dag_source_gone(j->dag, x->station->source);
   holt_dag_link_free(x->link);
   holt_list_remove(&x->node);
@@ -179,6 +223,11 @@ void holt__exchange_again(struct holt_journal *j, uint64_t source) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     if (x->station->source == source) x->owes_have = true;
   }
+}
+
+void holt__exchange_proofs(struct holt_journal *j) {
+  HOLT_LIST_EACH(&j->exchanges, at, next) HOLT_CONTAINER(at, struct holt__exchange, node)->owes_proofs = true;
+  holt__journal_stir(j);
 }
 
 void holt__exchange_horizons(struct holt_journal *j) {
@@ -276,8 +325,8 @@ static void note_parents(struct holt_journal *j, struct holt__exchange *x, struc
 }
 
 /* Sends what the run in j->out rests on and was withheld: `horizons`, which are freed, and its author's
- * horizon and opening. */
-static void introduce(struct holt_journal *j, struct holt__exchange *x, uint32_t chain_number,
+ * horizon, opening and proof. `first` is the number of its first entry. */
+static void introduce(struct holt_journal *j, struct holt__exchange *x, uint32_t chain_number, uint64_t first,
                       struct holt_writer *horizons) {
   struct holt_dag_chain chain;
   struct holt_dag_author author;
@@ -288,6 +337,7 @@ static void introduce(struct holt_journal *j, struct holt__exchange *x, uint32_t
   note_horizon(x, chain.author, horizons);
   post_horizons(j, x, horizons);
   if (author.horizon > 0 && holt_dag_link_lacks(x->link, author.chain, 1)) send_opening(j, x, author.chain);
+  if (first > 1) tell_proof(j, x, chain.author);
   holt_writer_free(&j->out);
   j->out = run;
 }
@@ -329,6 +379,7 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
     }
     at = entry.arrival;
     bool is_wanted = rc == 0 && (to > 0 || holt_dag_link_lacks(x->link, entry.chain, entry.number));
+    if (is_wanted && to > 0) is_wanted = entry.chain == x->range_chain; /* It may have no right to another. */
     if (pack.count > 0 && (!is_wanted || entry.chain != chain || at != began + pack.count)) break;
     if (pack.cut_count > 0 && pack.cut >= HOLT__SEND_BYTES) break;
     if (to > 0 && pack.cut_count > 0 && first + pack.cut_count > to) break;
@@ -352,7 +403,7 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
   uint32_t beside = pack.count;
   if (pack.count > 0 && pack.cut_count == 0) pack_on(j, x, &pack, chain, first + pack.count, &horizons);
   uint32_t count = holt_dag_pack_end(&pack);
-  if (chain != HOLT_DAG_NO_CHAIN) introduce(j, x, chain, &horizons);
+  if (chain != HOLT_DAG_NO_CHAIN) introduce(j, x, chain, first, &horizons);
   if (count == 0) return 0;
   *position = began + (count < beside ? count : beside);
   holt_dag_link_sent(x->link, chain, first + count - 1);
@@ -398,10 +449,11 @@ static bool pump(struct holt_journal *j, struct holt__exchange *x) {
  */
 
 static void take_run(struct holt_journal *j, struct holt__station *station, struct holt_buf body,
-                     uint64_t number) {
+                     uint64_t number, bool is_proof) {
   struct holt__inbound *inbound = holt_alloc(sizeof *inbound + body.len);
   inbound->station = station;
   inbound->number = number;
+  inbound->is_proof = is_proof;
   inbound->len = body.len;
   memcpy(inbound->message, body.data, body.len);
   holt_list_init(&inbound->node);
@@ -412,7 +464,8 @@ static void take_run(struct holt_journal *j, struct holt__station *station, stru
 /* Any message serves as a greeting. */
 static void take_flags(struct holt__exchange *x, uint8_t flags) {
   enum holt_dag_interest interest = flags & SELECTS ? HOLT_DAG_KEPT : HOLT_DAG_ALL;
-  x->interest = flags & ONE_WAY ? HOLT_DAG_NAMED : interest;
+  x->takes_proofs = flags & TAKES_PROOFS;
+  x->interest = (flags & ONE_WAY) || !x->may_fetch ? HOLT_DAG_NAMED : interest;
   holt_dag_link_set_interest(x->link, x->interest);
   if (x->heard == HOLT__HEARD_NOTHING) x->heard = HOLT__HEARD_GREETING;
 }
@@ -426,7 +479,11 @@ static int take_have(struct holt_journal *j, struct holt__exchange *x, uint8_t f
     if (x->owes_end || (flags & ASKS)) x->owes_have = true;
   }
   if (holt_dag_link_next_reveal(x->link) && !x->owes_end) x->owes_have = true;
-  if (is_begun) put_cursor(j, x);
+  if (is_begun) {
+    x->proofs_sent.len = 0; /* A failed commit over there may have lost them. */
+    x->owes_proofs = true;
+    put_cursor(j, x);
+  }
   if (is_begun) holt__damages_ask(j, x);
   if (j->confirmer_count > 0) holt__keep_soon(j);
   holt__unshared_confirm(j, x);
@@ -442,17 +499,22 @@ void holt__exchange_message(struct holt_journal *j, struct holt__station *statio
     holt_link_deny(station->link, HOLT_MAY_SHARE, j->name, strlen(j->name));
     return;
   }
+  if (x != NULL && (flags & PROOF)) {
+    take_run(j, station, body, number, true);
+    holt__journal_stir(j);
+    return;
+  }
   int rc = x == NULL ? HOLT_EPROTOCOL : holt_dag_message_decode(body, &message);
   if (rc == 0) take_flags(x, flags);
   if (rc == 0 && message.type == HOLT_DAG_HAVE) {
     rc = take_have(j, x, flags, &message);
   } else if (rc == 0 && message.type == HOLT_DAG_WANT) {
-    rc = holt_dag_link_asked(x->link, &message);
+    if (holt__may_see(j, x, message.ref.author)) rc = holt_dag_link_asked(x->link, &message);
     if (rc == HOLT_ENOTFOUND || rc == HOLT_EFULL) rc = 0; /* it asks again, or another */
   } else if (rc == 0 && message.type == HOLT_DAG_TAKES) {
     holt_dag_link_takes(x->link, &message);
   } else if (rc == 0 && message.type == HOLT_DAG_RUN) {
-    take_run(j, station, body, number);
+    take_run(j, station, body, number, false);
   } else if (rc == 0 && !j->options.is_one_way) {
     rc = holt__journal_horizon_told(j, station, &message);
   }
@@ -510,6 +572,7 @@ void holt__exchange_turn(struct holt_journal *j) {
       tell_all(j, x);
       is_more = true; /* what was put off for it goes on, whether or not anything comes in */
     }
+    if (x->owes_proofs) tell_reissued(j, x);
     if (is_quiet) look_caught_up(j, x);
     while (holt_dag_link_next_want(x->link, &ref)) ask(j, x, &ref);
     is_more = pump(j, x) || is_more;

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "journal/authors.h"
 #include "journal/journal_impl.h"
 
 /* --- What others use --------------------------------------------------------------------------------------
@@ -167,14 +168,13 @@ int holt__journal_reload(struct holt_journal *j, struct holt_err *err) {
   }
   holt_dag_free(j->dag);
   int rc = load_dag(j, err);
-  free(j->node_names); /* some of the numbers mean others now */
-  j->node_names = NULL;
-  j->node_names_cap = 0;
+  holt__authors_forget(j); /* some of the numbers mean others now */
   HOLT_LIST_EACH(&j->exchanges, at, next) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     x->link = holt_dag_link_new(j->dag, x->station->source);
     holt_dag_link_set_interest(x->link, x->interest);
     x->range_chain = HOLT_DAG_NO_CHAIN;
+    x->proofs_sent.len = 0;
   }
   holt__exchange_restart(j);
   j->self = UINT32_MAX;
@@ -218,6 +218,7 @@ static void take_config(struct holt_journal *j, const struct holt_journal_config
       config->take_bytes_max > 0 ? config->take_bytes_max : HOLT_JOURNAL_ENTRY_MAX;
   j->options.hash_at = holt__journal_hash_at;
   j->options.arg = j;
+  j->options.gate = &holt__admission;
   j->keep_ms = config->keep_ms;
   j->keep_entries = config->keep_entries;
   j->keep_bytes = config->keep_bytes;
@@ -227,12 +228,17 @@ static void take_config(struct holt_journal *j, const struct holt_journal_config
     j->confirmers = holt_alloc(j->confirmer_count * sizeof *j->confirmers);
     memcpy(j->confirmers, config->confirmers, j->confirmer_count * sizeof *j->confirmers);
   }
-  if (config->author_count == 0 && !config->is_one_way) return;
+  if (config->author_names != NULL && !config->is_one_way)
+    j->author_names = holt_identity_new(config->author_names, NULL);
+  bool has_list = config->author_count > 0 || j->author_names != NULL;
+  if (!has_list && !config->is_one_way) return;
   /* A copy, since the index is made anew now and then; this node's own entries always count. */
   size_t count = config->is_one_way ? 0 : config->author_count, bytes = count * sizeof *config->authors;
   j->authors = holt_alloc(bytes + HOLT_DAG_KEY);
   if (count > 0) memcpy(j->authors, config->authors, bytes);
   memcpy(j->authors + bytes, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY);
+  j->author_count = count + 1;
+  if (j->author_names != NULL) return; /* The gate decides then: the index knows folders only. */
   j->options.authors = (const uint8_t(*)[HOLT_DAG_KEY])j->authors;
   j->options.author_count = count + 1;
 }
@@ -277,7 +283,8 @@ void holt__journal_free(struct holt_journal *j) {
   holt_signer_free(j->chain);
   holt_writer_free(&j->entry);
   holt_writer_free(&j->out);
-  free(j->node_names);
+  holt__authors_forget(j);
+  holt_identity_release(j->author_names);
   free(j->authors);
   free(j->confirmers);
   free(j);

@@ -52,6 +52,12 @@ struct holt_journal_notice {
 
 struct holt_journals_ops {
   void (*on_event)(void *arg, const struct holt_journal_notice *notice);
+  /* The node's keys, as in transport/tls.h. Without `identity`, or if it gives NULL, the node has none. */
+  const struct holt_identity *(*identity)(void *arg);
+  int (*prove)(void *arg, const char *purpose, struct holt_buf statement, struct holt_writer *out);
+  int (*check)(void *arg, const char *purpose, struct holt_buf statement, struct holt_buf proof,
+               struct holt_signatory *out);
+  bool (*is_own_proof)(void *arg, struct holt_buf proof);
 };
 
 /* `directory`: where the node's journals lie (made when missing); NULL: in memory. Opened with the first
@@ -71,6 +77,8 @@ void holt_journals_link_down(struct holt_journals *journals, struct holt_link *l
 void holt_journals_message(struct holt_journals *journals, struct holt_link *link,
                            const struct holt_link_message *message);
 void holt_journals_room(struct holt_journals *journals);
+/* The node has another certificate, other authorities or other revocation lists. */
+void holt_journals_keys_changed(struct holt_journals *journals);
 
 /* --- One journal ---------------------------------------------------------------------------------------- */
 
@@ -81,6 +89,9 @@ struct holt_journal_config {
   /* The directory keys (see holt_journal_status.id) whose entries are taken; 0: everybody's. Copied. */
   const uint8_t (*authors)[32];
   size_t author_count;
+  /* Nodes whose proven entries are taken besides: each name with its zero, and an empty one at the end. May
+   * be NULL. Copied. */
+  const char *author_names;
   uint32_t entry_bytes_max; /* of own entries, encoded; 0: 1 MiB; at most HOLT_JOURNAL_ENTRY_MAX */
   uint32_t take_bytes_max;  /* of any entry; 0: HOLT_JOURNAL_ENTRY_MAX, less is for tests */
   /* Keep at most so much; what is older goes. 0: no limit. */
@@ -126,8 +137,8 @@ struct holt_journal_emit {
   uint32_t index;
 };
 /* Append an entry; `name` and `payload` are copied. Errors at once: HOLT_EINVAL (name of 0 or over 255
- * bytes, or such a key), HOLT_ETOOLARGE, HOLT_ECLOSED, HOLT_EBUSY (64 MiB wait to be written: wait for some
- * of it). */
+ * bytes, or such a key), HOLT_ETOOLARGE, HOLT_EDENIED, HOLT_ECLOSED, HOLT_EBUSY (64 MiB wait to be written:
+ * wait for some of it). */
 int holt_journal_emit(struct holt_journal *journal, struct holt_journal_emit *emit, struct holt_buf name,
                       struct holt_buf payload);
 /* Whether an emit that has not been answered is on the disk here, and waits for other holders. */
@@ -144,6 +155,7 @@ struct holt_journal_entry {
   uint64_t time_ms;                         /* by the author's wall clock, since 1970 */
   struct holt_buf key;                      /* empty: it has none; borrowed until the next call */
   struct holt_buf node, name, payload;      /* of the author's node; borrowed until the next call */
+  bool is_proven;                           /* a certificate vouches for `node` */
 };
 
 /* Positions of the oldest entry kept and of the one after the newest. */
@@ -195,7 +207,7 @@ void holt_journal_set_note(struct holt_journal *journal, const char *key, struct
 
 struct holt_journal_author {
   uint8_t key[32], holder[32];
-  char node[HOLT_NAME_MAX + 1];
+  char node[HOLT_NAME_MAX + 2];
   uint64_t number;  /* of its last entry here */
   uint64_t horizon; /* entries up to this one are gone; 0: none */
   uint8_t tip[32];

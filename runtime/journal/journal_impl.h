@@ -33,11 +33,12 @@ enum {
 /* One neighbour: what it sent and is not dealt with yet, in order, so that its credit comes back in order. */
 struct holt__station {
   struct holt_list node;
-  struct holt_link *link; /* NULL: it is gone, and this one waits for its last runs */
-  uint64_t source;        /* names it in the indexes */
-  uint64_t received;      /* number of the last message */
-  uint64_t consumed;      /* its credit went back up to this one */
-  struct holt_list runs;  /* struct holt__inbound.of_station, by number */
+  struct holt_link *link;         /* NULL: it is gone, and this one waits for its last runs */
+  uint64_t source;                /* names it in the indexes */
+  uint64_t received;              /* number of the last message */
+  uint64_t consumed;              /* its credit went back up to this one */
+  struct holt_list runs;          /* struct holt__inbound.of_station, by number */
+  struct holt_identity *identity; /* one reference; NULL without keys */
   char name[HOLT_NAME_MAX + 1];
 };
 
@@ -47,7 +48,8 @@ struct holt__inbound {
   struct holt_list of_station; /* until its credit went back */
   struct holt__station *station;
   uint64_t number;
-  bool is_done; /* its credit may go back */
+  bool is_done;  /* its credit may go back */
+  bool is_proof; /* no run, but a proof that keeps its place behind the opening */
   enum holt_dag_reason reason;
   struct holt_dag_run run;
   size_t len;
@@ -111,6 +113,8 @@ struct holt__exchange {
   enum holt_dag_interest interest; /* by the flags of its last message */
   bool owes_end;                   /* our last full HAVE had none */
   bool was_caught_up;              /* told once a connection */
+  bool may_fetch, takes_proofs, owes_proofs;
+  struct holt_writer proofs_sent; /* the `proof_version` of each author, 4 bytes each */
 };
 
 /* Own entries that are sealed together: hashed, linked, the last of each run signed. */
@@ -136,7 +140,9 @@ struct holt__sealing {
   struct holt_dag_run runs[8]; /* the first is the opening, where there was none */
   uint32_t run_count;
   uint64_t first, opening_ms;
-  unsigned reloads; /* the journal's when it began */
+  struct holt_writer proof; /* for the opening; empty without keys */
+  uint32_t opening_runs;    /* the runs before those of the batch */
+  unsigned reloads;         /* the journal's when it began */
   uint8_t prev[HOLT_DAG_HASH];
   struct holt_dag_ref heads[HOLT_DAG_PARENTS_MAX];
   size_t head_count;
@@ -205,7 +211,9 @@ struct holt_journal {
   struct holt_err report; /* to be told at the first turn, if its code is not 0 */
   char name[256];
   struct holt_dag_options options;
-  uint8_t *authors;                                        /* of options */
+  uint8_t *authors; /* of options */
+  size_t author_count;
+  struct holt_identity *author_names;                      /* NULL: the option has no names */
   uint64_t keep_ms, keep_entries, keep_bytes, keep_due_ms; /* due: the next look */
   struct holt__age age;
   struct holt__tally tally;
@@ -242,13 +250,12 @@ struct holt_journal {
   bool is_damage_told;     /* that there are more than are taken up */
   struct holt_timer again; /* ask for them again */
   uint64_t again_ms;
-  struct holt_post turn;                 /* work put off to the end of the turn */
-  char (*node_names)[HOLT_NAME_MAX + 1]; /* by author number, "" while unknown */
-  uint32_t node_names_cap;
-  struct holt_writer entry; /* what was read last */
-  struct holt_kv_key key;   /* and its key */
-  uint64_t behind_event;    /* the position behind it, where no event with a key can stand */
-  struct holt_writer out;   /* a message being made */
+  struct holt_post turn;         /* work put off to the end of the turn */
+  struct holt_map known_authors; /* author number + 1: struct holt__author */
+  struct holt_writer entry;      /* what was read last */
+  struct holt_kv_key key;        /* and its key */
+  uint64_t behind_event;         /* the position behind it, where no event with a key can stand */
+  struct holt_writer out;        /* a message being made */
   struct holt_journal_status counts;
 };
 
@@ -269,6 +276,7 @@ struct holt_journals {
   bool is_damage_told;   /* of its pages */
   uint64_t bytes_before; /* it */
   uint64_t last_source;
+  unsigned keys_version; /* from 1 on; it rises when the keys of the node change */
   bool is_closing, is_dead;
   struct holt_env_end end; /* while workers are at it after the death of the node */
 };
@@ -363,6 +371,8 @@ void holt__exchange_news(struct holt_journal *journal, const struct holt_dag_ref
 /* Everything anew, with everybody; with the neighbour of that source. */
 void holt__exchange_restart(struct holt_journal *journal);
 void holt__exchange_again(struct holt_journal *journal, uint64_t source);
+/* A revoked proof may have a successor: everybody is to be told. */
+void holt__exchange_proofs(struct holt_journal *journal);
 /* Horizons here have moved: everybody is to be told. */
 void holt__exchange_horizons(struct holt_journal *journal);
 /* Somebody is to be told what is durable: let the commits end first. */
@@ -430,11 +440,10 @@ int holt__journals_open_store(struct holt_journals *all, struct holt_err *err);
 struct holt_signer *holt__journals_new_chain(struct holt_journals *all);
 void holt__journals_bury(struct holt_journals *all);
 
-/* read.c: the name of an author's node, "?" if it cannot be read. Borrowed. */
-const char *holt__journal_node_of(struct holt_journal *j, uint32_t number);
-
 /* view.c */
 void holt__view_update(struct holt_journal *j); /* when it is opened */
+int holt__view_proven(const struct holt_journals *all, struct holt_kv_txn *txn, const char *author_hex,
+                      uint64_t proven_to, bool is_disputed);
 int holt__view_name(const struct holt_journals *all, struct holt_kv_txn *txn, const uint8_t *author,
                     const char *node);
 

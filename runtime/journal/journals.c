@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "env/watchdog.h"
 #include "journal/journal_impl.h"
+#include "link/rights.h"
 
 struct holt_journals *holt_journals_new(struct holt_env *env, struct holt_links *links, const char *node_name,
                                         const char *directory, const struct holt_journals_ops *ops,
@@ -26,6 +27,7 @@ struct holt_journals *holt_journals_new(struct holt_env *env, struct holt_links 
   all->directory = holt_strdup(directory);
   all->ops = ops;
   all->arg = arg;
+  all->keys_version = 1;
   holt_list_init(&all->journals);
   holt_list_init(&all->stations);
   holt_list_init(&all->compactions);
@@ -194,6 +196,7 @@ static struct holt__station *station_of(struct holt_journals *all, const struct 
 static void station_look_free(struct holt__station *station) {
   if (station->link != NULL || !holt_list_is_empty(&station->runs)) return;
   holt_list_remove(&station->node);
+  holt_identity_release(station->identity);
   free(station);
 }
 
@@ -217,6 +220,7 @@ void holt__station_consume(struct holt__station *station) {
 static struct holt__station *station_new(struct holt_journals *all, struct holt_link *link) {
   struct holt__station *station = holt_alloc(sizeof *station);
   station->link = link;
+  station->identity = holt_link_retain_identity(link);
   station->source = ++all->last_source;
   holt_list_init(&station->runs);
   snprintf(station->name, sizeof station->name, "%s", holt_link_name(link));
@@ -312,6 +316,7 @@ static void free_all(struct holt_journals *all) {
       holt_dag_run_free(&inbound->run);
       free(inbound);
     }
+    holt_identity_release(station->identity);
     free(station);
   }
   holt_map_free(&all->station_by_link);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "journal/authors.h"
 #include "journal/journal_impl.h"
 
 enum { LOOK_FOR_TIME = 16384 /* entries looked at one by one behind a mark; a mark is at most 4,096 away */ };
@@ -41,32 +42,6 @@ uint64_t holt_journal_next(const struct holt_journal *j) {
   return holt_book_next(j->book);
 }
 
-/* The name of the author's node is in the opening, which is kept for ever. */
-const char *holt__journal_node_of(struct holt_journal *j, uint32_t number) {
-  if (number >= j->node_names_cap) {
-    uint32_t cap = number < 8 ? 16 : number * 2;
-    j->node_names = holt_realloc(j->node_names, cap * sizeof *j->node_names);
-    memset(j->node_names + j->node_names_cap, 0, (cap - j->node_names_cap) * sizeof *j->node_names);
-    j->node_names_cap = cap;
-  }
-  char *name = j->node_names[number];
-  if (*name != '\0') return name;
-  struct holt_dag_author author;
-  struct holt_dag_entry opening;
-  struct holt_dag_certificate certificate;
-  struct holt_dag_ops ops = holt__dag_ops(j->loop_crypto);
-  struct holt_writer bytes = {0};
-  holt_dag_author(j->dag, number, &author);
-  if (holt__journal_entry(j, author.chain, 1, &bytes, NULL) == 0 &&
-      holt_dag_entry_decode(holt_buf(bytes.data, bytes.len), &j->options.limits, &opening) == 0 &&
-      holt_dag_certificate_read(opening.payload, j->name, author.key, &ops, &certificate) == 0)
-    snprintf(name, HOLT_NAME_MAX + 1, "%.*s", HOLT_NAME_MAX, certificate.node);
-  else
-    snprintf(name, HOLT_NAME_MAX + 1, "?");
-  holt_writer_free(&bytes);
-  return name;
-}
-
 static void fill(struct holt_journal *j, const struct holt_book_entry *found,
                  const struct holt_dag_entry *entry, struct holt_journal_entry *out) {
   struct holt_dag_author author;
@@ -79,7 +54,9 @@ static void fill(struct holt_journal *j, const struct holt_book_entry *found,
   holt_crypto_hash(j->loop_crypto, found->bytes, out->hash);
   out->number = entry->number;
   out->time_ms = entry->time_ms;
-  out->node = holt_buf_text(holt__journal_node_of(j, chain.author));
+  struct holt__author *known = holt__author(j, chain.author);
+  out->node = holt_buf_text(holt__author_name(known));
+  out->is_proven = entry->number <= known->proven_to;
   out->name = entry->name;
   out->payload = entry->payload;
   out->key = holt_buf(j->key.bytes, j->key.len);
@@ -263,7 +240,7 @@ bool holt_journal_author(struct holt_journal *j, size_t index, struct holt_journ
   memcpy(out->key, author.key, sizeof out->key);
   memcpy(out->holder, author.directory, sizeof out->holder);
   memcpy(out->tip, chain.tip_hash, sizeof out->tip);
-  snprintf(out->node, sizeof out->node, "%s", holt__journal_node_of(j, (uint32_t)index));
+  snprintf(out->node, sizeof out->node, "%s", holt__author_name(holt__author(j, (uint32_t)index)));
   out->number = chain.tip;
   out->horizon = author.horizon;
   out->is_forked = author.is_forked;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "journal/authors.h"
 #include "journal/journal_impl.h"
 
 /* SQL has no function for the value of a byte, and no variables: instr() and json_each() of a number serve.
@@ -15,16 +16,19 @@
 #define U48(at)   "(" U32(at) " | (" BYTE(at " + 4") " << 32) | (" BYTE(at " + 5") " << 40))"
 #define LAST(at, n) " WHEN substr(items, " at " + " #n " - 1, 1) < x'80' THEN " #n
 #define BEHIND_VARINT(at) at " + CASE" LAST(at, 1) LAST(at, 2) LAST(at, 3) LAST(at, 4) LAST(at, 5) " ELSE 6 END"
+#define PROVEN_TO "(SELECT CAST(value AS INTEGER) FROM authors WHERE key = CAST(lower(hex(author)) AS BLOB))"
 
 static const char EVENTS[] =
-    "SELECT position, time, (SELECT CAST(value AS TEXT) FROM authors WHERE key = author) AS node,\n"
+    "SELECT position, time, (SELECT CAST(value AS TEXT) FROM authors WHERE key = author)\n"
+    "    || iif(" PROVEN_TO " < 0, '?', '') AS node,\n"
     "  lower(hex(author)) AS author, sequence, name,\n"
     /* As a subquery it keeps conditions on it out of the union. SQLite would reverse their order there, and
      * `name = 'A' AND payload ->> 'x'` would meet payloads that are no JSON. */
     "  (SELECT CASE WHEN name = 'EventPeer' THEN json_object('$hex', lower(hex(payload)))\n"
     "    WHEN json_valid(CAST(payload AS TEXT)) THEN CAST(payload AS TEXT) ELSE payload END) AS payload,\n"
     "  journal, key AS event_key,\n" /* `key` would clash with that of json_each in a join */
-    "  iif(json_valid(CAST(payload AS TEXT)), CAST(payload AS TEXT), NULL) AS json\n"
+    "  iif(json_valid(CAST(payload AS TEXT)), CAST(payload AS TEXT), NULL) AS json,\n"
+    "  sequence <= ifnull(" PROVEN_TO ", 0) AS proven\n"
     "FROM (SELECT journal, position, logs.key,\n"
     "    strftime('%Y-%m-%d %H:%M:%f', " U48("t.value") " / 1000.0, 'unixepoch') AS time,\n"
     "    substr(items, e.value + 2, 32) AS author,\n"
@@ -122,6 +126,15 @@ int holt__view_name(const struct holt_journals *all, struct holt_kv_txn *txn, co
   return holt_kv_put(txn, all->authors, holt_buf(author, HOLT_DAG_KEY), holt_buf_text(node));
 }
 
+/* Under the key in hexadecimal digits stands the number of the last proven entry, or -1 for a disputed name.
+ */
+int holt__view_proven(const struct holt_journals *all, struct holt_kv_txn *txn, const char *author_hex,
+                      uint64_t proven_to, bool is_disputed) {
+  char digits[24] = "-1";
+  if (!is_disputed) snprintf(digits, sizeof digits, "%llu", (unsigned long long)(proven_to & INT64_MAX));
+  return holt_kv_put(txn, all->authors, holt_buf_text(author_hex), holt_buf_text(digits));
+}
+
 /* Those that a converted or rebuilt store lacks. */
 struct unnamed {
   struct holt_journals *all;
@@ -137,11 +150,10 @@ static void find_unnamed(struct holt_journal *j, struct holt_writer *list) {
     holt_dag_author(j->dag, i, &author);
     if (holt_kv_get(txn, j->all->authors, holt_buf(author.key, HOLT_DAG_KEY), &name) != HOLT_ENOTFOUND)
       continue;
-    const char *node = holt__journal_node_of(j, i);
-    if (strcmp(node, "?") == 0) { /* its opening may be mended later */
-      j->node_names[i][0] = '\0';
-      continue;
-    }
+    const struct holt__author *known = holt__author(j, i);
+    const char *node = known->node;
+    if (*node == '\0') continue; /* its opening may be mended later */
+    if (known->proven_to > 0 || known->is_disputed) holt__author_save(j, known);
     holt_write_bytes(list, author.key, HOLT_DAG_KEY);
     holt_write_bytes(list, node, strlen(node) + 1);
   }

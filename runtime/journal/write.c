@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "journal/authors.h"
 #include "journal/journal_impl.h"
 
 /* --- Emitting ---------------------------------------------------------------------------------------------
@@ -68,6 +69,7 @@ int holt_journal_emit(struct holt_journal *j, struct holt_journal_emit *emit, st
   if (j->is_closing || j->opens == 0) return HOLT_ECLOSED;
   if (j->is_broken) return HOLT_EIO;
   if (j->is_paused) return j->failure.code;
+  if (holt__is_read_only(j)) return HOLT_EDENIED;
   if (name.len == 0 || name.len > 255 || emit->key.len > HOLT_DAG_LABEL_MAX) return HOLT_EINVAL;
   size_t label = emit->key.len > 0 ? HOLT_DAG_LABEL_HEAD + emit->key.len : 0; /* both fit into one run */
   if (payload.len + name.len + label + holt__entry_overhead() > j->emit_bytes_max) return HOLT_ETOOLARGE;
@@ -80,6 +82,7 @@ int holt_journal_emit(struct holt_journal *j, struct holt_journal_emit *emit, st
 }
 
 void holt__write_own(struct holt_journal *j, uint8_t kind, const char *name, struct holt_buf payload) {
+  if (holt__is_read_only(j)) return;
   append(j, NULL, kind, holt_buf_text(name), payload);
 }
 
@@ -171,6 +174,21 @@ static int seal_opening(struct holt__sealing *s, const struct holt_dag_ops *ops)
   return rc;
 }
 
+/* A proof that is too large for an entry travels as a message only. */
+static int seal_proof(struct holt__sealing *s, const struct holt_dag_ops *ops) {
+  struct holt_journal *j = s->journal;
+  if (s->proof.len == 0 || s->proof.len + holt__entry_overhead() > j->emit_bytes_max) return 0;
+  struct holt_dag_run *run = next_run(s, s->first++, s->prev);
+  struct holt_dag_entry entry = {.kind = HOLT_DAG_HORIZON,
+                                 .time_ms = s->opening_ms,
+                                 .name = holt_buf_text(HOLT__PROOF_NAME),
+                                 .payload = holt_buf(s->proof.data, s->proof.len)};
+  int rc = holt_dag_run_add(run, &entry, ops, &j->options.limits);
+  if (rc == 0) rc = holt_dag_run_sign(run, j->name, ops, j->chain);
+  if (rc == 0) memcpy(s->prev, holt_dag_run_tip(run), HOLT_DAG_HASH);
+  return rc;
+}
+
 /* A batch of events with keys is smaller than a run may be, so no label is parted from its event. */
 static int seal_label(struct holt__sealing *s, struct holt_dag_run *run, const struct holt__item *item,
                       const struct holt_dag_ops *ops) {
@@ -223,7 +241,9 @@ static void seal(void *arg) {
   if (s->first == 1) {
     s->code = seal_opening(s, &ops);
     s->first = 2;
+    if (s->code == 0) s->code = seal_proof(s, &ops);
   }
+  s->opening_runs = s->run_count;
   if (s->code == 0) s->code = seal_entries(s, &ops);
 }
 
@@ -239,6 +259,7 @@ static void begin_sealing(struct holt_journal *j) {
   s->journal = j;
   s->opening_ms = s->batch->items[0].time_ms;
   s->first = j->tip + 1;
+  if (s->first == 1) holt__proof_make(j, holt_signer_public(j->chain), &s->proof);
   memcpy(s->prev, j->tip_hash, sizeof s->prev);
   s->head_count = holt_dag_heads(j->dag, holt_signer_public(j->chain), s->heads);
   if (!j->commit.is_busy && holt_list_is_empty(&j->pending) && s->batch->bytes.len <= HOLT__SEAL_HERE_BYTES) {
@@ -329,7 +350,6 @@ static void sealed(void *arg) {
     holt__journal_bury(j);
     return;
   }
-  bool was_opened = s->run_count > 0 && s->runs[0].first == 1;
   bool is_outdated = j->is_paused || s->reloads != j->reloads; /* it follows what is gone */
   int code = s->code != 0 ? s->code : j->is_broken ? HOLT_EIO : is_outdated ? j->failure.code : 0;
   for (uint32_t i = 0; code == 0 && i < s->run_count; i++) {
@@ -341,8 +361,12 @@ static void sealed(void *arg) {
     memcpy(j->tip_hash, holt_dag_run_tip(&s->runs[i]), sizeof j->tip_hash);
     holt__journal_take(j, &result, &s->runs[i], NULL);
   }
+  if (code == 0 && s->opening_runs > 0) {
+    holt__author_opened(j, j->self, s->runs[0].certificate);
+    holt__author_offer(j, holt__author(j, j->self), holt_buf(s->proof.data, s->proof.len));
+  }
   if (code == 0) {
-    name_emits(batch, s->runs + was_opened, s->run_count - was_opened);
+    name_emits(batch, s->runs + s->opening_runs, s->run_count - s->opening_runs);
     batch->last = j->tip;
     holt_list_push(&j->sealed, &batch->node);
   } else {
@@ -361,6 +385,7 @@ static void check(void *arg) {
   struct holt_dag_ops ops = holt__dag_ops(j->check_crypto);
   HOLT_LIST_EACH(&c->items, at, next) {
     struct holt__inbound *inbound = HOLT_CONTAINER(at, struct holt__inbound, node);
+    if (inbound->is_proof) continue;
     inbound->reason = holt_dag_run_read(&inbound->run, holt_buf(inbound->message, inbound->len), j->name,
                                         &ops, &j->options.limits);
   }
@@ -375,6 +400,15 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
   struct holt_dag_result result = {.outcome = HOLT_DAG_REFUSED, .reason = inbound->reason};
   struct holt__station *station = inbound->station;
   uint64_t source = station->source;
+  if (inbound->is_proof) {
+    holt__proof_received(j, holt_buf(inbound->message, inbound->len));
+    holt__inbound_done(inbound);
+    return;
+  }
+  if (holt__is_limited(j, station->identity) && holt__exchange_of(j, station) == NULL) {
+    holt__inbound_done(inbound); /* It is judged by its link, and comes again with the next one. */
+    return;
+  }
   if (j->options.is_one_way && inbound->reason == HOLT_DAG_NONE) { /* a repair, or an opening from 0.1.0 */
     holt__damages_look(j, &inbound->run);
     holt__inbound_done(inbound);
@@ -480,6 +514,7 @@ static int commit_write(void *arg, struct holt_kv_txn *txn) {
     rc = holt_book_put(book, HOLT_BOOK_AUTHOR, holt_book_author_key(author, key), record);
   }
   if (rc == 0) rc = holt__kept_write(c);
+  if (rc == 0) rc = holt__authors_write(c, txn);
   if (rc == 0) rc = holt__damages_write(c);
   if (rc == 0 && c->cut_to > 0) rc = holt_book_drop(book, c->cut_to, SIZE_MAX);
   return rc == 0 ? holt_book_end(book) : rc;
@@ -656,6 +691,7 @@ void holt__write_free(struct holt_journal *j) {
     holt_dag_run_free(&j->sealing.runs[i]);
   HOLT_LIST_EACH(&j->pending, at, next) chunk_free(HOLT_CONTAINER(at, struct holt__chunk, node));
   HOLT_LIST_EACH(&j->commit.chunks, at, next) chunk_free(HOLT_CONTAINER(at, struct holt__chunk, node));
+  holt_writer_free(&j->sealing.proof);
   holt_writer_free(&j->commit.authors);
   holt_writer_free(&j->commit.cursors);
   holt_writer_free(&j->commit.notes);

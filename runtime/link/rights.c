@@ -61,6 +61,10 @@ bool holt_link_may(struct holt_link *link, enum holt_right right, const char *na
   return link->identity == NULL || link->identity->rules == NULL || ask(link, right, name, len);
 }
 
+struct holt_identity *holt_link_retain_identity(const struct holt_link *link) {
+  return holt_identity_retain(link->identity);
+}
+
 bool holt_link_may_put(struct holt_link *link, const char *name, size_t len) {
   static const char *const INNER[] = {"holt.>", "workflow.*.jobs", "workflow.*.jobs.dead",
                                       "workflow.*.replies", "workflow.*.runs"};

@@ -5,6 +5,9 @@
 #include "access/rules.h"
 #include "link/link.h"
 
+/* A reference to what the remote has proved, for the caller to release. NULL without keys. */
+struct holt_identity *holt_link_retain_identity(const struct holt_link *link);
+
 /* Always true without rules. */
 bool holt_link_may(struct holt_link *link, enum holt_right right, const char *name, size_t len);
 /* Whether the right to produce lets it put jobs into this queue. The queues inside workflows and schedules

@@ -236,7 +236,29 @@ static void on_journal(void *arg, const struct holt_journal_notice *notice) {
   if (node->ops->on_journal != NULL) node->ops->on_journal(node->arg, notice);
 }
 
-static const struct holt_journals_ops journals_ops = {.on_event = on_journal};
+static const struct holt_identity *own_identity(void *arg) {
+  return holt_node_identity(arg);
+}
+
+static int prove(void *arg, const char *purpose, struct holt_buf statement, struct holt_writer *out) {
+  return holt_node_prove(arg, purpose, statement, out, NULL);
+}
+
+static int check_proof(void *arg, const char *purpose, struct holt_buf statement, struct holt_buf proof,
+                       struct holt_signatory *out) {
+  return holt_node_check_proof(arg, purpose, statement, proof, out, NULL);
+}
+
+static bool is_own_proof(void *arg, struct holt_buf proof) {
+  const struct holt_node *node = arg;
+  return holt_transport_tls_is_own_proof(node->transport, proof);
+}
+
+static const struct holt_journals_ops journals_ops = {.on_event = on_journal,
+                                                      .identity = own_identity,
+                                                      .prove = prove,
+                                                      .check = check_proof,
+                                                      .is_own_proof = is_own_proof};
 static const struct holt_client_ops client_ops = {
     .cluster = {.on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced},
     .needs_member = needs_member,
@@ -567,7 +589,9 @@ int holt_node_listen(struct holt_node *node, const char *address, char actual[12
 
 int holt_node_renew_keys(struct holt_node *node, struct holt_buf keys, struct holt_err *err) {
   if (!node->has_tls) return holt_err_set(err, HOLT_EUNSUPPORTED, "the node does not use TLS");
-  return holt_transport_tls_renew(node->transport, node->name, keys, err);
+  int rc = holt_transport_tls_renew(node->transport, node->name, keys, err);
+  if (rc == 0 && node->journals != NULL) holt_journals_keys_changed(node->journals);
+  return rc;
 }
 
 const struct holt_identity *holt_node_identity(const struct holt_node *node) {

@@ -58,6 +58,8 @@ int holt_tls_check_dates(const struct holt_identity *own, int64_t now_s, struct 
 /* Append a proof that this node has made `statement`. It holds for this `purpose` only. HOLT_EUNSUPPORTED. */
 int holt_transport_tls_prove(const struct holt_transport *transport, const char *purpose,
                              struct holt_buf statement, struct holt_writer *out, struct holt_err *err);
+/* Whether a proof shows the present certificate of this node. Its signature is not checked. */
+bool holt_transport_tls_is_own_proof(const struct holt_transport *transport, struct holt_buf proof);
 /* Check a proof against this node's authorities, without a clock. A revoked certificate is no error: see
  * out->is_revoked. The caller closes `out`, which is empty after an error. Errors, with a sentence:
  * HOLT_EPROTOCOL malformed or wrongly signed; HOLT_EAUTHORITY; HOLT_EDENIED its rules cannot be read. */

@@ -69,6 +69,15 @@ int holt_transport_tls_prove(const struct holt_transport *transport, const char 
   return holt_err_set(err, HOLT_EUNSUPPORTED, "the private key of this node cannot sign");
 }
 
+bool holt_transport_tls_is_own_proof(const struct holt_transport *transport, struct holt_buf proof) {
+  struct holt_writer own = {0};
+  write_certificate(&own, SSL_CTX_get0_certificate(((const struct holt_tls *)transport)->keys->context));
+  HOLT_ASSERT(own.data != NULL);
+  bool is_own = proof.len > own.len && memcmp(proof.data + 1, own.data, own.len) == 0;
+  holt_writer_free(&own);
+  return is_own;
+}
+
 static bool read_chain(struct holt_reader *in, STACK_OF(X509) * chain) {
   unsigned count = holt_read_u8(in);
   if (count == 0 || count > CERTIFICATES_MAX) return false;

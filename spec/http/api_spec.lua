@@ -336,7 +336,7 @@ describe("the HTTP API", function()
             body[#body + 1] = value and places[name] == "body" and ('"%s":%s'):format(name, value) or nil
             query[#query + 1] = value and places[name] == "query" and name .. "=" .. holt.http.escape(value) or nil
           end
-          local name = operation.rights.name == "share" and "audit" or "fuzz-" .. operation.name:match("%a+")
+          local name = operation.name:find("^journal_") and "audit" or "fuzz-" .. operation.name:match("%a+")
           local target = path:sub(4):gsub("{%a+}", name) .. "?" .. table.concat(query, "&")
           local text = method:find("^P") and "{" .. table.concat(body, ",") .. "}" or nil
           assert.not_equal(500, (ask("a", method, target, text)), target .. " " .. tostring(text))

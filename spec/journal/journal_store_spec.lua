@@ -44,7 +44,8 @@ describe("the view 'events'", function()
       assert.equal(rows[i].payload, rows[i].json)
       rows[i].payload, rows[i].json = holt.json.decode(rows[i].payload), nil
       assert.same({ journal = "orders", position = e.position, node = e.node, author = e.author, sequence = e.sequence, name = e.name,
-        event_key = holt.null, payload = e.payload, time = ("%s.%03d"):format(os.date("!%F %T", ms // 1000), ms % 1000) }, rows[i])
+        event_key = holt.null, proven = 0,
+        payload = e.payload, time = ("%s.%03d"):format(os.date("!%F %T", ms // 1000), ms % 1000) }, rows[i])
     end
     local _, count = files.read("docs/use/journal.md"):gsub("\nSELECT.-;", function(query) assert.is_true(#sql(query) > 0) end)
     assert.equal(3, count)

@@ -13,7 +13,8 @@ local M = {}
 
 local INTERVAL, SLACK = 1, 0.01 -- seconds; timers round to milliseconds
 local TOKEN_MIN = 16 -- characters
-local FAULTY_RULE = "a rule is allow or deny, then emit, hear, call, read, write, produce, lock or share, then a pattern; ; stands "
+local FAULTY_RULE = "a rule is allow or deny, then emit, hear, call, read, write, produce, lock, fetch, append or share, "
+  .. "then a pattern; ; stands "
   .. "between two rules. A pattern has words with dots between them; "
   .. "* and > are words of their own, for one word and for the rest"
 

@@ -2,6 +2,7 @@
 -- them, checks what is given, and gives entries to handlers and readers.
 -- @module holt.journal
 local arguments = require("holt.util.arguments")
+local authors = require("holt.journal.authors")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local emitter = require("holt.script.emitter")
@@ -305,10 +306,9 @@ local function check(node, name, given)
   elseif given.fetch == false and given.authors then
     arguments.refuse("node:journal", "with fetch = false a journal takes no entries of others; leave out the option 'authors'")
   end
-  for _, author in ipairs(given.authors or {}) do
-    if #author ~= 64 or author:find("%X") then
-      arguments.refuse("node:journal", "option 'authors' lists ids of holders (log.id, 64 hexadecimal digits), not %q", author)
-    end
+  problem = authors.problem(node, given.authors)
+  if problem then
+    arguments.refuse("node:journal", "%s", problem)
   end
   return given
 end
@@ -320,10 +320,12 @@ end
 -- Only this task waits for a compaction, or for another program's lock. Nothing if the journal is open, or another task opens it meanwhile.
 local function open_box(node, name, given)
   local keep, deadline = given.keep or {}, core.now() + LOCK_WAIT
+  local ids, names = authors.split(given.authors)
   while not node.journals_open[name] do
     local box, err = core.journal_open(node, {
       name = name,
-      authors = given.authors,
+      authors = ids,
+      author_names = names,
       entry_bytes_max = given.max_entry_bytes or defaults.journal.max_entry_bytes,
       keep_ms = milliseconds(keep.time),
       keep_entries = keep.entries,

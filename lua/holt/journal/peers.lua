@@ -32,10 +32,11 @@ local function announce(log)
     local bytes = log.announcement
     if core.journal_note(log[1], "announced") ~= bytes then
       local hash, err = core.journal_emit(log[1], "EventPeer", bytes)
-      if not hash then
+      if hash then
+        core.journal_set_note(log[1], "announced", bytes)
+      elseif err and err.code ~= "denied" then -- A node that may only fetch announces nothing.
         return err
       end
-      core.journal_set_note(log[1], "announced", bytes)
     end
     if log.announcement == bytes then
       log.announcement = nil

@@ -563,7 +563,7 @@ function core.path_is_shared(path) end
 -- Journals ----------------------------------------------------------------------------------------------------------
 
 ---@param node holt.Node
----@param options table name, authors, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers
+---@param options table name, authors, author_names, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers
 ---@return userdata|nil box
 ---@return holt.Error? err locked, wrong_version, corrupt, io, disk_full, permission, closed; try again after busy and again
 function core.journal_open(node, options) end

@@ -7,7 +7,7 @@
 ---@field schema? string|holt.Schema The text of a .proto file, its path, or a schema. Kept with the journal: the next start needs none.
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
----@field authors? string[] Take only entries of these holders (`log.id`) and of this node. Default: all.
+---@field authors? string[] Take only entries of this node and of these: names of nodes (with keys), or `log.id`s. Default: all.
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
@@ -44,7 +44,8 @@
 ---@field sequence integer
 ---@field hash string
 ---@field holder string The id of the author's data folder (`log.id`).
----@field node string Name of the author's node.
+---@field node string Name of the author's node. It ends in `?` if it is unproven and belongs to another data folder.
+---@field proven boolean A certificate of the cluster's authority vouches for `node`.
 ---@field horizon integer Entries up to this number are gone; 0: none.
 ---@field forked boolean The author wrote two entries of one number. `sequence` and `hash` are of the longest branch.
 ---@field proof? { [integer]: string, sequence: integer } Hashes of two such entries.

@@ -134,6 +134,16 @@ static const uint8_t (*read_authors(lua_State *L, size_t *count))[32] {
   return (const uint8_t(*)[32])keys;
 }
 
+/* The text `author_names`, in which a zero ends each name. It stays on the stack. NULL without names. */
+static const char *read_author_names(lua_State *L) {
+  size_t len;
+  lua_getfield(L, 2, "author_names");
+  const char *names = luaL_optlstring(L, -1, "", &len);
+  if (len == 0) return NULL;
+  luaL_argcheck(L, names[0] != '\0' && names[len - 1] == '\0', 2, "a zero ends each name of an author");
+  return names;
+}
+
 /* The names of the list `confirmers`, in a userdata on the stack. */
 static void read_confirmers(lua_State *L, struct holt_journal_config *config) {
   if (lua_getfield(L, 2, "confirmers") == LUA_TNIL) return;
@@ -163,6 +173,7 @@ static int l_journal_open(lua_State *L) {
   lua_getfield(L, 2, "name");
   config.name = luaL_checkstring(L, -1); /* stays on the stack, as do the authors */
   config.authors = read_authors(L, &config.author_count);
+  config.author_names = read_author_names(L);
   config.entry_bytes_max = (uint32_t)field_integer(L, "entry_bytes_max");
   config.keep_ms = field_integer(L, "keep_ms");
   config.keep_entries = field_integer(L, "keep_entries");

@@ -150,6 +150,9 @@ static int fail_at_once(lua_State *L, int code, size_t len) {
                  "emit: %zu bytes are more than an entry may have; the option max_entry_bytes is 1 MiB when "
                  "not given, 4 MiB at most",
                  len);
+  else if (code == HOLT_EDENIED)
+    holt_err_set(&err, code,
+                 "emit: this node may only fetch the journal; its certificate needs the right 'append'");
   else if (code == HOLT_EINVAL)
     holt_err_set(&err, code, "emit: a name and a key have 1 to 255 bytes");
   else

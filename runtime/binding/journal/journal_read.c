@@ -58,6 +58,8 @@ static void push_entry(lua_State *L, struct shared *shared, const struct holt_jo
   lua_setfield(L, -2, "holder");
   lua_pushvalue(L, shared->node_at);
   lua_setfield(L, -2, "node");
+  lua_pushboolean(L, entry->is_proven);
+  lua_setfield(L, -2, "proven");
   set_integer(L, "sequence", entry->number);
   set_integer(L, "position", entry->position);
   lua_pushnumber(L, (lua_Number)entry->time_ms / 1000.0);

@@ -26,7 +26,7 @@ end
 ---@type table<string, table>
 return {
   journal_append = {
-    route = "POST /v1/journals/{name}/entries", rights = { name = "share" }, errors = { "not_found", "codec", "schema", "disk_full" },
+    route = "POST /v1/journals/{name}/entries", rights = { name = "append" }, errors = { "not_found", "codec", "schema", "disk_full" },
     summary = "Append an entry. The answer comes once it is on the disk.",
     request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
       holders = schema.integer("Also wait until this many other holders have it.", 0, 1000) }, "name", "type", "payload"),
@@ -41,7 +41,7 @@ return {
     end,
   },
   journal_read = {
-    route = "GET /v1/journals/{name}/entries", rights = { name = "share" }, errors = { "not_found" },
+    route = "GET /v1/journals/{name}/entries", rights = { name = "fetch" }, errors = { "not_found" },
     summary = "Read entries in the order of this holder. Other holders have other positions.",
     request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin after this position. Default 0.", 0),
       limit = schema.integer("At most this many. Default 100.", 1, 1000) }, "name"),
@@ -49,6 +49,7 @@ return {
       entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD,
         key = schema.bytes("What the entry is about."),
         node = schema.text("Its writer."), time = { type = "number", description = "Seconds since 1970, by the writer's clock." },
+        proven = schema.boolean("A certificate vouches for `node`."),
       }, "position", "hash", "type", "node", "time")),
       has_more = schema.boolean("Ask again, with the last position as `after`."),
     }, "entries", "has_more"),
@@ -62,7 +63,7 @@ return {
           break
         elseif is_wanted then
           local told = { position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload, key = entry.key,
-            node = entry.node, time = entry.time }
+            node = entry.node, proven = entry.proven, time = entry.time }
           answer.entries[#answer.entries + 1], bytes = told, bytes + #must(jsonable.encode(jsonable.value(told)))
         end
       end

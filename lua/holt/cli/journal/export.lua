@@ -17,7 +17,7 @@ local verb = {
     { "holt journal export --data data --from 2f6a…64 digits", "from the entry of this hash on" },
   },
   flags = lists.joined(open.kept, {
-    { "meta", help = "hash, author, sequence, holder, node, time and position, too" },
+    { "meta", help = "hash, author, sequence, holder, node, proven, time and position, too" },
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
     { "from", value = "HASH", help = "begin with this entry (the first one)" },

@@ -148,6 +148,7 @@ function M.of_entry(entry, has_meta)
   if has_meta then
     line = ('%s,"hash":"%s","author":"%s","sequence":%d,"holder":"%s","node":%s,"time":%.3f,"position":%d'):format(line, entry.hash,
       entry.author, entry.sequence, entry.holder, text_of(entry.node), entry.time, entry.position)
+    line = line .. ',"proven":' .. tostring(entry.proven)
   end
   return line .. "}"
 end
@@ -189,7 +190,7 @@ local function restore(value, seen)
 end
 
 local FIELDS = { name = true, payload = true, key = true, hash = true, author = true, sequence = true, holder = true, node = true,
-  time = true, position = true }
+  proven = true, time = true, position = true }
 local BAD_KEY = ("neither a text of 1 to %d bytes nor a whole number"):format(KEY_MAX)
 local WARNINGS_MAX = 10
 

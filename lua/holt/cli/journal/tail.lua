@@ -24,7 +24,7 @@ local verb = {
     { "follow", "f", help = "keep printing new entries" },
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
-    { "meta", help = "hash, author, sequence, holder, node, time and position, too" },
+    { "meta", help = "hash, author, sequence, holder, node, proven, time and position, too" },
   }),
   arguments = { min = 0, max = 1, names = "SCHEMA" },
 }
