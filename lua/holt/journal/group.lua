@@ -2,6 +2,8 @@
 --
 -- - It waits for the lock of the group, loads the place, and finds the first new entry in its own journal.
 -- - It handles entries, and saves the place under the lock's fence. It handles nothing while a save is due.
+-- - No entry comes for a while: it saves, releases the lock, and waits for an entry. So an idle group writes nothing to the cluster.
+--   Every member that gets an entry asks for a turn, so the entry is handled whichever member dies.
 -- - The handler is taken away: it finishes its entry, saves, and releases the lock.
 --
 -- Failures:
@@ -10,6 +12,7 @@
 -- - A save fails: it is repeated while the lock is held.
 -- - Its journal cannot write, so new entries reach only the others: it handles what it has, and leaves the lock to them.
 -- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
+-- - An author has forked: each turn would repeat that author's entries, so the member keeps the lock while it is idle.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
 local acks = require("holt.journal.acks")
@@ -30,6 +33,7 @@ local WINDOW = 4096 -- positions that are read before other tasks run
 local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
 local ALONE = 2 -- seconds that a client may lack a linked holder, as in a move
+local IDLE_AFTER = 2 -- seconds without an entry until a turn ends
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 
 ---What this module uses of a handler.
@@ -59,6 +63,7 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field save_at number
 ---@field pass_at number
 ---@field is_stuck? boolean Its last turn has ended because its journal could not write.
+---@field idle_in? any The id of the cluster, if the last turn has ended with all entries before `position` handled and saved.
 ---@field alone_since? number A client: its member has served it since then, and no holder of the journal was linked.
 ---@field has_warned? boolean Of that.
 ---@field problem? string The code of the failure that was reported last.
@@ -229,11 +234,50 @@ local function idle_alone(self)
 end
 
 ---@param self holt.GroupMember
+---@return any
+local function cluster_id(self)
+  return (core.cluster_status(self.handler.log.node) or {}).id
+end
+
+-- Wait without the lock for an entry, or for a restored cluster, whose place may be older.
+---@param self holt.GroupMember
+local function await_entry(self)
+  local gate, has_entry = core.gate(), false
+  local waiter = core.go_quiet(function()
+    core.journal_wait(self.handler.log[1], self.position)
+    has_entry = true
+    gate:open()
+  end)
+  local _ <close> = defer(function() waiter:cancel() end)
+  while not has_entry and cluster_id(self) == self.idle_in do
+    idle_alone(self) -- It warns if no entry can come.
+    core.doze(LOOK, math.huge, gate)
+  end
+end
+
+---@param self holt.GroupMember
+---@return boolean
+local function may_idle(self)
+  local status = core.journal_status(self.handler.log[1])
+  if not status or self.place:has_fork() then
+    return false
+  end
+  return self.position >= status.next
+end
+
+---@param self holt.GroupMember
 ---@param lock holt.Lock
 local function follow(self, lock)
   local handler, look_at = self.handler, core.now() + LOOK
+  local idle_at = 0 -- A turn that finds nothing new ends at once.
   while is_active(handler) do
+    local before = self.position
     handle_window(self, lock)
+    if self.position ~= before then
+      idle_at = core.now() + IDLE_AFTER
+    elseif core.now() >= idle_at and may_idle(self) then
+      return
+    end
     if is_active(handler) then
       save_due(self, lock)
     end
@@ -257,8 +301,11 @@ end
 local function take_turn(self)
   local handler, log, place = self.handler, self.handler.log, self.place
   handler.is_waiting = true
+  if self.idle_in then
+    await_entry(self)
+  end
   while idle_alone(self) do
-    core.sleep(AGAIN)
+    core.doze(AGAIN, math.huge)
   end
   local lock <close> = must(log.node:lock("holt.group." .. self.id, LOCK))
   handler.lock = lock
@@ -269,14 +316,21 @@ local function take_turn(self)
     place:pass((must(reader.resolve(log, handler.from, handler.what))))
   end
   save(self, lock)
-  self.position = place:find_start()
+  local start, cluster = place:find_start(), cluster_id(self)
+  if self.idle_in == cluster and not place:has_fork() then
+    start = math.max(start, self.position) -- The place may have forgotten authors that only this member still keeps.
+  end
+  self.position, self.idle_in = start, nil
   self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
   local ok, raised = pcall(follow, self, lock)
   handler.entry, handler.is_waiting = nil, false
   pcall(core.sleep, 0) -- a cancel that met the end of a wait is raised here, and not in the last save
   if lock:is_held() then
-    place:pass(self.position)
+    local has_new_fork = place:pass(self.position)
     save(self, lock)
+    if place:is_saved() and not has_new_fork then
+      self.idle_in = cluster
+    end
   elseif not handler.is_off then
     core.log("warn", ("%s: journal '%s': group '%s' has lost its lock; the last entries may be handled twice"):format(
       log.node.name, log.name, handler.group))

@@ -124,6 +124,12 @@ function Place:is_new(entry)
   return entry.sequence > (self.sequences[entry.author] or 0) or self.forked[entry.author] == true
 end
 
+---Whether `find_start` has met an author that has forked.
+---@return boolean
+function Place:has_fork()
+  return next(self.forked) ~= nil
+end
+
 ---The entries of this author are dealt with up to this one.
 ---@param author string
 ---@param sequence integer
