@@ -16,6 +16,8 @@ enum {
   QUIET_MS = 5000,
   LEAD_MS = 2000,
   SKIP_MIN_MS = 120000,
+  LONG_RUN_MS = 3600000,
+  LONG_RUN_SKIP_MIN_MS = 5000,
   LOOK_MS = 500, /* between two searches for the first deadline */
   STEP_SHARE = 100,
   STEP_MIN_MS = 1000,
@@ -46,11 +48,16 @@ void holt_sim_script(struct holt_env *host, bool is_running) {
   if (!is_running && !holt_list_is_empty(&host->posts)) holt__sim_stir(sim, sim->now_us);
 }
 
+/* A short run keeps the heartbeats between frequent timers. A long run cannot afford them. */
+static uint64_t skip_min_ms(uint64_t now_ms) {
+  return now_ms < LONG_RUN_MS ? SKIP_MIN_MS : LONG_RUN_SKIP_MIN_MS;
+}
+
 /* How much time this host can miss. */
 static uint64_t host_idle_ms(const struct sim_host *host, uint64_t now_ms) {
   const struct holt_env *env = &host->env;
   uint64_t idle_ms = holt_list_is_empty(&env->posts) ? UINT64_MAX : 0;
-  for (size_t i = 0; i < env->timers.count && idle_ms > SKIP_MIN_MS; i++) {
+  for (size_t i = 0; i < env->timers.count && idle_ms > skip_min_ms(now_ms); i++) {
     const struct holt_timer *timer = HOLT_CONTAINER(env->timers.slots[i].node, struct holt_timer, node);
     uint64_t left_ms = timer->node.key > now_ms ? timer->node.key - now_ms : 0;
     idle_ms = least(idle_ms, left_ms + least(holt__timer_slack_ms(timer), UINT64_MAX - left_ms));
@@ -66,7 +73,7 @@ static uint64_t host_idle_ms(const struct sim_host *host, uint64_t now_ms) {
 static uint64_t plan(struct holt_sim *sim, uint64_t until_ms) {
   struct sim_quiet *quiet = &sim->quiet;
   uint64_t now_ms = sim->now_us / 1000;
-  if (until_ms <= now_ms + SKIP_MIN_MS || now_ms < quiet->look_ms) return 0;
+  if (until_ms <= now_ms + skip_min_ms(now_ms) || now_ms < quiet->look_ms) return 0;
   if (now_ms < quiet->stirred_ms + QUIET_MS || now_ms < quiet->disturbed_ms + CALM_MS) return 0;
   uint64_t idle_ms = until_ms - now_ms;
   quiet->look_ms = now_ms + LOOK_MS;
@@ -76,7 +83,7 @@ static uint64_t plan(struct holt_sim *sim, uint64_t until_ms) {
     host->env.now_ms = now_ms;
     idle_ms = least(idle_ms, host_idle_ms(host, now_ms));
   }
-  return idle_ms > SKIP_MIN_MS ? now_ms + idle_ms - LEAD_MS : 0;
+  return idle_ms > skip_min_ms(now_ms) ? now_ms + idle_ms - LEAD_MS : 0;
 }
 
 static void move_clock(struct holt_sim *sim, uint64_t by_ms) {

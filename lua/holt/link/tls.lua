@@ -139,7 +139,7 @@ function M.watch(node, path, text)
     local is_untimely, problem = false, nil
     while true do
       tell_of_dates(node, told)
-      core.sleep(M.interval)
+      core.doze(M.interval, math.huge)
       local found, err = M.read(path)
       if found and (found ~= text or is_untimely) then
         is_untimely = take(node, path, found, found == text)
