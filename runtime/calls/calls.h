@@ -143,6 +143,8 @@ bool holt_calls_need(const struct holt_calls *calls, const struct holt_edge *edg
 bool holt_calls_are_bound(const struct holt_edge *edge);
 /* Whether this node has no call of its own under way. */
 bool holt_calls_are_at_rest(const struct holt_calls *calls);
+/* Whether a request is under way here, or the node serves a subject besides those of holt itself. */
+bool holt_calls_expect_requests(const struct holt_calls *calls);
 
 /* --- Life -------------------------------------------------------------------------------------------- */
 

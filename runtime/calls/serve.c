@@ -44,6 +44,12 @@ bool holt_calls_serves(const struct holt_calls *calls, struct holt_buf subject) 
   return find_serve(calls, subject) != NULL;
 }
 
+bool holt_calls_expect_requests(const struct holt_calls *calls) {
+  HOLT_LIST_EACH(&calls->serves, node, next)
+    if (!HOLT_CONTAINER(node, struct holt_serve, node)->is_exempt) return true;
+  return !holt_list_is_empty(&calls->requests);
+}
+
 bool holt__has_place_for(const struct holt_calls *calls, struct holt_buf subject) {
   const struct holt_serve *serve = find_serve(calls, subject);
   return serve != NULL && (serve->is_exempt || calls->limits.requests.used < calls->limits.requests.max);

@@ -23,7 +23,8 @@ enum {
   HOLT__C_UNFOLLOW,
   HOLT__C_BYE,
   HOLT__C_MOVING,
-  HOLT__C_ASK_TIME
+  HOLT__C_ASK_TIME,
+  HOLT__C_IDLE
 };
 enum {
   HOLT__M_STATE = 64,

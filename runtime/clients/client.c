@@ -2,7 +2,7 @@
  *
  * - The link is up: HELLO says which index the client has seen. The member answers WELCOME once it has
  *   applied that, so no read goes back, and whatever is open is sent to it.
- * - The link falls, or is silent for two election time-outs: the dialer finds the next member.
+ * - The link falls, or is silent for two election time-outs (see idle.c): the dialer finds the next member.
  * - The member is closing, or it refuses, has no state, no leader or is ailing: the client moves on.
  * - The home cluster is back: the client moves once a probe has reached it.
  * - The member has too many clients: a probe reaches the new address, then the client says MOVING until the
@@ -174,6 +174,7 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   holt__follows_welcome(c, is_other); /* first, so that it hears of its own operations */
   holt__writes_welcome(c, has_session);
   holt__questions_welcome(c);
+  c->was_active = true;
   enter(c, HOLT__SERVED);
   return true;
 }
@@ -185,6 +186,7 @@ static bool on_refused(struct holt_client *c, struct holt_reader *in) {
   holt_read_text8(in, word);
   holt_read_text8(in, text);
   if (in->failed || c->state != HOLT__GREETING) return false;
+  c->is_refused = true;
   int code = holt_err_from_word(word);
   holt_err_set(&err, code ? code : HOLT_EINTERNAL, "node '%s' does not serve this client: %s",
                holt_link_name(c->channel.link), text);
@@ -200,6 +202,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_REFUSED) return on_refused(c, in);
   if (kind == HOLT__M_WELCOME) return on_welcome(c, in);
   if (kind == HOLT__M_REPLY) return holt__questions_record(c, in);
+  if (kind == HOLT__M_CHANGE) c->was_active = true;
   if (kind == HOLT__M_FOLLOWING || kind == HOLT__M_CHANGE) return holt__follows_record(c, kind, in);
   if (kind == HOLT__M_TIME) return holt__client_clock_record(c, in);
   if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
@@ -249,6 +252,7 @@ static void link_down(struct holt_clients_end *end, struct holt_link *link) {
   struct holt_client *c = end->client;
   if (link != c->channel.link) return;
   holt_channel_free(&c->channel);
+  c->is_refused = false;
   enter(c, HOLT__DIALLING);
 }
 
@@ -277,6 +281,7 @@ static bool is_tired(const struct holt_client *c) {
   if (c->state == HOLT__WAITING && c->cluster_id != 0 && c->moves + 1 < choices) patience_ms /= 8;
   if (c->state == HOLT__SERVED && c->view.is_closing && rounds == 0)
     patience_ms = c->ops->needs_member(c->arg) ? LINGER_MS : 0;
+  if (c->is_refused && patience_ms < c->dialer.idle_pause_ms) patience_ms = c->dialer.idle_pause_ms;
   return now_ms(c) + 1 >= c->unwell_ms + patience_ms;
 }
 
@@ -314,6 +319,7 @@ static void flush(void *arg) {
 
 static void tick(struct holt_cluster *cluster) {
   struct holt_client *c = holt_cluster_owner(cluster);
+  holt__client_idle_tick(c);
   holt__dialer_tick(&c->dialer);
   holt__client_clock_tick(c);
   holt__trackers_check(c);
@@ -465,6 +471,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
     return rc;
   }
   c->env = env;
+  c->active_ms = c->served_ms = now_ms(c);
   c->ops = ops;
   c->arg = arg;
   snprintf(c->name, sizeof c->name, "%s", config->name);

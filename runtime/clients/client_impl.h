@@ -1,6 +1,7 @@
 /* client_impl.h - what the files of a client share. Each file uses only those below it:
  *
  *   client.c     its states, its member, and when it moves; the backend of its cluster object
+ *   idle.c       whether it is idle, and so pings and dials rarely
  *   writes.c     its session, operations and barriers
  *   questions.c  reads and waits
  *   follows.c    changes of objects
@@ -27,6 +28,8 @@ enum holt__client_state {
   HOLT__PARTING,
   HOLT__LEAVING
 };
+
+enum { HOLT__IDLE_AFTER_MS = 3000 };
 
 struct holt_client {
   struct holt_clients_end end;
@@ -55,6 +58,13 @@ struct holt_client {
   uint64_t cluster_id, home_id; /* home_id: the cluster that it has left for a foreign one; 0: none */
   uint64_t answered_ms, led_ms; /* when it last had a member of its cluster; one with a leader */
   uint64_t loyalty_ms, probe_ms;
+  /* idle.c */
+  bool is_idle;
+  bool is_refused;               /* The present node has said REFUSED. */
+  bool was_active;               /* An answer or a change has come since the last tick. */
+  uint32_t stakes;               /* Number of leases, and of questions that are not passive. */
+  uint64_t traffic;              /* holt_link_traffic at the last tick. */
+  uint64_t active_ms, served_ms; /* When it was last active, and last served. */
   /* writes.c */
   uint64_t session;         /* 0: none */
   bool is_opening;          /* this member was asked for one */
@@ -89,6 +99,8 @@ static inline struct holt_writer *holt__to_member(struct holt_client *c, uint8_t
   holt_cluster_stir(c->end.cluster);
   return holt_channel_record(&c->channel, kind);
 }
+
+void holt__client_idle_tick(struct holt_client *c);
 
 /* Each `record` returns false for a malformed one. `welcome`: a member serves from now on. */
 bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in);

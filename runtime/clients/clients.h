@@ -33,6 +33,7 @@ struct holt_client_ops {
   struct holt_cluster_ops cluster;
   bool (*needs_member)(void *arg); /* other work is under way through a member that closes */
   bool (*is_at_rest)(void *arg);   /* a move from a member that goes on would cut off no other work */
+  bool (*awaits_work)(void *arg);  /* it has calls under way, serves requests, or is in a group of events */
 };
 /* Arguments and errors as for holt_cluster_new. The client becomes the dialer of `links`. */
 int holt_client_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
@@ -44,9 +45,10 @@ void holt_client_attach(struct holt_client *client, void (*on_missed)(void *arg,
 
 /* Ask the member; `question` is copied, and `answer` of the request is the reply. After a move the next
  * member is asked. Errors: HOLT_ETIMEOUT; HOLT_ENOLEADER: no member served the client at the deadline.
- * `slack_ms` is that of a timer (env/env.h). End it early with holt_cluster_cancel. */
+ * `slack_ms` is that of a timer (env/env.h). A passive question does not keep the client from being idle.
+ * End it early with holt_cluster_cancel. */
 void holt_client_ask(struct holt_client *client, struct holt_cluster_request *request,
-                     struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms);
+                     struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms, bool is_passive);
 /* A question without a reply, for the present member alone: without one it is dropped. */
 void holt_client_notify(struct holt_client *client, struct holt_buf question);
 /* Wait until the client has a session, so that the members know its name by holt_cluster_self. */
@@ -56,6 +58,8 @@ void holt_client_await_session(struct holt_client *client, struct holt_cluster_r
 const char *holt_client_cluster_name(const struct holt_client *client);
 /* Take or drop a pin. A client with pins stays at its member when that asks it to move. */
 void holt_client_pin(struct holt_client *client, bool is_pinned);
+/* A lease begins or ends. A client with leases is not idle. */
+void holt_client_count_lease(struct holt_client *client, bool is_held);
 
 /* --- The events and calls of a client ---------------------------------------------------------------- */
 
@@ -78,6 +82,8 @@ struct holt_uplink *holt_uplink_new(struct holt_overlay *overlay, struct holt_ev
 /* Whether a move to another member may cut off calls or requests: some are under way, or the member has not
  * said that it closes. */
 bool holt_uplink_needs_member(struct holt_uplink *uplink);
+/* See awaits_work of holt_client_ops. */
+bool holt_uplink_awaits_work(struct holt_uplink *uplink);
 /* The link is about to close: the subscriptions end. */
 void holt_uplink_part(struct holt_uplink *uplink);
 void holt_uplink_free(struct holt_uplink *uplink);

@@ -191,6 +191,7 @@ static uint64_t draw_pause_ms(const struct holt__dialer *d) {
   EACH_ADDRESS(d, address)
     if (address->outcome < best) best = address->outcome;
   uint64_t cap = d->silence_ms * best, draw = holt_env_random(d->env);
+  if (best != HOLT__UNTRIED && cap < d->idle_pause_ms) cap = d->idle_pause_ms;
   if (config->backoff_max_ms < cap) cap = config->backoff_max_ms;
   if (best == HOLT__REFUSING) return cap / 2 + draw % (cap - cap / 2 + 1);
   if (d->rounds < 32 && config->backoff_min_ms << d->rounds < cap) cap = config->backoff_min_ms << d->rounds;

@@ -27,6 +27,7 @@ struct holt__dialer {
   uint32_t rounds;               /* through all addresses, since the last link that lasted */
   uint32_t slow_dials;           /* that have timed out since a member served */
   uint64_t silence_ms;           /* that the client bears of a member; set by the client */
+  uint64_t idle_pause_ms;        /* Raises the ceiling of the pauses; set by the client. */
   struct holt__address *present; /* of the connection; NULL: none */
   uint64_t up_ms;                /* when its link came up; set by the client; 0: it is not up */
   bool is_proven;                /* a member serves the client there, as far as the client knows */

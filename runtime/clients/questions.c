@@ -12,18 +12,22 @@ struct question {
   struct holt_list node;  /* in `questions` */
   struct holt_list queue; /* in `unasked`, until the present member has it */
   struct holt_cluster_request *request;
-  uint64_t tag, slack_ms;
+  uint64_t tag, slack_ms, asked_ms;
+  bool is_passive;
   size_t len;
   uint8_t bytes[];
 };
 
 void holt_client_ask(struct holt_client *c, struct holt_cluster_request *request, struct holt_buf bytes,
-                     uint64_t timeout_ms, uint64_t slack_ms) {
+                     uint64_t timeout_ms, uint64_t slack_ms, bool is_passive) {
   HOLT_ASSERT(bytes.len <= HOLT_QUESTION_MAX);
   struct question *question = holt_alloc(sizeof *question + bytes.len);
   question->request = request;
   question->tag = ++c->last_tag;
   question->slack_ms = slack_ms;
+  question->asked_ms = holt_env_now_ms(c->env);
+  question->is_passive = is_passive;
+  c->stakes += !is_passive;
   question->len = bytes.len;
   if (bytes.len > 0) memcpy(question->bytes, bytes.data, bytes.len);
   holt_list_init(&request->node);
@@ -66,6 +70,7 @@ void holt__questions_welcome(struct holt_client *c) {
 /* Returns its request. */
 static struct holt_cluster_request *forget(struct holt_client *c, struct question *question) {
   struct holt_cluster_request *request = question->request;
+  c->stakes -= !question->is_passive;
   holt_map_remove(&c->question_by_tag, question->tag);
   holt_list_remove(&question->node);
   holt_list_remove(&question->queue);
@@ -88,6 +93,7 @@ void holt__questions_cancel(struct holt_cluster *cluster, struct holt_cluster_re
 bool holt__questions_record(struct holt_client *c, struct holt_reader *in) {
   struct question *question = holt_map_get(&c->question_by_tag, holt_read_u64(in));
   int code = -(int)holt_read_u8(in);
+  if (question && holt_env_now_ms(c->env) < question->asked_ms + HOLT__IDLE_AFTER_MS) c->was_active = true;
   if (question && !in->failed) holt_cluster_request_end(forget(c, question), code, holt_read_rest(in), 0);
   return !in->failed;
 }

@@ -301,6 +301,17 @@ bool holt_uplink_needs_member(struct holt_uplink *uplink) {
          holt_calls_need(uplink->calls, link != NULL ? holt_link_data(link) : NULL);
 }
 
+static void find_group(void *has_group, const struct holt_sub *sub) {
+  if (sub->membership != NULL) *(bool *)has_group = true;
+}
+
+bool holt_uplink_awaits_work(struct holt_uplink *uplink) {
+  if (!holt_calls_are_at_rest(uplink->calls) || holt_calls_expect_requests(uplink->calls)) return true;
+  bool has_group = false;
+  holt_events_subs(uplink->events, 0, find_group, &has_group);
+  return has_group;
+}
+
 /* --- Connections ------------------------------------------------------------------------------------- */
 
 /* The positions only spare traffic: the client drops what it has seen in any case. */

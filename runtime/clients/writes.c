@@ -110,6 +110,7 @@ static bool on_about(struct holt_client *c, struct holt_reader *in) {
 bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in) {
   struct holt_cluster *cluster = c->end.cluster;
   if (kind < HOLT__M_SESSION || kind > HOLT__M_READ) return true;
+  c->was_active = true;
   if (kind == HOLT__M_ABOUT) return on_about(c, in);
   uint64_t number = holt_read_u64(in);
   int byte = holt_read_u8(in);

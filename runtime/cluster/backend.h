@@ -63,6 +63,8 @@ void holt_cluster_renew(struct holt_cluster *cluster, uint64_t id);
 /* --- Operations and barriers -----------------------------------------------------------------------------
  */
 
+/* Whether a caller waits for an operation, a barrier or the state. */
+bool holt_cluster_has_requests(const struct holt_cluster *cluster);
 /* A try of an operation is open from holt_cluster_take_op until the backend says that it went nowhere. */
 bool holt_cluster_has_unsent(const struct holt_cluster *cluster);
 /* Fill `out`, without a session; its command is borrowed until the loop turns. Set its `low` to 0 before a

@@ -17,6 +17,10 @@ static uint64_t left_ms(uint64_t due_ms, uint64_t now_ms) {
   return due_ms > now_ms ? due_ms - now_ms : 0;
 }
 
+bool holt_cluster_has_requests(const struct holt_cluster *c) {
+  return !holt__requests_are_idle(c);
+}
+
 static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   struct holt_cluster *c = arg;
   if (!holt__checkup_is_idle(c)) return 0;

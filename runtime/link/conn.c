@@ -296,6 +296,7 @@ void holt__conn_free(struct holt_conn *conn) {
 uint64_t holt__conn_limit_ms(const struct holt_conn *conn) {
   uint64_t limit = conn->links->config.timeout_ms;
   uint64_t paced = conn->state == HOLT_CONN_UP && conn->link != NULL ? conn->link->silence_ms : 0;
+  if (conn->is_idle && paced < HOLT_IDLE_SILENCE_MS) paced = HOLT_IDLE_SILENCE_MS;
   return paced != 0 && paced < limit ? paced : limit;
 }
 
@@ -305,7 +306,15 @@ static uint64_t quarter_ms(const struct holt_conn *conn) {
   return limit < 4 ? 1 : limit / 4;
 }
 
+/* A fifth of the time-out, so that the member, which pings after a quarter, never has to. */
+static uint64_t idle_period_ms(const struct holt_conn *conn) {
+  uint64_t limit = conn->links->config.timeout_ms;
+  if (conn->hello.timeout_ms < limit) limit = conn->hello.timeout_ms;
+  return limit / 5 < HOLT_IDLE_PING_MS ? limit / 5 + 1 : HOLT_IDLE_PING_MS;
+}
+
 static uint64_t ping_due_ms(const struct holt_conn *conn) {
+  if (conn->is_idle) return conn->pinged_ms + idle_period_ms(conn);
   return (conn->links->config.is_client ? conn->pinged_ms : conn->said_ms) + quarter_ms(conn);
 }
 

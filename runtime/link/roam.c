@@ -63,6 +63,26 @@ void holt_link_hold(struct holt_link *link, bool is_held) {
   holt__conn_dirty(link->conn);
 }
 
+void holt_link_set_idle(struct holt_link *link, bool is_idle) {
+  struct holt_conn *conn = link->conn;
+  if (!holt_link_is_up(link) || conn->is_idle == is_idle) return;
+  uint64_t now_ms = holt_env_now_ms(link->links->env);
+  conn->is_idle = is_idle;
+  if (!is_idle) conn->heard_ms = now_ms; /* The short limit counts from here. */
+  holt__conn_watch(conn);
+}
+
+uint64_t holt_link_traffic(const struct holt_link *link) {
+  uint64_t sum = 0;
+  for (int lane = 0; lane < HOLT_LANE_COUNT; lane++)
+    sum += link->in[lane].done + link->out[lane].base + link->out[lane].unacked.count;
+  return sum;
+}
+
+void holt_links_dial_now(struct holt_links *links) {
+  HOLT_LIST_EACH(&links->peers, node, next) holt_peer_hurry(HOLT_CONTAINER(node, struct holt_peer, node));
+}
+
 void holt_links_leave(struct holt_links *links, const struct holt_err *why) {
   struct holt_link *link = holt_links_first(links);
   HOLT_ASSERT(links->config.is_client);

@@ -35,6 +35,14 @@ void holt_links_set_tag(struct holt_links *links, uint32_t tag);
 uint32_t holt_link_tag(const struct holt_link *link);
 /* While it is held, a connection carries no numbered message from this node. It begins without a hold. */
 void holt_link_hold(struct holt_link *link, bool is_held);
+/* An idle connection pings rarely, and bears a longer silence. That silence is well below the time for which
+ * members keep events for a client that moves. A connection does not begin idle. */
+enum { HOLT_IDLE_PING_MS = 12000, HOLT_IDLE_SILENCE_MS = 18000 };
+void holt_link_set_idle(struct holt_link *link, bool is_idle);
+/* A number that changes with each numbered message in either direction. */
+uint64_t holt_link_traffic(const struct holt_link *link);
+/* End the pause before the next dial, if there is one. */
+void holt_links_dial_now(struct holt_links *links);
 /* Say goodbye, and dial another member. `why` is reported. Not from a callback of the links. */
 void holt_links_leave(struct holt_links *links, const struct holt_err *why);
 

@@ -227,6 +227,10 @@ static bool needs_member(void *arg) {
   return holt_uplink_needs_member(((struct holt_node *)arg)->uplink);
 }
 
+static bool awaits_work(void *arg) {
+  return holt_uplink_awaits_work(((struct holt_node *)arg)->uplink);
+}
+
 static bool is_at_rest(void *arg) {
   return holt_calls_are_at_rest(((struct holt_node *)arg)->calls);
 }
@@ -262,6 +266,7 @@ static const struct holt_journals_ops journals_ops = {.on_event = on_journal,
 static const struct holt_client_ops client_ops = {
     .cluster = {.on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced},
     .needs_member = needs_member,
+    .awaits_work = awaits_work,
     .is_at_rest = is_at_rest};
 static const struct holt_events_ops events_ops = {.on_gap = on_gap, .on_no_peer = on_no_peer};
 

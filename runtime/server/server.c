@@ -173,6 +173,11 @@ static bool on_moving(struct holt__connection *conn, struct holt_reader *in) {
   return !in->failed;
 }
 
+static bool on_idle(struct holt__connection *conn, struct holt_reader *in) {
+  conn->is_idle = holt_read_u8(in) != 0;
+  return !in->failed;
+}
+
 static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   struct holt__connection *conn = arg;
   if (kind == HOLT__C_HELLO) return conn->state == HOLT__NEW && on_hello(conn, in);
@@ -180,6 +185,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__C_MOVING) return on_moving(conn, in);
   if (kind == HOLT__C_ASK) return on_ask(conn, in);
   if (kind == HOLT__C_ASK_TIME) return on_ask_time(conn, in);
+  if (kind == HOLT__C_IDLE) return on_idle(conn, in);
   if (kind == HOLT__C_WITHDRAW) return on_withdraw(conn, in);
   if (kind == HOLT__C_FOLLOW || kind == HOLT__C_UNFOLLOW) return holt__feeds_record(conn, kind, in);
   return holt__proposals_record(conn, kind, in);
@@ -237,6 +243,7 @@ static void tick(void *server) {
   holt__balance(s);
   HOLT_LIST_EACH(&s->served, at, next) {
     struct holt__connection *conn = HOLT_CONTAINER(at, struct holt__connection, node);
+    if (conn->is_idle) continue;
     if (conn->told_index != holt_cluster_applied_index(s->end.cluster)) holt__to_client(conn, HOLT__M_INDEX);
   }
 }

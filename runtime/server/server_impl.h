@@ -28,6 +28,7 @@ struct holt__connection {
   uint8_t features;
   bool has_asked, has_said_bye;
   bool is_held_up; /* the last flush has left something */
+  bool is_idle;    /* The client wants no INDEX. */
   uint64_t told_index;
   uint64_t session; /* 0: none */
   struct holt_list relays;

@@ -213,6 +213,12 @@ function Node:status()
   return list and list[1], problem
 end
 
+---See holt.test.Place.
+---@private
+function Node:ask_member()
+  self:request({ op = "eval", code = "node.backend.further_subjects(node, 'holt.')" }, waiting.scaled(2))
+end
+
 -- What the left side of "count == 3" is now, where it is a mere name.
 local function left_side(self, condition)
   local name = condition:match("^%s*return%s+([#%w_.%[%]\"']+)%s*[=~<>]=?") or condition:match("^%s*([#%w_.%[%]\"']+)%s*[=~<>]=?")

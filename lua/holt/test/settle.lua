@@ -10,6 +10,7 @@ local M = {}
 ---@class holt.test.Place A node as it is looked at: one of the kit, or one of the process of the spec.
 ---@field name string
 ---@field status fun(self: table): table|nil, string?
+---@field ask_member fun(self: table) A client asks any question. An idle client hears of new entries only with a reply.
 ---@field wants? string[] Names of the nodes that it dials.
 
 local function sum(statuses, name)
@@ -154,6 +155,7 @@ local function clients_problem(places, statuses, has_cut, is_whole)
     if next(useful) and not (via and own.leader == via.leader) then
       return ("no member with a leader serves the client %s%s"):format(place.name, own.problem and ": " .. own.problem or "")
     elseif via and is_whole and own.applied < via.applied then
+      place:ask_member()
       return ("the client %s has heard of %d of the %d entries of the cluster"):format(place.name, own.applied, via.applied)
     end
   end

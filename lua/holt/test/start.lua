@@ -334,6 +334,9 @@ local function here(own)
       end
       return own:status()
     end,
+    ask_member = function()
+      own.backend.further_subjects(own, "holt.")
+    end,
   }
 end
 

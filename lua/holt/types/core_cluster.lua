@@ -77,9 +77,10 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@param timeout number
 ---@param bytes string
 ---@param slack? number A simulation may end the wait so many seconds after `timeout`.
+---@param is_passive? boolean The client counts as idle while it waits for the reply.
 ---@return string|nil reply
 ---@return holt.Error? err
-function core.client_ask(node, timeout, bytes, slack) end
+function core.client_ask(node, timeout, bytes, slack, is_passive) end
 
 ---At a client: a question without a reply, for its present member.
 ---@param node holt.Node

@@ -30,6 +30,7 @@ struct renewal {
   struct holt_cluster_request request;
   bool is_open; /* the cluster has the request */
   bool is_refused;
+  bool is_counted; /* among the leases of a client */
   uint8_t op;
   struct holt_op_args args;
   double length, asked; /* seconds: of a lease; when the request was sent */
@@ -73,9 +74,17 @@ static bool is_over(const struct renewal *renewal) {
 
 /* --- In the loop --------------------------------------------------------------------------------------- */
 
+static void count_lease(struct renewal *renewal, bool is_held) {
+  struct holt_node *node = renewal->object->node->node;
+  if (renewal->is_counted == is_held || node == NULL || holt_node_client(node) == NULL) return;
+  renewal->is_counted = is_held;
+  holt_client_count_lease(holt_node_client(node), is_held);
+}
+
 static void stop(struct renewal *renewal) {
   struct lua_node *node = renewal->object->node;
   holt_timer_stop(&renewal->timer);
+  count_lease(renewal, false);
   holt_urgent_end(&renewal->urgent);
   if (renewal->is_open && node->node != NULL)
     holt_cluster_forget(holt_node_cluster(node->node), &renewal->request);
@@ -90,6 +99,7 @@ static void lose(struct renewal *renewal) {
 
 static void plan(struct renewal *renewal, double ends) {
   double pause = renewal->length / RENEWALS;
+  count_lease(renewal, true);
   holt_timer_start(&renewal->timer, ms_of(least(pause, ends - renewal->length + pause - now_of(renewal))));
 }
 

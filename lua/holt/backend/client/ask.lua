@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local M = {}
 
 local ASK_AGAIN = 3600 -- seconds until a question that the member holds is asked anew
+local PASSIVE = { ["watches.poll"] = true } -- A client that has only these questions open counts as idle.
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
 
@@ -29,7 +30,7 @@ end
 ---@param name string
 ---@return any ...
 function M.poll(node, timeout, limit, name, ...)
-  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), limit > timeout and limit - timeout or nil)
+  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), limit > timeout and limit - timeout or nil, PASSIVE[name])
   if not reply then
     return nil, err
   end
