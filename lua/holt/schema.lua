@@ -4,6 +4,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local texts = require("holt.util.text")
 
@@ -170,6 +171,9 @@ local function add(handle, name, text)
   if not decoded then
     return errors.fail("schema", err.message)
   end
+  if not decoded:find("\n", 1, true) then -- A comment would hide all further lines that end with CR alone.
+    decoded = decoded:gsub("\r", "\n")
+  end
   return handle:add(name, decoded)
 end
 
@@ -180,6 +184,19 @@ local function read(path)
   end
   local text = file:read(LONGEST + 1) -- longer ones are refused by who reads it
   return text or (file:seek("end") == 0 and "" or nil) -- a folder opens, but cannot be read
+end
+
+-- The folders above a file, as far as its path names them, the nearest first. One of them may be the root of a tree of schemas.
+local function folders_above(path)
+  local list, folder = {}, path:match("^(.+)/[^/]+/[^/]*$")
+  while folder do
+    list[#list + 1] = folder
+    folder = folder:match("^(.+)/")
+  end
+  if path:find("^[^/]+/") and not path:find("^%./") then
+    list[#list + 1] = "."
+  end
+  return list
 end
 
 -- The text of an import; or nil, and where it was looked for.
@@ -222,7 +239,7 @@ local function is_text(source)
 end
 
 ---Read a schema.
----@param source string A .proto text, or the name of a file; imports are looked for in its folder.
+---@param source string A .proto text, or the name of a file; imports are looked for in its folder, then in those above.
 ---@param opts? holt.SchemaOptions
 ---@return holt.Schema|nil
 ---@return holt.Error? err `schema`, with line and column; `not_found`; `unsupported`: the library is missing.
@@ -246,6 +263,9 @@ function M.new(source, opts)
     end
   end
   table.move(opts.folders or {}, 1, #(opts.folders or {}), #folders + 1, folders)
+  if not is_text(source) then
+    folders = lists.joined(folders, folders_above(source))
+  end
   local handle, err = core.schema_new()
   if not handle then
     return nil, err

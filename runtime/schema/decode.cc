@@ -1,11 +1,11 @@
 /* decode.cc - the bytes of a message to a table of a script, and whether bytes are what a schema says.
  *
  * - libprotobuf reads the bytes into a message; cut off, malformed or too deep: refused.
- * - decode walks over its fields. What the schema does not know is passed over: it was written by a newer
- * one.
+ * - decode walks over its fields. What the schema does not know is kept as bytes, for encode.
  * - check walks over the same and refuses just that: unknown fields, fields of another type, numbers that
  *   are none of their enum. */
 #include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/unknown_field_set.h>
 
 #include "schema/protobuf.h"
 
@@ -134,6 +134,14 @@ holt_value Decoder::table(const gpb::Message &message) {
       pairs.push_back(holt__text(answer_, holt__field_key(extension)));
       pairs.push_back(value);
     }
+  }
+  const gpb::UnknownFieldSet &unknown = message.GetReflection()->GetUnknownFields(message);
+  std::string bytes;
+  if (!unknown.empty() && unknown.SerializeToString(&bytes)) {
+    holt_value key = {};
+    key.type = HOLT_VALUE_UNKNOWN_FIELDS;
+    pairs.push_back(key);
+    pairs.push_back(holt__text(answer_, holt__short_name(type) + '\0' + bytes));
   }
   return holt__table(answer_, pairs);
 }

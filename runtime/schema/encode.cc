@@ -6,6 +6,7 @@
  * A mistake is told where it lies; on the way out every level puts its step in front of the path. */
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+#include <google/protobuf/unknown_field_set.h>
 
 #include <algorithm>
 #include <charconv>
@@ -330,7 +331,7 @@ bool Encoder::put_map(gpb::Message *message, const FieldDescriptor *field, const
   for (uint32_t i = 0; i < value.count; i++) {
     if (value.type == HOLT_VALUE_LIST)
       pairs.push_back({holt__integer(i + 1), &value.as.items[i]});
-    else
+    else if (value.as.items[2 * i].type != HOLT_VALUE_UNKNOWN_FIELDS)
       pairs.push_back(
           {plain_key(field->message_type()->map_key(), value.as.items[2 * i]), &value.as.items[2 * i + 1]});
   }
@@ -367,17 +368,37 @@ bool Encoder::no_such_field(const gpb::Descriptor *type, const std::string &name
               holt__did_you_mean(name, known));
 }
 
+using GivenFields = std::map<int, std::pair<const FieldDescriptor *, const holt_value *>>; /* by number */
+
+/* Add the fields that the decoding schema did not know, except those that the script has given. Their numbers
+ * mean nothing in a message of another name. */
+bool merge_unknown(gpb::Message *message, const holt_value &kept, const GivenFields &given) {
+  const std::string prefix = holt__short_name(message->GetDescriptor()) + '\0';
+  std::string bytes(kept.as.text.data, kept.as.text.len);
+  if (bytes.compare(0, prefix.size(), prefix) != 0) return true;
+  gpb::UnknownFieldSet fields;
+  if (!fields.ParseFromString(bytes.substr(prefix.size()))) return false;
+  for (const auto &entry : given) fields.DeleteByNumber(entry.first);
+  bytes.clear();
+  return fields.SerializeToString(&bytes) && message->ParsePartialFromString(bytes);
+}
+
 bool Encoder::fill(gpb::Message *message, const holt_value &value, int depth) {
   const gpb::Descriptor *type = message->GetDescriptor();
   if (value.type != HOLT_VALUE_TABLE && !(value.type == HOLT_VALUE_LIST && value.count == 0))
     return expected("a table of the fields of " + holt__short_name(type), value);
   if (depth > HOLT_SCHEMA_DEPTH_MAX)
     return fail("messages lie more than " + std::to_string(HOLT_SCHEMA_DEPTH_MAX) + " deep");
-  std::map<int, std::pair<const FieldDescriptor *, const holt_value *>> fields; /* by number */
+  GivenFields fields;
   const std::string *unknown = nullptr;
   std::string name;
   for (uint32_t i = 0; value.type == HOLT_VALUE_TABLE && i < value.count; i++) {
     const holt_value &key = value.as.items[2 * i], &item = value.as.items[2 * i + 1];
+    if (key.type == HOLT_VALUE_UNKNOWN_FIELDS) {
+      if (!merge_unknown(message, item, fields))
+        return fail("it was decoded with unknown fields, which do not fit this schema");
+      continue;
+    }
     if (key.type != HOLT_VALUE_STRING) return fail("fields have names; found the key " + describe(key));
     const FieldDescriptor *field = find_field(type, key);
     if (field != nullptr) {

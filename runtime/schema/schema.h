@@ -20,7 +20,7 @@ extern "C" {
 #endif
 
 enum {
-  HOLT_SCHEMA_VERSION = 1, /* of this interface: program and library must agree */
+  HOLT_SCHEMA_VERSION = 2, /* of this interface: program and library must agree */
   HOLT_SCHEMA_TEXT_MAX = 4 * 1024 * 1024,
   HOLT_SCHEMA_FILES_MAX = 1000,
   HOLT_SCHEMA_DEPTH_MAX = 100,
@@ -89,8 +89,9 @@ struct holt_schema_library {
    * its path ("Order.items[2].qty: expected a whole number, found string \"three\""). */
   int (*encode)(const struct holt_schema *schema, int message, const struct holt_value *value,
                 struct holt_schema_answer *answer);
-  /* answer->value: a table. Fields that the schema does not know are left out. With `has_defaults`, absent
-   * fields have their default where they cannot tell absence (see docs/use/codecs.md). */
+  /* answer->value: a table. Fields that the schema does not know are under HOLT_VALUE_UNKNOWN_FIELDS. With
+   * `has_defaults`, absent fields have their default where they cannot tell absence (see docs/use/codecs.md).
+   */
   int (*decode)(const struct holt_schema *schema, int message, const char *bytes, size_t len,
                 bool has_defaults, struct holt_schema_answer *answer);
   /* Whether the bytes are a message and nothing but that: fields that the schema does not know or knows as

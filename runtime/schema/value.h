@@ -22,7 +22,10 @@ enum holt_value_type {
   HOLT_VALUE_STRING,
   HOLT_VALUE_LIST,  /* `count` items */
   HOLT_VALUE_TABLE, /* `count` pairs: items[2i] is a key, items[2i + 1] its value */
-  HOLT_VALUE_OTHER  /* has no form here; `text` names its type: "function" */
+  HOLT_VALUE_OTHER, /* has no form here; `text` names its type: "function" */
+  /* The key of a table's last pair, which scripts do not see. Its value is a string: the name of a message, a
+   * NUL, and the encoded fields that the schema did not know. */
+  HOLT_VALUE_UNKNOWN_FIELDS
 };
 
 struct holt_value {

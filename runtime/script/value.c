@@ -5,6 +5,42 @@
 
 #include "script/codec.h"
 
+/* --- Unknown fields ------------------------------------------------------------------------------- */
+
+/* Its address is the registry key of a weak table, which maps decoded tables to their unknown fields. */
+static const char unknown_fields_key;
+
+/* Whether the table at `at` has unknown fields. `out` borrows them as long as the table lives. */
+static bool find_unknown_fields(lua_State *L, int at, struct holt_value *out) {
+  *out = (struct holt_value){.type = HOLT_VALUE_STRING};
+  if (lua_rawgetp(L, LUA_REGISTRYINDEX, &unknown_fields_key) == LUA_TTABLE) {
+    lua_pushvalue(L, at);
+    lua_rawget(L, -2);
+    out->as.text.data = lua_tolstring(L, -1, &out->as.text.len);
+    lua_pop(L, 1);
+  }
+  lua_pop(L, 1);
+  return out->as.text.data != NULL;
+}
+
+/* Keep `fields` for the table on top of the stack. */
+static void keep_unknown_fields(lua_State *L, const struct holt_value *fields) {
+  if (lua_rawgetp(L, LUA_REGISTRYINDEX, &unknown_fields_key) != LUA_TTABLE) {
+    lua_pop(L, 1);
+    lua_newtable(L);
+    lua_newtable(L);
+    lua_pushliteral(L, "k");
+    lua_setfield(L, -2, "__mode");
+    lua_setmetatable(L, -2);
+    lua_pushvalue(L, -1);
+    lua_rawsetp(L, LUA_REGISTRYINDEX, &unknown_fields_key);
+  }
+  lua_pushvalue(L, -2);
+  holt_value_push(L, fields);
+  lua_rawset(L, -3);
+  lua_pop(L, 1);
+}
+
 /* --- From Lua ------------------------------------------------------------------------------------- */
 
 /* How many pairs the table has, and whether its keys are exactly 1..n. */
@@ -32,12 +68,22 @@ static int table_from_lua(lua_State *L, int at, struct holt_arena *arena, struct
                         HOLT_VALUE_DEPTH_MAX);
   bool is_list;
   size_t count = count_pairs(L, at, &is_list);
+  struct holt_value unknown;
+  bool has_unknown = find_unknown_fields(L, at, &unknown);
+  if (has_unknown) {
+    is_list = false;
+    count++;
+  }
   if (count > UINT32_MAX / 2) return holt_err_set(err, HOLT_ETOOLARGE, "a table has too many entries");
   struct holt_value *items =
       holt_arena_alloc(arena, (is_list ? count : 2 * count) * sizeof(struct holt_value));
   if (items == NULL) return holt_err_set(err, HOLT_ETOOLARGE, "the value takes too much memory");
   *out = (struct holt_value){.type = is_list ? HOLT_VALUE_LIST : HOLT_VALUE_TABLE, .count = (uint32_t)count};
   out->as.items = items;
+  if (has_unknown) {
+    items[2 * count - 2] = (struct holt_value){.type = HOLT_VALUE_UNKNOWN_FIELDS};
+    items[2 * count - 1] = unknown;
+  }
   if (is_list) {
     for (size_t i = 0; i < count; i++) {
       lua_rawgeti(L, at, (lua_Integer)i + 1);
@@ -112,6 +158,10 @@ static void push_list(lua_State *L, const struct holt_value *value) {
 static void push_table(lua_State *L, const struct holt_value *value) {
   lua_createtable(L, 0, value->count < INT32_MAX ? (int)value->count : 0);
   for (uint32_t i = 0; i < value->count; i++) {
+    if (value->as.items[2 * i].type == HOLT_VALUE_UNKNOWN_FIELDS) {
+      keep_unknown_fields(L, &value->as.items[2 * i + 1]);
+      continue;
+    }
     holt_value_push(L, &value->as.items[2 * i]);
     holt_value_push(L, &value->as.items[2 * i + 1]);
     lua_rawset(L, -3);

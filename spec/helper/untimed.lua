@@ -29,7 +29,7 @@ return {
     NodeEvents = "on", Service = "close", Office = "close", Schedule = "next close",
     Shared = "once off close", Map = "on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
     Queue = "attach on", Job = "is_held detach", Workers = "pause", Lock = "is_held on detach",
-    Log = "on once off register_codec heads stats known_peers", JournalEvents = "on",
+    Log = "on once off skip register_codec heads stats known_peers", JournalEvents = "on",
     Http = "escape", HttpResponse = "json close", Web = "get post put patch delete any before files websocket events",
     Mqtt = "status broker", MqttSubscription = "close", Nats = "subscribe broker status", NatsFeed = "status", Bridge = "status drop close",
     Postgres = "status close", PostgresListener = "close", Redis = "status close",

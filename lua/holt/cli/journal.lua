@@ -26,6 +26,7 @@ local verb = {
     { "no-repl", help = "lines of JSON instead of the prompt; also when standard input or output is not a terminal" },
     { "from-scratch", help = "begin with the first entry, wherever the cursor is" },
     { "cursor", value = "NAME", help = "the cursor that remembers where this stopped" },
+    { "skip", value = "POSITION", help = "give up the unreadable entries up to this position", kind = "integer", min = 1 },
     { "meta", help = "with --no-repl: hash, author, sequence, holder, node, time and position, too" },
     { "strict", help = "with --no-repl: exit with code 5 at the first line that is refused" },
     { "log-level", value = "LEVEL", help = "trace debug info warn error silent (HOLT_LOG_LEVEL, else warn)", values = LEVELS },
@@ -72,6 +73,12 @@ function verb.run(values, arguments)
   local log = open.typed(values, verb)
   if values.from_scratch then
     log:cursor(values.cursor, "start")
+  end
+  if values.skip then
+    local ok, err = log:skip(values.skip)
+    if not ok then
+      return open.leave(log, open.fail(err))
+    end
   end
   local leave = watch_signals(log)
   local is_prompt = not values.no_repl and core.is_terminal(0) and core.is_terminal(1)

@@ -9,6 +9,7 @@ local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local schemas = require("holt.schema")
 local tables = require("holt.util.tables")
+local versioned = require("holt.script.versioned")
 
 local M = {}
 
@@ -17,6 +18,7 @@ local M = {}
 ---@field decode fun(bytes: string): any, holt.Error? nil and an error when the bytes are wrong.
 
 ---@class holt.JournalCodecs
+---@field private versions holt.Versioned Of holt.JournalCodecsOptions, with `default` as a codec.
 ---@field messages table<string, holt.MessageCodec> By name; pairs() goes over all names in their order.
 ---@field private registered_by table<string, integer> The run of the script that did, by name.
 local Codecs = {}
@@ -26,6 +28,12 @@ Codecs.__name = "holt.journal.codecs"
 local REGISTER_RULES = { replace = { "boolean" } }
 local CODEC_RULES = { encode = { "function" }, decode = { "function" } }
 local NAME_MAX = 255
+
+---The schema for the calling code.
+---@return holt.Schema|nil
+function Codecs:schema()
+  return self.versions:get().schema
+end
 
 --- One codec -------------------------------------------------------------------------------------------------------
 
@@ -123,13 +131,6 @@ local function pairs_of(given)
   return list
 end
 
-local CODEC = scope.kind({
-  name = "codec",
-  start = function(exchange)
-    exchange.register()
-  end,
-})
-
 -- Whether a former run of the script has registered its codec: this run exchanges it.
 local function is_former(self, name)
   local run, registered_by = scope.current(), self.registered_by[name]
@@ -148,7 +149,7 @@ function Codecs:name_problem(name, is_replacement)
     return nil
   elseif self.registered[name] then
     return ("the message '%s' has a codec already; { replace = true } swaps it"):format(name)
-  elseif self.schema and self.schema:message(name) then
+  elseif self:schema() and self:schema():message(name) then
     return ("the message '%s' has the codec of the schema; { replace = true } swaps it"):format(name)
   end
   return nil
@@ -196,7 +197,7 @@ function Codecs:try_register(first, second, third)
       self.registered[name], self.registered_by[name] = item, run and run.number
     end
     if is_former(self, name) and run.state == "preparing" then
-      scope.add(CODEC, { register = register }) -- until then the former run goes on with its own
+      versioned.when_active(register) -- until then the former run goes on with its own
     else
       register()
     end
@@ -222,27 +223,29 @@ local function unknown(self, name, err)
     return errors.fail("schema", self:name_problem(name, true) or "not a name")
   elseif self.own[name] ~= nil then
     return errors.fail("schema", ("'%s' is reserved by the journal, and is not a message"):format(name))
-  elseif self.schema then
+  elseif self:schema() then
     return nil, err
   end
-  return self.default
+  return self.versions:get().default
 end
 
 ---The codec of a message, and its name as it stands in entries; nil and an error when the schema has none of that name.
 ---@param name string
+---@param schema? holt.Schema In place of the current one.
 ---@return holt.MessageCodec|nil
 ---@return string|holt.Error
-function Codecs:find(name)
+function Codecs:find(name, schema)
   local found = self.own[name] or self.registered[name]
   if found then
     return found, name
   end
   local message, err
-  if self.schema and type(name) == "string" and self.own[name] == nil then
-    message, err = self.schema:message(name)
+  schema = schema or self.versions:get().schema
+  if schema and type(name) == "string" and self.own[name] == nil then
+    message, err = schema:message(name)
   end
   if message then
-    local full = self.schema:message(message.name) == message and message.name or message.full_name
+    local full = schema:message(message.name) == message and message.name or message.full_name
     return self.registered[full] or message, full
   end
   found, err = unknown(self, name, err)
@@ -255,10 +258,11 @@ end
 ---The bytes of a message, and its name as it stands in entries.
 ---@param name string
 ---@param message any
+---@param schema? holt.Schema In place of the current one.
 ---@return string|nil bytes
 ---@return string|holt.Error
-function Codecs:encode(name, message)
-  local found, full = self:find(name)
+function Codecs:encode(name, message, schema)
+  local found, full = self:find(name, schema)
   if not found then
     return nil, full
   end
@@ -278,7 +282,52 @@ function Codecs:encode_users(name, message)
   if self.own[name] ~= nil then
     return errors.fail("schema", ("'%s' is reserved by the journal; rename the message"):format(name))
   end
-  return self:encode(name, message)
+  local bytes, full = self:encode(name, message)
+  if bytes then
+    local version = self.versions:get()
+    if version.on_write then
+      version.on_write()
+    end
+    return bytes, full
+  end
+  local former = self.versions:former() -- The handlers of the former run of the script finish with its schema.
+  if former and former.schema and self:encode(name, message, former.schema) then
+    return self:encode(name, message, former.schema)
+  end
+  return nil, full
+end
+
+---The same for a message that is encoded already. The schema may lack it.
+---@param name string
+---@param bytes string
+---@return string|nil bytes
+---@return string|holt.Error
+function Codecs:pass_on(name, bytes)
+  local found, full = self:find(name)
+  if found then
+    local ok, err = self:decode(name, bytes)
+    return ok and bytes, ok and full or err
+  end
+  local problem = self:name_problem(name, true)
+  if problem then
+    return errors.fail("schema", problem)
+  end
+  return bytes, name
+end
+
+---A message as one of the journal's earlier schemas reads it; nil if none does.
+---@param name string
+---@param bytes string
+---@return table|nil
+function Codecs:decode_earlier(name, bytes)
+  for _, schema in ipairs(self.versions:get().earlier or {}) do
+    local found = schema:message(name)
+    local message = found and found.decode(bytes)
+    if message then
+      return message
+    end
+  end
+  return nil
 end
 
 ---A message from its bytes.
@@ -290,6 +339,11 @@ function Codecs:decode(name, bytes)
   local found, err = self:find(name)
   if not found then
     return nil, err
+  end
+  local misreading = self.versions:get().misreading
+  local problem = misreading and schemas.is_message(found) and misreading(name, bytes)
+  if problem then
+    return errors.fail("schema", "the entry needs a newer schema: " .. problem)
   end
   local message
   message, err = found.decode(bytes)
@@ -320,7 +374,7 @@ end
 ---The names of all messages that have a codec, sorted.
 ---@return string[]
 function Codecs:names()
-  local names = tables.merged(self.registered, lists.set(self.schema and self.schema:names() or {}))
+  local names = tables.merged(self.registered, lists.set(self:schema() and self:schema():names() or {}))
   for name, item in pairs(self.own) do
     names[name] = item or nil
   end
@@ -330,31 +384,49 @@ end
 ---@class holt.JournalCodecsOptions
 ---@field schema? holt.Schema
 ---@field default? "raw"|"msgpack"|"json"|table For names without a codec where there is no schema: raw.
+---@field earlier? holt.Schema[] Earlier schemas that know more.
+---@field misreading? holt.Misreading
+---@field on_write? fun() Called when a message of the user's is encoded.
 
----The codecs of one journal.
----@param given? holt.JournalCodecsOptions
----@return holt.JournalCodecs|nil
+---Use another schema and default codec, from the run of the calling code on.
+---@param given holt.JournalCodecsOptions
+---@return table|nil version A copy of `given` that is in use.
 ---@return holt.Error? err `schema`: it has a message of a name that is the journal's own.
-function M.new(given)
-  given = given or {}
+function Codecs:use(given)
   local default, problem = understand("default", given.default or "raw")
   if not default then
-    error(("option 'codec': %s"):format(problem), 2)
+    error(("option 'codec': %s"):format(problem), 3)
   end
-  local self = setmetatable({
-    schema = given.schema,
-    default = default,
-    registered = {},
-    registered_by = {},
-    own = { EventPeer = BUILT_IN.msgpack, Event = false }, -- false: no message of this name, now or ever
-  }, Codecs)
-  for _, name in ipairs(self.schema and self.schema:names() or {}) do
+  for _, name in ipairs(given.schema and given.schema:names() or {}) do
     if self.own[name] ~= nil then
       return errors.fail("schema", ("the schema has a message '%s', a name that the journal reserves; rename the message"):format(name))
     end
   end
+  local version = tables.merged(given, { default = default })
+  if self.versions then
+    self.versions:set(version)
+  else
+    self.versions = versioned.new(version)
+  end
+  return version
+end
+
+---The codecs of one journal.
+---@param given? holt.JournalCodecsOptions
+---@return holt.JournalCodecs|nil
+---@return holt.Error? err As of `use`.
+function M.new(given)
+  local self = setmetatable({
+    registered = {},
+    registered_by = {},
+    own = { EventPeer = BUILT_IN.msgpack, Event = false }, -- false: no message of this name, now or ever
+  }, Codecs)
+  local ok, err = self:use(given or {})
+  if not ok then
+    return nil, err
+  end
   self.messages = schemas.by_name(function() return self:names() end, function(name)
-    return (self.own[name] or self.registered[name] or self.schema) and self:find(name)
+    return (self.own[name] or self.registered[name] or self:schema()) and self:find(name)
   end)
   return self
 end

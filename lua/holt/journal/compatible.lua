@@ -31,6 +31,13 @@ local function fail(self, text, ...)
   end
 end
 
+-- What the new schema lacks is not misread, only unknown.
+local function lack(self, text, ...)
+  if not self.current then
+    fail(self, text, ...)
+  end
+end
+
 -- The items by one of their fields. Of several with the same value the first counts, as for the names of an enum's number.
 local function index(list, key)
   local found = {}
@@ -43,6 +50,15 @@ end
 -- The fields of a message, extensions included.
 local function fields_of(message)
   return lists.joined(message.fields, message.extensions)
+end
+
+-- Whether a number that the current schema does not use comes back under another name. Only a field in use can be renamed.
+local function is_reused(self, message, field, now)
+  if not self.current or field.name == now.name then
+    return false
+  end
+  local current = self.current.messages[message.full_name] or index(self.current.list, "name")[message.name]
+  return not (current and index(fields_of(current), "number")[field.number])
 end
 
 local function type_text(field)
@@ -65,7 +81,7 @@ local function compare_enum(self, place, old, new)
     if by_name[value.name] and by_name[value.name].number ~= value.number then
       fail(self, "%s: value %s of enum %s was number %d, and is %d", place, value.name, old, value.number, by_name[value.name].number)
     elseif not now then
-      fail(self, "%s: value %s (number %d) of enum %s is gone", place, value.name, value.number, old)
+      lack(self, "%s: value %s (number %d) of enum %s is gone", place, value.name, value.number, old)
     elseif names[value.number] == value and now.name ~= value.name then
       fail(self, "%s: number %d of enum %s was called %s, and is %s", place, value.number, old, value.name, now.name)
     end
@@ -136,7 +152,9 @@ function compare_message(self, old_name, new_name)
     if namesake and namesake.number ~= field.number then
       fail(self, "%s was number %d, and is %d", place, field.number, namesake.number)
     elseif not now then
-      fail(self, "%s (number %d) is gone", place, field.number)
+      lack(self, "%s (number %d) is gone", place, field.number)
+    elseif is_reused(self, old, field, now) then
+      fail(self, "%s has had number %d, so give %s another number", place, field.number, now.name)
     else
       compare_type(self, place, field, now)
     end
@@ -160,9 +178,12 @@ end
 local function differ(self, old_name, new_name, a, b)
   local after = index(fields_of(self.new.messages[new_name]), "number")
   for _, field in ipairs(fields_of(self.old.messages[old_name])) do
-    local now = after[field.number] or {}
-    local was, is = a[field.name], b[now.name]
-    if was ~= nil or field.type == now.type then -- else the field is unset and its type has changed: skip it
+    local now = after[field.number]
+    local was, is = a[field.name], now and b[now.name]
+    local is_set = now and was ~= nil
+    if is_set and is_reused(self, self.old.messages[old_name], field, now) then
+      return "." .. field.name, was, now.name .. " = " .. tostring(is)
+    elseif is_set or (now and field.type == now.type) then -- else the field is unknown, or unset and of another type
       if was == nil then
         was = field.absent
       end
@@ -180,13 +201,14 @@ end
 -- The first place where two readings of a value differ, and both values; nothing if they are equal.
 function Comparison:value(field, now, was, is)
   if type(was) ~= "table" or type(is) ~= "table" then
-    if not is_same(was, is) then
+    local is_unnamed = field.enum and now.enum and type(was) ~= type(is) -- One of the enums lacks this number.
+    if not is_same(was, is) and not (is_unnamed and is ~= nil) then
       return "", was, is
     end
   elseif field.message and not IS_MANY[field.label] then
     return differ(self, field.message, now.message, was, is)
   else
-    local item, item_now = { message = field.message }, { message = now.message }
+    local item, item_now = { message = field.message, enum = field.enum }, { message = now.message, enum = now.enum }
     for key, value in pairs(was) do
       local place, one, other = self:value(item, item_now, value, is[key])
       if place then
@@ -199,9 +221,10 @@ end
 ---A function that describes how `new` reads an entry differently; it returns nil if both schemas read it alike.
 ---@param old holt.Schema
 ---@param new holt.Schema
+---@param current? holt.Schema The schema in use, if `old` is an earlier one.
 ---@return fun(name: string, bytes: string): string|nil
-function M.reader(old, new)
-  local self = setmetatable({ old = side(old), new = side(new) }, Comparison)
+function M.reader(old, new, current)
+  local self = setmetatable({ old = side(old), new = side(new), current = side(current or old) }, Comparison)
   local bare = { defaults = false }
   return function(name, bytes)
     local before, after = old:message(name), new:message(name)
@@ -209,31 +232,46 @@ function M.reader(old, new)
     if a and b then
       local place, was, is = differ(self, before.full_name, after.full_name, a, b)
       return place and ("%s%s is read as %s, and would be as %s"):format(before.name, place, text_of(was), text_of(is)) or nil
+    elseif a and after then
+      return select(2, after.decode(bytes)).message
     end
   end
 end
 
 --- All possible entries ------------------------------------------------------------------------------------------------------
 
----What entries of `old` could be read wrongly, or not at all, with `new`; nil when there is nothing.
----@param old holt.Schema
----@param new holt.Schema
----@return string|nil problems
-function M.problems(old, new)
-  local self = setmetatable({ old = side(old), new = side(new), seen = {}, problems = {}, count = 0 }, Comparison)
+local function compare(old, new, current)
+  local self = setmetatable({ old = side(old), new = side(new), current = current, seen = {}, problems = {}, count = 0 }, Comparison)
   for _, message in ipairs(self.old.list) do
     local is_ours = message.file:sub(1, 16) ~= "google/protobuf/"
     local now = is_ours and (self.new.messages[message.full_name] or new:message(message.name))
     if now then
       compare_message(self, message.full_name, now.full_name)
     elseif is_ours then
-      fail(self, "message %s is gone", message.name)
+      lack(self, "message %s is gone", message.name)
     end
   end
   if self.count > MOST then
     self.problems[MOST + 1] = ("and %d more"):format(self.count - MOST)
   end
   return self.count > 0 and table.concat(self.problems, "; ") or nil
+end
+
+---What entries of `old` could be read wrongly, or not completely, with `new`; nil when there is nothing.
+---@param old holt.Schema
+---@param new holt.Schema
+---@return string|nil problems
+function M.problems(old, new)
+  return compare(old, new, nil)
+end
+
+---Only what could be read wrongly: `new` may lack messages, fields and values of enums.
+---@param old holt.Schema
+---@param new holt.Schema
+---@param current? holt.Schema The schema in use, if `old` is an earlier one.
+---@return string|nil problems
+function M.conflicts(old, new, current)
+  return compare(old, new, side(current or old))
 end
 
 return M

@@ -13,8 +13,8 @@ local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local peers = require("holt.journal.peers")
 local reader = require("holt.journal.reader")
-local reload = require("holt.script.reload")
 local scope = require("holt.script.scope")
+local stalls = require("holt.journal.stalls")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -35,7 +35,7 @@ local KEEP_RULES = {
   bytes = { "integer", min = 1 },
   confirmed_by = { "string|list" },
 }
-local EMIT_RULES = { holders = { "integer", min = 0, max = 1000 }, timeout = { "seconds" }, key = { "string" } }
+local EMIT_RULES = { holders = { "integer", min = 0, max = 1000 }, timeout = { "seconds" }, key = { "string" }, raw = { "boolean" } }
 local VERIFY_RULES = { progress = { "function" } }
 local EVENTS = {
   "ready",
@@ -72,6 +72,10 @@ local emit = core.journal_emit
 function Log:emit(name, message, opts)
   arguments.expect("log:emit", name, "string", "the name of a message")
   local encode = name == "EventPeer" and peers.is_announcement(message) and self.codecs.encode or self.codecs.encode_users
+  if type(opts) == "table" and opts.raw == true then
+    arguments.expect("log:emit", message, "string", "bytes, a string")
+    encode = self.codecs.pass_on
+  end
   local bytes, full = encode(self.codecs, name, message)
   if not bytes then
     return nil, full
@@ -143,6 +147,22 @@ function Log:cursor(name, where)
   return ok and position, closed
 end
 
+---Let cursors and groups give up the entries up to this position that they cannot read.
+function Log:skip(position)
+  if math.type(position) ~= "integer" or position < 1 then
+    arguments.refuse("log:skip", "a position is a whole number of 1 or more, not %s", tostring(position))
+  end
+  local after, err = reader.resolve(self, "now", "log:skip")
+  if not after then
+    return nil, err
+  elseif position >= after then
+    return errors.fail("not_found", ("log:skip: there is no position %d, this journal ends at %d"):format(position, after - 1))
+  end
+  self.skipped_to = math.max(self.skipped_to, position)
+  stalls.wake(self)
+  return true
+end
+
 --- Messages ----------------------------------------------------------------------------------------------------------
 
 ---Give messages codecs of your own: a name and one, a table by name, or a list of { name = …, codec = … }. Returns the
@@ -169,7 +189,12 @@ end
 
 ---Figures: see docs/use/journal.md.
 function Log:stats()
-  return core.journal_status(self[1])
+  local stats, err = core.journal_status(self[1])
+  if not stats then
+    return nil, err
+  end
+  stats.stalls = stalls.list(self)
+  return stats
 end
 
 ---Look at every entry: bytes, hash, links to what came before, signatures. True and how many; nil and an error
@@ -237,7 +262,7 @@ local function end_use(self)
   self.closed = true
   self.node.journals_open[self.name] = nil
   handlers.close(self)
-  reader.wake(self)
+  stalls.wake(self)
 end
 
 ---Take nothing more, wait until what was emitted is answered, close. False when it was closed already.
@@ -255,18 +280,6 @@ Log.__close = Log.close
 
 function Log:__tostring()
   return ("holt.journal ('%s' of %s)"):format(self.name, self.node.name)
-end
-
--- Whether a second call asks for what is open already: the name of an option that differs, or nil. Another run of the script than the
--- one that opened the journal makes its tables and functions anew.
-local function find_difference(log, given)
-  local run = scope.current()
-  local is_same = run and run.number ~= log.run and reload.is_alike or rawequal
-  for name, value in pairs(given) do
-    if not is_same(log.given[name], value) then
-      return name
-    end
-  end
 end
 
 -- The names of `keep.confirmed_by` as a list, or nil.
@@ -356,11 +369,7 @@ function M.open(node, name, given, addresses)
   local box, err = open_box(node, name, given)
   local log = node.journals_open[name]
   if log then
-    local other = find_difference(log, given)
-    if other then
-      arguments.refuse("node:journal", "'%s' is open already, with another option '%s'", name, other)
-    end
-    return log
+    return require("holt.journal.reopen")(log, given)
   end
   if not box then
     return nil, err
@@ -374,7 +383,11 @@ function M.open(node, name, given, addresses)
     cursors_used = {},
     closed = false,
     given = tables.merged(given), -- a copy: the script may change its table
-    run = (scope.current() or {}).number,
+    run = (scope.current() or scope.latest).number,
+    is_of_top_level = (scope.context() or {}).role == "top",
+    asked = setmetatable({}, { __mode = "k" }), -- The options that each later run of the script has given.
+    stalls = {},
+    skipped_to = 0,
     announces = given.announce ~= false,
     redials = given.redial ~= false and not node.backend.has_one_link,
     events = emitter.new("log.events", EVENTS),
@@ -431,7 +444,7 @@ function tells.damaged(log, told)
 end
 
 function tells.mended(log, told)
-  reader.wake(log)
+  stalls.wake(log)
   log.events:fire("mended", told.number)
 end
 
@@ -476,6 +489,6 @@ M.closed = for_each(function(log)
   log.events:fire("closed")
 end)
 
-options.check_self(Log, "log", "read register_codec heads stats verify compact known_peers close")
+options.check_self(Log, "log", "read skip register_codec heads stats verify compact known_peers close")
 
 return M

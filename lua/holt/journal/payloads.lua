@@ -2,10 +2,11 @@
 -- beside its entries.
 -- @module holt.journal.payloads
 local codecs = require("holt.journal.codecs")
-local compatible = require("holt.journal.compatible")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local history = require("holt.journal.history")
 local schemas = require("holt.schema")
+local versioned = require("holt.script.versioned")
 
 local M = {}
 
@@ -42,16 +43,9 @@ local function codec_conflict(box, given)
   })
 end
 
--- Another schema than the kept one: refused where entries that are here could be read wrongly with it. The entries are not looked
--- at, however many there are.
-local function conflict(box, name, schema)
-  local kept = core.journal_note(box, "schema")
-  local first, after = core.journal_bounds(box)
-  if not kept or first == after or kept == schema:bytes() then
-    return nil
-  end
-  local old = schemas.load(kept)
-  local problems = old and compatible.problems(old, schema)
+-- A schema is refused where entries that are here could be read wrongly with it.
+local function conflict(past, name, schema, may_yield)
+  local problems = past:conflict(schema, may_yield)
   if problems then
     return errors.new("schema_conflict", ("journal '%s': the schema %s conflicts with the schema that its entries were "
       .. "written with: %s"):format(name, schema.name, problems), {
@@ -61,14 +55,63 @@ local function conflict(box, name, schema)
   end
 end
 
--- What is given is kept; the other kind, of a time when there were no entries, is forgotten.
-local function keep(box, key, value, other)
-  if value and core.journal_note(box, other) then
-    core.journal_set_note(box, other)
-  end
-  if value and core.journal_note(box, key) ~= value then
+local function set_note(box, key, value)
+  if core.journal_note(box, key) ~= value then
     core.journal_set_note(box, key, value)
   end
+end
+
+-- What is given is kept; the other kind, of a time when there were no entries, is forgotten.
+local function keep(box, given, schema)
+  if not core.journal_bounds(box) then -- The script has closed the journal.
+    return
+  elseif given.schema then
+    set_note(box, "codec", nil)
+    history.load(box):store(schema)
+  elseif type(given.codec) == "string" then
+    set_note(box, "schema", nil)
+    set_note(box, "codec", given.codec)
+  end
+end
+
+-- The options of the codecs that `given` asks for, or nil and an error.
+local function plan(box, name, given, may_yield)
+  local err = codec_conflict(box, given)
+  local wanted = { default = given.codec or core.journal_note(box, "codec") }
+  if not err and (given.schema or not given.codec) then -- a codec in the schema's place makes us forget it
+    wanted.schema, err = find_schema(box, given.schema)
+  end
+  if wanted.schema then
+    local past = history.load(box)
+    err = conflict(past, name, wanted.schema, may_yield)
+    wanted.earlier, wanted.misreading = past:beyond(wanted.schema), past:misreading(wanted.schema)
+  end
+  if err then
+    return nil, err
+  end
+  return wanted
+end
+
+-- A reload stores its schema only when it succeeds. But an entry that its top level writes stays, and so must its meaning.
+local function adopt(made, box, given, wanted)
+  local version, err = made:use(wanted)
+  if not version then
+    return nil, err
+  end
+  function version.on_write()
+    version.on_write = nil
+    if wanted.schema and core.journal_bounds(box) then
+      history.load(box):remember(wanted.schema)
+    else
+      keep(box, given)
+    end
+  end
+  versioned.when_active(function()
+    version.on_write = nil
+    made.is_typed = wanted.schema ~= nil or wanted.default ~= nil
+    keep(box, given, wanted.schema)
+  end)
+  return made
 end
 
 ---The codecs of an open journal; nil and an error when its schema is broken (`schema`) or does not go together with the
@@ -80,30 +123,30 @@ end
 ---@return holt.JournalCodecs|nil
 ---@return holt.Error?
 function M.new(box, name, given)
-  local schema, err = nil, codec_conflict(box, given)
-  if err then
-    return nil, err
-  end
-  if given.schema or not given.codec then -- a codec in the schema's place makes us forget it
-    schema, err = find_schema(box, given.schema)
-    err = err or (given.schema and conflict(box, name, schema))
-    if err then
-      return nil, err
-    end
-  end
-  local default = given.codec or core.journal_note(box, "codec")
+  local wanted, err = plan(box, name, given, false)
   local made
-  made, err = codecs.new({ schema = schema, default = default })
+  if wanted then
+    made, err = codecs.new(wanted)
+  end
   if not made then
     return nil, err
   end
-  if given.schema then
-    keep(box, "schema", schema:bytes(), "codec")
-  elseif type(given.codec) == "string" then
-    keep(box, "codec", given.codec, "schema")
+  return adopt(made, box, given, wanted)
+end
+
+---Read the schema again for a new run of the script. The errors are those of `new`.
+---@param made holt.JournalCodecs
+---@param box userdata
+---@param name string
+---@param given { schema?: string|holt.Schema, codec?: string|table }
+---@return holt.JournalCodecs|nil
+---@return holt.Error?
+function M.renew(made, box, name, given)
+  local wanted, err = plan(box, name, given, true)
+  if not wanted then
+    return nil, err
   end
-  made.is_typed = schema ~= nil or default ~= nil
-  return made
+  return adopt(made, box, given, wanted)
 end
 
 return M

@@ -22,7 +22,7 @@ local WRITE_KEYS = 256 -- in one command
 ---@class holt.Place
 ---@field private log holt.Log
 ---@field group? string Its name.
----@field private prefix string
+---@field prefix string
 ---@field private sequences table<string, integer> By author.
 ---@field private rounds table<string, integer> By author: the save in which it moved last.
 ---@field private round integer Of the next save.

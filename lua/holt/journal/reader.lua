@@ -4,12 +4,13 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local filters = require("holt.journal.filters")
 local gaps = require("holt.journal.gaps")
 local garbage = require("holt.util.garbage")
 local loop = require("holt.util.loop")
-local must = require("holt.util.must")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local stalls = require("holt.journal.stalls")
 
 local M = {}
 
@@ -17,7 +18,7 @@ local BATCH = 256
 local KEY_MAX = 255
 local PLACES = 'a place is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
 local HANDOVER_PAUSE = 0.01 -- seconds between two looks at a cursor that another run of the script has
-local MEND_WAIT, MEND_WAIT_SHORT = 10, 1 -- seconds until a damaged entry is given up; behind one that was
+local GROUP_STALL = 5 -- seconds until a member that cannot read an entry lets the other members of its group try
 local RULES = {
   from = { "string|table|integer" },
   follow = { "boolean" },
@@ -139,6 +140,7 @@ end
 ---@field package limit integer|nil
 ---@field package place holt.Place|nil Of a group: entries that it has dealt with are passed over.
 ---@field private batch holt.Entry[]
+---@field private stall table|nil The error of the entry that it has to wait at.
 ---@field private index integer
 ---@field private at integer|nil The position of the entry that was handed out last.
 local Reader = {}
@@ -197,46 +199,51 @@ function M.entry_text(entry)
   return ("holt.entry (%s %s #%d)"):format(entry.name, entry.hash:sub(1, 12), entry.position)
 end
 
---- Damaged entries -----------------------------------------------------------------------------------------------------
+--- Unreadable entries --------------------------------------------------------------------------------------------------
 
----An entry was mended, or the journal is closed: whoever waits looks again.
----@param log holt.Log
-function M.wake(log)
-  if log.mending then
-    log.mending:open()
-    log.mending = nil
+-- Whether to wait at an entry that cannot be read. Only a cursor or a place does, because it would never come back to the entry.
+local function must_wait(self, err)
+  if not (self.cursor or self.place) or err.position <= self.log.skipped_to then
+    return false
+  elseif err.code == "corrupt" then
+    return stalls.has_other_holders(self.log)
   end
+  return err.code == "schema" and self.log.codecs:decode_earlier(err.entry.name, err.entry.payload) ~= nil
 end
 
--- Whether another holder is linked, or one may come.
-local function may_be_mended(log)
-  return #log.node:peers() > 0 or #log.node:status().listen > 0
+-- Wait before the entry of `self.stall` is tried again. False when the deadline has passed. It ends the turn of a group by an error.
+local function wait_readable(self, deadline)
+  local err, who = self.stall, ("cursor '%s'"):format(self.cursor)
+  self.stall = nil
+  if self.place then
+    self.turn_ends = self.turn_ends or core.now() + GROUP_STALL
+    deadline, who = self.turn_ends, ("group '%s'"):format(self.place.prefix:sub(1, -2))
+  end
+  if not deadline or core.now() < deadline then
+    stalls.wait(self.log, who, err, deadline)
+    return true
+  elseif self.place then
+    error(errors.new("timeout", err.message), 0)
+  end
+  return false
 end
 
--- Wait until the entry that is damaged has been mended, or something else was: the caller looks again. False when it is to be
--- given up: no holder can bring it, or none did in time. Only with a cursor or a place, which would never come back to it.
-local function wait_mended(self, position)
-  local log = self.log
-  if not (self.cursor or self.place) or not may_be_mended(log) then
-    return false
-  end
-  if self.mend_position ~= position then
-    self.mend_position, self.mend_deadline = position, core.now() + self.mend_wait
-  end
-  local left = self.mend_deadline - core.now()
-  if left <= 0 then
-    self.mend_wait = MEND_WAIT_SHORT -- perhaps no other has it, nor the next ones
-    return false
-  end
-  log.mending = log.mending or core.gate()
-  log.mending:wait(left)
-  return true
+-- Go back to the entry of `err`.
+local function stall_at(self, err)
+  self.stall, self.position, self.at = err, err.position, nil
+  self.batch, self.index = {}, 0
+end
+
+-- Whether another member of the group has dealt with this damaged entry.
+local function is_dealt_with(self, err)
+  local is_identified = err.author and err.sequence
+  return self.place and is_identified and not self.place:is_new(err)
 end
 
 -- Told once: nobody will handle this entry.
 local function give_up(self, err)
   if self.cursor or self.place then
-    self.log.events:fire("skipped", {
+    self.log.events:fire("skipped", err.entry or {
       position = err.position,
       author = err.author,
       sequence = err.sequence,
@@ -257,15 +264,19 @@ local function fill(self)
     self.batch, self.index = list, 0
     if #list > 0 then
       self.position = err and err.position or after -- what is damaged is looked at again: it may be mended by then
-      self.mend_wait = MEND_WAIT
       return true
-    elseif err and not (err.code == "corrupt" and wait_mended(self, err.position)) then
+    elseif err and is_dealt_with(self, err) then
+      self.position = after
+    elseif err and err.code == "corrupt" and must_wait(self, err) then
+      stall_at(self, err)
+      return false
+    elseif err then
       self.position = after
       if err.code == "corrupt" then
         give_up(self, err)
       end
       error(err, 0)
-    elseif not err then
+    else
       local is_moving = after > self.position
       self.position = after
       move_cursor(self, after)
@@ -280,10 +291,15 @@ end
 ---Decode the payload of an entry in place.
 ---@param log holt.Log
 ---@param entry holt.Entry
+---@param is_exact? boolean Do not fall back on an earlier schema.
 ---@return holt.Entry|nil entry
 ---@return holt.Error? err With `position` and `entry`.
-function M.decode(log, entry)
+function M.decode(log, entry, is_exact)
   local ok, value = log.codecs:decode(entry.name, entry.payload)
+  if not ok and not is_exact and value.code == "schema" then
+    local message = log.codecs:decode_earlier(entry.name, entry.payload)
+    ok, value = message and true, message or value
+  end
   if not ok then
     value.position, value.entry = entry.position, entry
     return nil, value
@@ -299,7 +315,13 @@ local function finish_entry(self, entry)
   end
   setmetatable(entry, self.entries)
   if not self.raw then
-    must(M.decode(self.log, entry))
+    local _, err = M.decode(self.log, entry, (self.cursor or self.place) ~= nil)
+    if err and must_wait(self, err) then
+      stall_at(self, err)
+      return nil
+    elseif err then
+      give_up(self, err)
+    end
   end
   if self.predicate and not self.predicate(entry) then
     return nil
@@ -329,12 +351,21 @@ function Reader:next(opts)
       entry = finish_entry(self, entry)
       if entry then
         return entry
+      elseif self.stall then
+        break
       end
       move_cursor(self, self.at + 1)
       self.at = nil
     end
-    local found, err = fill(self)
-    if not found then
+    local found, err
+    if not self.stall then
+      found, err = fill(self)
+    end
+    if self.stall then
+      if not wait_readable(self, deadline) then
+        return errors.fail("timeout", ("the entry at position %d was not readable within %g s"):format(self.position, timeout))
+      end
+    elseif not found then
       if err and (err.code ~= "closed" or not self.follow) then
         error(err, 0)
       elseif err or not self.follow then
@@ -419,7 +450,6 @@ function M.new(log, given, what)
     batch = {},
     index = 0,
     stored = 0,
-    mend_wait = MEND_WAIT,
     is_closed = false,
   }, Reader)
   self.entries = new_entries(self)
@@ -432,6 +462,11 @@ function M.new(log, given, what)
   if given.cursor then
     self.owner = take_cursor(log, given.cursor, what)
     self.cursor = given.cursor
+    if self.names and not self.raw and log.codecs:schema() then
+      local wanted = self.names
+      self.names = filters.carry_over(log, given.cursor, wanted)
+      self.predicate = function(entry) return wanted[entry.name] end
+    end
     local stored = core.journal_cursor(log[1], given.cursor)
     if stored then
       position, self.stored = stored, stored

@@ -72,6 +72,9 @@ function M.alert(add, has_risen, journals)
     if journal.problem_code then
       add("error", journal.problem_code, "%s", problem_text(journal))
     end
+    for _, stall in ipairs(journal.stalls or {}) do
+      add("warning", stall.code, "Journal '%s': %s", journal.name, stall.message)
+    end
     if has_risen("journal/" .. journal.name, journal.damaged) then
       add("warning", "corrupt", "Journal '%s' has found %d damaged entries", journal.name, journal.damaged)
     end
@@ -86,6 +89,9 @@ function M.line(journal)
     journal.holders)
   if (journal.unshared or 0) > 0 then
     line = ("%s, %d unshared"):format(line, journal.unshared)
+  end
+  for _, stall in ipairs(journal.stalls or {}) do
+    line = ("%s; %s"):format(line, stall.message)
   end
   return line .. (journal.problem and "; NOT WRITABLE: " .. journal.problem or "")
 end

@@ -208,6 +208,10 @@ function M.new(given)
   end
   local kept = reload.node(given)
   if kept then
+    local schema = kept[fields.SETTINGS].schema
+    if schema then
+      require("holt.node.schema").renew(kept, given.schema or schema)
+    end
     return kept
   end
   local settings, origins, problem = M.settle(given)
@@ -242,6 +246,9 @@ function M.new(given)
   end
   node[1] = box
   tables.assign(node, core.node_identity(node))
+  if settings.schema then
+    require("holt.node.schema").attach(node, plan.customs)
+  end
   for id, custom in pairs(plan.customs) do
     core.node_codec(node, id, custom.encode, custom.decode)
   end

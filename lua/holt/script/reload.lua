@@ -85,7 +85,8 @@ end
 
 local function changed_options(before, now)
   return table.concat(lists.filter(lists.keys(tables.merged(before, now)), function(name)
-    return not M.is_alike(before[name], now[name])
+    local is_read_again = name == "schema" and before.schema and now.schema
+    return not is_read_again and not M.is_alike(before[name], now[name])
   end), ", ")
 end
 

@@ -312,7 +312,7 @@ holt.json = json
 
 ---@class holt.SchemaOptions
 ---@field name? string Name of a text, for messages. Default "schema.proto".
----@field folders? string[] Look for imports here too, after the folder of the file.
+---@field folders? string[] Look for imports here too, after the folder of the file and before the folders above it.
 ---@field files? table<string, string> Texts by name: imports are looked for here first.
 
 ---A message type of a schema. Call its functions with a dot. Fields have these values in Lua:

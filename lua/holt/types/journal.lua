@@ -18,6 +18,7 @@
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
+---@field raw? boolean The message is bytes, as `log:read { raw = true }` gives them. The schema may lack its name.
 ---@field holders? integer Wait until this many other holders have the entry on their disks.
 ---@field timeout? number Seconds to wait for them. Default: the option `request_timeout` of the node.
 
@@ -51,6 +52,12 @@
 ---@field proof? { [integer]: string, sequence: integer } Hashes of two such entries.
 ---@field self boolean This node is the author.
 
+---A cursor or group that waits at an entry which it cannot read.
+---@class holt.JournalStall
+---@field position integer Of the entry.
+---@field code string `corrupt` or `schema`.
+---@field message string Who waits, and for what.
+
 ---@class holt.JournalStats
 ---@field id string The same as `log.id`.
 ---@field first integer Position of the oldest entry.
@@ -67,6 +74,7 @@
 ---@field branches_refused integer Runs of authors with too many branches.
 ---@field forks integer
 ---@field damaged integer Entries found damaged.
+---@field stalls? holt.JournalStall[] Only while a cursor or group waits at an entry.
 ---@field commits integer
 ---@field unshared integer Kept entries that this node has emitted, at any start, and that no other holder has confirmed.
 ---@field dropped_unshared integer Entries of this node that `keep` dropped before another holder had confirmed them.
@@ -160,6 +168,12 @@ function Log:get(hash) end
 ---@return integer|nil position
 ---@return holt.Error? err not_found, closed
 function Log:cursor(name, where) end
+
+---Let the cursors and groups of this node give up the entries up to this position that they cannot read. They handle all others.
+---@param position integer
+---@return true|nil ok
+---@return holt.Error? err not_found, closed
+function Log:skip(position) end
 
 ---Give messages codecs of your own: a name and a codec, or a table of codecs by name.
 ---@param name string|table

@@ -1,7 +1,6 @@
 --- holt journal check: whether another schema still reads what is there.
-local compatible = require("holt.journal.compatible")
-local core = require("holt.core")
 local errors = require("holt.errors")
+local history = require("holt.journal.history")
 local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
 local schemas = require("holt.schema")
@@ -18,7 +17,7 @@ local verb = {
     { "holt journal check shop.v2.proto --data data --accept", "and from now on it is the journal's" },
     { "holt journal check shop.v2.proto --data data && mv shop.v2.proto shop.proto", "the exit code tells" },
   },
-  flags = { open.kept[1], open.kept[2], { "accept", help = "the schema becomes the journal's, if it reads all entries" } },
+  flags = { open.kept[1], open.kept[2], open.FOLDER, { "accept", help = "the schema becomes the journal's, if it reads all entries" } },
   arguments = { min = 1, max = 1, names = "NEW.proto" },
 }
 
@@ -38,6 +37,14 @@ local function problem_of(schema, entry)
   return err
 end
 
+-- Whether a schema may lack a part of this entry: the journal goes back to that schema, or has gone back from the entry's schema.
+local function may_lack(log, past, entry, is_rollback)
+  if is_rollback then
+    return true
+  end
+  return log.codecs:decode_earlier(entry.name, entry.payload) ~= nil and problem_of(past.current, entry) ~= nil
+end
+
 local function fail(entry, err)
   err.message = ("entry %s (%s, position %d, by %s): %s"):format(entry.hash, entry.name, entry.position, entry.node, err.message)
   error(err, 0)
@@ -46,16 +53,18 @@ end
 -- An entry that the new schema reads differently is an error, unless the schema is accepted.
 local function check(log, schema, path, is_accepted)
   local count, changed = 0, 0
-  local kept = log.codecs.schema
-  local difference = kept and compatible.problems(kept, schema) and compatible.reader(kept, schema)
+  local past = history.load(log[1])
+  local difference, is_rollback = past:misreading(schema), past:replaced_at(schema) ~= nil
   local total = math.max(log:stats().next, 1)
   for entry in log:read({ raw = true }) do
     local err = problem_of(schema, entry)
-    if err then
+    if err and not may_lack(log, past, entry, is_rollback) then
       fail(entry, err)
     end
     local text = difference and entry.name ~= "EventPeer" and difference(entry.name, entry.payload)
-    if text and not is_accepted then
+    if text and err then
+      fail(entry, err)
+    elseif text and not is_accepted then
       fail(entry, errors.new("schema", text, { hint = "--accept takes the schema all the same" }))
     end
     changed = changed + (text and 1 or 0)
@@ -66,7 +75,7 @@ local function check(log, schema, path, is_accepted)
   end
   progress_bar("checking", nil)
   if is_accepted then
-    core.journal_set_note(log[1], "schema", schema:bytes())
+    past:accept(schema)
   end
   term.print(("%d entries can be read with %s%s%s"):format(count, path, is_accepted and ", which is the journal's now" or "",
     changed > 0 and ("; %d of them are read as something else"):format(changed) or ""))
@@ -74,7 +83,7 @@ local function check(log, schema, path, is_accepted)
 end
 
 function verb.run(values, arguments)
-  local schema, err = schemas.new(arguments[1])
+  local schema, err = schemas.new(arguments[1], { folders = values.folder })
   if not schema then
     return open.fail(err)
   end

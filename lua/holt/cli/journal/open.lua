@@ -3,8 +3,10 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local exists = require("holt.util.paths").exists
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local node = require("holt.node")
 local progress_bar = require("holt.util.progress")
+local schemas = require("holt.schema")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
 
@@ -15,12 +17,15 @@ M.DEFAULT_CURSOR = "holt journal"
 
 local CODECS = { "json", "msgpack", "raw" }
 
+M.FOLDER = { "folder", value = "DIR", help = "look for imports here too, after the schema's own folder", is_repeatable = true }
+
 ---Flags of every verb.
 M.common = {
   { "data", key = "db", value = "FOLDER", help = "where the journal is kept (in memory)" },
   { "name", value = "NAME", help = "which journal of that folder (" .. M.DEFAULT_NAME .. ")" },
   { "schema", value = "FILE", help = "the .proto file of its messages (the stored schema)" },
   { "codec", value = "NAME", help = "in place of a schema: json, msgpack or raw", values = CODECS },
+  M.FOLDER,
 }
 ---The same of verbs that need a folder.
 M.kept = { { "data", key = "db", value = "FOLDER", help = "where the journal is kept" }, table.unpack(M.common, 2) }
@@ -114,6 +119,10 @@ local function shared_secret(path)
 end
 
 local function begin(values, is_old)
+  local schema = values.schema
+  if schema and values.folder then
+    schema = must(schemas.new(schema, { folders = values.folder }))
+  end
   values.connect = addresses(values.connect)
   local made = node.new({
     name = values.node,
@@ -130,7 +139,7 @@ local function begin(values, is_old)
   end
   local is_live = values.is_live or false
   local log, err = made:journal(values.name or M.DEFAULT_NAME, {
-    schema = values.schema,
+    schema = schema,
     codec = values.codec,
     announce = is_live,
     redial = is_live,

@@ -16,6 +16,7 @@ local writers = require("holt.cli.journal.writer")
 local M = {}
 
 local PIECE = 64 * 1024
+local LAST_WAIT = { timeout = 3 } -- for an unreadable entry, once the input has ended
 
 --- Input ---------------------------------------------------------------------------------------------------------------
 
@@ -153,7 +154,14 @@ function M.run(log, values)
   output:cancel()
   reader:close()
   local rest <close> = log:read({ cursor = values.cursor })
-  M.print(rest, values)
+  M.print(function()
+    local entry, err = rest:next(LAST_WAIT)
+    if err then
+      term.say("%s; the next run continues there, and --skip %d gives the entry up", err.message, rest.position)
+      input.failure = input.failure or 1
+    end
+    return entry
+  end, values)
   return input.failure or 0
 end
 

@@ -30,7 +30,7 @@ function M.entry_of(log, line, place)
   if lines.is_blank(line) then
     return false
   end
-  local name, payload, key = lines.parse(line, log.codecs.schema ~= nil, place)
+  local name, payload, key = lines.parse(line, log.codecs:schema() ~= nil, place)
   if not name then
     return nil, payload
   elseif name == "EventPeer" then

@@ -1,0 +1,74 @@
+--- Cursors and groups that wait at an entry which they cannot read yet, since they would never come back to it.
+-- The wait shows in the log and in `log:stats().stalls`. It ends with a repair, a reload, or `log:skip`.
+-- @module holt.journal.stalls
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local lists = require("holt.util.lists")
+local show = require("holt.util.show")
+
+local M = {}
+
+local LOOK_AGAIN = 10 -- Seconds until a reader tries again by itself, because retention may have dropped the entry.
+local LINGER = 2 -- Seconds that a stall stays listed after a wait, such as between two turns of a group.
+
+---Let those who wait try again.
+---@param log table
+function M.wake(log)
+  if log.mending then
+    log.mending:open()
+    log.mending = nil
+  end
+end
+
+---Whether another holder may have the entries of this one, even if none is linked now.
+---@param log table
+---@return boolean
+function M.has_other_holders(log)
+  local node = log.node
+  if node.backend.has_one_link or log.given.fetch == false then
+    return true
+  elseif #node:peers() > 0 or #log:known_peers() > 0 then
+    return true
+  end
+  for _, head in ipairs(log:heads() or {}) do
+    if head.holder ~= log.id then
+      return true
+    end
+  end
+  return #node:status().listen > 0
+end
+
+---Wait until it is worth trying the entry of `err` again, or until the deadline.
+---@param log table
+---@param who string
+---@param err table
+---@param deadline number|nil
+function M.wait(log, who, err, deadline)
+  local remedy = err.code == "corrupt" and "another holder repairs it" or "the script has a schema that reads it"
+  local message = show.utf8(("%s waits at position %d until %s (%s); log:skip(%d) gives the entry up"):format(who, err.position, remedy,
+    err.message, err.position))
+  local former = log.stalls[who]
+  if not former or former.position ~= err.position then
+    core.log("warn", ("%s: journal '%s': %s"):format(log.node.name, log.name, message))
+  end
+  local stall = { position = err.position, code = err.code, message = message, ends = math.huge }
+  log.stalls[who] = stall
+  local _ <close> = defer(function() stall.ends = core.now() + LINGER end)
+  log.mending = log.mending or core.gate()
+  log.mending:wait(math.max(0.001, math.min(LOOK_AGAIN, (deadline or math.huge) - core.now())))
+end
+
+---@param log table
+---@return holt.JournalStall[]|nil
+function M.list(log)
+  local list = {}
+  for _, who in ipairs(lists.keys(log.stalls)) do
+    local stall = log.stalls[who]
+    if stall.ends > core.now() and stall.position > log.skipped_to then
+      list[#list + 1] = { position = stall.position, code = stall.code, message = stall.message }
+    end
+  end
+  return list[1] and list
+end
+
+return M
