@@ -234,7 +234,6 @@ static void excuse(struct holt_dag *dag, uint32_t author, const struct holt_dag_
   struct holt__dag_author *a = &dag->authors[author];
   if (a->excused >= ref->number) return;
   a->excused = ref->number;
-  a->is_newly_excused = true;
   dag->is_horizon_moved = true;
   memcpy(a->excused_hash, ref->hash, HOLT_DAG_HASH);
   holt__dag_changed(dag, author);
@@ -249,6 +248,7 @@ static bool is_excused(struct holt_dag *dag, uint32_t author, const struct holt_
     if (dag->author_count >= dag->options.chains_max) return true;
     author = holt__dag_author_add(dag, ref->author);
   }
+  if (dag->authors[author].excused < told->number) dag->authors[author].is_newly_excused = true;
   excuse(dag, author, told);
   return true;
 }

@@ -12,6 +12,7 @@ local SCRIPT = [[
   options.codec, options.redial = "json", false
   log = assert(node:journal("sales", options))
   refused = {}
+  log.events:on("truncated", function() is_truncated = true end)
   log.events:on("refused", function(sender, err) refused[#refused + 1] = sender .. " " .. err.code end)
   function write(from, to)
     for n = from, to or from do assert(log:emit("Sale", n)) end
@@ -139,6 +140,7 @@ describe("a journal with keys", function()
     assert.equal("office proven", author(till, 3))
     assert_refused(till, 1, "office")
     assert_refused(till, 2, "office")
+    assert.is_true(till:eval("not is_truncated"))
     assert.equal("office proven", author(start("last", { to = till, options = "{ authors = { 'office' } }" }), 3))
   end)
 
@@ -175,6 +177,29 @@ describe("a journal with keys", function()
     for _, node in ipairs({ office, third, strict }) do
       assert.same({ "shop proven", "shop proven" }, { author(node, 2), author(node, 1) })
     end
+  end)
+
+  it("stores the rest of a chain as unproven once it has the revocation list", function()
+    issue("office", "relay", "shop")
+    local shop = start("shop")
+    local relay = start("relay", { to = shop })
+    local office = start("office", { to = relay })
+    shop:eval("write(1)")
+    author(office, 1)
+    office:stop()
+    shop:eval("write(2)")
+    author(relay, 2)
+    keys("revoke", "shop")
+    office = start("office", { to = relay })
+    assert.same({ "shop unproven", "shop proven" }, { author(office, 2), author(office, 1) })
+    office:wait_output("stored as unproven")
+  end)
+
+  it("refuses patterns in `authors`, and names on a node without keys", function()
+    local office = start("office", { keys = false })
+    local OPEN = "tostring(select(2, pcall(node.journal, node, 'other', { authors = { %q } })))"
+    assert.matches("no patterns", office:eval(OPEN:format("shop*")))
+    assert.matches("only a node with keys", office:eval(OPEN:format("shop")))
   end)
 
   it("confirms the entries of a node that may only append, and sends it none", function()
