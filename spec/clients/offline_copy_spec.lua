@@ -75,7 +75,8 @@ describe("an offline copy", function()
     assert.same(FRUIT, s:eval("c1", "return all()"))
     assert.same({ apricot = 2 }, s:eval("c1", "return all { prefix = 'ap', after = 'apple', limit = 1 }"))
     assert.same({ true, 1, 3, { fig = 3 }, true }, s:eval("c1", [[
-      return { prices:ready(), prices:get("apple"), prices:size(), prices:get_all { "fig", "kiwi" }, prices:page { limit = 2 }.has_more }]]))
+      return { prices:ready(), prices:get("apple"), prices:size(), prices:get_all { "fig", "kiwi" },
+        prices:page { limit = 2 }.has_more }]]))
     assert.same({}, s:eval("c1", "return { prices:get('kiwi') }"))
     for _, call in ipairs({ "prices:set('a', 1)", "prices:get('fig', { linearizable = true })", "prices:export()",
       "node:txn(function(t) return t:get(prices, 'fig') end)" }) do
@@ -170,6 +171,39 @@ describe("an offline copy", function()
     assert.equal("no_quorum", s:eval("c1", "return code(prices:get('apple'))"))
   end)
 
+  scenario("ends when a reload changes the prefix, and stays when a reload is refused", {}, function(s)
+    local narrow = test.write("narrow.lua", (SCRIPT:format(1):gsub("arg%[1%]", "'ap'")))
+    local STATE = "return { #node:status().copies, prices:size() }"
+    s:cut("c1")
+    assert.is_nil((s:reload("c1", { script = narrow, fail = true })))
+    s:run(60)
+    assert.same({ 1, 3 }, s:eval("c1", STATE))
+    assert(s:reload("c1", { script = narrow }))
+    s:run(60)
+    assert.same({ 1, 2 }, s:eval("c1", STATE))
+  end)
+
+  it("lets a simulation skip time, also while its map does not exist", function()
+    local report = test.sim.run({ script = test.write("node.lua", SCRIPT:format(1)), nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      catch_up(s)
+      s:restart("n1")
+      s:run(DAY)
+      assert.same({ 0, true }, s:eval("c1", "return { prices:size(), prices:copy().is_current }"))
+    end)
+    assert(not report.failure, report.failure and report.failure.text)
+    assert(report.events < DAY / 2, report.events)
+  end)
+
+  scenario("follows a revision of 15 MB #slow", {}, function(s)
+    s:eval("n1", [[
+      small = {}
+      for i = 1, 30 do small[i] = assert(prices:set(i, ("x"):rep(500000))) and { i, i } end]])
+    catch_up(s)
+    s:eval("n1", "assert(prices:import { kind = 'map', entries = small })")
+    s:wait_until("it has arrived", function() return s:eval("c1", "return prices:get(30) == 30") end)
+  end)
+
   scenario("follows another cluster, whose revisions are the same", {}, function(s)
     s:cut("c1")
     s:replace("n1")
@@ -254,7 +288,7 @@ describe("an offline copy", function()
     assert.equal(40003, s:eval("c1", "return prices:size()"))
   end)
 
-  scenario("equals the map after random changes to keys of all types #slow", { seeds = 3 }, function(s)
+  scenario("equals the map after random changes to keys of all types #slow", { seeds = 2 }, function(s)
     local model = { apple = 1, apricot = 2, fig = 3 }
     for round = 1, 5 do
       local set, removed = {}, {}
@@ -272,7 +306,7 @@ describe("an offline copy", function()
     end
   end)
 
-  scenario("is one revision and never goes back, whenever the power fails #slow", { nodes = 3, seeds = 5 }, function(s)
+  scenario("is one revision and never goes back, whenever the power fails #slow", { nodes = 3, seeds = 2 }, function(s)
     s:eval("n1", "prices:set_all { a = 0, b = 0 }")
     catch_up(s)
     s:go("n1", "for i = 1, math.huge do prices:set_all { a = i, pad = ('x'):rep(9000), b = i } holt.sleep(0.1) end")

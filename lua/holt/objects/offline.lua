@@ -7,6 +7,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local ranges = require("holt.objects.range")
+local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -106,6 +107,7 @@ end
 function Offline:watch(opts)
   local watch, state, control = self.nearby:watch(narrowed(self, "watch", opts))
   watch.era = self.kept and self.kept.history.era
+  self.open_watches[watch] = true
   return watch, state, control
 end
 
@@ -151,12 +153,46 @@ end
 
 object.finish(Offline, "map", "kind")
 
+---@param self table
+---@return boolean
+local function is_stashed(self)
+  for watch in pairs(self.open_watches) do
+    if scope.is_stashed(watch) then
+      return true
+    end
+  end
+  return scope.is_stashed(self)
+end
+
+-- Other handles outlive a reload. This one would go on fetching, so it ends with the last run of the script that has asked for it.
+local USE = scope.kind({
+  name = "offline map",
+  close = function(use, reason)
+    local self = use.handle
+    self.uses[use.run] = nil
+    local is_replaced = reason == "reload" or reason == "refused"
+    if is_replaced and next(self.uses) == nil and not is_stashed(self) then
+      self:close()
+    end
+  end,
+})
+
+---@param self table
+local function asked_for(self)
+  local run = scope.current() or scope.process
+  if not self.uses[run] then
+    self.uses[run] = { handle = self, run = run }
+    scope.add(USE, self.uses[run], self.node)
+  end
+end
+
 ---@param base table The class of maps.
 ---@return table
 local function class_of(base)
   local class = tables.merged(base, Offline)
   class.base, class.__index, class.__close = base, class, Offline.close
   class.internal = tables.merged(base.internal, {
+    asked_for = asked_for,
     changed = function(self, type, key, ...)
       if key == nil or covers(self, key) then
         base.internal.changed(self, type, key, ...)
@@ -180,6 +216,7 @@ function M.adopt(self, prefix)
     return map
   end
   self.prefix, self.whole, self.nearby = prefix, inner(), inner()
+  self.uses, self.open_watches = {}, setmetatable({}, { __mode = "k" })
   self.kept = self.node.backend.open_copy(self, self.nearby[1])
   if self.kept then
     self.nearby.watches = self.kept.history

@@ -17,7 +17,7 @@ local VERSION = 1
 local FRAME, FRAME_BYTES = "<I4c8", 12 -- The length and checksum before each page, and before the head.
 local ENTRY_BYTES, SPARE_BYTES = 16, 64 << 10
 local READ_BYTES = 256 << 10
-local DAMAGE = { eof = true, not_found = true, too_large = true }
+local DAMAGE = { end_of_stream = true, not_found = true, too_large = true }
 
 ---@class holt.CopyState
 ---@field revision integer

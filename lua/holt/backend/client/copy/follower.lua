@@ -17,6 +17,8 @@ local must = require("holt.util.must")
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
 local TOLD_MAX, TOLD_BYTES = 10000, 4 << 20 -- Listeners get `resync` in place of a larger difference.
+-- After these errors the stored copy is replaced. After others it is loaded again.
+local UNUSABLE = { corrupt = true, io = true, protocol = true, wrong_version = true }
 
 local function no_pages() end
 
@@ -140,12 +142,27 @@ local function step_by_changes(copy, list, upto, confirmed)
   end
 end
 
+---As core.object_past; nothing if the wait was given up.
+---@param copy holt.Copy
+---@param is_idle boolean
+---@return any ...
+local function next_changes(copy, is_idle)
+  local seconds = is_idle and POLL or 0
+  local is_answered, list, upto = pcall(question, copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds)
+  if is_answered then
+    return list, upto
+  elseif list.code == "too_large" then -- The changes of one revision do not fit into a reply.
+    return false
+  end
+  error(list, 0)
+end
+
 ---One poll, and the step that it calls for.
 ---@param copy holt.Copy
 local function poll(copy)
   local is_idle = not copy:is_behind() and copy.age.is_following
   local seen, began = copy.tracker:seen(), core.now()
-  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, is_idle and POLL or 0)
+  local list, upto = next_changes(copy, is_idle)
   copy.age:freeze()
   if list == nil then
     return
@@ -186,7 +203,7 @@ local function load(copy)
   local tree = copy:empty()
   copy.draft = { entries = tree, since = math.maxinteger } -- After damage, the entries before it need not be fetched.
   local state = copy.files:load(tree)
-  copy.draft = nil
+  copy.draft, copy.problem = nil, nil
   if state then
     copy.entries, copy.revision, copy.cluster = tree, state.revision, state.cluster
     copy.age:restore(state.stamp)
@@ -217,15 +234,20 @@ end
 
 ---@param copy holt.Copy
 return function(copy)
-  if copy.files then
+  local pauses = backoff.new(0.05, RETRY_MAX)
+  while copy.files do
     attempt(copy, load)
+    if not copy.problem or UNUSABLE[copy.problem.code] then
+      break
+    end
+    copy.loaded:open()
+    pauses:sleep()
   end
   if copy.draft and copy.draft.entries:size() == 0 then
     copy.draft = nil
   end
   copy.loaded:open()
   copy:notify()
-  local pauses = backoff.new(0.05, RETRY_MAX)
   while true do
     while not copy.tracker:arm() do
       copy.wake:shut()

@@ -43,7 +43,7 @@ local open = setmetatable({}, { __mode = "k" })
 ---@field is_in_step boolean
 ---@field is_closed? boolean
 ---@field package has_earlier_writes? boolean The client may have written the map before it opened the copy.
----@field package problem? holt.Error
+---@field problem? holt.Error
 ---@field package awaited table<string|integer, integer> The revisions of own writes that the copy lacks, by key.
 ---@field package moved holt.Gate For readers.
 ---@field package handles table[]
