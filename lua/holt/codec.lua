@@ -145,8 +145,9 @@ function M.plan(settings)
     end
     ids[name], customs[codec.id] = codec.id, codec
   end
-  if settings.schema ~= nil then
-    ids.protobuf, customs[M.protobuf_id] = M.protobuf_id, M.protobuf(schema_of(settings.schema))
+  local schema = settings.schema ~= nil and schema_of(settings.schema) or nil
+  if schema then
+    ids.protobuf, customs[M.protobuf_id] = M.protobuf_id, M.protobuf(schema)
   end
   for name, codec in pairs(settings.codecs or {}) do
     if type(name) ~= "string" or M.ids[name] or name == "protobuf" then
@@ -165,7 +166,7 @@ function M.plan(settings)
     end
     return ids[codec]
   end
-  local plan = { default = M.ids.msgpack, customs = customs, subjects = {} }
+  local plan = { default = M.ids.msgpack, customs = customs, schema = schema, subjects = {} }
   if settings.codec ~= nil then
     plan.default = resolve("option 'codec'", settings.codec)
   end

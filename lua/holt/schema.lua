@@ -3,6 +3,7 @@
 -- @module holt.schema
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local digest = require("holt.script.digest")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
@@ -278,7 +279,13 @@ function M.new(source, opts)
   if not ok then
     return nil, err
   end
-  return finish(handle, name)
+  local schema, problem = finish(handle, name)
+  if not schema then
+    return nil, problem
+  elseif folders[1] then -- A schema without files is a part of the script's text, or data.
+    digest.add_schema(schema:bytes())
+  end
+  return schema
 end
 
 ---Read what `schema:bytes()` gave.

@@ -22,6 +22,7 @@ void holt_binding_journals(lua_State *L);
 void holt_binding_rebuild(lua_State *L);
 void holt_binding_keys(lua_State *L);
 void holt_binding_rules(lua_State *L);
+void holt_binding_tunnels(lua_State *L);
 void holt_binding_probes(lua_State *L);
 void holt_binding_rooms(lua_State *L);
 void holt_binding_views(lua_State *L);

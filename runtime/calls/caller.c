@@ -17,6 +17,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "calls/calls_impl.h"
+#include "wire/direct.h"
 
 enum { RETRY_MS = 10 };
 
@@ -289,6 +290,8 @@ static void fail_without_way(struct holt_call *call, const struct holt_wire_repl
   if (code == HOLT_ENORESPONDER) call->node[0] = '\0';
   if (code != 0)
     holt_call_fail(call, code, false, (const char *)refusal->payload.data);
+  else if (refusal->status == HOLT_REPLY_NO_RESPONDER && holt_direct_boot(call->wire.subject) != 0)
+    holt_call_fail(call, HOLT_EUNSUPPORTED, false, "it does not serve its direct subject");
   else
     holt_call_fail(call, HOLT_EUNREACHABLE, false,
                    "the route to its responder broke and there is no other; it did not run");

@@ -9,13 +9,14 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "calls/calls_impl.h"
+#include "wire/direct.h"
 
 #define REFUSED_TELL_MS 60000 /* between two log lines about refused requests */
 
 struct holt_serve {
   struct holt_list node; /* in calls->serves */
   struct holt_trie_item item;
-  struct holt_offer *service;
+  struct holt_offer *service; /* NULL for a direct subject */
   holt_serve_cb cb;
   void *arg;
   bool is_exempt;
@@ -63,7 +64,8 @@ struct holt_serve *holt_calls_serve(struct holt_calls *calls, const char *subjec
   serve->arg = arg;
   holt_list_push(&calls->serves, &serve->node);
   holt_trie_add(&calls->served, subject, len, &serve->item);
-  serve->service = holt_graph_serve(calls->overlay->graph, holt_buf(subject, len));
+  if (holt_direct_boot(holt_buf(subject, len)) == 0)
+    serve->service = holt_graph_serve(calls->overlay->graph, holt_buf(subject, len));
   return serve;
 }
 
@@ -72,7 +74,7 @@ void holt_serve_exempt(struct holt_serve *serve) {
 }
 
 void holt_calls_unserve(struct holt_calls *calls, struct holt_serve *serve) {
-  holt_graph_revoke(calls->overlay->graph, serve->service);
+  if (serve->service != NULL) holt_graph_revoke(calls->overlay->graph, serve->service);
   holt_trie_remove(&calls->served, &serve->item);
   holt_list_remove(&serve->node);
   free(serve);

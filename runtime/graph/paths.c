@@ -5,6 +5,7 @@
  * - a tree: it relays nothing. A way that is wrong costs only time: the relay that cannot follow it says so;
  * - branches: every link counts, and so does the former boot of a neighbour. */
 #include "graph/graph_impl.h"
+#include "wire/direct.h"
 
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour) {
   return neighbour->is_up && neighbour->state == HOLT_SYNC_SYNCED && neighbour->knows_trees &&
@@ -156,6 +157,11 @@ static unsigned hops_to(const struct holt_graph *graph, const struct holt_vertex
 
 const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
                                              const uint64_t *tried, size_t tried_count, uint64_t turn) {
+  uint64_t boot = holt_direct_boot(subject);
+  if (boot != 0) {
+    const struct holt_vertex *named = holt_graph_route(graph, boot);
+    return named != NULL && hops_to(graph, named, subject, tried, tried_count) > 0 ? named : NULL;
+  }
   struct holt_trie_item *first = first_service(graph, subject);
   unsigned nearest = UINT32_MAX;
   uint64_t count = 0;

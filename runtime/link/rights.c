@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "link/link_impl.h"
+#include "wire/direct.h"
 #include "wire/subject.h"
 
 #define TOLD_MAX 16
@@ -57,8 +58,16 @@ static bool ask(struct holt_link *link, enum holt_right right, const char *name,
   return is_allowed;
 }
 
+/* A node needs no rule to answer a request that is addressed to it alone. */
+static bool is_own_subject(const struct holt_link *link, const char *name, size_t len) {
+  uint64_t boot = holt_direct_boot(holt_buf(name, len));
+  return boot != 0 && boot == holt_link_boot(link);
+}
+
 bool holt_link_may(struct holt_link *link, enum holt_right right, const char *name, size_t len) {
-  return link->identity == NULL || link->identity->rules == NULL || ask(link, right, name, len);
+  if (link->identity == NULL || link->identity->rules == NULL) return true;
+  if (right == HOLT_MAY_SERVE && is_own_subject(link, name, len)) return true;
+  return ask(link, right, name, len);
 }
 
 struct holt_identity *holt_link_retain_identity(const struct holt_link *link) {

@@ -599,6 +599,10 @@ int holt_node_renew_keys(struct holt_node *node, struct holt_buf keys, struct ho
   return rc;
 }
 
+const struct holt_transport *holt_node_tls(const struct holt_node *node) {
+  return node->has_tls ? node->transport : NULL;
+}
+
 const struct holt_identity *holt_node_identity(const struct holt_node *node) {
   return node->has_tls ? holt_transport_tls_identity(node->transport) : NULL;
 }

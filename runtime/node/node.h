@@ -72,6 +72,8 @@ void holt_node_free(struct holt_node *node);
 
 /* Errors: those of the transport, HOLT_EINSECURE outside this machine, HOLT_ECLOSED. */
 int holt_node_listen(struct holt_node *node, const char *address, char actual[128], struct holt_err *err);
+/* The transport, borrowed; NULL if the node does not use TLS. */
+const struct holt_transport *holt_node_tls(const struct holt_node *node);
 /* Other keys for TLS: see holt_transport_tls_renew. HOLT_EUNSUPPORTED: the node does not use TLS. */
 int holt_node_renew_keys(struct holt_node *node, struct holt_buf keys, struct holt_err *err);
 /* What the node's own certificate says; NULL without TLS. Borrowed until the next renewal. */

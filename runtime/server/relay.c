@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "server/server.h"
+#include "wire/direct.h"
 
 #define BYTES_MAX        (256ull * 1024 * 1024)
 #define CLIENT_BYTES_MAX (64ull * 1024 * 1024)
@@ -195,8 +196,20 @@ static struct client *next_client(struct pool *pool, const struct holt_attempt *
   return busy;
 }
 
+/* A direct subject may name a client of this node. */
+static void choose_named(const struct holt_relay *relay, uint64_t boot, struct holt_call_way *way) {
+  struct holt_edge *edge = holt_overlay_client(relay->overlay, boot);
+  if (edge != NULL && holt_link_is_up(edge->link))
+    *way = (struct holt_call_way){.edge = edge, .boot = boot, .name = holt_link_name(edge->link)};
+}
+
 /* The clients of this node take turns with its neighbours. */
 static void choose(void *relay, const struct holt_attempt *attempt, struct holt_call_way *way) {
+  uint64_t boot = holt_direct_boot(attempt->wire->subject);
+  if (boot != 0) {
+    if (attempt->tried_count == 0) choose_named(relay, boot, way);
+    return;
+  }
   struct pool *pool = find_pool(relay, attempt->wire->subject);
   if (pool == NULL || holt_list_is_empty(&pool->seats)) return;
   if (attempt->is_probe) {

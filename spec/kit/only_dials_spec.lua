@@ -29,7 +29,7 @@ describe("a node with listen = false in a topology", function()
 
   it("only dials in a simulation", function()
     local given = file()
-    test.sim({ script = given.script, nodes = given.nodes, seeds = 1 }, function(s)
+    test.sim("a chain", { script = given.script, nodes = given.nodes, seeds = 1 }, function(s)
       s:run(5)
       assert.same({ 0, 2 }, { s:eval("shop", "#node:status().listen, #node:peers()") })
     end)

@@ -40,6 +40,11 @@ local NO_MODEL = {
   workflow_configure = OF_WORKFLOWS,
   object_member = "it is about the membership",
   object_quota = "it is about the whole state",
+  node_status = "it is about one node",
+  node_clients = "it is about one node",
+  node_digest = "it is about one node",
+  node_reload = "it is about one node",
+  cluster_backup = "it carries backups, in a form that is not public",
   object_transfer = "it carries exports and backups, in a form that is not public",
 }
 

@@ -24,6 +24,7 @@ local M = {}
 ---@field method? string At the control socket, `"op": "object"` with this `method` runs it.
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.
+---@field is_remote? boolean The operators that the option `admin` names may run it over links: see holt.admin.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
 ---@field late_fields? table<string, fun(request: table): any> The fields that `once.amend` adds, each with its value if it never does.
 ---@field is_for_producers? boolean The right `produce` does in place of `rights`.
@@ -44,7 +45,8 @@ M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.
   require("holt.api.operations.backlog"), require("holt.api.operations.tenants"), require("holt.api.operations.queue_options"),
   require("holt.api.operations.counters"), require("holt.api.operations.locks"), require("holt.api.operations.results"),
   require("holt.api.operations.schedules"), require("holt.api.operations.workflows"), require("holt.api.operations.leases"),
-  require("holt.api.operations.journals"), require("holt.api.operations.objects"), (require("holt.api.operations.cluster")))
+  require("holt.api.operations.journals"), require("holt.api.operations.objects"), require("holt.api.operations.node"),
+  (require("holt.api.operations.cluster")))
 
 ---In the order of their names.
 ---@type holt.api.Operation[]

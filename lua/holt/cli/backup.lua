@@ -31,15 +31,20 @@ end
 
 return {
   name = "backup",
-  usage = "holt backup FILE [options]",
+  usage = "holt backup [NODE] FILE [options]",
   summary = "Write a snapshot of all shared objects into one file while the cluster runs, with or without data folders. "
     .. "For journals use holt journal export.",
-  examples = { { "holt backup shop.backup --node n1", "any member will do" } },
-  flags = asking.flags({ "local", help = "back up what this node has applied; works without a majority" }),
-  arguments = { min = 1, max = 1, names = "FILE" },
+  examples = {
+    { "holt backup shop.backup --node n1", "any member will do" },
+    { "holt backup n1 shop.backup --connect office:7001 --keys ops.keys", "from another machine, into a file on this one" },
+  },
+  flags = asking.operator_flags({ "local", help = "back up what this node has applied; works without a majority" }),
+  arguments = { min = 1, max = 2, names = "FILE" },
   run = function(values, arguments)
+    asking.name_node(values, arguments[2] and arguments[1])
+    asking.check_operator(values)
     return transfer.run("backup", values, function(carrier)
-      return run(carrier, arguments[1])
+      return run(carrier, arguments[#arguments])
     end)
   end,
 }

@@ -13,6 +13,7 @@ local verb = {
   examples = {
     { "holt reload n1", "the node n1 takes its changed script" },
     { "holt reload --all --topology shop.lua", "each node of this file in turn, up to the first that fails" },
+    { "holt reload shop7 --connect office:7001 --keys ops.keys", "a node on another machine reads its script from its own disk" },
     { "kill -HUP PID", "one node, by a signal; the node logs an error" },
   },
   flags = {
@@ -23,6 +24,7 @@ local verb = {
     { "force", help = "accept workflows that do not fit their open runs; those wait for code that fits" },
     asking.TOPOLOGY,
     asking.SOCKETS,
+    table.unpack(asking.OPERATOR),
   },
   arguments = { min = 0, max = 1, names = "NODE" },
 }
@@ -145,9 +147,29 @@ local function reload_all(values)
   return exit or 0
 end
 
+---@param values table
+---@return integer|nil exit
+local function reload_remote(values)
+  if values.all then
+    term.stop(2, "reload: --all is for the nodes of this machine; with --connect name one node at a time")
+  elseif not values.node then
+    term.stop(2, "reload: which node? holt reload NODE --connect ADDRESS")
+  end
+  local answer, code = asking.ask(values, { op = "node_reload", force = values.force, timeout = TIMEOUT }, true)
+  if not answer then
+    return code
+  end
+  tell_notes({ answer.notes })
+  term.note("reloaded: %s runs %s", values.node, answer.script.digest)
+  return 0
+end
+
 function verb.run(values, arguments)
   values.node = arguments[1] or values.node
-  if values.all and (values.node or values.control) then
+  asking.check_operator(values)
+  if values.via then
+    return reload_remote(values)
+  elseif values.all and (values.node or values.control) then
     term.stop(2, "reload: give either --all or one node; for the nodes of a file: holt reload --all --topology FILE")
   elseif values.all then
     return reload_all(values)

@@ -2,6 +2,7 @@
 local config = require("holt.node.config")
 local control = require("holt.control")
 local core = require("holt.core")
+local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
@@ -39,6 +40,7 @@ local verb = {
     { "transport", value = "NAME", help = "tcp, tls (needs --keys), or unix: addresses are paths (tcp)",
       values = { "tcp", "tls", "unix" } },
     { "keys", value = "FILE", help = "use TLS: a PEM file with certificate, key and authority, or a folder with tls.crt, tls.key, ca.crt" },
+    { "admin", value = "NAME", help = "with --keys: this certificate may use the remote verbs; may be repeated", is_repeatable = true },
     { "accept-plain", help = "with --keys: link without TLS too, while nodes change over" },
     { "channel", value = "NAME", help = "only nodes of one channel talk" },
     { "timeout", value = "SECONDS", help = "close a link after this time without a message (60)", kind = "seconds" },
@@ -266,6 +268,7 @@ function verb.run(values, arguments, rest)
   verb.topology_file = values.topology and core.real_path(values.topology) or false -- verbs with --topology ask for it
   local context = verb.prepare(values, flags, launcher)
   loader.look_beside(path)
+  digest.set_script(source)
   _G.arg = table.move(rest, 1, #rest, 1, { [0] = path })
   local ok, raised = reload.first(path, rest, function()
     return xpcall(chunk, function(value)

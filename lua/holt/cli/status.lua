@@ -17,7 +17,7 @@ local QUEUES_MAX = 10 -- lines, beside those of queues with failing jobs
 
 local verb = {
   name = "status",
-  usage = "holt status [options]",
+  usage = "holt status [NODE] [options]",
   summary = "Print a node's links, and its cluster's role, term, quorum, members and jobs. If several nodes run and none is named, print "
     .. "a line for each.",
   examples = {
@@ -25,9 +25,13 @@ local verb = {
     { "holt status --node n1", "one of them, for people" },
     { "holt status --node n1 --json", "all of it, as one JSON object; without --node a list of them" },
     { "holt status --node n1 --clients", "the clients that are linked to this member" },
+    { "holt status shop7 --connect office:7001 --keys ops.keys", "a node on another machine, which runs with --admin ops" },
+    { "holt status --digests --connect office:7001 --keys ops.keys", "which nodes run which script" },
   },
-  flags = asking.flags(asking.TOPOLOGY, asking.SOCKETS, { "clients", help = "list a member's clients" }, { "json", help = "print JSON" }),
-  arguments = { min = 0, max = 0 },
+  flags = asking.operator_flags(asking.TOPOLOGY, asking.SOCKETS, { "clients", help = "list a member's clients" },
+    { "digests", help = "list all nodes by the digest of their script; exit code 1 if one does not tell" },
+    { "json", help = "print JSON" }),
+  arguments = { min = 0, max = 1, names = "NODE" },
 }
 
 ---A member as a line.
@@ -209,6 +213,9 @@ end
 
 local function print_status(status)
   term.print(("node     %s  pid %s, %d tasks"):format(status.name or "?", status.pid, status.tasks or 0))
+  if status.script then
+    term.print("script   " .. status.script.digest)
+  end
   for _, address in ipairs(status.listen or {}) do
     term.print("listens  " .. address)
   end
@@ -298,11 +305,19 @@ local function run_for_clients(values)
   return 0
 end
 
-function verb.run(values)
+function verb.run(values, arguments)
+  asking.name_node(values, arguments[1])
+  asking.check_operator(values)
+  local is_for_one = values.node or values.control or values.clients
+  if values.digests and is_for_one then
+    term.stop(2, "status: --digests lists all nodes; the status of one node shows its digest")
+  elseif values.digests then
+    return require("holt.cli.lib.digests").run(values)
+  end
   local path, name = asking.wanted(values)
   if values.clients then
     return run_for_clients(values)
-  elseif not path and not name then
+  elseif not (path or name or values.via) then
     return run_for_all(values)
   end
   local status, code = asking.ask(values, { op = "status" })

@@ -64,7 +64,7 @@ end
 ---The clients that are linked to this member: `name`, `address`, and the figures of each link.
 function operations.clients(context)
   local node = context.nodes[#context.nodes] or error(errors.new("not_found", "the script has made no node yet"), 0)
-  return require("holt.node.status").clients_of(node)
+  return require("holt.link.clients")(node)
 end
 
 -- The node that the socket belongs to, for requests that say `own`; else the one that was made last.
@@ -241,6 +241,7 @@ end
 ---@field private stream table
 ---@field private last_id integer
 ---@field path string Empty for one of `over`.
+---@field is_operator? boolean It reaches the node over links: see holt.cli.lib.operator.
 ---@field deafness? fun(pattern: string): holt.Error|nil With --connect: why no event of the pattern can reach the verb.
 local Client = {}
 Client.__index = Client

@@ -21,6 +21,7 @@ M.rules = {
   insecure = { "boolean" },
   transport = { "string|table", values = { "tcp", "tls", "unix", "memory" }, default = "tcp" },
   keys = { "string" },
+  admin = { "string|list", example = 'admin = "ops"' },
   accept_plain = { "boolean" },
   timeout = { "seconds", min = 0.001, default = 60 },
   ack_interval = { "seconds", min = 0.001, default = 1 },

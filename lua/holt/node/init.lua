@@ -1,11 +1,13 @@
 --- Nodes: makes one from its options, with the methods of the files beside this one.
 -- @module holt.node
+local admin = require("holt.admin")
 local cluster = require("holt.cluster")
 local cluster_events = require("holt.cluster.events")
 local cluster_settings = require("holt.cluster.settings")
 local codec = require("holt.codec")
 local config = require("holt.node.config")
 local core = require("holt.core")
+local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -144,6 +146,7 @@ local function settings_problem(settings, origins)
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)
     or tls.problem(settings)
+    or admin.problem(list_of(settings.admin), settings.keys ~= nil)
     or settings.cluster and cluster_settings.problem(settings.cluster, #list_of(settings.listen) > 0, origins)
     or nil
 end
@@ -254,6 +257,7 @@ function M.new(given)
   end
   core.node_use_codec(node, plan.default)
   core.node_use_codec(node, MSGPACK, "_holt.inspect.*") -- whatever codec the script has
+  admin.start(node, list_of(settings.admin))
   for _, rule in ipairs(plan.subjects) do
     core.node_use_codec(node, rule[2], rule[1])
   end
@@ -280,6 +284,9 @@ function M.new(given)
     if not peer then
       give_up(node, failure)
     end
+  end
+  if plan.schema then
+    digest.add_node_schema(plan.schema:bytes())
   end
   config.take()
   reload.made(node, given)

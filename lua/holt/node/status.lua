@@ -3,6 +3,7 @@
 local codec = require("holt.codec")
 local copies = require("holt.monitor.copies")
 local core = require("holt.core")
+local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local fields = require("holt.node.fields")
 local journals = require("holt.monitor.journals")
@@ -10,7 +11,6 @@ local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
 local peers = require("holt.link.peers")
-local peers_of = require("holt.monitor.peers")
 local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 
@@ -77,18 +77,6 @@ local function groups_of(node)
   return tables.sort_by(groups, "name")
 end
 
----The clients that are linked to a member, by name.
----@param node holt.Node
----@return table[]
-function M.clients_of(node)
-  local list = {}
-  for _, peer in ipairs(select(2, peers_of(node))) do
-    list[#list + 1] = peer.up and peer or nil
-    peer.address, peer.number, peer.client = (node[peers.KEY][peer.number] or {}).place or "", nil, nil
-  end
-  return codec.array(tables.sort_by(list, "name"))
-end
-
 ---What `holt status --json` shows.
 function Node:status()
   local list = lists.filter(core.node_peers(self, true), function(peer) return not peer.self end)
@@ -100,6 +88,7 @@ function Node:status()
     name = self.name,
     id = self.id,
     boot = self.boot,
+    script = digest.status(),
     open = self:is_open(),
     listen = codec.array({ table.unpack(self[fields.ADDRESSES]) }),
     advertise = codec.array(links.advertised(self)),

@@ -41,21 +41,21 @@ local function watch(node)
   while next(open) do
     core.sleep(LOOK)
     for id, view in pairs(open) do
-      if core.now() > view.used + IDLE or not node:is_open() then
+      if core.now() > view.used + view.idle or not node:is_open() then
         close(id)
       end
     end
   end
 end
 
-local function keep(node, source)
+local function keep(node, source, idle)
   local count = tables.count(open)
   if count >= OPEN_MAX then
     source:close()
     fail("busy", "%d exports and backups are under way at this node; try again when one has ended", count)
   end
   last_id = last_id + 1
-  open[last_id] = { source = source, used = core.now() }
+  open[last_id] = { source = source, used = core.now(), idle = idle or IDLE }
   if count == 0 then
     core.go_quiet(watch, node)
   end
@@ -185,7 +185,7 @@ function actions.copy(node, request)
     must(node:barrier(request.timeout))
   end
   local source = must(core.cluster_copy(node))
-  return { id = keep(node, source), size = source:size() }
+  return { id = keep(node, source, tonumber(request.idle)), size = source:size() }
 end
 
 ---The next piece of either snapshot, { bytes, beside }; at the end bytes is "", and the snapshot is closed.

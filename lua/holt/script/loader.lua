@@ -2,6 +2,7 @@
 -- a circle of modules that require each other gives a clear error. Under `holt run`, modules lie beside the script.
 -- @module holt.script.loader
 local core = require("holt.core")
+local digest = require("holt.script.digest")
 local paths = require("holt.util.paths")
 local text = require("holt.util.text")
 
@@ -132,6 +133,7 @@ local function search(name)
   if not chunk then
     error(("error loading module '%s' from file '%s':\n\t%s"):format(name, path, problem), 0)
   end
+  digest.add_module(name, source --[[@as string]])
   return chunk, path
 end
 

@@ -6,6 +6,7 @@
 -- - Its top level raises: it is closed, and globals and modules are as before.
 -- @module holt.script.reload
 local core = require("holt.core")
+local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
@@ -181,10 +182,12 @@ function M.prepare_only(chunk, path, arguments)
   return prepare(scope.new(), chunk)
 end
 
-local function reload(new, chunk, path)
+local function reload(new, chunk, path, source)
   local old, globals, modules = active, tables.merged(_G), tables.merged(package.loaded)
   local look_back = loader.look_again(path)
+  digest.prepare(source)
   local ok, err = prepare(new, chunk)
+  digest.conclude(ok)
   preparing = nil
   if not ok then
     restore(_G, globals)
@@ -233,7 +236,7 @@ function M.run(source, path, is_forced)
   end
   preparing = scope.new()
   preparing.is_forced = is_forced
-  local ok, notes, problem = core.go(reload, preparing, chunk, path):join() -- in a task of its own: the caller may be canceled
+  local ok, notes, problem = core.go(reload, preparing, chunk, path, source):join() -- in a task of its own: the caller may be canceled
   if not ok then
     error(notes, 0)
   end

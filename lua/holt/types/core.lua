@@ -550,6 +550,17 @@ function core.keys_read(pem) end
 ---@return holt.Error? err invalid; it quotes the rule
 function core.rules_read(text) end
 
+---A TLS session with a node's keys, whose bytes the caller carries.
+---@class holt.Tunnel
+---@field step fun(self: holt.Tunnel, sealed: string, plain: string): string, string|nil, holt.Error? Records to send, and what was read.
+---@field peer fun(self: holt.Tunnel): string|nil The name in the other end's certificate, after the handshake.
+---@field peer_is fun(self: holt.Tunnel, name: string): boolean Whether that certificate is good for the name.
+
+---@param node holt.Node
+---@param is_server boolean
+---@return holt.Tunnel|nil tunnel Nothing if the node is closed or has no keys.
+function core.node_tunnel(node, is_server) end
+
 ---A folder, made where it is missing, and locked until it is closed: write(name, text), remove(name), close().
 ---@param path string
 ---@return userdata|nil

@@ -18,6 +18,7 @@
 ---has them as `tls.crt`, `tls.key` and `ca.crt`. New keys apply to new connections; a link stays unless its certificate is revoked or its
 ---authority is removed.
 ---@field keys? string
+---@field admin? string|string[] With `keys`: the certificates that may use the remote verbs at this node: docs/run/remote.md.
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
@@ -218,6 +219,7 @@ function Node:stats() end
 ---`lag` in seconds. `groups` lists the groups of its handlers, each with `name` and `patterns`. A member's clients are not among its
 ---`peers`: `cluster.clients` counts them. A client has `cluster.via`. `cluster.health` is "healthy", "slow", "stalled" or "failed", and
 ---`cluster.health_reason` says why. `advertise` lists the addresses that it advertises.
+---`script.digest` identifies the running script with its modules and schemas.
 ---@return table
 function Node:status() end
 

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
+#include "wire/direct.h"
 
 #define BATCH    256 /* handlers begun between two turns of the loop */
 #define REPLY_MS 250 /* kept for the reply, when an operation of a handler fails */
@@ -29,6 +30,7 @@ struct lua_serve {
   lua_Integer run;      /* the run of the script that it ends with; 0: none */
   unsigned concurrency; /* 0: no limit */
   unsigned active;
+  bool is_offered;          /* Other nodes know of it, and it counts against max_services. */
   bool has_told;            /* that the handler returned nothing */
   struct holt_list waiting; /* struct serving beyond `concurrency` */
   char subject[HOLT_SUBJECT_MAX + 1];
@@ -295,7 +297,7 @@ static void on_request(void *arg, struct holt_request *request) {
 
 static void serve_close(struct lua_serve *serve) {
   holt_calls_unserve(holt_node_calls(serve->node->node), serve->serve);
-  holt_limit_give(&serve->node->services);
+  if (serve->is_offered) holt_limit_give(&serve->node->services);
   serve->serve = NULL;
   holt_list_remove(&serve->node_list);
   serve_release(serve);
@@ -336,7 +338,8 @@ int holt__l_serve(lua_State *L) {
     return holt_lua_fail(L, &err);
   }
   if (lua_toboolean(L, 5)) holt_serve_exempt(serve->serve);
-  node->services.used++;
+  serve->is_offered = holt_direct_boot(holt_buf(subject, len)) == 0;
+  if (serve->is_offered) node->services.used++;
   serve->node = holt__node_retain(node);
   serve->refs = 1;
   serve->ref = ref;
@@ -389,7 +392,8 @@ static void each_subject(const struct lua_node *node, bool only_served,
     if (!only_served) cb(arg, HOLT_CONTAINER(at, struct lua_sub, node_list)->pattern);
   }
   HOLT_LIST_EACH(&node->serves, at, next) {
-    cb(arg, HOLT_CONTAINER(at, struct lua_serve, node_list)->subject);
+    const struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
+    if (serve->is_offered) cb(arg, serve->subject);
   }
   for (int i = 0; i < HOLT_KNOWN_SUBJECTS && !only_served; i++) {
     char text[sizeof node->known[i].text + 1];

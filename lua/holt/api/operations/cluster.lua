@@ -1,10 +1,13 @@
---- The operations on the cluster as a whole. No rule covers them: they have no route, and only the node's own user reaches them.
+--- The operations on the cluster as a whole. No rule covers them: they have no route. The node's own user reaches them, and
+-- its operators those with `is_remote`.
 -- @module holt.api.operations.cluster
 local calls = require("holt.api.call")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
 local fail = calls.fail
+
+local BACKUP_IDLE = 300 -- seconds that one piece of a backup may take on a slow link
 
 ---@param call holt.api.Call
 ---@param what string
@@ -16,7 +19,7 @@ end
 ---@type table<string, table>
 return {
   object_member = {
-    method = "member", rights = {}, errors = { "not_found" },
+    method = "member", is_remote = true, rights = {}, errors = { "not_found" },
     summary = "List the members, remove a member, or transfer leadership.",
     request = schema.object({ action = { type = "string", enum = { "remove", "transfer" } }, name = schema.text("") }), answer = {},
     run = function(call, request)
@@ -28,7 +31,7 @@ return {
     end,
   },
   object_quota = {
-    method = "quota", rights = {},
+    method = "quota", is_remote = true, rights = {},
     summary = "The size of the state and its quota. With `bytes` it sets the quota first; 0 restores the voters' own quota.",
     request = schema.object({ bytes = schema.integer("", 0) }),
     answer = schema.object({ state_bytes = schema.integer(""), max_state_bytes = schema.integer(""), quota_source = schema.text(""),
@@ -39,6 +42,19 @@ return {
         must(node:set_quota(request.bytes ~= 0 and request.bytes or nil, { timeout = call.timeout }))
       end
       return node:status().cluster or fail("closed", "node '%s' is closed", node.name)
+    end,
+  },
+  cluster_backup = {
+    is_remote = true, rights = {}, errors = { "not_found" },
+    summary = "`copy` opens a snapshot of the whole state, and `read` gives the next piece of that `view`.",
+    request = schema.object({ action = schema.text(""), view = schema.integer("", 1), is_local = { type = "boolean" } }), answer = {},
+    run = function(call, request)
+      if request.action ~= "copy" and request.action ~= "read" then
+        fail("invalid", "the action of a backup is copy or read")
+      end
+      return require("holt.objects.transfer").answer(member_for(call, "a backup"), {
+        action = request.action, view = request.view, is_local = request.is_local, timeout = call.timeout, idle = BACKUP_IDLE,
+      })
     end,
   },
   object_transfer = {

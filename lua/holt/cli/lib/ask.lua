@@ -43,6 +43,47 @@ function M.remote_flags(...)
   return lists.joined(M.flags(...), M.REMOTE)
 end
 
+---The flags with which an operator asks a named node over links. The verb's operations need `is_remote`.
+M.OPERATOR = {
+  { "connect", key = "via", value = "ADDRESS", is_repeatable = true,
+    help = "reach the node over links, from host:port of any node; it needs --admin; may be repeated" },
+  { "frame-max", value = "BYTES", kind = "integer", help = "with --connect: the frame_max of a node in between, if under 512 KiB" },
+  { "keys", value = "FILE", help = "with --connect: the operator's keys (HOLT_KEYS)" },
+  { "secret-file", value = "FILE", help = "with --connect: the nodes' secret (HOLT_SECRET)" },
+  { "channel", value = "NAME", help = "with --connect: the nodes' channel (HOLT_CHANNEL)" },
+}
+
+---As `flags`, with those of an operator.
+---@param ... holt.Flag
+---@return holt.Flag[]
+function M.operator_flags(...)
+  return lists.joined(M.flags(...), M.OPERATOR)
+end
+
+---Take the node's name from an argument.
+---@param values table
+---@param name string|nil
+function M.name_node(values, name)
+  if name and (values.node or name) ~= name then
+    term.stop(2, "both '%s' and --node %s name the node; give one of them", name, values.node)
+  end
+  values.node = name or values.node
+end
+
+---Stop the verb if it has an operator's keys and no address, since it would ask a node of this machine.
+---@param values table
+function M.check_operator(values)
+  if values.keys and not values.via then
+    term.stop(2, "--keys goes with --connect ADDRESS; leave it out to ask a node of this machine")
+  end
+end
+
+---@param err holt.Error Of --connect.
+---@return integer exit
+function M.exit_of(err)
+  return err.code == "invalid" and 2 or M.EXIT[err.code] or 1
+end
+
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
 M.SOCKETS = { "sockets", value = "FOLDER", help = "only nodes with their control socket in this folder (HOLT_SOCKETS)" }
 M.TOPOLOGY = { "topology", "t", value = "FILE", help = "only nodes that were started from this topology file (HOLT_TOPOLOGY)" }
@@ -226,7 +267,7 @@ local function client_by_address(values, given, is_for_subjects)
   end
   local client, err = require("holt.cli.lib.remote").client(values, addresses, is_for_subjects)
   if not client then
-    return nil, tostring(err), err.code == "invalid" and 2 or M.EXIT[err.code] or 1
+    return nil, tostring(err), M.exit_of(err)
   end
   return client
 end
@@ -241,7 +282,10 @@ end
 function M.client(values, is_for_subjects)
   local path, name = M.wanted(values)
   local addresses = values.connect and from_environment("HOLT_CONNECT")
-  if values.connect and values.connect[1] then
+  if values.via then
+    local client, err = require("holt.cli.lib.operator").client(values, values.timeout or M.TIMEOUT)
+    return client, err and tostring(err), err and M.exit_of(err)
+  elseif values.connect and values.connect[1] then
     return client_by_address(values, table.concat(values.connect, ","), is_for_subjects)
   elseif path then
     return client_by_path(path)
@@ -279,6 +323,9 @@ end
 ---@return boolean|nil
 ---@return holt.Error?
 function M.answers(client, timeout)
+  if client.is_operator then -- The node has answered the handshake.
+    return true
+  end
   local _, err, has_answered = client:request({ op = "eval", code = "true" }, timeout)
   if err and not has_answered then
     return nil, err
@@ -315,7 +362,7 @@ end
 ---@param err holt.Error
 ---@return string
 function M.silence(err)
-  return err.code == "timeout" and "the node is busy or paused" or "the node ended"
+  return rawget(err, "silence") or err.code == "timeout" and "the node is busy or paused" or "the node ended"
 end
 
 -- There was no answer: the message for that case, and the exit code.

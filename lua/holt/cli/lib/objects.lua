@@ -260,23 +260,33 @@ local function run_quota(values, size)
   return 0
 end
 
+local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true }
+
 M.member = {
   name = "member",
-  usage = "holt member [remove NAME | transfer [NAME] | quota [SIZE]] [options]",
+  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE]] [options]",
   summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state.",
   examples = {
     { "holt member --node n1", "one line a member" },
     { "holt member remove n3 --node n1", "stop n3 first: a running node rejoins at once, under a new id" },
     { "holt member transfer n2 --node n1", "n2 leads from now on" },
     { "holt member quota 2GiB --node n1", "the shared objects may take this much memory; auto returns to what the voters allow" },
+    { "holt member n1 remove n3 --connect office:7001 --keys ops.keys", "ask n1 from another machine; NODE goes with --connect" },
   },
-  flags = asking.flags(JSON),
-  arguments = { min = 0, max = 2, names = "[remove NAME | transfer [NAME] | quota [SIZE]]" },
+  flags = asking.operator_flags(JSON),
+  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE]]" },
   run = function(values, arguments)
+    asking.check_operator(values)
+    if values.via and not (values.node or MEMBER_ACTIONS[arguments[1]]) then
+      values.node = table.remove(arguments, 1)
+    end
     local action = arguments[1]
-    if action == "quota" then
+    if arguments[3] then
+      term.say("member: '%s' is one argument too many; see holt member --help", arguments[3])
+      return 2
+    elseif action == "quota" then
       return run_quota(values, arguments[2])
-    elseif action and action ~= "remove" and action ~= "transfer" then
+    elseif action and not MEMBER_ACTIONS[action] then
       term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE]", action)
       return 2
     elseif action == "remove" and not arguments[2] then

@@ -246,9 +246,22 @@ local function emit(client, stream, request, timeout)
 end
 
 ---@param node holt.Node
+---@return holt.Loopback stream A signal closes it.
+local function loopback_of(node)
+  local stream = setmetatable({ node = node, lines = {}, gate = core.gate() }, Loopback)
+  for name, exit in pairs(SIGNALS) do
+    core.on_signal(name, function()
+      stream:close()
+      core.exit(exit)
+    end)
+  end
+  return stream
+end
+
+---@param node holt.Node
 ---@return holt.ControlClient
 local function client_of(node)
-  local stream = setmetatable({ node = node, lines = {}, gate = core.gate() }, Loopback)
+  local stream = loopback_of(node)
   local client = control.over(stream)
   function client.request(_, request, timeout)
     if request.op == "emit" then
@@ -263,13 +276,38 @@ local function client_of(node)
   node.events:on("gap", function(origin, count)
     term.say("%d events of %s were missed", count, origin)
   end)
-  for name, exit in pairs(SIGNALS) do
-    core.on_signal(name, function()
-      stream:close()
-      core.exit(exit)
-    end)
-  end
   return client
+end
+
+-- The verb's node logs only errors, and ignores the variables that are meant for `holt run`.
+local function prepare_process()
+  local level = os.getenv("HOLT_LOG_LEVEL")
+  core.log_level(level ~= "" and level or "error")
+  config.take()
+end
+
+---Link an operator's verb to one of its addresses, as a plain node: that needs neither a cluster nor a quorum.
+---@param values table Flags.
+---@param timeout number
+---@return holt.Loopback|nil
+---@return holt.Error? err With the code `invalid` for wrong flags.
+function M.plain(values, timeout)
+  local addresses = lists.matches(table.concat(values.via, ","), "[^,%s]+")
+  local settings, problem = settings_of(values, addresses)
+  if not settings then
+    return errors.fail("invalid", problem --[[@as string]])
+  elseif not addresses[1] then
+    return errors.fail("invalid", "--connect needs an address, such as host:7001")
+  elseif values.control then
+    return errors.fail("invalid", "give only one of --connect and --control")
+  end
+  prepare_process()
+  settings.cluster_name, settings.frame_max = nil, values.frame_max
+  local node, failures = link_plainly(settings, core.now() + timeout)
+  if not node then
+    return nil, summary(failures or {})
+  end
+  return loopback_of(node)
 end
 
 ---Link to one of the addresses. What that takes goes off the verb's `--timeout`.
@@ -279,13 +317,11 @@ end
 ---@return holt.ControlClient|nil
 ---@return holt.Error? err With the code `invalid` for wrong flags.
 function M.client(values, addresses, is_for_subjects)
-  local level = os.getenv("HOLT_LOG_LEVEL")
   local settings, problem = settings_of(values, addresses)
   if not settings then
     return errors.fail("invalid", problem --[[@as string]])
   end
-  core.log_level(level ~= "" and level or "error")
-  config.take()
+  prepare_process()
   local seconds = values.timeout or TIMEOUT
   local deadline = core.now() + seconds
   settings.client, settings.drain_timeout = true, math.max(seconds, GOODBYE)

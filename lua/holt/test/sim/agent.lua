@@ -134,6 +134,7 @@ local function top_level(plan, prepare)
 end
 
 local function run_script(plan, prepare)
+  require("holt.script.digest").set_script(plan.source)
   core.go(function()
     local ok, raised = require("holt.script.reload").first(plan.script, plan.args, function() return pcall(top_level, plan, prepare) end)
     if not ok and not require("holt.node").is_end(raised) then

@@ -1,0 +1,55 @@
+--- The operations on one node and its process. They have no route, so no token reaches them.
+-- @module holt.api.operations.node
+local core = require("holt.core")
+local digest = require("holt.script.digest")
+local json = require("holt.json")
+local must = require("holt.util.must")
+local reload = require("holt.script.reload")
+local schema = require("holt.api.schema")
+
+---@type table<string, table>
+return {
+  node_status = {
+    is_remote = true, rights = {},
+    summary = "Everything about the node, as `holt status --json` shows it.",
+    request = schema.object({}), answer = {},
+    run = function(call)
+      local status = call.node:status()
+      status.pid = core.pid()
+      return status
+    end,
+  },
+  node_clients = {
+    is_remote = true, rights = {},
+    summary = "The clients that are linked to this member.",
+    request = schema.object({}), answer = {},
+    run = function(call)
+      return require("holt.link.clients")(call.node)
+    end,
+  },
+  node_digest = {
+    is_remote = true, rights = {},
+    summary = "The digest of the running script, and the peers and members that this node knows. A linked client has its `boot`.",
+    request = schema.object({}), answer = {},
+    run = function(call)
+      local known = json.array()
+      for _, peer in ipairs(core.node_peers(call.node)) do
+        known[#known + 1] = { name = peer.name, boot = peer.client and peer.up and peer.boot or nil }
+      end
+      local cluster = call.node.cluster_settings.has_cluster and core.cluster_status(call.node)
+      for _, member in ipairs(cluster and cluster.members or {}) do
+        known[#known + 1] = { name = member.name }
+      end
+      return { script = digest.status(), known = known }
+    end,
+  },
+  node_reload = {
+    is_remote = true, rights = {}, errors = { "script_error", "not_found", "limit" },
+    summary = "Run the script again, from the node's own disk. `notes` says what the reload could not change.",
+    request = schema.object({ force = { type = "boolean" } }), answer = {},
+    run = function(_, request)
+      local notes = must(reload.run(nil, nil, request.force))
+      return { notes = json.array(notes), script = digest.status() }
+    end,
+  },
+}

@@ -1,0 +1,156 @@
+--- holt status --digests: which nodes run which script, on this machine or over links.
+-- @module holt.cli.lib.digests
+local asking = require("holt.cli.lib.ask")
+local core = require("holt.core")
+local finder = require("holt.admin.finder")
+local jobs = require("holt.cli.lib.jobs")
+local json = require("holt.json")
+local lists = require("holt.util.lists")
+local remote = require("holt.cli.lib.remote")
+local session = require("holt.admin.session")
+local term = require("holt.cli.lib.term")
+local topology = require("holt.topology")
+
+local M = {}
+
+local PARALLEL = 64 -- nodes that are asked at a time
+local ABSENT = "it is not running, or no link leads to it"
+
+---@alias holt.DigestRows table<string, { name: string, digest?: string, problem?: string }>
+
+---@param rows holt.DigestRows
+---@param name string
+---@param answer? { script?: { digest: string } }
+---@param problem? string
+local function note(rows, name, answer, problem)
+  if answer and answer.script then
+    rows[name] = { name = name, digest = answer.script.digest }
+  elseif not (rows[name] and rows[name].digest) then
+    rows[name] = { name = name, problem = problem or "it runs no script, or an older holt" }
+  end
+end
+
+---@generic T
+---@param list T[] It is emptied.
+---@param f fun(item: T)
+local function in_parallel(list, f)
+  local tasks = {}
+  for i = 1, math.min(#list, PARALLEL) do
+    tasks[i] = core.go(function()
+      while list[1] do
+        f(table.remove(list))
+      end
+    end)
+  end
+  for _, task in ipairs(tasks) do
+    task:join()
+  end
+end
+
+---@param rows holt.DigestRows
+---@param values table
+local function ask_here(rows, values)
+  local running, problem = asking.running(nil, values)
+  if problem then
+    term.say("%s", problem)
+  end
+  local seen = {}
+  in_parallel(running, function(found)
+    local name = seen[found.name] and ("%s at %s"):format(found.name, found.path) or found.name
+    seen[name] = true
+    local answer, why = asking.question(found.client, values, { op = "status" })
+    note(rows, name, answer, why)
+  end)
+end
+
+---@param rows holt.DigestRows
+---@param node holt.Node
+---@param timeout number
+local function ask_over_links(rows, node, timeout)
+  local targets, clients = {}, {}
+  local own_prefix = node.name:match("^.*#") or node.name
+  local function add(list, name, target)
+    if name == "" or name:sub(1, #own_prefix) == own_prefix then -- This is a verb of the same operator.
+      return
+    elseif target then
+      list[#list + 1] = target
+    elseif not rows[name] and not name:find("#", 1, true) then -- An instance that has ended does not return under its name.
+      note(rows, name, nil, ABSENT)
+    end
+  end
+  local function ask(target)
+    local answer
+    local opened, err = session.open(node, target, timeout)
+    if opened then
+      answer, err = opened:request({ op = "node_digest" }, timeout)
+    end
+    note(rows, target.name, answer, err and tostring(err))
+    for _, other in ipairs(answer and not target.client and answer.known or {}) do
+      add(clients, other.name or "", other.boot and { name = other.name, boot = target.boot, client = other.boot })
+    end
+  end
+  for name, target in pairs(finder.graph(node, timeout)) do
+    add(targets, name, target)
+  end
+  in_parallel(targets, ask)
+  in_parallel(clients, ask)
+  local absent = lists.filter(lists.keys(rows), function(name) return rows[name].problem == ABSENT end)
+  in_parallel(finder.await(node, absent, timeout), ask)
+  in_parallel(clients, ask)
+end
+
+---@param list table[] Rows.
+local function print_rows(list)
+  local by_digest = {}
+  for _, row in ipairs(list) do
+    if row.digest then
+      by_digest[row.digest] = by_digest[row.digest] or {}
+      table.insert(by_digest[row.digest], jobs.text(row.name))
+    end
+  end
+  for _, digest in ipairs(lists.keys(by_digest)) do
+    term.print(("%-16s  %s"):format(jobs.text(digest), table.concat(by_digest[digest], ", ")))
+  end
+  for _, row in ipairs(list) do
+    if row.problem then
+      term.print(("%-16s  %s: %s"):format("unknown", jobs.text(row.name), row.problem))
+    end
+  end
+end
+
+---@param values table Flags.
+---@return integer exit 1 unless each node has told its digest.
+function M.run(values)
+  local rows, file = {}, select(2, asking.limits(values))
+  values.timeout = values.timeout or asking.TIMEOUT
+  if file then
+    local plan, err = topology.load(file)
+    for _, node in ipairs((plan or term.stop(2, "%s", tostring(err))).nodes) do
+      note(rows, node.name, nil, ABSENT)
+    end
+  end
+  if values.via then
+    local link, err = remote.plain(values, values.timeout)
+    if not link then
+      return term.stop(asking.exit_of(assert(err)), "%s", tostring(err))
+    end
+    ask_over_links(rows, link.node, values.timeout)
+    link:close()
+  else
+    ask_here(rows, values)
+  end
+  local list, exit = json.array(), next(rows) and 0 or 1
+  for i, name in ipairs(lists.keys(rows)) do
+    list[i], exit = rows[name], rows[name].problem and 1 or exit
+  end
+  if values.json then
+    term.print(assert(json.encode(list)))
+  elseif list[1] then
+    print_rows(list)
+  else
+    term.say("no node was found; --connect ADDRESS asks those of other machines")
+  end
+  return exit
+end
+
+return M

@@ -1,0 +1,94 @@
+--- The digest of what runs: the texts of the script and its modules as they were loaded, and its schemas. No path is part of it.
+-- @module holt.script.digest
+local core = require("holt.core")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local DIGITS = 16
+
+---@class holt.LoadedCode
+---@field script? string
+---@field modules table<string, string> Texts by the name that `require` got.
+---@field schemas table<string, string[]> By their bytes: the modules that were loading when each was read.
+
+local running = { modules = {}, schemas = {} } ---@type holt.LoadedCode
+local loading = running -- They differ while a reload prepares.
+local of_nodes = {} ---@type table<string, true> The schemas of nodes' options, which outlast a reload.
+local cached ---@type string|nil
+
+---@param source string
+function M.set_script(source)
+  loading.script, cached = source, nil
+end
+
+---@param name string
+---@param source string
+function M.add_module(name, source)
+  if not name:find("^holt%f[.\0]") then
+    loading.modules[name], cached = source, nil
+  end
+end
+
+---@param bytes string
+function M.add_schema(bytes)
+  local modules = loading.schemas[bytes] or {}
+  for name, record in pairs(core.loading or {}) do
+    if record.task == core.current() then
+      modules[#modules + 1] = name
+    end
+  end
+  loading.schemas[bytes], cached = modules, nil
+end
+
+---@param bytes string
+function M.add_node_schema(bytes)
+  of_nodes[bytes], cached = true, nil
+end
+
+---A reload begins, and has unloaded the modules that it reads again.
+---@param source string
+function M.prepare(source)
+  loading = { script = source, modules = {}, schemas = {} }
+  for name, text in pairs(running.modules) do
+    loading.modules[name] = package.loaded[name] and text or nil
+  end
+  for bytes, modules in pairs(running.schemas) do
+    for _, name in ipairs(modules) do
+      if loading.modules[name] then
+        loading.schemas[bytes] = { name }
+      end
+    end
+  end
+end
+
+---@param is_accepted boolean|nil Whether the reload has succeeded.
+function M.conclude(is_accepted)
+  running = is_accepted and loading or running
+  loading, cached = running, nil
+end
+
+---@return string
+local function compute()
+  local sha256 = require("holt.crypto").sha256
+  local lines = { "script " .. sha256(running.script, "hex") }
+  for name, text in pairs(running.modules) do
+    lines[#lines + 1] = ("module %s %s"):format(sha256(text, "hex"), name)
+  end
+  for bytes in pairs(tables.merged(running.schemas, of_nodes)) do
+    lines[#lines + 1] = "schema " .. sha256(bytes, "hex")
+  end
+  table.sort(lines)
+  return sha256(table.concat(lines, "\n"), "hex"):sub(1, DIGITS)
+end
+
+---@return { digest: string }|nil status Nothing in a process without a script.
+function M.status()
+  if not running.script then
+    return nil
+  end
+  cached = cached or compute()
+  return { digest = cached }
+end
+
+return M

@@ -1,0 +1,12 @@
+/* direct.h - the direct subject of a node: "_holt.admin." and its boot in 16 hex digits.
+ *
+ * No node offers such a subject. A call finds its responder by the boot, so it costs no gossip. */
+#ifndef HOLT_WIRE_DIRECT_H
+#define HOLT_WIRE_DIRECT_H
+
+#include "base/buf.h"
+
+/* The boot that a direct subject names; 0 for any other subject. */
+uint64_t holt_direct_boot(struct holt_buf subject);
+
+#endif /* HOLT_WIRE_DIRECT_H */
