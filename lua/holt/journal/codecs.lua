@@ -315,19 +315,21 @@ function Codecs:pass_on(name, bytes)
   return bytes, name
 end
 
----A message as one of the journal's earlier schemas reads it; nil if none does.
+---A message as one of the journal's earlier schemas reads it, if possible one that knows all its fields; nil if none reads it.
 ---@param name string
 ---@param bytes string
 ---@return table|nil
 function Codecs:decode_earlier(name, bytes)
+  local partial
   for _, schema in ipairs(self.versions:get().earlier or {}) do
     local found = schema:message(name)
     local message = found and found.decode(bytes)
-    if message then
+    if message and found.check(bytes) then
       return message
     end
+    partial = partial or message
   end
-  return nil
+  return partial
 end
 
 ---A message from its bytes.

@@ -1,8 +1,10 @@
 --- holt journal export: every entry as a line of JSON.
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
+local readers = require("holt.journal.reader")
 local stream = require("holt.cli.journal.stream")
 local term = require("holt.cli.lib.term")
 
@@ -24,12 +26,28 @@ local verb = {
   }),
 }
 
+-- The entries of a raw reader, decoded. After a rollback an entry may have fields that only an earlier schema knows.
+local function whole_entries(log, reader)
+  return function()
+    local entry = reader()
+    if not entry then
+      return nil
+    end
+    local message = log.codecs:decode_earlier(entry.name, entry.payload)
+    if message and not log.codecs:check(entry.name, entry.payload) then
+      entry.payload = message
+      return entry
+    end
+    return must(readers.decode(log, entry))
+  end
+end
+
 local function export(log, from, values)
   local names, stats = open.names(log, values.only), log:stats()
   local total, shows = stats.next - stats.first, not core.is_terminal(1)
-  local reader <close> = log:read({ from = from, filter = names, key = values.key })
+  local reader <close> = log:read({ from = from, filter = names, key = values.key, raw = true })
   local count = 0
-  local bad = stream.print(reader, values, function(entry)
+  local bad = stream.print(whole_entries(log, reader), values, function(entry)
     count = count + 1
     if shows and count % 1000 == 0 then
       progress_bar("exporting", (entry.position - stats.first) / total)
