@@ -203,12 +203,15 @@ static struct holt_call_way choose_way(struct holt_calls *calls, const struct ho
       uses_graph ? holt_graph_nearest(calls->overlay->graph, attempt->wire->subject, attempt->tried,
                                       attempt->tried_count, calls->turn)
                  : NULL;
-  if (server != NULL)
-    way = (struct holt_call_way){.edge = holt_edge_of(server->way[HOLT_VIEW_ROUTES].first),
+  if (server != NULL) {
+    struct holt_way route =
+        holt_graph_way(calls->overlay->graph, server, HOLT_OFFER_SERVICE, attempt->wire->subject);
+    way = (struct holt_call_way){.edge = holt_edge_of(route.first),
                                  .boot = server->boot,
                                  .name = server->name,
-                                 .hops = server->way[HOLT_VIEW_ROUTES].hops,
+                                 .hops = route.hops,
                                  .is_indirect = holt_graph_is_annex(server)};
+  }
   if (calls->gateway.choose != NULL) calls->gateway.choose(calls->gateway_arg, attempt, &way);
   return way;
 }

@@ -50,22 +50,23 @@ static struct held *first_of(const struct holt_list *list) {
   return holt_list_is_empty(list) ? NULL : HOLT_CONTAINER(list->next, struct held, node);
 }
 
-/* Whether the rules of the neighbour's certificate let it answer this request, or pass it on. */
-static bool may_carry(struct holt_link *link, const struct holt_msg *msg) {
+/* NULL: the rules of the neighbour's certificate let it neither answer this request nor pass it on. */
+static struct holt_edge *first_edge(struct holt_graph *graph, const struct holt_vertex *to,
+                                    const struct holt_msg *msg) {
+  struct holt_edge *edge = holt_edge_of(to->way[HOLT_VIEW_ROUTES].first);
   struct holt_wire_call call;
-  if (msg->type != HOLT_WIRE_CALL || holt_link_may_all(link, HOLT_MAY_SERVE)) return true;
-  return holt_wire_call_read(holt_buf(msg->data, msg->len), &call, NULL) == 0 &&
-         holt_link_may(link, HOLT_MAY_SERVE, (const char *)call.subject.data, call.subject.len);
+  if (msg->type != HOLT_WIRE_CALL || edge->neighbour.last.relays_all) return edge;
+  if (holt_wire_call_read(holt_buf(msg->data, msg->len), &call, NULL) != 0) return NULL;
+  edge = holt_edge_of(holt_graph_way(graph, to, HOLT_OFFER_SERVICE, call.subject).first);
+  return holt_link_may(edge->link, HOLT_MAY_SERVE, (const char *)call.subject.data, call.subject.len) ? edge
+                                                                                                      : NULL;
 }
 
 /* The first edge on the route to a node, or NULL. A reply without a route takes the direct link to its caller
  * if that is a neighbour whose connection is down: it may come back. */
 static struct holt_edge *edge_towards(struct holt_calls *calls, uint64_t boot, const struct holt_msg *msg) {
   const struct holt_vertex *to = holt_graph_route(calls->overlay->graph, boot);
-  if (to != NULL) {
-    struct holt_edge *first = holt_edge_of(to->way[HOLT_VIEW_ROUTES].first);
-    return may_carry(first->link, msg) ? first : NULL;
-  }
+  if (to != NULL) return first_edge(calls->overlay->graph, to, msg);
   bool is_reply = msg->type == HOLT_WIRE_REPLY;
   struct holt_link *link =
       calls->gateway.link_to != NULL ? calls->gateway.link_to(calls->gateway_arg, boot) : NULL;

@@ -57,6 +57,7 @@ static int emit_to_graph(struct holt_events *events, const struct holt_wire_even
     struct holt_events_link *el = holt__link_of(targets->links[i]);
     if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
       continue;
+    if (targets->links[i]->is_bypassed && holt__need(el, wire->subject) != HOLT_NEED_FULL) continue;
     int rc = find_room(el, wire->subject, size, has_turn, stalled, err);
     if (rc != 0) return rc;
   }

@@ -46,6 +46,7 @@ struct holt_sub {
   uint64_t number, made_ms;
   bool is_dead;
   struct holt_offer *membership; /* NULL: it is in no group */
+  uint64_t departure;            /* orders the subscriptions that are leaving their groups */
   holt_event_cb cb;
   void *arg;
 };

@@ -188,6 +188,8 @@ struct holt_events {
     size_t count;       /* of subscriptions in groups */
     uint64_t oldest_ms; /* see holt_events_take_oldest_ms: its birth; UINT64_MAX: none */
     uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+    uint64_t departures;
+    bool has_left; /* a subscription with a group has ended */
   } groups;
   struct holt_list missed; /* see backlog.c */
   size_t missed_count;
@@ -274,6 +276,8 @@ void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint
 struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
                                     uint64_t from, uint64_t to);
 void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from);
+/* The link gets the last number of the run in a summary that speaks for its neighbour alone. */
+void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el);
 /* End all runs: what they have passed over becomes summaries. */
 void holt__unsent_settle(struct holt_events *events);
 /* Empty a list into the buffer of the link, as messages of this type. */
@@ -308,6 +312,10 @@ const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *su
 /* The same for the event of the last holt_events_parse, which has compared the subject. */
 const struct holt_match *holt__subs_of_parsed(struct holt_subs *subs, const struct holt_wire_event *wire);
 void holt__hand_out(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
+/* Report a gap if the event was chosen for this node in a group that it has left, and that has other members.
+ */
+void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_event *wire,
+                            const struct holt_match *match);
 
 /* --- send.c ------------------------------------------------------------------------------------------ */
 
@@ -320,6 +328,8 @@ void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct hol
 void holt__spread(struct holt_events *events, const struct holt_targets *targets,
                   const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
                   bool may_drop);
+/* As holt_graph_need. It also considers the newest subscriptions of other nodes in this process. */
+enum holt_need holt__need(const struct holt_events_link *el, struct holt_buf subject);
 /* Whether an event that has come may concern the gateway; and sending it there. */
 bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
 void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,

@@ -5,6 +5,8 @@
  * - An event goes over the links of its bits, and to the handlers if it has the bit of this node.
  * - A listener confirms what it has received and what it has dealt with: soon, after a batch, and before it
  *   closes.
+ * - A node with rules can be the origin or a listener, but no relay. In place of an event that it may not
+ * hear it gets a placeholder, which has the number and no bits.
  * - PRUNE: the tree has ended.
  * - Whatever keeps an event from its way cuts the graft: a link that falls, is stalled or has rules, an event
  *   that is too old or too large. CUT goes to the origin, PRUNE to the nodes behind, and later events of that
@@ -170,7 +172,7 @@ static struct holt_graft *graft_new(struct holt_events *events, struct holt_even
 static struct holt_events_link *link_to(const struct holt_events *events, uint64_t boot) {
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (el->edge->neighbour.last.boot == boot && holt_graph_carries_trees(&el->edge->neighbour)) return el;
+    if (el->edge->neighbour.last.boot == boot && holt_graph_joins_trees(&el->edge->neighbour)) return el;
   }
   return NULL;
 }
@@ -191,6 +193,7 @@ static bool grow(struct holt_events *events, struct holt_graft *graft, struct ho
   }
   struct holt_events_link *next = link_to(events, holt_get_u64(order.rest.data));
   if (next == NULL || next == graft->parent) return false;
+  if (order.rest.len > 8 && !holt_graph_carries_trees(&next->edge->neighbour)) return false;
   holt__limbs_add(&graft->limbs, next, bit);
   order.rest = holt_buf(order.rest.data + 8, order.rest.len - 8);
   holt__graft_send(next, &order);
@@ -206,8 +209,10 @@ static void on_graft(struct holt_events *events, struct holt_events_link *from, 
       order.rest.len / 8 > HOLT_TREE_HOPS_MAX || tree.boot == events->boot || tree.first == 0)
     return;
   struct holt_graft *graft = find(events, tree);
-  if (graft == NULL && holt_graph_carries_trees(&from->edge->neighbour))
-    graft = graft_new(events, from, tree);
+  const struct holt_neighbour *parent = &from->edge->neighbour;
+  bool is_allowed =
+      tree.boot == parent->last.boot ? holt_graph_joins_trees(parent) : holt_graph_carries_trees(parent);
+  if (graft == NULL && is_allowed) graft = graft_new(events, from, tree);
   if (graft == NULL || graft->parent != from)
     send_cut(from, tree);
   else if (!grow(events, graft, order))
@@ -216,11 +221,44 @@ static void on_graft(struct holt_events *events, struct holt_events_link *from, 
 
 /* --- Events --------------------------------------------------------------------------------------- */
 
-static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, size_t len) {
+static bool may(const struct holt_events_link *el, enum holt_right right, struct holt_buf subject) {
+  return holt_link_may(el->link, right, (const char *)subject.data, subject.len);
+}
+
+/* A node that announces its limits is recent enough. */
+static bool knows_placeholders(const struct holt_events_link *el) {
+  const struct holt_vertex *vertex = holt_graph_find(el->events->graph, el->edge->boot);
+  return vertex != NULL && holt_graph_has_limit(vertex, HOLT_LIMITS_EVENTS);
+}
+
+static void send_placeholder(struct holt_events_link *el, const struct holt_wire_event *wire) {
+  struct holt_wire_event blank = {.boot = wire->boot,
+                                  .sequence = wire->sequence,
+                                  .origin = wire->origin,
+                                  .subject = holt_buf_text("_"),
+                                  .payload = holt_buf_text("")};
+  size_t size = holt_wire_event_size(&blank) + HOLT_TREE_MASK_BYTES;
+  uint8_t *body = holt_alloc(size);
+  holt_wire_event_write(body, &blank);
+  holt__trace_link(el->events, HOLT_STEP_WITHHELD, wire->boot, wire->sequence, el->link);
+  holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_TREE_EVENT, holt_buf(body, size));
+  free(body);
+}
+
+static void pass_on(struct holt_events_link *el, struct holt_delivery *e,
+                    const struct holt_wire_event *wire) {
+  if (may(el, HOLT_MAY_HEAR, wire->subject))
+    holt__pass(el, e, e->msg);
+  else
+    send_placeholder(el, wire);
+}
+
+static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, struct holt_buf subject, size_t len) {
   for (size_t i = 0; i < graft->limbs.count; i++) {
     const struct holt_events_link *el = graft->limbs.items[i].el;
     if ((graft->limbs.items[i].mask & mask) == 0) continue;
     if (len > el->edge->frame_max || holt_link_is_stalled(el->link, HOLT_LANE_BUS)) return false;
+    if (!may(el, HOLT_MAY_HEAR, subject) && !knows_placeholders(el)) return false;
   }
   return true;
 }
@@ -237,6 +275,15 @@ static bool take(struct holt_events *events, struct holt_graft *graft, const str
   return true;
 }
 
+/* Returns false. The origin counts the bytes of the whole event, so the confirmation waits for no batch. */
+static bool on_placeholder(struct holt_events *events, struct holt_graft *graft,
+                           const struct holt_wire_event *wire) {
+  events->stats.received--;
+  if (graft->own == 0 || !take(events, graft, wire)) return cut(events, graft);
+  holt_timer_start(&events->trees.confirm, 0);
+  return false;
+}
+
 static bool on_event(struct holt_events_link *from, const struct holt_link_message *message) {
   struct holt_events *events = from->events;
   struct holt_wire_event wire;
@@ -247,8 +294,10 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
   if (!holt_events_parse(events, body, &wire)) return false;
   struct holt_graft *graft = holt_map_get(&events->trees.grafts, wire.boot);
   if (graft == NULL || graft->parent != from || wire.sequence < graft->tree.first) return false;
+  if (!may(from, HOLT_MAY_EMIT, wire.subject)) return cut(events, graft); /* the flood reports the breach */
+  if (mask == 0) return on_placeholder(events, graft, &wire);
   if (message->age_ms > events->buffer_timeout_ms || wire.hops == UINT8_MAX ||
-      !can_pass_on(graft, mask, message->body.len))
+      !can_pass_on(graft, mask, wire.subject, message->body.len))
     return cut(events, graft);
   struct holt_delivery *e = holt__delivery_new(events, from->edge, message, &wire);
   if (e == NULL) return cut(events, graft);
@@ -260,11 +309,13 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
     holt__trace(events, HOLT_STEP_RECEIVED, &wire);
     if (graft->limbs.count > 0) holt_overlay_hurry_interest(events->overlay);
     for (size_t i = 0; i < graft->limbs.count; i++)
-      if ((graft->limbs.items[i].mask & mask) != 0) holt__pass(graft->limbs.items[i].el, e, e->msg);
+      if ((graft->limbs.items[i].mask & mask) != 0) pass_on(graft->limbs.items[i].el, e, &wire);
     if (is_for_us) {
       e->graft = graft;
       e->confirm = on_done;
       holt_list_push(&graft->open, &e->open);
+      if (events->groups.has_left)
+        holt__report_unclaimed(events, &wire, holt__subs_of_parsed(&events->subs, &wire));
       if (holt__is_tapped(events, &wire)) holt__send_to_taps(events, e, &wire);
       holt__hand_out(events, e, holt__subs_of_parsed(&events->subs, &wire));
     }

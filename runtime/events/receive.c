@@ -98,6 +98,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     events->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
     if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
   }
+  if (events->groups.has_left && match != &none) holt__report_unclaimed(events, wire, match);
   bool is_passed_on = events->overlay->neighbour_count > (size_t)from->is_neighbour;
   bool is_tapped = holt__is_tapped(events, wire) && seen != HOLT_SEEN_DUPLICATE;
   if (match->count == 0 && !is_passed_on && !is_tapped) return false;

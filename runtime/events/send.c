@@ -2,6 +2,7 @@
  *
  * - A link that does not want the event, or drops it, gets a summary (unsent.c).
  * - A neighbour whose rules forbid the subject gets only the number.
+ * - A neighbour with rules that does not listen gets only the events that it may pass on (graph/limited.c).
  * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
 #include "events/events_impl.h"
 #include "link/lag.h"
@@ -76,6 +77,21 @@ void holt_events_pass(struct holt_edge *to, struct holt_event *event, struct hol
     send_own(holt__link_at(to), msg, true);
 }
 
+enum holt_need holt__need(const struct holt_events_link *el, struct holt_buf subject) {
+  if (holt_overlay_is_behind(el->events->overlay)) return HOLT_NEED_FULL;
+  return holt_graph_need(el->events->graph, &el->edge->neighbour, subject);
+}
+
+/* Returns whether a bypassed neighbour gets a summary in place of the event. */
+static bool skip(struct holt_events_link *el, struct holt_run *run, const struct holt_wire_event *wire,
+                 size_t size) {
+  enum holt_need need = holt__need(el, wire->subject);
+  if (need == HOLT_NEED_FULL) return false;
+  if (need == HOLT_NEED_SPARE && holt_link_room(el->link, HOLT_LANE_BUS, size) == 0) return false;
+  if (need == HOLT_NEED_SPARE || el->edge->neighbour.audience == NULL) holt__unsent_skip(run, el);
+  return true;
+}
+
 inline void holt__spread(struct holt_events *events, const struct holt_targets *targets,
                          const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
                          bool may_drop) {
@@ -83,13 +99,14 @@ inline void holt__spread(struct holt_events *events, const struct holt_targets *
   if (e != NULL && e->from->is_neighbour) holt__unsent_except(run, holt__link_at(e->from), wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
     struct holt_events_link *el = holt__link_of(targets->links[i]);
+    if (targets->links[i]->is_bypassed && skip(el, run, wire, msg->len)) continue;
     holt__unsent_except(run, el, wire->sequence);
     if (e != NULL && (el->edge == e->from || holt_link_boot(el->link) == wire->boot)) continue;
     if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len)) {
       holt__trace_link(events, HOLT_STEP_WITHHELD, wire->boot, wire->sequence, el->link);
       holt__unsent_withhold(el, holt_range_of(wire->boot, wire->origin, wire->sequence));
     } else if (e != NULL) {
-      holt__pass(el, e, msg);
+      if (!holt_edge_would_refuse(el->edge, wire->subject)) holt__pass(el, e, msg);
     } else {
       send_own(el, msg, may_drop);
     }

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/rand.h"
 #include "events/events_impl.h"
 
 void holt__subs_init(struct holt_subs *subs) {
@@ -111,6 +112,7 @@ struct holt_sub *holt_events_subscribe(struct holt_events *events, const char *p
 void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub) {
   if (sub->membership != NULL) holt_graph_revoke(events->graph, sub->membership);
   events->groups.count -= sub->membership != NULL;
+  if (sub->membership != NULL) events->groups.has_left = true;
   sub->membership = NULL;
   tell_gateway(events, sub, true);
   holt_graph_unsubscribe(events->graph, &sub->subscription, holt_env_now_ms(events->env));
@@ -159,6 +161,7 @@ size_t holt_events_memberships(const struct holt_events *events) {
 
 void holt_events_set_leaving(struct holt_events *events, struct holt_sub *sub, bool is_leaving) {
   if (sub->membership->is_leaving == is_leaving) return;
+  if (is_leaving) sub->departure = ++events->groups.departures;
   holt_graph_weigh(events->graph, sub->membership, !is_leaving, 0);
   tell_gateway(events, sub, false);
 }
@@ -174,16 +177,43 @@ void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire
   if (holt_wire_event_size(wire) > events->frame_max) wire->choices.len = 0;
 }
 
-/* Of this node's subscriptions in a group: the oldest that stays, else the oldest. */
-static const struct holt_sub *first_of(const struct holt_match *match, uint64_t group) {
-  const struct holt_sub *first = NULL;
+/* Rendezvous hashing among this node's subscriptions in a group. If none stays, the last to leave takes the
+ * event, since it ends last. NULL: there is none. */
+static const struct holt_sub *taker_of(const struct holt_match *match, uint64_t group, uint64_t event) {
+  const struct holt_sub *best = NULL;
+  uint64_t best_score = 0;
   for (size_t i = 0; i < match->count; i++) {
     const struct holt_sub *sub = match->subs[i];
     if (sub->membership == NULL || sub->membership->group != group) continue;
-    if (!sub->membership->is_leaving) return sub;
-    if (first == NULL) first = sub;
+    if (match->count == 1) return sub;
+    uint64_t score = sub->departure;
+    if (!sub->membership->is_leaving)
+      score = holt_hash_u64(holt_hash_u64(event) + sub->number) | (uint64_t)1 << 63;
+    if (best != NULL && score <= best_score) continue;
+    best = sub;
+    best_score = score;
   }
-  return first;
+  return best;
+}
+
+static bool has_members(struct holt_events *events, struct holt_wire_event wire, uint64_t group) {
+  uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+  wire.choices.len = 0;
+  struct holt_buf choices = holt_graph_choose(events->graph, &wire, false, room);
+  for (size_t at = 0; at < choices.len; at += HOLT_WIRE_CHOICE_BYTES)
+    if (holt_get_u64(choices.data + at) == group) return true;
+  return false;
+}
+
+void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_event *wire,
+                            const struct holt_match *match) {
+  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES) {
+    uint64_t group = holt_get_u64(wire->choices.data + at);
+    if (holt_get_u64(wire->choices.data + at + 8) != holt_graph_id(events->overlay->name)) continue;
+    if (taker_of(match, group, 0) != NULL || !has_members(events, *wire, group)) continue;
+    holt_events_note_gap(events, wire->boot, wire->origin, 1);
+    return;
+  }
 }
 
 /* One subscription of a group and node gets the event at most. */
@@ -191,7 +221,7 @@ static bool is_chosen(struct holt_events *events, const struct holt_delivery *e,
                       const struct holt_match *match, const struct holt_sub *sub) {
   const struct holt_offer *own = sub->membership;
   if (e->msg->born_ms < events->groups.oldest_ms) events->groups.oldest_ms = e->msg->born_ms;
-  if (first_of(match, own->group) != sub) return false;
+  if (taker_of(match, own->group, e->event.boot + e->event.sequence) != sub) return false;
   struct holt_wire_event wire;
   int rc = holt_wire_event_read(holt_buf(e->msg->data, e->msg->len), &wire, NULL);
   HOLT_ASSERT(rc == 0);

@@ -244,10 +244,19 @@ static struct holt_listener *add_listener(struct holt_own_tree *tree, const stru
   return listener;
 }
 
+/* The rules of a neighbour are known here. For a listener further away, its last relay applies them. */
+static bool may_hear(const struct holt_own_tree *tree, const struct holt_vertex *vertex) {
+  const struct holt_way *way =
+      way_to(vertex)->first != NULL ? way_to(vertex) : &vertex->way[HOLT_VIEW_BRANCHES];
+  if (way->hops > 1 || way->first->last.hears_all) return true;
+  return holt_link_may(holt__link_of(way->first)->link, HOLT_MAY_HEAR, tree->subject, tree->len);
+}
+
 static void choose(void *arg, void *owner) {
   struct holt_own_tree *tree = arg;
   const struct holt_vertex *vertex = owner;
   if (vertex->way[HOLT_VIEW_BRANCHES].hops == 0) return; /* it has left the graph */
+  if (!may_hear(tree, vertex)) return;
   struct holt_listener *listener = holt_map_get(&tree->by_boot, vertex->boot);
   if (listener == NULL && way_to(vertex)->first != NULL && tree->listener_count < HOLT_TREE_LISTENERS_MAX)
     listener = add_listener(tree, vertex);

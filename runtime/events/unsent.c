@@ -73,6 +73,17 @@ void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint
   enqueue(el, &summary);
 }
 
+void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el) {
+  if (run->accounted[el->edge->neighbour.index] == run->range.to) return; /* the event came from there */
+  holt__unsent_except(run, el, run->range.to);
+  struct holt_set ids = {0};
+  holt_set_append(&ids, holt_graph_find(el->events->graph, el->edge->neighbour.last.boot)->id);
+  struct holt_summary summary = {.range = run->range, .audience = holt_audience_new(ids)};
+  summary.range.from = run->range.to;
+  enqueue(el, &summary);
+  holt_audience_release(summary.audience);
+}
+
 static HOLT_COLD void end_run(struct holt_events *events, struct holt_run *run) {
   if (run == NULL) return;
   HOLT_LIST_EACH(&events->links, node, next)

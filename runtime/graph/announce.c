@@ -120,7 +120,10 @@ static struct holt_set live_keys(struct holt_graph *graph) {
 
 static void sweep(struct holt_graph *graph, bool may_linger) {
   struct holt_set keys = live_keys(graph), *lingering = &graph->own.lingering;
-  graph->own.ended = may_linger && lingering->count <= KEYS_MAX ? lingering->count : 0;
+  if (graph->own.limits & HOLT_LIMITS_EVENTS) add_key(&keys, HOLT_LIMITS_EVENTS);
+  if (graph->own.limits & HOLT_LIMITS_CALLS) add_key(&keys, HOLT_LIMITS_CALLS);
+  bool has_room = lingering->count <= KEYS_MAX && keys.count + lingering->count <= HOLT_KEYS_MAX;
+  graph->own.ended = may_linger && has_room ? lingering->count : 0;
   for (size_t i = 0; i < graph->own.ended; i++) add_key(&keys, lingering->items[i]);
   if (graph->own.ended > 0) holt__due_by(graph, HOLT_DUE_SWEEP, graph->now_ms + SWEEP_MS);
   holt_set_free(lingering);
@@ -134,6 +137,12 @@ static void sweep(struct holt_graph *graph, bool may_linger) {
 void holt__announce_sweep(struct holt_graph *graph, bool may_linger) {
   size_t ended_min = graph->own.count > KEYS_MAX ? graph->own.count / 16 : 0;
   if (graph->phase != HOLT_PHASE_CLOSED && graph->own.ended > ended_min) sweep(graph, may_linger);
+}
+
+void holt_graph_set_limits(struct holt_graph *graph, unsigned limits) {
+  if (graph->is_client || limits == graph->own.limits) return;
+  graph->own.limits = limits;
+  sweep(graph, true);
 }
 
 void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms) {

@@ -40,9 +40,9 @@ static const struct holt_vertex *dead_end(const struct holt_graph *graph,
 
 bool holt__neighbour_is_known(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
   if (graph->is_client || neighbour->state != HOLT_SYNC_SYNCED) return false;
-  return neighbour->last.frame_max >= HOLT_GRAPH_FRAME_MIN &&
-         (neighbour->last.emits_all ||
-          dead_end(graph, neighbour) != NULL); /* else it speaks only for itself */
+  if (neighbour->last.frame_max < HOLT_GRAPH_FRAME_MIN) return false;
+  if (neighbour->last.emits_all) return true;
+  return neighbour->is_bypassed || dead_end(graph, neighbour) != NULL; /* it speaks only for itself */
 }
 
 bool holt_graph_is_idle(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
@@ -191,7 +191,7 @@ enum holt_restart holt_graph_compare_boots(const struct holt_graph *graph, const
   HOLT_EACH(struct holt_vertex, other, &graph->vertices) {
     if (other == vertex || other->is_local || other->id != vertex->id) continue;
     if (other->lsa[HOLT_LSA_INTEREST].version == 0) continue;
-    if (!holt_set_is_subset(&vertex->keys, &other->keys)) return HOLT_RESTART_WIDER;
+    if (holt__keys_widen(&vertex->keys, &other->keys)) return HOLT_RESTART_WIDER;
     restart = HOLT_RESTART_SAME;
   }
   return restart;

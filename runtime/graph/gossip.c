@@ -151,6 +151,7 @@ void holt_graph_remove(struct holt_graph *graph, struct holt_neighbour *neighbou
   graph->neighbour_count--;
   neighbour->is_up = false;
   holt__routes_outdate(graph);
+  holt__bypasses_review(graph);
   holt__announce_route_in(graph, 0);
   for (int due = HOLT_DUE_LINKS; due < HOLT_DUES && graph->neighbour_count == 0; due++)
     holt__due_set(graph, (enum holt__due)due, HOLT_GRAPH_NEVER);
@@ -190,6 +191,8 @@ void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbo
     holt__announce_route(graph);
     return;
   }
+  if (!handshake->emits_all) graph->has_limited = true;
+  holt__bypasses_review(graph);
   if (graph->era != HOLT_ERA_ROUTES) exchange_interest(graph, neighbour, is_new);
   send_versions(graph, neighbour, HOLT_LSA_ROUTE, HELLO_FIRST);
   holt__announce_route_in(graph, UP_MS);
@@ -204,6 +207,7 @@ void holt_graph_link_down(struct holt_graph *graph, struct holt_neighbour *neigh
     return;
   }
   holt__routes_outdate(graph);
+  holt__bypasses_review(graph);
   holt__announce_route_in(graph, DOWN_MS);
 }
 
@@ -276,6 +280,7 @@ static void store_route(struct holt_graph *graph, const struct holt_neighbour *f
   else
     holt_write_bytes(&vertex->route, body.data, body.len);
   holt__routes_outdate(graph);
+  holt__bypasses_review(graph);
   holt__flood(graph, HOLT_LSA_ROUTE, from, holt_buf(vertex->route.data, vertex->route.len));
 }
 
@@ -300,8 +305,12 @@ static void store_interest(struct holt_graph *graph, const struct holt_neighbour
   if (keys > HOLT_KEYS_MAX || links > HOLT_WIRE_NEIGHBOURS_MAX) return;
   struct holt_vertex *vertex = admit(graph, update->boot, HOLT_LSA_INTEREST, cost);
   if (vertex == NULL) return;
-  if (old == &none || update->links.count > 0) holt__reshape(graph);
+  bool has_new_links = old == &none || update->links.count > 0;
+  bool has_new_limits = update->keys.count > 0 && update->keys.items[0] <= HOLT_LIMITS_CALLS;
+  if (has_new_links || has_new_limits) holt__reshape(graph);
   holt__interest_apply(graph, vertex, update, cost);
+  if (has_new_limits) holt__routes_outdate(graph);
+  if (has_new_links || has_new_limits) holt__bypasses_review(graph);
   holt__flood(graph, HOLT_LSA_INTEREST, from, body);
 }
 

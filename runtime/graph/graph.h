@@ -49,6 +49,8 @@ enum holt_graph_view {
   HOLT_VIEW_ROUTES = HOLT_LSA_ROUTE,      /* links that both ends report as up */
   HOLT_VIEW_BRANCHES = HOLT_LSA_INTEREST, /* all links */
   HOLT_VIEW_TREE,                         /* links that are up and carry trees */
+  HOLT_VIEW_UNLIMITED,                    /* routes through nodes that may emit and hear everything */
+  HOLT_VIEW_DETOUR, /* routes through the limited neighbours that may relay one subject */
   HOLT_VIEWS
 };
 
@@ -91,6 +93,10 @@ struct holt_vertex {
   bool has_changed;         /* of an annex: since its last ROUTE */
 };
 
+/* What the certificate of a node limits. The node announces these numbers as keys, which match no subject. */
+enum holt_limits { HOLT_LIMITS_EVENTS = 1, HOLT_LIMITS_CALLS = 2 };
+bool holt_graph_has_limit(const struct holt_vertex *vertex, enum holt_limits limit);
+
 /* The nodes whose interest was considered, by their ids. Counted, immutable. */
 struct holt_audience {
   uint32_t refs;
@@ -125,6 +131,7 @@ struct holt_neighbour {
   enum holt_sync state;
   struct holt_handshake last;
   bool is_up, knows_trees;
+  bool is_bypassed; /* see limited.c */
   bool needs_hello; /* a message to it was lost */
   uint64_t up_ms;
   uint64_t former; /* its boot before, whose interest counts for the first seconds; 0: none */
@@ -161,6 +168,9 @@ struct holt_graph_ops {
   /* Whether the neighbour's certificate allows such an offer. With `is_claim` it has announced one. */
   bool (*may)(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
               struct holt_buf subject, bool is_claim);
+  /* Whether it allows both receiving and sending the calls or events that such an offer attracts. */
+  bool (*may_relay)(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
+                    struct holt_buf subject);
 };
 
 /* `name` is copied; `ops` is borrowed until holt_graph_free, which expects that all neighbours are removed. A
@@ -202,6 +212,9 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
                             uint64_t now_ms);
 /* Stop attracting the events of ended subscriptions now. */
 void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms);
+
+/* Announce what this node's certificate limits, as a sum of enum holt_limits. */
+void holt_graph_set_limits(struct holt_graph *graph, unsigned limits);
 
 /* Offer a subject (copied). A returned offer is valid until holt_graph_revoke. */
 struct holt_offer *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject);
@@ -262,6 +275,14 @@ struct holt_branches {
 /* Returned by both: valid until on_reshape returns; the targets only until the next match. */
 const struct holt_branches *holt_graph_branches(struct holt_graph *graph);
 const struct holt_targets *holt_graph_match(struct holt_graph *graph, struct holt_buf subject);
+/* How much a link among the targets needs an event. */
+enum holt_need {
+  HOLT_NEED_NONE,  /* the neighbour does not listen, and may not pass the event on */
+  HOLT_NEED_SPARE, /* the neighbour is only a redundant path, so the event does not wait for it */
+  HOLT_NEED_FULL
+};
+enum holt_need holt_graph_need(const struct holt_graph *graph, const struct holt_neighbour *neighbour,
+                               struct holt_buf subject);
 /* The vertex of each node that listens to a valid subject, perhaps more than once. */
 void holt_graph_listeners(const struct holt_graph *graph, struct holt_buf subject,
                           void (*each)(void *arg, void *vertex), void *arg);
@@ -287,7 +308,9 @@ struct holt_reach {
 /* Set way[HOLT_VIEW_TREE] of all vertices, after holt_graph_branches. The result is valid until on_reshape
  * returns. */
 struct holt_reach holt_graph_span(struct holt_graph *graph);
-/* Whether the link is up, and its neighbour knows trees and may emit and hear everything. */
+/* Whether the neighbour can be the origin or a listener of a tree: the link is up, and it knows trees. */
+bool holt_graph_joins_trees(const struct holt_neighbour *neighbour);
+/* Whether it can also be a relay: it may emit and hear everything. */
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour);
 
 bool holt_graph_has_groups(const struct holt_graph *graph);
@@ -304,6 +327,10 @@ bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event
 
 /* The vertex of a boot, if way[HOLT_VIEW_ROUTES] leads there; else NULL. */
 const struct holt_vertex *holt_graph_route(struct holt_graph *graph, uint64_t boot);
+/* The route to a vertex for the calls or events of one subject. If the first neighbour on the usual route may
+ * not relay the subject, and another limited neighbour may, the route leads through that one. */
+struct holt_way holt_graph_way(struct holt_graph *graph, const struct holt_vertex *to,
+                               enum holt_offer_kind kind, struct holt_buf subject);
 /* The nearest other node that serves `subject` and is not among the boots of `tried`; `turn` chooses among
  * equally near nodes. NULL: there is none. */
 const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,

@@ -7,6 +7,7 @@
  *   branches.c  which nodes are behind which links, and the links of a subject
  *   groups.c    the choice in a group
  *   announce.c  the LSAs of this node
+ *   limited.c   neighbours that may not emit everything
  *   expiry.c    LSAs that no way leads to
  *   gossip.c    neighbours: the exchange at a link's start, and LSAs that arrive
  *   graph.c     life, time, and the invariant */
@@ -65,7 +66,8 @@ struct holt_graph {
     bool is_full; /* an LSA was refused */
   } kind[HOLT_LSA_KINDS];
   bool has_withheld;
-  bool has_routes; /* way[HOLT_VIEW_ROUTES] is up to date */
+  bool has_limited; /* a neighbour that may not emit everything has been up */
+  bool has_routes;  /* way[HOLT_VIEW_ROUTES] is up to date */
 
   struct holt_branches branches; /* every.links is NULL: to be computed */
   struct {
@@ -82,6 +84,7 @@ struct holt_graph {
     struct holt_set toggled;   /* keys that the next version adds or removes */
     struct holt_set lingering; /* keys of subscriptions that have ended since the last sweep */
     unsigned depth;            /* words that a key has at most */
+    unsigned limits;           /* a sum of enum holt_limits */
     bool has_news, has_new_links;
     uint64_t paid_ms; /* ROUTEs are paced up to this time */
     struct holt_vertex **annexes;
@@ -131,6 +134,8 @@ void holt__lsa_stamp(struct holt_graph *graph, struct holt_vertex *vertex, enum 
 /* Forget the LSA, and with its last LSA the vertex. */
 void holt__lsa_forget(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind);
 void holt__vertex_free(struct holt_graph *graph, struct holt_vertex *vertex);
+/* Whether `keys` has a subscription that `known` lacks. The keys of limits do not count. */
+bool holt__keys_widen(const struct holt_set *keys, const struct holt_set *known);
 void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,
                           const struct holt__update *delta, size_t cost);
 /* `text` is copied. Of `offer`, the kind and the fields of a membership count. */
@@ -156,6 +161,7 @@ void holt__lsa_send(struct holt_graph *graph, const struct holt_vertex *vertex, 
 /* --- paths.c, branches.c -------------------------------------------------------------------------- */
 
 struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view view);
+bool holt__is_annex_of(uint64_t member, uint64_t boot);
 void holt__routes_refresh(struct holt_graph *graph);
 void holt__routes_outdate(struct holt_graph *graph);
 /* Whether the vertices here tell what is wanted behind this link. */
@@ -172,8 +178,10 @@ void holt__announce_route(struct holt_graph *graph);
 void holt__announce_interest(struct holt_graph *graph, bool may_wait);
 void holt__announce_sweep(struct holt_graph *graph, bool may_linger);
 
-/* --- expiry.c, gossip.c --------------------------------------------------------------------------- */
+/* --- limited.c, expiry.c, gossip.c ---------------------------------------------------------------- */
 
+/* Call after links or limits have changed anywhere in the graph. */
+void holt__bypasses_review(struct holt_graph *graph);
 void holt__strays_mark(struct holt_graph *graph, enum holt_lsa_kind kind);
 void holt__expire(struct holt_graph *graph, enum holt_lsa_kind kind);
 void holt__neighbours_review(struct holt_graph *graph);

@@ -27,6 +27,15 @@ struct election {
   size_t count, cap;
 };
 
+/* Whether the rules of this node's neighbours let the event reach a member that has a route. */
+static bool may_reach(struct holt_graph *graph, const struct holt_vertex *member, struct holt_buf subject) {
+  struct holt_way way = member->way[HOLT_VIEW_ROUTES];
+  if (way.first->last.hears_all && way.first->last.emits_all) return true;
+  if (way.hops == 1) return graph->ops->may(graph->arg, way.first, HOLT_OFFER_MEMBERSHIP, subject, false);
+  way = holt_graph_way(graph, member, HOLT_OFFER_MEMBERSHIP, subject);
+  return graph->ops->may_relay(graph->arg, way.first, HOLT_OFFER_MEMBERSHIP, subject);
+}
+
 /* 0: the member cannot get the event. */
 static uint64_t rank_of(const struct election *election, const struct holt_offer *membership) {
   const struct holt_graph *graph = election->graph;
@@ -39,8 +48,7 @@ static uint64_t rank_of(const struct election *election, const struct holt_offer
     if (vertex->is_local) return RANK_STAYS; /* also while it leaves: the others may not know that yet */
   } else if (membership->member == election->origin) {
     if (!vertex->is_local || !election->is_heard_here) return 0;
-  } else if (first != NULL && !first->last.hears_all &&
-             !graph->ops->may(graph->arg, first, HOLT_OFFER_MEMBERSHIP, election->event->subject, false)) {
+  } else if (first != NULL && !may_reach(election->graph, vertex, election->event->subject)) {
     return 0;
   }
   if (!vertex->is_local && first == NULL) return vertex->lsa[HOLT_LSA_ROUTE].lost_ms;

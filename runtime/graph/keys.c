@@ -86,3 +86,13 @@ void holt_key_index_match(const struct holt_key_index *index, struct holt_buf su
       each(arg, o->owner);
   }
 }
+
+bool holt_key_index_covers(const struct holt_key_index *index, const struct holt_set *keys,
+                           struct holt_buf subject) {
+  struct words words = split(subject, HOLT_KEY_WORDS);
+  for (size_t i = 0; i < index->shapes.count; i++) {
+    unsigned shape = (unsigned)index->shapes.items[i];
+    if (fits(&words, shape) && holt_set_find(keys, key_in_shape(&words, shape)) >= 0) return true;
+  }
+  return false;
+}

@@ -27,5 +27,8 @@ void holt_key_index_toggle(struct holt_key_index *index, uint64_t key, void *own
 /* The owner of each key that covers a valid subject. Costs a look-up for each shape in use. */
 void holt_key_index_match(const struct holt_key_index *index, struct holt_buf subject,
                           void (*each)(void *arg, void *owner), void *arg);
+/* Whether one of `keys`, which are all in the index, covers a valid subject. */
+bool holt_key_index_covers(const struct holt_key_index *index, const struct holt_set *keys,
+                           struct holt_buf subject);
 
 #endif /* HOLT_GRAPH_KEYS_H */

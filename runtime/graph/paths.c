@@ -1,15 +1,23 @@
 /* paths.c - one breadth-first search from this node, and the questions of calls.
  *
- * The view decides which links count, and what a neighbour with limited rights may relay:
- * - routes: such a neighbour is on the way only to nodes that no other way reaches;
+ * The view decides which links count, and what a node with limited rights may relay:
+ * - routes: such a node is on the way only to nodes that no other way reaches;
  * - a tree: it relays nothing. A way that is wrong costs only time: the relay that cannot follow it says so;
  * - branches: every link counts, and so does the former boot of a neighbour. */
 #include "graph/graph_impl.h"
 #include "wire/direct.h"
 
+static bool relays_all(const struct holt_neighbour *neighbour, enum holt_limits limit) {
+  if (limit == HOLT_LIMITS_CALLS) return neighbour->last.relays_all;
+  return neighbour->last.emits_all && neighbour->last.hears_all;
+}
+
+bool holt_graph_joins_trees(const struct holt_neighbour *neighbour) {
+  return neighbour->is_up && neighbour->state == HOLT_SYNC_SYNCED && neighbour->knows_trees;
+}
+
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour) {
-  return neighbour->is_up && neighbour->state == HOLT_SYNC_SYNCED && neighbour->knows_trees &&
-         neighbour->last.emits_all && neighbour->last.hears_all;
+  return holt_graph_joins_trees(neighbour) && relays_all(neighbour, HOLT_LIMITS_EVENTS);
 }
 
 struct search {
@@ -19,9 +27,13 @@ struct search {
   struct holt_reach reach;
 };
 
+static enum holt_lsa_kind kind_of(enum holt_graph_view view) {
+  return view == HOLT_VIEW_BRANCHES || view == HOLT_VIEW_TREE ? HOLT_LSA_INTEREST : HOLT_LSA_ROUTE;
+}
+
 static bool is_linked(enum holt_graph_view view, const struct holt_vertex *from,
                       const struct holt_vertex *to) {
-  if (view == HOLT_VIEW_ROUTES) return holt__lsa_lists(to, HOLT_LSA_ROUTE, from->boot);
+  if (kind_of(view) == HOLT_LSA_ROUTE) return holt__lsa_lists(to, HOLT_LSA_ROUTE, from->boot);
   return view == HOLT_VIEW_BRANCHES || from->lsa[HOLT_LSA_ROUTE].version == 0 ||
          holt__lsa_lists(from, HOLT_LSA_ROUTE, to->boot);
 }
@@ -35,15 +47,17 @@ static void visit(struct search *search, uint64_t boot, struct holt_way way) {
   search->reach.link_ends += vertex->lsa[search->kind].links.count;
 }
 
-/* Returns whether it has left out a neighbour that may not relay every call. */
+/* Returns whether it has left out a node that may not relay everything. */
 static bool expand(struct search *search, bool takes_limited) {
+  enum holt_limits limit = search->view == HOLT_VIEW_ROUTES ? HOLT_LIMITS_CALLS : HOLT_LIMITS_EVENTS;
   bool has_limited = false;
   for (size_t head = 0; head < search->reach.count; head++) {
     const struct holt_vertex *at = search->reach.all[head];
     const struct holt_way *way = &at->way[search->view];
     const struct holt_set *links = &at->lsa[search->kind].links;
-    if (search->view == HOLT_VIEW_TREE && (way->first == NULL || way->hops == HOLT_TREE_HOPS_MAX)) continue;
-    if (!takes_limited && !way->first->last.relays_all) {
+    if (way->first == NULL) continue;
+    if (search->view == HOLT_VIEW_TREE && way->hops == HOLT_TREE_HOPS_MAX) continue;
+    if (!takes_limited && (!relays_all(way->first, limit) || holt_graph_has_limit(at, limit))) {
       has_limited = true;
       continue;
     }
@@ -53,20 +67,26 @@ static bool expand(struct search *search, bool takes_limited) {
   return has_limited;
 }
 
-struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view view) {
+static struct search begin_search(struct holt_graph *graph, enum holt_graph_view view) {
   struct search search = {graph,
                           view,
-                          view == HOLT_VIEW_ROUTES ? HOLT_LSA_ROUTE : HOLT_LSA_INTEREST,
+                          kind_of(view),
                           {.all = holt_alloc((graph->by_boot.count + 1) * sizeof(struct holt_vertex *))}};
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) vertex->way[view] = (struct holt_way){0};
+  return search;
+}
+
+struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view view) {
+  struct search search = begin_search(graph, view);
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
-    bool is_barred = view == HOLT_VIEW_TREE && !holt_graph_carries_trees(neighbour);
+    bool is_barred = view == HOLT_VIEW_TREE && !holt_graph_joins_trees(neighbour);
     struct holt_way way = {.hops = 1, .first = is_barred ? NULL : neighbour};
     if (neighbour->is_up || view == HOLT_VIEW_BRANCHES) visit(&search, neighbour->last.boot, way);
     if (view == HOLT_VIEW_BRANCHES) visit(&search, neighbour->former, way);
   }
-  if (expand(&search, view != HOLT_VIEW_ROUTES)) expand(&search, true);
-  if (view == HOLT_VIEW_TREE) return search.reach;
+  bool has_limited = expand(&search, view == HOLT_VIEW_BRANCHES);
+  if (view == HOLT_VIEW_TREE || view == HOLT_VIEW_UNLIMITED) return search.reach;
+  if (has_limited) expand(&search, true);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     struct holt_lsa *lsa = &vertex->lsa[search.kind];
     if (vertex->is_local || lsa->version == 0 || vertex->way[view].hops > 0)
@@ -103,6 +123,25 @@ const struct holt_vertex *holt_graph_route(struct holt_graph *graph, uint64_t bo
   return vertex != NULL && vertex->way[HOLT_VIEW_ROUTES].hops > 0 ? vertex : NULL;
 }
 
+struct holt_way holt_graph_way(struct holt_graph *graph, const struct holt_vertex *to,
+                               enum holt_offer_kind kind, struct holt_buf subject) {
+  enum holt_limits limit = kind == HOLT_OFFER_SERVICE ? HOLT_LIMITS_CALLS : HOLT_LIMITS_EVENTS;
+  struct holt_way usual = to->way[HOLT_VIEW_ROUTES];
+  if (usual.hops <= 1 || relays_all(usual.first, limit)) return usual;
+  if (graph->ops->may_relay(graph->arg, usual.first, kind, subject)) return usual;
+  struct search search = begin_search(graph, HOLT_VIEW_DETOUR);
+  HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
+    if (!neighbour->is_up) continue;
+    /* A neighbour without limits does not know the rules that apply here, and might send a call back. */
+    bool may_loop = kind == HOLT_OFFER_SERVICE && neighbour->last.relays_all;
+    bool is_open = !may_loop && graph->ops->may_relay(graph->arg, neighbour, kind, subject);
+    visit(&search, neighbour->last.boot, (struct holt_way){.hops = 1, .first = is_open ? neighbour : NULL});
+  }
+  expand(&search, true);
+  free(search.reach.all);
+  return to->way[HOLT_VIEW_DETOUR].first != NULL ? to->way[HOLT_VIEW_DETOUR] : usual;
+}
+
 const struct holt_vertex *holt_graph_next(struct holt_graph *graph, const struct holt_vertex *vertex) {
   holt__routes_refresh(graph);
   for (struct holt_list *at = vertex != NULL ? vertex->node.next : graph->vertices.next;
@@ -113,17 +152,17 @@ const struct holt_vertex *holt_graph_next(struct holt_graph *graph, const struct
   return NULL;
 }
 
-static bool is_annex_of(uint64_t member, uint64_t boot) {
+bool holt__is_annex_of(uint64_t member, uint64_t boot) {
   return (holt__annex_boot(member, 0) ^ boot) < HOLT_ANNEXES_MAX;
 }
 
 bool holt_graph_is_annex(const struct holt_vertex *vertex) {
   const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
-  return links->count == 1 && is_annex_of(links->items[0], vertex->boot);
+  return links->count == 1 && holt__is_annex_of(links->items[0], vertex->boot);
 }
 
 bool holt_graph_is_own_annex(const struct holt_graph *graph, uint64_t boot) {
-  return is_annex_of(graph->self->boot, boot);
+  return holt__is_annex_of(graph->self->boot, boot);
 }
 
 uint64_t holt_graph_lost_ms(struct holt_graph *graph, uint64_t boot) {
@@ -146,13 +185,14 @@ static const struct holt_vertex *server_of(const struct holt_trie_item *item) {
 }
 
 /* The hops to a server that a call may try; else 0. */
-static unsigned hops_to(const struct holt_graph *graph, const struct holt_vertex *server,
-                        struct holt_buf subject, const uint64_t *tried, size_t tried_count) {
+static unsigned hops_to(struct holt_graph *graph, const struct holt_vertex *server, struct holt_buf subject,
+                        const uint64_t *tried, size_t tried_count) {
   const struct holt_way *way = &server->way[HOLT_VIEW_ROUTES];
   for (size_t i = 0; i < tried_count; i++)
     if (tried[i] == server->boot) return 0;
   if (way->hops == 0 || way->first->last.relays_all) return way->hops;
-  return graph->ops->may(graph->arg, way->first, HOLT_OFFER_SERVICE, subject, false) ? way->hops : 0;
+  struct holt_way best = holt_graph_way(graph, server, HOLT_OFFER_SERVICE, subject);
+  return graph->ops->may(graph->arg, best.first, HOLT_OFFER_SERVICE, subject, false) ? best.hops : 0;
 }
 
 const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,

@@ -83,12 +83,22 @@ static void toggle_keys(struct holt_graph *graph, struct holt_vertex *vertex, co
   graph->match.len = 0;
 }
 
+bool holt_graph_has_limit(const struct holt_vertex *vertex, enum holt_limits limit) {
+  return holt_set_find(&vertex->keys, limit) >= 0;
+}
+
+bool holt__keys_widen(const struct holt_set *keys, const struct holt_set *known) {
+  for (size_t i = 0; i < keys->count; i++)
+    if (keys->items[i] > HOLT_LIMITS_CALLS && holt_set_find(known, keys->items[i]) < 0) return true;
+  return false;
+}
+
 void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,
                           const struct holt__update *delta, size_t cost) {
   struct holt_lsa *lsa = &vertex->lsa[HOLT_LSA_INTEREST];
   if (lsa->version == 0) vertex->id = delta->id;
   holt__lsa_stamp(graph, vertex, HOLT_LSA_INTEREST, delta->version, cost);
-  if (!holt_set_is_subset(&delta->keys, &vertex->keys)) vertex->widened = lsa->change;
+  if (holt__keys_widen(&delta->keys, &vertex->keys)) vertex->widened = lsa->change;
   holt_set_toggle(&lsa->links, &delta->links);
   holt_set_toggle(&vertex->keys, &delta->keys);
   toggle_keys(graph, vertex, &delta->keys);

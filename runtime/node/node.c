@@ -429,6 +429,7 @@ static void make_layers(struct holt_node *node, const struct holt_links_config *
   if (link->is_client) node->uplink = holt_uplink_new(node->overlay, node->events, node->calls);
   if (link->takes_clients) node->broker = holt_broker_new(node->overlay, node->events);
   if (link->takes_clients) node->relay = holt_relay_new(node->overlay, node->calls);
+  if (node->has_tls) holt_overlay_set_rules(node->overlay, holt_node_identity(node)->rules);
 }
 
 static void free_layers(struct holt_node *node) {
@@ -596,6 +597,7 @@ int holt_node_renew_keys(struct holt_node *node, struct holt_buf keys, struct ho
   if (!node->has_tls) return holt_err_set(err, HOLT_EUNSUPPORTED, "the node does not use TLS");
   int rc = holt_transport_tls_renew(node->transport, node->name, keys, err);
   if (rc == 0 && node->journals != NULL) holt_journals_keys_changed(node->journals);
+  holt_overlay_set_rules(node->overlay, holt_node_identity(node)->rules);
   return rc;
 }
 

@@ -187,6 +187,12 @@ void holt_edge_deny(struct holt_edge *edge, enum holt_right right, struct holt_b
   holt_link_deny(edge->link, right, (const char *)subject.data, subject.len);
 }
 
+bool holt_edge_would_refuse(const struct holt_edge *edge, struct holt_buf subject) {
+  const struct holt_rules *rules = edge->overlay->rules;
+  if (rules == NULL || !edge->neighbour.last.has_certificate) return false;
+  return !holt_rules_allow(rules, HOLT_MAY_EMIT, (const char *)subject.data, subject.len);
+}
+
 bool holt_edge_may_speak_of(const struct holt_edge *edge, uint64_t boot) {
   return boot == holt_link_boot(edge->link) ||
          (edge->is_neighbour && holt_link_may_all(edge->link, HOLT_MAY_EMIT));
@@ -353,12 +359,29 @@ static bool may(void *overlay, const struct holt_neighbour *neighbour, enum holt
   return is_allowed;
 }
 
+static bool may_relay(void *overlay, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
+                      struct holt_buf subject) {
+  enum holt_right right = kind == HOLT_OFFER_MEMBERSHIP ? HOLT_MAY_EMIT : HOLT_MAY_CALL;
+  return may(overlay, neighbour, kind, subject, false) &&
+         holt_link_may(holt_edge_of(neighbour)->link, right, (const char *)subject.data, subject.len);
+}
+
+void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rules *rules) {
+  unsigned limits = 0;
+  if (!holt_rules_allow_all(rules, HOLT_MAY_EMIT) || !holt_rules_allow_all(rules, HOLT_MAY_HEAR))
+    limits |= HOLT_LIMITS_EVENTS;
+  if (!holt_rules_allow_all(rules, HOLT_MAY_CALL) || !holt_rules_allow_all(rules, HOLT_MAY_SERVE))
+    limits |= HOLT_LIMITS_CALLS;
+  overlay->rules = rules;
+  holt_graph_set_limits(overlay->graph, limits);
+}
+
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *links,
                                       const struct holt_links_config *config) {
-  static const struct holt_graph_ops ops = {on_send,   set_timer, on_news,     on_reshape,
-                                            on_routes, on_sync,   is_expected, may};
+  static const struct holt_graph_ops ops = {on_send, set_timer,   on_news, on_reshape, on_routes,
+                                            on_sync, is_expected, may,     may_relay};
   struct holt_overlay *overlay = holt_alloc(sizeof *overlay);
   *overlay = (struct holt_overlay){.env = env,
                                    .links = links,

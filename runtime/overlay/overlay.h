@@ -101,7 +101,8 @@ struct holt_overlay {
   enum holt_era era;
   struct holt_list edges;
   size_t neighbour_count;
-  uint64_t denied; /* events and requests that the rules of a certificate forbid */
+  const struct holt_rules *rules; /* of this node's certificate; NULL: it has none */
+  uint64_t denied;                /* events and requests that the rules of a certificate forbid */
   /* Private. */
   struct {
     const struct holt_layer_ops *ops;
@@ -182,6 +183,10 @@ void holt_edge_send(struct holt_edge *edge, enum holt_lane lane, enum holt_wire_
 void holt_edge_gossip(struct holt_edge *edge, struct holt_buf body);
 /* Gossip of a kind and one number. */
 void holt_edge_say(struct holt_edge *edge, enum holt_gossip_kind kind, uint64_t number);
+/* The rules of this node's certificate, or NULL. They are borrowed until the next call. */
+void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rules *rules);
+/* Whether the neighbour would ignore an event, by the rules of this node's certificate. */
+bool holt_edge_would_refuse(const struct holt_edge *edge, struct holt_buf subject);
 /* Count a breach of the remote's rules, and tell the remote. */
 void holt_edge_deny(struct holt_edge *edge, enum holt_right right, struct holt_buf subject);
 /* Only a neighbour that may emit everything speaks of other nodes: a false number would keep their events

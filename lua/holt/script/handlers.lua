@@ -5,7 +5,7 @@
 -- - It drains for the next run: the handlers that were not replaced are taken away.
 -- - Their node drains: events wait unacknowledged, so their senders keep them for its next start; other nodes' requests are refused, so
 --   their callers try another responder.
--- - Handlers with a `group` leave it before either: they take the events that origins have chosen them for.
+-- - Handlers with a `group` leave it before either, and at `off`: they take the events that origins have chosen them for.
 -- @module holt.script.handlers
 local core = require("holt.core")
 local drain = require("holt.script.drain")
@@ -16,6 +16,7 @@ local scope = require("holt.script.scope")
 local M = {}
 
 local FLUSH_TIMEOUT = 1 -- seconds for which a node that leaves its groups waits for a silent one
+local RETURN_TIMEOUT = 300 -- seconds for which a client without a member keeps a leaving handler, for the events that wait there
 local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no event from before it left
 
 ---A subscription that is noted down.
@@ -205,6 +206,36 @@ function M.on(node, pattern, f, is_once, concurrency, group_name)
   return true
 end
 
+local next_batch = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, integer> It is set while `end_batches` runs.
+
+-- End the handlers that `off` has taken out of their groups. Those that it takes out meanwhile form the next batch.
+---@param node holt.Node
+local function end_batches(node)
+  local is_client = node.cluster_settings and node.cluster_settings.is_client
+  repeat
+    local batch = next_batch[node]
+    next_batch[node] = batch + 1
+    if is_client then
+      core.node_flush(node, RETURN_TIMEOUT)
+    end
+    await_chosen(node, nil, math.huge)
+  until not core.node_off_batch(node, batch)
+  next_batch[node] = nil
+end
+
+---@param node holt.Node
+---@param pattern string
+---@param f? function
+---@return boolean found
+local function unsubscribe(node, pattern, f)
+  local found, is_leaving = core.node_off(node, pattern, f, next_batch[node] or 1)
+  if is_leaving and not next_batch[node] then
+    next_batch[node] = 1
+    core.go_quiet(end_batches, node)
+  end
+  return found
+end
+
 ---As core.node_off. A run that prepares takes away only its own handlers.
 ---@param node holt.Node
 ---@param pattern string
@@ -213,7 +244,7 @@ end
 function M.off(node, pattern, f)
   local run = owner()
   if run.state ~= "preparing" then
-    return core.node_off(node, pattern, f)
+    return unsubscribe(node, pattern, f)
   end
   local noted, found = scope.group(run, HANDLER, node).members, false
   for i = #noted, 1, -1 do

@@ -68,8 +68,16 @@ function core.node_once(node, pattern, f) end
 ---@param node table
 ---@param pattern string
 ---@param f? function
+---@param batch? integer With it, a handler with a group only leaves the group, and ends in `node_off_batch`.
 ---@return boolean found
-function core.node_off(node, pattern, f) end
+---@return boolean is_leaving
+function core.node_off(node, pattern, f, batch) end
+
+---End the handlers that `node_off` has taken away, up to this batch.
+---@param node table
+---@param batch integer
+---@return boolean has_more
+function core.node_off_batch(node, batch) end
 
 ---The subscriptions that end with a run of the script, the oldest first.
 ---@param node table

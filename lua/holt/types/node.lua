@@ -134,6 +134,7 @@ function Node:on(pattern, f, options) end
 function Node:once(pattern, f) end
 
 ---Remove a handler; without `f`, all handlers of that pattern. False if none existed.
+---A handler with a `group` still handles the events that are on their way to it.
 ---@param pattern string
 ---@param f? function
 ---@return boolean found

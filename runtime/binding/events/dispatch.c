@@ -118,28 +118,55 @@ int holt__l_once(lua_State *L) {
   return subscribe(L, true);
 }
 
-/* off(node, pattern, handler | nil) -> whether there was one; without a handler all of the pattern go */
+/* off(node, pattern, handler | nil, batch | nil) -> whether there was one, whether one is leaving. Without a
+ * handler all of the pattern go. With a batch, a handler with a group only leaves it, and ends in off_batch.
+ */
 int holt__l_off(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
   const char *pattern = luaL_checklstring(L, 2, &len);
-  bool is_all = lua_isnoneornil(L, 3), found = false;
+  bool is_all = lua_isnoneornil(L, 3), found = false, is_leaving = false;
+  lua_Integer batch = luaL_optinteger(L, 4, 0);
   if (!is_all) luaL_checktype(L, 3, LUA_TFUNCTION);
   struct holt_events *events = holt_list_is_empty(&node->subs) ? NULL : holt_node_events(node->node);
   struct lua_sub *sub = events == NULL ? NULL : holt_events_subscriber(events, pattern, len, on_event, NULL);
   for (struct lua_sub *next; sub != NULL; sub = next) {
     next = holt_events_subscriber(events, pattern, len, on_event, sub->sub);
+    if (sub->off_batch != 0) continue;
     if (!is_all) {
       lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
       bool is_same = lua_rawequal(L, -1, 3);
       lua_pop(L, 1);
       if (!is_same) continue;
     }
-    sub_off(sub);
+    if (batch != 0 && sub->group[0] != '\0') {
+      holt_events_set_leaving(events, sub->sub, true);
+      sub->off_batch = batch;
+      is_leaving = true;
+    } else {
+      sub_off(sub);
+    }
     found = true;
     if (!is_all) break;
   }
   lua_pushboolean(L, found);
+  lua_pushboolean(L, is_leaving);
+  return 2;
+}
+
+/* off_batch(node, batch) -> whether later batches have handlers. Ends the handlers up to that batch. */
+int holt__l_off_batch(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_Integer batch = luaL_checkinteger(L, 2);
+  bool has_more = false;
+  HOLT_LIST_EACH(&node->subs, at, next) {
+    struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    if (sub->off_batch > batch)
+      has_more = true;
+    else if (sub->off_batch != 0)
+      sub_off(sub);
+  }
+  lua_pushboolean(L, has_more);
   return 1;
 }
 
@@ -163,6 +190,7 @@ int holt__l_subscriptions(lua_State *L) {
   lua_newtable(L);
   HOLT_LIST_EACH(&node->subs, at, next) {
     const struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    if (sub->off_batch != 0) continue;
     if (wants_groups ? sub->group[0] == '\0' : sub->run != run) continue;
     lua_createtable(L, 0, 4);
     lua_pushlstring(L, sub->pattern, sub->pattern_len);
@@ -192,6 +220,7 @@ int holt__l_resubscribe(lua_State *L) {
   bool found = false;
   HOLT_LIST_EACH(&node->subs, at, next) {
     struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    if (sub->off_batch != 0) continue;
     if (sub->run == run || sub->pattern_len != len || memcmp(sub->pattern, pattern, len) != 0) continue;
     lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
     found = lua_rawequal(L, -1, 3) && strcmp(sub->group, group) == 0;

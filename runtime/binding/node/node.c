@@ -741,6 +741,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_on", holt__l_on},
                                        {"node_once", holt__l_once},
                                        {"node_off", holt__l_off},
+                                       {"node_off_batch", holt__l_off_batch},
                                        {"node_off_run", holt__l_off_run},
                                        {"node_work", holt__l_work},
                                        {"node_cancel_work", holt__l_cancel_work},

@@ -126,8 +126,9 @@ struct lua_sub {
   unsigned refs;
   int ref; /* the handler */
   bool is_once;
-  unsigned concurrency; /* 0: no limit */
-  lua_Integer run;      /* the run of the script that it ends with; 0: none */
+  unsigned concurrency;  /* 0: no limit */
+  lua_Integer run;       /* the run of the script that it ends with; 0: none */
+  lua_Integer off_batch; /* it was taken away in this batch, and is leaving its group; 0: it was not */
   struct holt_list lanes;
   char *place; /* of the handler, owned; NULL until a trace needs it */
   size_t pattern_len;
@@ -198,6 +199,7 @@ void holt__calls_shut(struct lua_node *node);
 int holt__l_on(lua_State *L);
 int holt__l_once(lua_State *L);
 int holt__l_off(lua_State *L);
+int holt__l_off_batch(lua_State *L);
 int holt__l_off_run(lua_State *L);
 int holt__l_subscriptions(lua_State *L);
 int holt__l_resubscribe(lua_State *L);

@@ -154,9 +154,14 @@ static uint64_t nearest(const char *subject, uint64_t tried, uint64_t turn) {
   return server != NULL ? server->boot : 0;
 }
 
+static bool may_relay(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
+                      struct holt_buf subject) {
+  return may(arg, neighbour, kind, subject, false);
+}
+
 static int setup(void **state) {
-  static const struct holt_graph_ops ops = {on_send, set_timer,   ignore,      ignore,
-                                            ignore,  ignore_link, is_expected, may};
+  static const struct holt_graph_ops ops = {on_send,     set_timer,   ignore, ignore,   ignore,
+                                            ignore_link, is_expected, may,    may_relay};
   (void)state;
   now_ms = 1000;
   holt_list_init(&mail);
