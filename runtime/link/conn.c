@@ -324,9 +324,13 @@ static uint64_t shaken_by_ms(const struct holt_conn *conn) {
   return conn->began_ms + conn->links->config.handshake_timeout_ms;
 }
 
+static uint64_t silent_since_ms(const struct holt_conn *conn) {
+  return conn->heard_ms > conn->woken_ms ? conn->heard_ms : conn->woken_ms;
+}
+
 void holt__conn_watch(struct holt_conn *conn) {
   uint64_t now = holt_env_now_ms(conn->links->env);
-  uint64_t due = conn->heard_ms + holt__conn_limit_ms(conn) + conn->grace_ms;
+  uint64_t due = silent_since_ms(conn) + holt__conn_limit_ms(conn) + conn->grace_ms;
   if (shaken_by_ms(conn) < due) due = shaken_by_ms(conn);
   if (conn->state == HOLT_CONN_UP && ping_due_ms(conn) < due) due = ping_due_ms(conn);
   conn->watch_ms = due > now ? due : now;
@@ -361,7 +365,7 @@ static void on_timer(void *arg) {
     return;
   }
   forgive_own_delay(conn, now);
-  if (now - conn->heard_ms >= timeout_ms) {
+  if (now - silent_since_ms(conn) >= timeout_ms) {
     struct holt_err err;
     holt_err_set(&err, HOLT_ETIMEOUT,
                  conn->state == HOLT_CONN_UP ? "nothing was heard for %.3g s (timeout)"

@@ -96,7 +96,8 @@ struct holt_conn {
   bool is_held; /* holt_link_hold */
   struct holt_bulk bulk;
   struct holt_throttle throttle;
-  bool is_idle; /* holt_link_set_idle */
+  bool is_idle;      /* holt_link_set_idle */
+  uint64_t woken_ms; /* When it ceased to be idle. Earlier silence does not count. */
   uint64_t began_ms, heard_ms, said_ms;
   uint64_t pinged_ms; /* by the timer */
   uint64_t grace_ms;  /* a client bears so much more silence until its first pong */

@@ -68,7 +68,7 @@ void holt_link_set_idle(struct holt_link *link, bool is_idle) {
   if (!holt_link_is_up(link) || conn->is_idle == is_idle) return;
   uint64_t now_ms = holt_env_now_ms(link->links->env);
   conn->is_idle = is_idle;
-  if (!is_idle) conn->heard_ms = now_ms; /* The short limit counts from here. */
+  if (!is_idle) conn->woken_ms = now_ms;
   holt__conn_watch(conn);
 }
 

@@ -58,6 +58,7 @@ describe("an idle client", function()
     ["holds a lock"] = "lock = assert(node:lock('till', { ttl = 600 }))",
     ["waits for jobs"] = "node:queue('mail'):work(print)",
     ["runs a job"] = "local q = node:queue('q', { visibility = 600 }) q:put(1) q:work(function() holt.sleep(13) end)",
+    ["subscribes to an emitter"] = "assert(node:emitter('news'):subscribe('sale', print))",
     ["serves requests"] = "node:serve('stock', print)",
     ["is in a group of events"] = "node:on('news', print, { group = 'g' })",
   }) do
