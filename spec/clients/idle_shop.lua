@@ -1,4 +1,4 @@
--- The script of client_idle_spec.lua and of `scripts/bench idle-client`. Members are the office, and clients are shops.
+-- The script of client_idle_spec.lua. Members are the office, and clients are shops.
 -- luacheck: globals holt node sales prices totals price
 holt = require("holt")
 node = holt.node({ cluster = { members = 3 } })

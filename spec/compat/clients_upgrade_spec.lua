@@ -99,3 +99,16 @@ describe("clients of two releases", function()
     restart(2, 3) -- new to new
   end)
 end)
+
+describe("an idle client", function()
+  releases.each("keeps its link to an older member", function(OLD, NEW)
+    test.executable = OLD
+    local member = test.run(test.write("member.lua", (MEMBER:gsub("members = 3", "members = 1"))), { name = "m" })
+    test.executable = NEW
+    local script = test.write("client.lua", "holt = require 'holt' node = holt.node { cluster = { election_timeout = 5 } }")
+    local client = test.run(script, { name = "c", client = true, connect = member })
+    client:wait_for("node:ready(1)")
+    client:eval("node.events:on('peer_disconnected', function() has_lost = true end) holt.sleep(4)")
+    assert.is_true(client:eval("return node:map('prices'):set('fig', 1) and not has_lost"))
+  end)
+end)
