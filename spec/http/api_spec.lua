@@ -273,6 +273,10 @@ describe("the HTTP API", function()
       end
       local page = ok("b", "GET", "/journals/audit/entries?after=0&limit=2")
       local rest = ok("b", "GET", "/journals/audit/entries?key=o1&after=" .. page.entries[2].position)
+      assert.is_false(rest.entries[1].proven)
+      local sensor = { Authorization = "Bearer " .. SENSOR }
+      refused(403, "'fetch audit'", "a", "GET", "/journals/audit/entries", nil, sensor)
+      refused(403, "'append audit'", "a", "POST", "/journals/audit/entries", { type = "Paid", payload = 1 }, sensor)
       assert.same({ true, false, { n = 3 } }, { page.has_more, rest.has_more, rest.entries[1].payload })
       assert.same(hashes, { page.entries[1].hash, page.entries[2].hash, rest.entries[1].hash })
       refused(404, "has not opened a journal", "a", "GET", "/journals/none/entries")
