@@ -124,6 +124,8 @@ void holt__run_tell(struct holt__run *run, struct holt_object *object, enum holt
   if (!c->on_change || object->watchers == 0) return;
   if (!run->is_silent)
     c->on_change(c->arg, object, type, old, now, run->revision);
+  else if (object->kind == HOLT_KIND_MAP) /* Its watches get silent changes, so they must wake up. */
+    c->on_change(c->arg, object, HOLT_CHANGE_INSERT, NULL, NULL, run->revision);
   else if (holt__kind(object->kind)->has_waiters && type == HOLT_CHANGE_INSERT)
     c->on_change(c->arg, object, type, NULL, NULL, run->revision);
 }

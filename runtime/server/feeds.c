@@ -117,6 +117,8 @@ static bool has_room(const struct feed *feed, const struct holt_object *object) 
 
 void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_change_type type,
                            struct holt_item *old, struct holt_item *now, uint64_t revision) {
+  bool is_silent = type == HOLT_CHANGE_INSERT && now == NULL;
+  if (is_silent && object->kind == HOLT_KIND_MAP) return; /* It only wakes the polls of watches. */
   struct holt_server *s = arg;
   if (type == HOLT_CHANGE_FINISH || type == HOLT_CHANGE_REVOKE) return; /* clients wait at their member */
   struct topic *topic = s->topics.count > 0 ? holt_names_get(&s->topics, object->name) : NULL;

@@ -18,7 +18,7 @@ return {
     Stdin = "lines", Pipe = "lines", Connection = "lines", Server = "connections", WebSocket = "messages", Log = "read",
   },
   { -- They wait only for the local disk.
-    Files = "*", File = "*", Log = "get cursor verify compact close", Entry = "ack", Reader = "close", Node = "journal",
+    Files = "*", File = "*", Log = "get cursor verify compact close", Entry = "ack", Reader = "close", Node = "journal", Map = "copy",
   },
   { -- They do not wait.
     Crypto = "*", Hash = "*", Uuids = "*", Base64 = "*", Hex = "*", Time = "*", Logger = "*", Errors = "*", Json = "*", Schema = "*",

@@ -381,7 +381,7 @@ function Map.internal.changed(self, type, key, old, new, count, bytes)
     events:fire_bounded(bytes, type, key, old)
   elseif type == "clear" then
     events:fire_bounded(bytes, "clear")
-  else
+  elseif type ~= "arrived" then -- A silent import is for watches only.
     events:miss(type == "resync" and count or nil)
   end
 end

@@ -88,8 +88,8 @@ function Redis:close() end
 ---@return holt.RemoteMap
 function Node:remote_map(name, options) end
 
----A map whose entries live in a store outside of the cluster. It lacks `entry`, `page`, `touch`, `ttl_of`, `watch`, `export` and
----`import`, and has no event `expire`.
+---A map whose entries live in a store outside of the cluster. It lacks `entry`, `page`, `touch`, `ttl_of`, `watch`, `export`,
+---`copy` and `import`, and has no event `expire`.
 ---@class holt.RemoteMap: holt.Map
 local RemoteMap = {}
 

@@ -57,7 +57,7 @@ static void write_item(struct holt_writer *out, const struct holt_item *item, bo
 static struct entries *push_new(lua_State *L, struct holt_key_filter filter) {
   struct entries *self = lua_newuserdatauv(L, sizeof *self + filter.prefix.len, 0);
   *self = (struct entries){.filter = filter};
-  if (filter.prefix.len > 0) memcpy(self->prefix, filter.prefix.data, filter.prefix.len);
+  if (filter.prefix.data != NULL) memcpy(self->prefix, filter.prefix.data, filter.prefix.len);
   self->filter.prefix.data = self->prefix;
   luaL_setmetatable(L, ENTRIES);
   return self;

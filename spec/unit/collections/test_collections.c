@@ -355,10 +355,11 @@ static void watchers_are_told_of_changes_in_their_order(void **state) {
   uint8_t object = holt_command_object(&command, HOLT_KIND_MAP, "m", B("o"));
   holt_command_op(&command, object, HOLT_OP_SET, B("z"), B("9"), B(NULL));
   holt_command_end(&command);
-  apply(b, &out); /* silent */
+  apply(b, &out); /* A silent change only wakes the watchers, without its entry. */
   holt_write_u8(&log, 0);
-  assert_string_equal((char *)log.data,
-                      "m update a 0>1 @2\nm insert b >2 @3\nm remove a 1> @5\nm clear  > @6\n");
+  assert_string_equal(
+      (char *)log.data,
+      "m update a 0>1 @2\nm insert b >2 @3\nm remove a 1> @5\nm clear  > @6\nm insert  > @7\n");
   holt_writer_free(&log);
 }
 

@@ -16,6 +16,7 @@ local must = require("holt.util.must")
 
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
+local OLD_POLL = 60 -- A member of an older release reports an import only at the end of a poll.
 local TOLD_MAX, TOLD_BYTES = 10000, 4 << 20 -- Listeners get `resync` in place of a larger difference.
 -- After these errors the stored copy is replaced. After others it is loaded again.
 local UNUSABLE = { corrupt = true, io = true, protocol = true, wrong_version = true }
@@ -142,27 +143,13 @@ local function step_by_changes(copy, list, upto, confirmed)
   end
 end
 
----As core.object_past; nothing if the wait was given up.
----@param copy holt.Copy
----@param is_idle boolean
----@return any ...
-local function next_changes(copy, is_idle)
-  local seconds = is_idle and POLL or 0
-  local is_answered, list, upto = pcall(question, copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds)
-  if is_answered then
-    return list, upto
-  elseif list.code == "too_large" then -- The changes of one revision do not fit into a reply.
-    return false
-  end
-  error(list, 0)
-end
-
 ---One poll, and the step that it calls for.
 ---@param copy holt.Copy
 local function poll(copy)
   local is_idle = not copy:is_behind() and copy.age.is_following
   local seen, began = copy.tracker:seen(), core.now()
-  local list, upto = next_changes(copy, is_idle)
+  local seconds = is_idle and copy.poll_seconds or 0
+  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds)
   copy.age:freeze()
   if list == nil then
     return
@@ -183,6 +170,11 @@ end
 ---@param pauses holt.Backoff
 local function follow(copy, pauses)
   must(core.cluster_wait(copy.node, "barrier", RETRY_MAX))
+  local can_compare, err = pcall(question, copy, false, "copies.split", 0, {})
+  if not can_compare and err.code ~= "wrong_version" then
+    error(err, 0)
+  end
+  copy.poll_seconds = can_compare and POLL or OLD_POLL
   local cluster = must(core.cluster_status(copy.node)).id
   if cluster ~= copy.cluster then
     copy:rebase_writes()
