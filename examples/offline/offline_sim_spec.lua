@@ -1,5 +1,27 @@
 local test = require "holt.test"
 
+test.sim("a shop that boots without a network sells, and the office counts that later", {
+  topology = "examples/offline/topology.lua", seeds = 1,
+}, function(s)
+  s:ready()
+  assert(s:eval("office1", "node:map('prices'):set('tea', 250)"))
+  s:run(5)
+  s:cut("shop7")
+  s:crash("shop7")
+  s:restart("shop7")
+  assert(s:eval("office1", "node:map('prices'):set('tea', 300)"))
+  s:run(90)
+  assert.equal(500, s:eval("shop7", "sell('tea', 2)"))
+  assert.is_false(s:eval("office1", "node:map('shops'):get('shop7').online"))
+
+  s:heal()
+  s:run(40)
+  assert.equal(300, s:eval("shop7", "sell('tea', 1)"))
+  s:run(5)
+  assert.equal(800, s:eval("office1", "node:map('totals'):get('shop7')"))
+  assert.is_true(s:eval("office1", "node:map('shops'):get('shop7').online"))
+end)
+
 test.sim("a boat that finds no harbour brings its positions with the next trip", {
   script = "examples/offline/harbour.lua", nodes = { "harbour" }, seeds = 10,
   errors = "ignore", -- the boat ends with 1 after its first trip

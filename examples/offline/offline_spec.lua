@@ -1,5 +1,29 @@
 local test = require "holt.test"
 
+describe("the chain of shops", function()
+  it("sells while the whole office is down, and counts each sale once #slow", function()
+    local nodes = test.up("examples/offline/topology.lua", { env = { SHOPS = "2" } })
+    local offices = { nodes.office1, nodes.office2, nodes.office3 }
+    nodes.office1:wait_for "node:map('prices'):set('tea', 250)"
+    assert.equal(250, nodes.shop1:wait_for "node:map('prices', { offline = true }):get('tea') and sell('tea', 1)")
+    assert.equal("denied", nodes.shop1:eval "select(2, node:map('prices'):set('tea', 1)).code")
+    nodes.office1:wait_for "node:map('shops'):size() == 2"
+
+    for _, office in ipairs(offices) do
+      office:kill()
+    end
+    nodes.shop2:kill()
+    nodes.shop1:restart()
+    assert.equal(500, nodes.shop1:wait_for "sell and sell('tea', 2)")
+
+    for _, office in ipairs(offices) do
+      office:restart()
+    end
+    nodes.office2:wait_for "node:map('totals'):get('shop1') == 750"
+    nodes.office2:wait_for "node:map('shops'):get('shop2').online == false"
+  end)
+end)
+
 describe("the example of a writer that comes home", function()
   local function start_harbour()
     return test.run("examples/offline/harbour.lua", { name = "harbour", options = { data = test.folder() .. "/harbour" } })

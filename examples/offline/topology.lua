@@ -1,5 +1,6 @@
 -- A chain of shops: a head office of three members, and twelve shops that only dial. holt up examples/offline/topology.lua
 local shape = require("holt.topology")
+local shops = tonumber(os.getenv("SHOPS")) or 12
 
 return {
   base_port = 7611,
@@ -8,6 +9,6 @@ return {
   restart = "on-failure",
   nodes = shape.mesh({
     { name = "office", count = 3, script = "office.lua" },
-    { name = "shop", count = 12, script = "shop.lua", client = true, allow = { "use chain", "read prices", "append sales" } },
+    { name = "shop", count = shops, script = "shop.lua", client = true, allow = { "use chain", "read prices", "append sales" } },
   }),
 }

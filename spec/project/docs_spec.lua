@@ -69,6 +69,19 @@ WORDS["docs/use/api.md"] = {}
 WORDS["docs/use/computing.md"] = {}
 WORDS["docs/use/journal.md"] = {}
 
+-- The reader looks at a result when it is there.
+WORDS["docs/use/edge.md"] = {
+  before = function(reader, block)
+    local awaited = block.text:match("^holt [gs]et [^\n]*")
+    if block.text:find("^holt eval") then
+      awaited = [[holt eval 'assert(node:map("prices", { offline = true }):get("tea"))' --node shop7]]
+    end
+    if awaited then
+      nodes.wait_until(awaited, function() return reader:try(awaited) == 0 end)
+    end
+  end,
+}
+
 -- Ctrl-C in the terminal of the nth program.
 local function stop(reader, n)
   local stopped = table.remove(reader.programs, n)

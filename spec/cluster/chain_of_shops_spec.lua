@@ -1,0 +1,208 @@
+-- The chain of shops of examples/offline under faults and changes. HOLT_SEEDS=500 is the long run, from HOLT_FIRST_SEED on.
+local paths = require("holt.util.paths")
+local test = require("holt.test")
+
+local SEEDS, FIRST = tonumber(os.getenv("HOLT_SEEDS")) or 2, tonumber(os.getenv("HOLT_FIRST_SEED")) or 1
+local OFFICES, STEPS, STEP = 3, 80, 0.3
+local SALES_MAX = 15 -- The nth sale of a shop is worth 4 ^ (n - 1), so each digit of its total says how often one sale was counted.
+local FOLDER = "examples/offline/"
+local NEXT_SCHEMA = [[return 'syntax = "proto3"; message Refund { int64 cents = 1; }'
+  .. 'message Sale { string sku = 1; int32 quantity = 2; int64 cents = 3; string till = 4; }']]
+
+-- Runs in each node before its script. It shows the script's objects to the spec, and makes a shop dishonest as its argument says.
+local function setup()
+  local holt, config = require("holt"), require("holt.node.config")
+  local resolve, new_node = config.resolve, holt.node
+  function config.resolve(given)
+    local settings, origins = resolve(given)
+    if arg[1] == "forge" then -- It runs without keys and links, under the name of another shop.
+      settings.name, settings.keys, settings.admin, settings.connect = arg[2], nil, nil, { "localhost:1" }
+    end
+    return settings, origins
+  end
+  function holt.node(given)
+    local node = new_node(given)
+    function node.journal(_, name, opts)
+      if arg[1] == "pry" then
+        opts.fetch = true
+      end
+      local log, err = getmetatable(node).journal(node, name, opts)
+      _G.sales, _G.has_till = log, opts.schema:find("till") ~= nil
+      return log, err
+    end
+    return node
+  end
+  function _G.price(node, sku)
+    local prices = node:map("prices", { offline = true })
+    return prices:ready(0.1) and prices:get(sku)
+  end
+  assert(load(os.getenv("PLANTED") or ""))()
+end
+
+local function boot_offline(s, shop, args)
+  s:cut(shop)
+  s:crash(shop)
+  s:restart(shop, { args = args })
+  s:at(s:now() + s:random(8), function() s:heal(shop) end)
+end
+
+local function forge(s, shop, victim)
+  s:crash(shop)
+  s:restart(shop, { args = { "forge", victim } })
+  s:run(1)
+  assert(s:eval(shop, "sales:emit('Sale', { sku = 'forged', cents = ... })", 1 << 2 * SALES_MAX))
+  s:crash(shop)
+  s:restart(shop, { args = {} })
+end
+
+local function check_price(s, shop)
+  local price = s:eval(shop.name, "sell and price(node, 'tea')")
+  if price then
+    assert(price >= shop.price, ("the price at %s goes back from %d to %d"):format(shop.name, shop.price, price))
+    shop.price = price
+  end
+end
+
+-- With the next schema, a sale has a field that a node with the first schema does not know.
+local SELL = [[
+  local worth = ...
+  if has_till then
+    return sales:emit("Sale", { sku = "cent", quantity = worth, cents = worth, till = "left" })
+  end
+  return sell and pcall(sell, "cent", worth)]]
+
+local function visit(s, shop)
+  check_price(s, shop)
+  if #shop.sales < SALES_MAX then
+    table.insert(shop.sales, s:eval(shop.name, SELL, 1 << 2 * #shop.sales) and "sold" or "unknown")
+  end
+end
+
+local function check_total(shop, total)
+  assert(total >> 2 * #shop.sales == 0, ("the total of %s has a forged sale"):format(shop.name))
+  for i, outcome in ipairs(shop.sales) do
+    local times = total >> 2 * (i - 1) & 3
+    local is_right = times == 1 or (times == 0 and outcome == "unknown")
+    assert(is_right, ("sale %d of %s is counted %d times"):format(i, shop.name, times))
+  end
+end
+
+local FOREIGN_SALE = [[
+  for entry in sales:read { from = "start" } do
+    if entry.name == "Sale" and entry.node ~= node.name and entry.payload.sku ~= "forged" then return entry.node end
+  end
+  return false]]
+
+local function check_end(s, shops)
+  local price = s:eval("office1", "node:map('prices'):get('tea', { linearizable = true })")
+  for _, shop in ipairs(shops) do
+    check_total(shop, s:eval("office1", "node:map('totals'):get(...) or 0", shop.name))
+  end
+  for _, shop in ipairs(shops) do
+    assert(s:eval(shop.name, FOREIGN_SALE) == false, shop.name .. " reads a sale of another shop")
+    assert(s:eval(shop.name, "price(node, 'tea')") == price, shop.name .. " lacks the latest price")
+    assert(s:eval("office1", "(node:map('shops'):get(...) or {}).online", shop.name), shop.name .. " is not shown as online")
+  end
+end
+
+local function trade(s)
+  local shops = {}
+  for i = 1, #s.nodes - OFFICES do
+    shops[i] = { name = "shop" .. i, sales = {}, price = -1 }
+  end
+  repeat
+    s:run(0.5)
+  until s:eval("office" .. s:random(3), "node and node:map('prices'):set('cent', 1)")
+  for step = 1, STEPS do
+    local shop = shops[s:random(#shops)]
+    if step % 3 == 1 then
+      s:go("office" .. s:random(3), [[if node then
+        local prices = node:map("prices")
+        node:txn(function(t) t:set(prices, "tea", (t:get(prices, "tea") or 0) + 1) end)
+      end]])
+    end
+    if s:state(shop.name) == "running" then
+      visit(s, shop)
+      if step % 20 == 0 then
+        boot_offline(s, shop.name, { "pry" })
+        s:run(STEP)
+        visit(s, shop)
+      end
+    end
+    s:run(STEP)
+  end
+  s:calm()
+  forge(s, "shop1", "shop2")
+  s:run(8)
+  visit(s, shops[1]) -- When this sale has arrived, the forged one before it has had its chance.
+  for _ = 1, 20 do
+    s:run(5)
+    if pcall(check_end, s, shops) then
+      break
+    end
+  end
+  s:run(7) -- The lease of a dead member ends, and its successor might count again.
+  check_end(s, shops)
+end
+
+local function simulate(given)
+  given.topology, given.setup = given.topology or FOLDER .. "topology.lua", setup
+  return test.sim.run(given, trade)
+end
+
+describe("the chain of shops", function()
+  it("counts each sale once, never lowers a price, and keeps the shops apart", function()
+    test.write("sales.lua", NEXT_SCHEMA)
+    local next_script = {}
+    for _, name in ipairs({ "shop.lua", "office.lua" }) do
+      next_script[FOLDER .. name] = test.write(name, assert(paths.read(FOLDER .. name)))
+    end
+    local report = simulate { seed = FIRST, seeds = SEEDS, faults = "all", next_script = next_script,
+      changes = { "deploy", "rollback", "replace", "clock", "slow_disk" } }
+    assert(not report.failure, report.failure and report.failure.text)
+  end)
+
+  describe("is caught", function()
+    local function failure_with(planted, right)
+      local topology = test.write("topology.lua", ([[
+        local file = dofile(%q)
+        for _, node in ipairs(file.nodes) do
+          node.script = %q .. "/" .. node.script
+          table.insert(node.allow or {}, %q)
+        end
+        return file]]):format(FOLDER .. "topology.lua", require("holt.core").real_path(FOLDER), right or "use chain"))
+      local report = simulate { topology = topology, seeds = 1, errors = "ignore", env = { SHOPS = "2", PLANTED = planted } }
+      return assert(report.failure, "the planted fault is not found").message
+    end
+
+    it("if t:ack records nothing, and the answer to a commit is lost", function()
+      assert.matches("is counted 2 times", failure_with [[
+        local acks, txn = require("holt.journal.acks"), require("holt.objects.txn.commit")
+        local run, count, doomed = txn.run, 0, nil
+        function acks.ack(t) count = count + 1 doomed = count == 1 and t end
+        function txn.run(t, ...)
+          local outcome, err = run(t, ...)
+          assert(t ~= doomed, "the answer is lost")
+          return outcome, err
+        end]])
+    end)
+
+    it("if a shop boots with its first price", function()
+      assert.matches("goes back", failure_with [[if arg[1] == "pry" then function price() return 1 end end]])
+    end)
+
+    it("if a shop may fetch the sales", function()
+      assert.matches("reads a sale of another shop", failure_with("", "fetch sales"))
+    end)
+
+    it("if the office believes the name that an entry claims", function()
+      assert.matches("has a forged sale", failure_with([[
+        local acks = require("holt.journal.acks")
+        local offer = acks.offer
+        function acks.offer(entry, place)
+          entry.node = entry.node:match("%w+")
+          offer(entry, place)
+        end]], "share sales"))
+    end)
+  end)
+end)
