@@ -1,4 +1,5 @@
 -- The chain of shops of examples/offline under faults and changes. HOLT_SEEDS=500 is the long run, from HOLT_FIRST_SEED on.
+-- Three shops meet more faults each than twelve, at a lower cost; HOLT_SHOPS=12 runs the whole chain.
 local paths = require("holt.util.paths")
 local test = require("holt.test")
 
@@ -71,9 +72,9 @@ local SELL = [[
   end
   return sell and pcall(sell, "cent", worth)]]
 
-local function visit(s, shop)
+local function visit(s, shop, is_sure)
   check_price(s, shop)
-  if #shop.sales < SALES_MAX then
+  if #shop.sales < SALES_MAX and (is_sure or s:random(3) == 1) then
     table.insert(shop.sales, s:eval(shop.name, SELL, 1 << 2 * #shop.sales) and "sold" or "unknown")
   end
 end
@@ -126,7 +127,7 @@ local function trade(s)
       if step % 20 == 0 then
         boot_offline(s, shop.name, { "pry" })
         s:run(STEP)
-        visit(s, shop)
+        visit(s, shop, true)
       end
     end
     s:run(STEP)
@@ -134,7 +135,7 @@ local function trade(s)
   s:calm()
   forge(s, "shop1", "shop2")
   s:run(8)
-  visit(s, shops[1]) -- When this sale has arrived, the forged one before it has had its chance.
+  visit(s, shops[1], true) -- When this sale has arrived, the forged one before it has had its chance.
   for _ = 1, 20 do
     s:run(5)
     if pcall(check_end, s, shops) then
@@ -158,6 +159,7 @@ describe("the chain of shops", function()
       next_script[FOLDER .. name] = test.write(name, assert(paths.read(FOLDER .. name)))
     end
     local report = simulate { seed = FIRST, seeds = SEEDS, faults = "all", next_script = next_script,
+      env = { SHOPS = os.getenv("HOLT_SHOPS") or "3" },
       changes = { "deploy", "rollback", "replace", "clock", "slow_disk" } }
     assert(not report.failure, report.failure and report.failure.text)
   end)
