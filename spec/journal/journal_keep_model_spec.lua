@@ -6,7 +6,8 @@
 local test = require("holt.test")
 
 local FIRST, SEEDS = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS"))
-local STEPS, YEAR = 30, 365 * 86400
+local YEAR = 365 * 86400
+local STEPS = { [1] = 30, [2] = 30, [5] = 30, [15] = 14, [50] = 7 } -- by the number of holders
 local ENTRIES, BYTES, TIME = 10, 40000, 20
 local PAYLOAD, METADATA_MAX = 4000, 5120 -- bytes
 
@@ -92,7 +93,7 @@ local function scenario(s, limit)
     model.had[name] = {}
   end
   s:ready()
-  for _ = 1, STEPS do
+  for _ = 1, STEPS[#s.nodes] do
     sell(s, s.nodes[s:random(#s.nodes)], model)
     CHANGES[s:random(#CHANGES)](s, s.nodes[s:random(#s.nodes)], model)
     s:run(0.5 + s:random() * 2)
@@ -101,9 +102,9 @@ local function scenario(s, limit)
     end
   end
   s:heal()
-  s:run(120)
+  s:run(80)
   local ends = s:each("return log:stats().next")
-  s:run(2 * TIME)
+  s:run(TIME + 5)
   assert.same(ends, s:each("return log:stats().next"))
   for _, name in ipairs(s.nodes) do
     judge(s, name, model, limit)

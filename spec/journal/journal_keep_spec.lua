@@ -192,6 +192,16 @@ describe("entries that are dropped too early", function()
     end, "cluster = { name = 'shop', members = 1 }")
   end)
 
+  it("are not reported to a group that keeps up and wants other names", function()
+    simulate(1, "{ time = 1 }", function(s)
+      s:eval(1, "collect_gaps()")
+      for _ = 1, 2 do
+        s:eval(1, "log:on('Refund', print, { group = 'totals' }) for _ = 1, 8 do holt.sleep(1) sell(3) end")
+        assert.same({}, s:eval(1, "holt.sleep(20) log:off('Refund') return gaps"))
+      end
+    end, "cluster = { name = 'shop', members = 1 }")
+  end)
+
   it("are reported at their author, and at the holder that missed them", function()
     simulate(2, "{ entries = 5 }", function(s)
       s:eval(1, "sell(2)")

@@ -34,25 +34,45 @@ local function noted(log, key)
   return bytes and string.unpack("<i8", bytes) or 0
 end
 
----Report the authors of which a group has missed entries. A group that only begins has missed nothing.
----@param log holt.Log
----@param place table A holt.Place.
-function M.check_place(log, place)
+-- The authors whose dropped entries reach beyond the place and were not reported, as a list of { group, author, sequence }.
+local function beyond(log, place)
   local heads, told = core.journal_authors(log[1]) or {}, reported[place] or {}
   reported[place] = told
-  local forgotten = place:last_forgotten(heads)
-  local group = place.group
+  local forgotten, list = place:last_forgotten(heads), {}
   for index, head in ipairs(heads) do
     local author = head.author
     local done = math.max(place.sequences[author] or 0, told[author] or 0)
     local may_have_missed = head.horizon > done and (done > 0 or index > forgotten)
     local last = may_have_missed and noted(log, "dropped/" .. author) or 0
-    if last > done and place.is_marked then
-      told[author] = last
-      report(log, ("group '%s'"):format(group), { group = group, author = author, sequence = last })
-    elseif last > done then
-      place:advance(author, last)
+    if last > done then
+      table.insert(list, { group = place.group, author = author, sequence = last })
     end
+  end
+  return list
+end
+
+---Report the authors of which a group has missed entries. A group that only begins has missed nothing.
+---@param log holt.Log
+---@param place table A holt.Place.
+function M.check_place(log, place)
+  if not place.is_marked then
+    place:cover(beyond(log, place))
+    return
+  end
+  for _, gap in ipairs(beyond(log, place)) do
+    reported[place][gap.author] = gap.sequence
+    report(log, ("group '%s'"):format(gap.group), gap)
+  end
+end
+
+---The group has read all before `position`. Dropped entries that it has seen and did not want are no gap.
+---@param log holt.Log
+---@param place table A holt.Place.
+---@param position integer
+function M.pass(log, place, position)
+  local last = noted(log, "dropped")
+  if last > 0 and last < position then
+    place:cover(beyond(log, place))
   end
 end
 
@@ -68,9 +88,11 @@ function M.check_reader(reader)
   end
   reader.position = first
   local last = math.min(noted(log, "dropped"), first - 1)
-  if reader.place then
+  if from > last then
+    return
+  elseif reader.place then
     M.check_place(log, reader.place)
-  elseif from <= last and (reader.cursor or has_begun) then
+  elseif reader.cursor or has_begun then
     local who = reader.cursor and ("cursor '%s'"):format(reader.cursor) or "a reader"
     report(log, who, { cursor = reader.cursor, from = from, to = last })
   end

@@ -212,6 +212,16 @@ function Place:prune(horizons)
   end
 end
 
+---Count dropped entries as dealt with. New authors beyond the margin get no record, as if they were pruned.
+---@param dropped { author: string, sequence: integer }[] In the order of their arrival.
+function Place:cover(dropped)
+  for index, last in ipairs(dropped) do
+    if index > #dropped - MARGIN or self.sequences[last.author] then
+      self:advance(last.author, last.sequence)
+    end
+  end
+end
+
 ---The index in `heads` up to which an author without a record may have been pruned.
 ---@param heads holt.Head[] In the order of their arrival.
 ---@return integer
@@ -229,7 +239,7 @@ end
 ---@param position integer
 ---@return boolean has_new_fork Entries before the position may be new: find the start again.
 function Place:pass(position)
-  gaps.check_place(self.log, self)
+  gaps.pass(self.log, self, position)
   local horizons, has_new_fork = {}, false
   for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
     local author = head.author
