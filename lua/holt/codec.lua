@@ -145,9 +145,8 @@ function M.plan(settings)
     end
     ids[name], customs[codec.id] = codec.id, codec
   end
-  local schema = settings.schema ~= nil and schema_of(settings.schema) or nil
-  if schema then
-    ids.protobuf, customs[M.protobuf_id] = M.protobuf_id, M.protobuf(schema)
+  if settings.schema ~= nil then
+    ids.protobuf, customs[M.protobuf_id] = M.protobuf_id, M.protobuf(schema_of(settings.schema))
   end
   for name, codec in pairs(settings.codecs or {}) do
     if type(name) ~= "string" or M.ids[name] or name == "protobuf" then
@@ -166,7 +165,7 @@ function M.plan(settings)
     end
     return ids[codec]
   end
-  local plan = { default = M.ids.msgpack, customs = customs, schema = schema, subjects = {} }
+  local plan = { default = M.ids.msgpack, customs = customs, subjects = {} }
   if settings.codec ~= nil then
     plan.default = resolve("option 'codec'", settings.codec)
   end

@@ -3,8 +3,7 @@ local test = require("holt.test")
 local FILES = {
   ["node.lua"] = [[
     require("prices")
-    assert(require("holt").schema((arg[0]:gsub("node.lua$", "sale.proto"))))
-    node = require("holt").node {}]],
+    node = require("holt").node { schema = (arg[0]:gsub("node.lua$", "sale.proto")) }]],
   ["prices.lua"] = "return 1",
   ["sale.proto"] = 'syntax = "proto3"; import "item.proto"; message Sale { Item item = 1; }',
   ["item.proto"] = 'syntax = "proto3"; message Item { string name = 1; }',

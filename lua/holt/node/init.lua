@@ -7,7 +7,6 @@ local cluster_settings = require("holt.cluster.settings")
 local codec = require("holt.codec")
 local config = require("holt.node.config")
 local core = require("holt.core")
-local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -284,9 +283,6 @@ function M.new(given)
     if not peer then
       give_up(node, failure)
     end
-  end
-  if plan.schema then
-    digest.add_node_schema(plan.schema:bytes())
   end
   config.take()
   reload.made(node, given)

@@ -1,7 +1,6 @@
 --- The digest of what runs: the texts of the script and its modules as they were loaded, and its schemas. No path is part of it.
 -- @module holt.script.digest
 local core = require("holt.core")
-local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -14,7 +13,6 @@ local DIGITS = 16
 
 local running = { modules = {}, schemas = {} } ---@type holt.LoadedCode
 local loading = running -- They differ while a reload prepares.
-local of_nodes = {} ---@type table<string, true> The schemas of nodes' options, which outlast a reload.
 local cached ---@type string|nil
 
 ---@param source string
@@ -41,11 +39,6 @@ function M.add_schema(bytes)
   loading.schemas[bytes], cached = modules, nil
 end
 
----@param bytes string
-function M.add_node_schema(bytes)
-  of_nodes[bytes], cached = true, nil
-end
-
 ---A reload begins, and has unloaded the modules that it reads again.
 ---@param source string
 function M.prepare(source)
@@ -70,16 +63,16 @@ end
 
 ---@return string
 local function compute()
-  local sha256 = require("holt.crypto").sha256
-  local lines = { "script " .. sha256(running.script, "hex") }
+  local sha256 = core.sha256_hex
+  local lines = { "script " .. sha256(running.script) }
   for name, text in pairs(running.modules) do
-    lines[#lines + 1] = ("module %s %s"):format(sha256(text, "hex"), name)
+    lines[#lines + 1] = ("module %s %s"):format(sha256(text), name)
   end
-  for bytes in pairs(tables.merged(running.schemas, of_nodes)) do
-    lines[#lines + 1] = "schema " .. sha256(bytes, "hex")
+  for bytes in pairs(running.schemas) do
+    lines[#lines + 1] = "schema " .. sha256(bytes)
   end
   table.sort(lines)
-  return sha256(table.concat(lines, "\n"), "hex"):sub(1, DIGITS)
+  return sha256(table.concat(lines, "\n")):sub(1, DIGITS)
 end
 
 ---@return { digest: string }|nil status Nothing in a process without a script.

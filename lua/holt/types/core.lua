@@ -561,6 +561,11 @@ function core.rules_read(text) end
 ---@return holt.Tunnel|nil tunnel Nothing if the node is closed or has no keys.
 function core.node_tunnel(node, is_server) end
 
+---SHA-256 in hex digits, without the memory that OpenSSL takes.
+---@param text string
+---@return string
+function core.sha256_hex(text) end
+
 ---A folder, made where it is missing, and locked until it is closed: write(name, text), remove(name), close().
 ---@param path string
 ---@return userdata|nil

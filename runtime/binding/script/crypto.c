@@ -24,6 +24,17 @@ static int push_digest(lua_State *L, bool is_made, const unsigned char *digest, 
   return 1;
 }
 
+/* sha256_hex(text). It uses libsodium, since the first digest of OpenSSL takes megabytes of memory. */
+static int l_sha256_hex(lua_State *L) {
+  size_t len;
+  const char *text = luaL_checklstring(L, 1, &len);
+  uint8_t hash[crypto_hash_sha256_BYTES];
+  char hex[2 * sizeof hash + 1];
+  crypto_hash_sha256(hash, (const uint8_t *)text, len);
+  lua_pushstring(L, sodium_bin2hex(hex, sizeof hex, hash, sizeof hash));
+  return 1;
+}
+
 /* digest(algorithm, text) -> bytes */
 static int l_digest(lua_State *L) {
   size_t len, size = 0;
@@ -122,11 +133,9 @@ static int l_random_bytes(lua_State *L) {
 }
 
 void holt__binding_crypto(lua_State *L) {
-  static const luaL_Reg functions[] = {{"digest", l_digest},
-                                       {"hmac", l_hmac},
-                                       {"hash", l_hash},
-                                       {"is_same_secret", l_is_same_secret},
-                                       {"random_bytes", l_random_bytes},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"digest", l_digest}, {"sha256_hex", l_sha256_hex},         {"hmac", l_hmac},
+      {"hash", l_hash},     {"is_same_secret", l_is_same_secret}, {"random_bytes", l_random_bytes},
+      {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }
