@@ -24,7 +24,8 @@ return {
     Crypto = "*", Hash = "*", Uuids = "*", Base64 = "*", Hex = "*", Time = "*", Logger = "*", Errors = "*", Json = "*", Schema = "*",
     Schemas = "*", Codecs = "*", Metric = "*", Shapes = "*", Timer = "*", Emitter = "*", Peer = "*", HttpRequest = "*",
     holt = "now mark go after every on_stop event array metric", Task = "cancel status",
-    Node = [[join members leader is_leader role on_leader map record emitter counter remote_map presence every http on once off serve listen connect
+    Node = [[join members leader is_leader role on_leader map record emitter counter remote_map presence every http on once off
+      serve listen connect
       disconnect is_open peers stats status settings]],
     NodeEvents = "on", Service = "close", Office = "close", Schedule = "next close",
     Shared = "once off close", Map = "on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
