@@ -158,7 +158,7 @@ describe("remote verbs", function()
         function code_of(_, err) return err and err.code end]])
     end)
 
-    it("run only remote operations, at the node that was meant", function()
+    it("run only remote operations, at the node that was meant #slow", function()
       for _, op in ipairs({ "eval", "stop", "map_set", "object_transfer" }) do
         assert.equal("denied", ops:eval(("code_of(session:request({ op = %q }, 20))"):format(op)))
       end
@@ -168,7 +168,7 @@ describe("remote verbs", function()
       assert.equal("denied", ops:eval("code_of(session:request({ op = 'node_status' }, 20))"))
     end)
 
-    it("take a request once, and no changed answer", function()
+    it("take a request once, and no changed answer #slow", function()
       assert.same({ "denied", "denied" }, ops:eval([[
         local call, last = sessions.call, nil
         function sessions.call(...)
