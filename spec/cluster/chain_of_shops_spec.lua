@@ -35,7 +35,12 @@ local function setup()
   end
   function _G.price(node, sku)
     local prices = node:map("prices", { offline = true })
-    return prices:ready(0.1) and prices:get(sku)
+    if prices:ready(0.1) then
+      local value, err = prices:get(sku)
+      if not err then
+        return value or -1 -- A price that has vanished has gone back, too.
+      end
+    end
   end
   assert(load(os.getenv("PLANTED") or ""))()
 end
@@ -68,6 +73,7 @@ end
 local SELL = [[
   local worth = ...
   if has_till then
+    require("holt").mark("next schema")
     return sales:emit("Sale", { sku = "cent", quantity = worth, cents = worth, till = "left" })
   end
   return sell and pcall(sell, "cent", worth)]]
@@ -95,7 +101,7 @@ local FOREIGN_SALE = [[
   return false]]
 
 local function check_end(s, shops)
-  local price = s:eval("office1", "node:map('prices'):get('tea', { linearizable = true })")
+  local price = s:eval("office1", "node:map('prices'):get('tea', { linearizable = true }) or -1")
   for _, shop in ipairs(shops) do
     check_total(shop, s:eval("office1", "node:map('totals'):get(...) or 0", shop.name))
   end
@@ -159,8 +165,11 @@ describe("the chain of shops", function()
       next_script[FOLDER .. name] = test.write(name, assert(paths.read(FOLDER .. name)))
     end
     local report = simulate { seed = FIRST, seeds = SEEDS, faults = "all", next_script = next_script,
-      env = { SHOPS = os.getenv("HOLT_SHOPS") or "3" },
+      env = { SHOPS = os.getenv("HOLT_SHOPS") or "3" }, marks = SEEDS >= 10 and { "next schema" } or nil,
       changes = { "deploy", "rollback", "replace", "clock", "slow_disk" } }
+    if os.getenv("HOLT_SEEDS") then
+      print(require("holt.json").encode({ report.faults, report.changes, report.marks }))
+    end
     assert(not report.failure, report.failure and report.failure.text)
   end)
 

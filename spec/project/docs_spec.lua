@@ -342,7 +342,7 @@ describe("docs/run/topology.md", function()
     for _, block in ipairs(blocks) do
       assert(topology.load(nodes.write("block.lua", block.text)))
     end
-    assert.equal(3, #blocks)
+    assert.equal(4, #blocks)
   end)
 end)
 
