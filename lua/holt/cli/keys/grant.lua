@@ -45,7 +45,8 @@ function M.inherit(given, before)
   if given or not (before and before.rules) then
     return given or ""
   end
-  term.note("%s keeps its rules: %s\nOther rules need --allow and --deny, or --no-rules.", before.name, (before.rules:gsub("[;\n]%s*", "; ")))
+  local rules = before.rules:gsub("[;\n]%s*", "; ")
+  term.note("%s keeps its rules: %s\nOther rules need --allow and --deny, or --no-rules.", before.name, rules)
   return before.rules
 end
 
