@@ -186,6 +186,11 @@ struct holt_peer {
   uint64_t delay_ms;
   bool is_met;     /* by hearsay (holt_links_meet), else dialled for ever */
   uint64_t met_ms; /* when it was last heard of */
+  struct {
+    uint64_t since_ms; /* Every attempt since then was refused for the keys; 0 if the last one was not. */
+    uint64_t until_ms; /* The end of a wait beyond backoff_max, or 0. */
+    double offset_s;   /* Of the wall clock, when that wait began. */
+  } refused;
 
   /* See seeds.c. */
   struct holt_dial_result last;

@@ -5,6 +5,8 @@
  * "Exponential Backoff And Jitter", AWS Architecture Blog, 2015). A finished handshake resets it, a bare
  * connect does not.
  * - a refusal that will not change by itself (channel, version, name) waits at least half of backoff_max.
+ * - keys that stay refused: the wait grows beyond backoff_max, except between members, since each handshake
+ *   costs kilobytes. New keys and a step of the wall clock end it.
  * - a link with a pace of its own (holt_link_pace): the wait has that ceiling, and an attempt and its
  * handshake each end after as much; the look-up of a name does not count, nor do addresses that are still to
  * be tried.
@@ -23,6 +25,13 @@
 #define SILENT_MS      5000
 #define ANSWERED_PACES 4  /* a node waits so many times longer for one that has answered */
 #define KEYS_PACES     20 /* a paced link waits so many times longer for other keys */
+
+enum {
+  REFUSAL_SHARE = 32,    /* A wait takes this part of the time for which the keys have been refused. */
+  REFUSAL_BACKOFFS = 20, /* It takes at most so many times backoff_max. */
+  CLOCK_LOOK_MS = 1000,
+  CLOCK_STEP_S = 30
+};
 
 /* The remaining time of the present dial: its limit starts once all addresses were looked up and tried. */
 static uint64_t time_left_ms(const struct holt_peer *peer) {
@@ -81,6 +90,16 @@ static void on_silence(struct holt_peer *peer) {
     holt__links_tell(peer, &notice);
 }
 
+static double clock_offset_s(struct holt_env *env) {
+  return holt_env_wall_s(env) - (double)holt_env_now_ms(env) / 1000;
+}
+
+static bool is_in_long_wait(const struct holt_peer *peer) {
+  if (holt_env_now_ms(peer->links->env) >= peer->refused.until_ms) return false;
+  double step_s = clock_offset_s(peer->links->env) - peer->refused.offset_s;
+  return step_s > -CLOCK_STEP_S && step_s < CLOCK_STEP_S;
+}
+
 static void on_timer(void *arg) {
   struct holt_peer *peer = arg;
   if (peer->state == HOLT_PEER_SHAKING && peer->link->redial_ms == 0) {
@@ -91,6 +110,11 @@ static void on_timer(void *arg) {
     give_up(peer);
     return;
   }
+  if (is_in_long_wait(peer)) {
+    holt_timer_start(&peer->timer, CLOCK_LOOK_MS);
+    return;
+  }
+  peer->refused.until_ms = 0;
   bool is_client = peer->links->config.is_client;
   if (is_client && (holt__link_is_ending(peer->link) || !holt__roam_dial(peer) || peer->attempts == 0))
     return;
@@ -144,6 +168,7 @@ void holt__peer_dial(struct holt_peer *peer) {
 
 static void stop_attempt(struct holt_peer *peer) {
   holt_timer_stop(&peer->timer);
+  peer->refused.until_ms = 0;
   if (peer->dial != NULL) peer->dial->close(peer->dial);
   peer->dial = NULL;
 }
@@ -153,6 +178,7 @@ void holt__peer_rest(struct holt_peer *peer) {
   struct holt_conn *conn = peer->conn;
   stop_attempt(peer);
   peer->attempts = 0;
+  peer->refused.since_ms = 0;
   peer->state = HOLT_PEER_RESTING;
   if (conn != NULL && conn != peer->link->conn) { /* it was still shaking hands over another connection */
     struct holt_err err;
@@ -208,6 +234,26 @@ static uint64_t draw_delay_ms(struct holt_peer *peer, int code) {
   return draw % (cap + 1);
 }
 
+/* A client has no wait to prolong until it has tried all its addresses. */
+static void prolong_wait(struct holt_peer *peer, int code) {
+  const struct holt_links_config *config = &peer->links->config;
+  bool is_between_members = !config->is_client && peer->link->redial_ms != 0;
+  if (is_between_members || !needs_other_keys(code)) {
+    peer->refused.since_ms = 0;
+    return;
+  }
+  uint64_t now = holt_env_now_ms(peer->links->env);
+  if (peer->refused.since_ms == 0) peer->refused.since_ms = now;
+  uint64_t wait_ms = (now - peer->refused.since_ms) / REFUSAL_SHARE;
+  if (peer->delay_ms == 0 || wait_ms <= config->backoff_max_ms) return;
+  if (wait_ms > REFUSAL_BACKOFFS * config->backoff_max_ms)
+    wait_ms = REFUSAL_BACKOFFS * config->backoff_max_ms;
+  peer->delay_ms = wait_ms - holt_env_random(peer->links->env) % (wait_ms / 4 + 1);
+  peer->refused.until_ms = now + peer->delay_ms;
+  peer->refused.offset_s = clock_offset_s(peer->links->env);
+  holt_timer_start(&peer->timer, 0);
+}
+
 static bool is_given_up(const struct holt_peer *peer) {
   uint64_t since = peer->met_ms, now = holt_env_now_ms(peer->links->env);
   if (peer->link->absent_since_ms > since) since = peer->link->absent_since_ms;
@@ -248,6 +294,7 @@ void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err) {
   peer->state = HOLT_PEER_WAITING;
   peer->delay_ms = peer->links->config.is_client ? holt__roam_ended(peer, err) : draw_delay_ms(peer, code);
   holt_timer_start(&peer->timer, peer->delay_ms);
+  prolong_wait(peer, code);
   struct holt_peer_notice notice = {
       .event = HOLT_PEER_BACKOFF, .attempt = peer->attempts, .delay_ms = peer->delay_ms};
   if (err != NULL) notice.err = *err;
@@ -267,7 +314,7 @@ void holt__peer_pace(struct holt_peer *peer) {
 
 void holt_peer_hurry(struct holt_peer *peer) {
   if (peer->state != HOLT_PEER_WAITING) return;
-  peer->delay_ms = 0;
+  peer->delay_ms = peer->refused.until_ms = 0;
   holt_timer_start(&peer->timer, 0);
 }
 

@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "link/roam.h"
 #include "node/place.h"
 
 #define DRAIN_LOOK_MS 20
@@ -596,6 +597,7 @@ int holt_node_listen(struct holt_node *node, const char *address, char actual[12
 int holt_node_renew_keys(struct holt_node *node, struct holt_buf keys, struct holt_err *err) {
   if (!node->has_tls) return holt_err_set(err, HOLT_EUNSUPPORTED, "the node does not use TLS");
   int rc = holt_transport_tls_renew(node->transport, node->name, keys, err);
+  if (rc == 0) holt_links_dial_now(node->links);
   if (rc == 0 && node->journals != NULL) holt_journals_keys_changed(node->journals);
   holt_overlay_set_rules(node->overlay, holt_node_identity(node)->rules);
   return rc;

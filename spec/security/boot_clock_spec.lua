@@ -76,6 +76,15 @@ describe("a node with keys and a wrong clock", function()
     assert.is_nil(shop:eval("return sellers.office"))
   end)
 
+  it("dials at once with new keys", function()
+    local office = start("office", authority:issue("office"))
+    local shop = nodes.start({ name = "shop", script = SCRIPT:gsub("0%.2", "3600"), connect = { office },
+      flags = { "--log-level=info", "--keys=" .. authority:issue("shop", 10, 1) } })
+    shop:wait_output("%[expired%]")
+    authority:issue("shop")
+    office:wait_for("sellers.shop")
+  end)
+
   it("takes renewed keys once its clock has reached them", function()
     local shop = start("shop", authority:issue("shop", 10), nil, 0)
     authority:issue("shop", 100, 1)

@@ -59,7 +59,7 @@
 ---@field max_link_memory? integer Default 256 MiB.
 ---@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before an address is dialled again; it doubles each time. Default 0.1.
----@field backoff_max? number Longest such wait. Default 30.
+---@field backoff_max? number Longest such wait; up to 20 times as long while keys stay refused. Default 30.
 ---How long a stop or `node:close` waits for work under way, for acknowledgements, and for peers that are being dialled or briefly away.
 ---@field drain_timeout? number Each later step of the stop still gets a second: docs/run/reload.md. Default 5.
 ---Warn, and report `slow_handler`, if Lua code holds the loop this long; 0: never. Of several nodes in one process the smallest value
