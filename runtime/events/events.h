@@ -47,6 +47,7 @@ struct holt_sub {
   bool is_dead;
   struct holt_offer *membership; /* NULL: it is in no group */
   uint64_t departure;            /* orders the subscriptions that are leaving their groups */
+  uint64_t resigned_ms;          /* see holt_events_resign; 0: it has not */
   holt_event_cb cb;
   void *arg;
 };
@@ -72,6 +73,8 @@ void holt_events_enrol(struct holt_events *events, struct holt_sub *sub, const c
 size_t holt_events_memberships(const struct holt_events *events);
 /* A member that leaves is chosen only where none stays. It still gets the events that it is chosen for. */
 void holt_events_set_leaving(struct holt_events *events, struct holt_sub *sub, bool is_leaving);
+/* It leaves for good. If no other node is in the group, it gets no event from after this call. */
+void holt_events_resign(struct holt_events *events, struct holt_sub *sub);
 /* The present age of the oldest event that members have heard since the last call; 0: there was none. */
 uint64_t holt_events_take_oldest_ms(struct holt_events *events);
 

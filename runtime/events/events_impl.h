@@ -316,6 +316,9 @@ void holt__hand_out(struct holt_events *events, struct holt_delivery *e, const s
  */
 void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_event *wire,
                             const struct holt_match *match);
+/* Report a gap if the rules of a neighbour keep the event from the member of a group that was chosen. */
+void holt__report_barred(struct holt_events *events, const struct holt_edge *from,
+                         const struct holt_wire_event *wire);
 
 /* --- send.c ------------------------------------------------------------------------------------------ */
 

@@ -307,6 +307,7 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
     cut(events, graft);
   } else {
     holt__trace(events, HOLT_STEP_RECEIVED, &wire);
+    if (graft->limbs.count > 0 && wire.choices.len > 0) holt__report_barred(events, from->edge, &wire);
     if (graft->limbs.count > 0) holt_overlay_hurry_interest(events->overlay);
     for (size_t i = 0; i < graft->limbs.count; i++)
       if ((graft->limbs.items[i].mask & mask) != 0) pass_on(graft->limbs.items[i].el, e, &wire);

@@ -106,6 +106,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (e == NULL) return false; /* memory is out: the next event shows the hole */
   e->event.late = seen != HOLT_SEEN_NEW;
   e->is_repeated = is_repeated;
+  if (is_passed_on && wire->choices.len > 0) holt__report_barred(events, from, wire);
   if (is_passed_on)
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (is_tapped) holt__send_to_taps(events, e, wire);

@@ -166,6 +166,11 @@ void holt_events_set_leaving(struct holt_events *events, struct holt_sub *sub, b
   tell_gateway(events, sub, false);
 }
 
+void holt_events_resign(struct holt_events *events, struct holt_sub *sub) {
+  holt_events_set_leaving(events, sub, true);
+  sub->resigned_ms = holt_env_now_ms(events->env);
+}
+
 uint64_t holt_events_take_oldest_ms(struct holt_events *events) {
   uint64_t now = holt_env_now_ms(events->env), born = events->groups.oldest_ms;
   events->groups.oldest_ms = UINT64_MAX;
@@ -216,6 +221,12 @@ void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_e
   }
 }
 
+void holt__report_barred(struct holt_events *events, const struct holt_edge *from,
+                         const struct holt_wire_event *wire) {
+  if (holt_graph_bars_choice(events->graph, wire, &from->neighbour))
+    holt_events_note_gap(events, wire->boot, wire->origin, 1);
+}
+
 /* One subscription of a group and node gets the event at most. */
 static bool is_chosen(struct holt_events *events, const struct holt_delivery *e,
                       const struct holt_match *match, const struct holt_sub *sub) {
@@ -225,6 +236,8 @@ static bool is_chosen(struct holt_events *events, const struct holt_delivery *e,
   struct holt_wire_event wire;
   int rc = holt_wire_event_read(holt_buf(e->msg->data, e->msg->len), &wire, NULL);
   HOLT_ASSERT(rc == 0);
+  bool is_too_late = sub->resigned_ms != 0 && e->msg->born_ms >= sub->resigned_ms;
+  if (is_too_late && holt_graph_is_sole_member(events->graph, own, wire.subject)) return false;
   return holt_graph_is_chosen(events->graph, &wire, own) &&
          (events->gateway.takes == NULL || events->gateway.takes(events->gateway_arg, &e->event, own->group));
 }

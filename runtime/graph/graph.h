@@ -322,6 +322,12 @@ struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wi
 /* Whether an own membership handles the event for its group. */
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
                           const struct holt_offer *own);
+/* Whether no other node is in that group for the subject. False at a client, which cannot know. */
+bool holt_graph_is_sole_member(struct holt_graph *graph, const struct holt_offer *own,
+                               struct holt_buf subject);
+/* Whether the rules of a neighbour other than `from` keep the event from a member that it names. */
+bool holt_graph_bars_choice(struct holt_graph *graph, const struct holt_wire_event *event,
+                            const struct holt_neighbour *from);
 
 /* --- Calls ---------------------------------------------------------------------------------------- */
 

@@ -137,3 +137,64 @@ bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event
   elect(&election);
   return election.count == 0 || best.member == own->member;
 }
+
+struct census {
+  const struct holt_offer *own;
+  bool has_others;
+};
+
+static void find_other(void *arg, struct holt_trie_item *item) {
+  struct census *census = arg;
+  const struct holt_offer *membership = HOLT_CONTAINER(item, struct holt_offer, item);
+  if (membership->is_retired || membership->group != census->own->group) return;
+  if (membership->member != census->own->member) census->has_others = true;
+}
+
+bool holt_graph_is_sole_member(struct holt_graph *graph, const struct holt_offer *own,
+                               struct holt_buf subject) {
+  if (graph->is_client) return false;
+  struct census census = {.own = own};
+  holt_trie_match(&graph->offers[HOLT_OFFER_MEMBERSHIP], (const char *)subject.data, subject.len, find_other,
+                  &census);
+  return !census.has_others;
+}
+
+struct passage {
+  struct holt_graph *graph;
+  const struct holt_wire_event *event;
+  const struct holt_neighbour *from;
+  bool is_barred;
+};
+
+static bool is_named(const struct holt_wire_event *event, const struct holt_offer *membership) {
+  for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
+    if (holt_get_u64(event->choices.data + at) == membership->group)
+      return holt_get_u64(event->choices.data + at + 8) == membership->member;
+  return false;
+}
+
+static void find_barred(void *arg, struct holt_trie_item *item) {
+  struct passage *passage = arg;
+  const struct holt_offer *membership = HOLT_CONTAINER(item, struct holt_offer, item);
+  const struct holt_neighbour *first = membership->vertex->way[HOLT_VIEW_ROUTES].first;
+  if (first == NULL || !is_named(passage->event, membership)) return;
+  if (first == passage->from || first->last.boot == passage->event->boot) return; /* It has the event. */
+  if (!may_reach(passage->graph, membership->vertex, passage->event->subject)) passage->is_barred = true;
+}
+
+static bool has_rules_nearby(struct holt_graph *graph) {
+  HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
+    if (!neighbour->last.hears_all || !neighbour->last.emits_all) return true;
+  }
+  return false;
+}
+
+bool holt_graph_bars_choice(struct holt_graph *graph, const struct holt_wire_event *event,
+                            const struct holt_neighbour *from) {
+  if (!has_rules_nearby(graph)) return false;
+  struct passage passage = {.graph = graph, .event = event, .from = from};
+  holt__routes_refresh(graph);
+  holt_trie_match(&graph->offers[HOLT_OFFER_MEMBERSHIP], (const char *)event->subject.data,
+                  event->subject.len, find_barred, &passage);
+  return passage.is_barred;
+}

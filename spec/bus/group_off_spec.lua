@@ -85,6 +85,36 @@ for _, kind in ipairs(KINDS) do
       assert.equal(300, count_handled(s) + s:eval("w1", "lost") + s:eval("shop", "lost"))
     end)
 
+    story("ends a handler while the handler of another group is stuck", function(s)
+      s:eval("w2", "node:on('slow', function() holt.sleep(100) end, { group = 'other' }) assert(node:flush())")
+      s:eval("shop", "for _ = 1, 3 do node:emit('slow') end")
+      s:run(1)
+      s:eval("w1", "node:off('order')")
+      s:eval("w2", "node:off('order')")
+      s:run(2)
+      s:eval("shop", "send(1, 20)")
+      s:run(2)
+      assert.equal(0, count_handled(s))
+    end)
+
+    story("has room for new handlers in place of those that were taken away", function(s)
+      s:eval("w1", "for _ = 1, 300 do node:off('order') join(second) end assert(node:flush())")
+      s:eval("shop", "send(1, 20)")
+      s:run(2)
+      assert.equal(20, count_handled(s))
+    end)
+
+    if kind.name ~= "clients" then
+      story("gives its last handler no event from after `off`", function(s)
+        s:eval("w1", "node:off('order')")
+        s:run(2)
+        s:eval("w2", "node:off('order')")
+        s:eval("shop", "send(1, 20)")
+        s:run(2)
+        assert.equal(0, count_handled(s))
+      end)
+    end
+
     story("gives a second handler on one node its share", function(s)
       s:eval("w1", "join(second) assert(node:flush())")
       s:eval("shop", "send(1, 300)")

@@ -104,7 +104,7 @@ function core.node_leave_groups(node, run) end
 
 ---@param node table
 ---@param run? integer Only those of this run of the script.
----@return number seconds The age of the oldest event that waits for a handler with a group, or that a group has heard since the last call.
+---@return number seconds The age of the oldest event that waits for a leaving handler, or that a group has heard since the last call.
 function core.node_group_lag(node, run) end
 
 ---@param node table

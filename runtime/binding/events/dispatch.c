@@ -67,6 +67,18 @@ static void on_event(void *arg, struct holt_event *event) {
   holt_source_ready(sub->node->script, &sub->node->source);
 }
 
+/* At a limit, end one handler that `off` has taken out of its group and that no event waits for. */
+static void make_room(struct lua_node *node) {
+  bool are_groups_full = holt_events_memberships(holt_node_events(node->node)) == HOLT_MEMBERSHIPS_MAX;
+  if (!are_groups_full && node->subscriptions.used < node->subscriptions.max) return;
+  HOLT_LIST_EACH(&node->subs, at, next) {
+    struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    if (sub->off_batch == 0 || sub->refs > 1) continue;
+    sub_off(sub);
+    return;
+  }
+}
+
 /* on(node, pattern, handler, concurrency, run, group): `run` is the number of the script's run that it ends
  * with */
 static int subscribe(lua_State *L, bool is_once) {
@@ -82,6 +94,7 @@ static int subscribe(lua_State *L, bool is_once) {
   luaL_argcheck(L, !is_member || len <= HOLT_GROUP_PATTERN_MAX, 2, "the pattern is too long for a group");
   luaL_argcheck(L, strlen(group) <= HOLT_NAME_MAX, 6, "the name of the group is too long");
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  make_room(node);
   if (!holt__subscription_room(node, &err)) return holt_lua_fail(L, &err);
   if (is_member && holt_events_memberships(holt_node_events(node->node)) == HOLT_MEMBERSHIPS_MAX) {
     holt_err_set(&err, HOLT_ELIMIT,
@@ -140,7 +153,7 @@ int holt__l_off(lua_State *L) {
       if (!is_same) continue;
     }
     if (batch != 0 && sub->group[0] != '\0') {
-      holt_events_set_leaving(events, sub->sub, true);
+      holt_events_resign(events, sub->sub);
       sub->off_batch = batch;
       is_leaving = true;
     } else {

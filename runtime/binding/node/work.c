@@ -76,11 +76,16 @@ int holt__l_leave_groups(lua_State *L) {
   return 1;
 }
 
-/* The age of the oldest event in the queue for such a handler, if that is more than `lag_ms`. */
+static bool is_leaving(const struct lua_sub *sub, lua_Integer run) {
+  if (sub->sub == NULL || !is_member(sub, run)) return false;
+  return sub->sub->membership->is_leaving;
+}
+
+/* The age of the oldest event in the queue for a leaving handler, if that is more than `lag_ms`. */
 static uint64_t lag_of(const struct delivery_queue *queue, lua_Integer run, uint64_t lag_ms) {
   for (size_t i = 0; i < queue->count; i++) {
     const struct delivery *delivery = &queue->items[(queue->first + i) & (queue->cap - 1)];
-    uint64_t age_ms = is_member(delivery->sub, run) ? holt_event_age_ms(delivery->event) : 0;
+    uint64_t age_ms = is_leaving(delivery->sub, run) ? holt_event_age_ms(delivery->event) : 0;
     if (age_ms > lag_ms) lag_ms = age_ms;
   }
   return lag_ms;
