@@ -192,6 +192,46 @@ describe("an offline copy", function()
     assert.same({ 1, 2 }, s:eval("c1", STATE))
   end)
 
+  scenario("has no old values after the rollback of a reload that waited for its copy", {}, function(s)
+    local narrow = SCRIPT:format(1):gsub("arg%[1%]", "'ap'") .. "assert(prices:ready()) holt.sleep(1)"
+    assert(s:reload("c1", { script = test.write("narrow.lua", narrow) }))
+    s:run(60)
+    s:eval("n1", "prices:set('apple', 10)")
+    catch_up(s)
+    s:run(1)
+    s:cut("c1")
+    s:run(120)
+    assert(s:reload("c1", { script = test.write("wide.lua", SCRIPT:format(1)) }))
+    assert.same({ false, "no_quorum" }, s:eval("c1", "return { prices:get('apple') or false, code(prices:get('apple')) }"))
+  end)
+
+  scenario("goes on for a second handle when the first is closed", {}, function(s)
+    s:eval("c1", "local first = prices prices = node:map('prices', { offline = true, timeout = 7 }) first:close()")
+    s:eval("n1", "prices:clear() prices:set('kiwi', 1)")
+    catch_up(s)
+    assert.same({ kiwi = 1 }, s:eval("c1", "return all()"))
+  end)
+
+  scenario("stays readable after an own write whose outcome is unknown", {}, function(s)
+    s:cut("c1")
+    assert.equal("unknown", s:eval("c1", "return code(prices:set('fig', 4))"))
+    assert.same(FRUIT, s:eval("c1", "return all()"))
+  end)
+
+  scenario("tells each of a few missed changes, and the difference of many to one key", {}, function(s)
+    local function heard_after(last)
+      s:cut("c1")
+      s:run(120)
+      s:eval("c1", "heard = {}")
+      s:eval("n1", "for price = prices:get('fig') + 1, ... do assert(prices:set('fig', price)) end", last)
+      s:heal()
+      catch_up(s)
+      return s:eval("c1", "return heard")
+    end
+    assert.same({ "update fig 3 4", "update fig 4 5" }, heard_after(5))
+    assert.same({ "update fig 5 400" }, heard_after(400))
+  end)
+
   it("lets a simulation skip time, also while its map does not exist", function()
     local report = test.sim.run({ script = test.write("node.lua", SCRIPT:format(1)), nodes = 1, clients = 1, seeds = 1 }, function(s)
       s:ready()
@@ -284,6 +324,28 @@ describe("an offline copy", function()
     local cost = s:bytes() - before
     assert(cost < 100000 * (10 + 3) / 100, cost)
     assert.same({ 100003 - 5, 2 }, s:eval("c1", "return { prices:size(), prices:get('sku038000'), prices:get('sku010000') }"))
+  end)
+
+  scenario("fetches under 1 % however often 10 of 100,000 prices have changed #slow", {}, function(s)
+    behind_its_back(s, "fill(100000)")
+    s:heal()
+    catch_up(s)
+    for _, times in ipairs({ 1, 15, 20, 30, 1000 }) do
+      s:cut("c1")
+      s:run(120)
+      s:eval("n1", [[
+        for price = 1, ... do
+          local batch = {}
+          for i = 1, 10 do batch[("sku%06d"):format(i * 9000)] = price end
+          assert(prices:set_all(batch))
+        end]], times)
+      local before = s:bytes()
+      s:heal()
+      catch_up(s)
+      local cost = s:bytes() - before
+      assert(cost < 100000 * (10 + 3) / 100, cost)
+      assert.equal(times, s:eval("c1", "return prices:get('sku009000')"))
+    end
   end)
 
   scenario("completes a transfer that takes longer than any connection lasts #slow", {}, function(s)
