@@ -146,6 +146,24 @@ describe("remote verbs", function()
     assert.matches("unknown +never: .*unknown +shop: ", out)
   end)
 
+  it("list the instances of the operator's own certificate #slow", function()
+    test.start({ name = "ops#1", script = PLAIN, connect = { office }, flags = { "--keys", keys("ops"), "--admin=ops" } }):wait_links(1)
+    local list = ask("status", "--digests", "--json")
+    assert.equal(2, #list)
+    assert.equal("ops#1", list[2].name)
+  end)
+
+  it("list the others when a node's answer is malformed #slow", function()
+    local shop = start_edge("shop", office)
+    for _, body in ipairs({ "return { script = { digest = 1 } }", "return { script = 1, known = { 1, { name = 2 } } }",
+      "error(require('holt.errors').new('io', 'a\\nb'))" }) do
+      shop:eval("require('holt.api').by_name.node_digest.run = function() " .. body .. " end")
+      local code, out, err = as("ops", "status", "--digests")
+      assert.matches("^%x+  office\nunknown +shop: [^\n]*$", out .. err)
+      assert.equal(1, code)
+    end
+  end)
+
   describe("in a session", function()
     local ops
 

@@ -18,13 +18,25 @@ local ABSENT = "it is not running, or no link leads to it"
 
 ---@alias holt.DigestRows table<string, { name: string, digest?: string, problem?: string }>
 
+---A field of another node's answer, if it has this type.
+---@param value any
+---@param name string
+---@param wanted type
+---@return any
+local function field(value, name, wanted)
+  if type(value) == "table" and type(value[name]) == wanted then
+    return value[name]
+  end
+end
+
 ---@param rows holt.DigestRows
 ---@param name string
 ---@param answer? { script?: { digest: string } }
 ---@param problem? string
 local function note(rows, name, answer, problem)
-  if answer and answer.script then
-    rows[name] = { name = name, digest = answer.script.digest }
+  local digest = field(field(answer, "script", "table"), "digest", "string")
+  if digest then
+    rows[name] = { name = name, digest = digest }
   elseif not (rows[name] and rows[name].digest) then
     rows[name] = { name = name, problem = problem or "it runs no script, or an older holt" }
   end
@@ -68,9 +80,9 @@ end
 ---@param timeout number
 local function ask_over_links(rows, node, timeout)
   local targets, clients = {}, {}
-  local own_prefix = node.name:match("^.*#") or node.name
+  local own_prefix = node.name:match("^[^#]*") .. "#"
   local function add(list, name, target)
-    if name == "" or name:sub(1, #own_prefix) == own_prefix then -- This is a verb of the same operator.
+    if name == "" or name == node.name then
       return
     elseif target then
       list[#list + 1] = target
@@ -84,9 +96,13 @@ local function ask_over_links(rows, node, timeout)
     if opened then
       answer, err = opened:request({ op = "node_digest" }, timeout)
     end
-    note(rows, target.name, answer, err and tostring(err))
-    for _, other in ipairs(answer and not target.client and answer.known or {}) do
-      add(clients, other.name or "", other.boot and { name = other.name, boot = target.boot, client = other.boot })
+    local may_be_verb = target.name:sub(1, #own_prefix) == own_prefix and not rows[target.name] -- Verbs do not answer.
+    if answer or not may_be_verb then
+      note(rows, target.name, answer, err and tostring(err))
+    end
+    for _, other in ipairs(not target.client and field(answer, "known", "table") or {}) do
+      local name, boot = field(other, "name", "string"), field(other, "boot", "string")
+      add(clients, name or "", boot and { name = name, boot = target.boot, client = boot })
     end
   end
   for name, target in pairs(finder.graph(node, timeout)) do
@@ -113,7 +129,7 @@ local function print_rows(list)
   end
   for _, row in ipairs(list) do
     if row.problem then
-      term.print(("%-16s  %s: %s"):format("unknown", jobs.text(row.name), row.problem))
+      term.print(("%-16s  %s: %s"):format("unknown", jobs.text(row.name), jobs.text(row.problem)))
     end
   end
 end
