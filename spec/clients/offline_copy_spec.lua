@@ -206,16 +206,44 @@ describe("an offline copy", function()
   end)
 
   scenario("goes on for a second handle when the first is closed", {}, function(s)
-    s:eval("c1", "local first = prices prices = node:map('prices', { offline = true, timeout = 7 }) first:close()")
+    s:eval("c1", "local first = prices prices = node:map('prices', { offline = true, request_timeout = 7 }) first:close()")
     s:eval("n1", "prices:clear() prices:set('kiwi', 1)")
     catch_up(s)
     assert.same({ kiwi = 1 }, s:eval("c1", "return all()"))
   end)
 
   scenario("stays readable after an own write whose outcome is unknown", {}, function(s)
+    s:eval("c1", "assert(prices:set('fig', 3)) prices:get('fig')")
     s:cut("c1")
     assert.equal("unknown", s:eval("c1", "return code(prices:set('fig', 4))"))
     assert.same(FRUIT, s:eval("c1", "return all()"))
+  end)
+
+  scenario("ends the waits for a member that has fallen silent, whatever their time-out", {}, function(s)
+    s:cut("c1")
+    s:go("c1", "is_ready = prices:ready(3600)")
+    s:go("c1", "price = node:map('prices', { offline = true, prefix = 'f' }):get('fig', { timeout = 3600 })")
+    s:run(120)
+    assert.same({ true, 3 }, s:eval("c1", "return { is_ready, price }"))
+  end)
+
+  scenario("is served by a member that has got random questions about copies", {}, function(s)
+    s:eval("c1", [[
+      local ask, text = require("holt.backend.client.ask"), prices.kept.target.text
+      local values = { 0, 1, 9, -1, 0.5, math.mininteger, math.maxinteger, "", "\xa3fig", "\xdb\xff", "\xcb", true, false, {} }
+      local function any() return values[math.random(#values + 1)] end
+      local function try(...)
+        local _, err = ask.call(node, 5, ...)
+        assert(type(err) ~= "table" or err.code ~= "timeout")
+      end
+      for _ = 1, 300 do
+        try("copies.open", 1, text, any())
+        try("copies.chunk", 1, any(), any())
+        try("copies.split", 1, { { any(), any(), any() }, any() })
+        try("copies.is_cheaper", text, any(), any(), { keys = any(), bytes = any() })
+        try("views.page", 1, 0, "entries", any())
+      end]])
+    assert.equal(4, s:eval("c1", "prices:set('fig', 4) return prices:get('fig')"))
   end)
 
   scenario("tells each of a few missed changes, and the difference of many to one key", {}, function(s)

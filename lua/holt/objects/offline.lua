@@ -125,7 +125,7 @@ function Offline:ready(timeout)
   if not size then
     return nil, err
   end
-  if self.kept.tracker:contact() and self.base.ready(self, math.max(0, deadline - core.now())) then
+  if self.kept.tracker:contact() and self.kept:while_in_contact(self.base.ready, self, math.max(0, deadline - core.now())) then
     self.kept:refresh(math.max(0, deadline - core.now()))
   end
   return true

@@ -7,11 +7,15 @@ local entries = require("holt.objects.entries")
 local must = require("holt.util.must")
 local targets = require("holt.backend.server.targets")
 local views = require("holt.backend.server.views")
+local watches = require("holt.backend.server.watches")
 
-local M = { now = {} }
+local M = { now = {}, later = {} }
 
 local CHUNK, PARTS = 4096, 8 -- The entries of a chunk, and the parts into which a range is split.
 local RANGES_MAX, REPLY_BYTES = 256, 128 << 10
+local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
+local CHANGE_COST, CHUNK_COST, REMOVAL_COST = 18, 100, 1200 -- Bytes on the link, beside keys and values.
+local SAVING_MIN = 4096 -- For fewer bytes, listeners are not deprived of the single changes.
 
 ---@param asker holt.Asker
 ---@param id integer
@@ -97,6 +101,50 @@ function M.now.split(asker, id, ranges)
     end
   end
   return details
+end
+
+---Whether a comparison costs clearly fewer bytes than the retained changes after a revision, as when few keys have changed often.
+---It says no if listeners would miss a clear, or if the difference is too large to be told to them.
+---@param asker holt.Asker
+---@param text string
+---@param since? integer Default: the present revision.
+---@param prefix? string
+---@param limits { keys: integer, bytes: integer } Of the difference, with old and new values.
+---@return boolean
+function M.later.is_cheaper(asker, text, since, prefix, limits)
+  local target, present = targets.of(asker, text), must(core.cluster_revision(asker.node))
+  assert(target.kind == "map", "not a map")
+  local firsts, lasts, saving = {}, {}, 0 -- By key, the lengths of its first and last value; false where it is absent.
+  while since and since < present do
+    local list, upto = watches.past(target, since, prefix)
+    if not list then
+      return false
+    end
+    for at = 1, #list, FIELDS do
+      local type, key, old, new = table.unpack(list, at, at + 3)
+      if type == "clear" then
+        return false
+      elseif firsts[key] == nil then
+        firsts[key] = old and #old
+      end
+      lasts[key] = new and #new
+      saving = saving + CHANGE_COST + #key + #(old or "") + #(new or "")
+    end
+    since = upto
+    core.sleep(0)
+  end
+  local keys, bytes = 0, 0
+  for key, last in pairs(lasts) do
+    local first = firsts[key]
+    if first or last then
+      keys, bytes = keys + 1, bytes + (first or 0) + (last or 0)
+      saving = saving - CHANGE_COST - #key - (first or 0) - (last or REMOVAL_COST)
+    end
+  end
+  if keys > limits.keys or bytes > limits.bytes then
+    return false
+  end
+  return saving > SAVING_MIN + must(core.object_size(target.box)) // CHUNK * CHUNK_COST
 end
 
 return M

@@ -144,11 +144,12 @@ function Files:read_log(name, length, tree)
 end
 
 ---The readable heads of this map's copies with other prefixes or codecs.
+---@param skipped table<string, any> The ids to leave out, among them this copy's.
 ---@return { id: string, head: holt.CopyHead }[]
-function Files:siblings()
+function Files:siblings(skipped)
   local list = {}
   for _, id in ipairs(tables.keys(self:folder().stored)) do
-    if id ~= self.id and covers(self.family, id) then
+    if not skipped[id] and covers(self.family, id) then
       local is_read, head = pcall(self.read_head, self, id)
       if is_read then
         list[#list + 1] = { id = id, head = head }
@@ -167,7 +168,7 @@ function Files:load(tree)
   self:run("sync_dir", "") -- An earlier process may have ended between its rename and its sync.
   local id = self.id
   local head = self:folder().stored[id] and self:read_head(id) or nil
-  for _, other in ipairs(self:siblings()) do
+  for _, other in ipairs(self:siblings({ [id] = true })) do
     local fits = other.head.codecs == self.copy.codecs and covers(other.head.prefix, self.copy.prefix)
     local is_newer = not head or (other.head.cluster == head.cluster and other.head.revision > head.revision)
     if fits and is_newer then
@@ -267,7 +268,7 @@ end
 ---@param open table<string, holt.Copy> By id.
 function Files:remove_outdated(open)
   local prefix = self.copy.prefix
-  for _, other in ipairs(self:siblings()) do
+  for _, other in ipairs(self:siblings(open)) do
     local overlaps = covers(prefix, other.head.prefix) or covers(other.head.prefix, prefix)
     if overlaps and not open[other.id] then
       self:remove(other.id)

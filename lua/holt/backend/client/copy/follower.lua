@@ -1,7 +1,7 @@
 --- The task that keeps an offline copy in step with the cluster.
 --
 -- - Load the copy, and wait for contact. A barrier makes sure that the member does not lag behind the copy.
--- - Poll for changes, as a watch does. If they are gone, or the cluster is another one, compare the entries.
+-- - Poll for changes, as a watch does. If they are gone or cost far more, or the cluster is another one, compare the entries.
 -- - Each step builds a new tree and stores it. Only then do reads and listeners see it.
 -- - Contact ends, or a step fails: the copy stays as it is, and the task begins again.
 -- @module holt.backend.client.copy.follower
@@ -18,8 +18,8 @@ local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, n
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
 local OLD_POLL = 60 -- A member of an older release reports an import only at the end of a poll.
 local TOLD_MAX, TOLD_BYTES = 10000, 4 << 20 -- Listeners get `resync` in place of a larger difference.
--- After these errors the stored copy is replaced. After others it is loaded again.
-local UNUSABLE = { corrupt = true, io = true, protocol = true, wrong_version = true }
+-- After these errors the stored copy is replaced, and after `io` if a member can send another. Otherwise it is loaded again.
+local UNUSABLE = { corrupt = true, protocol = true, wrong_version = true }
 
 local function no_pages() end
 
@@ -170,23 +170,25 @@ end
 ---@param pauses holt.Backoff
 local function follow(copy, pauses)
   must(core.cluster_wait(copy.node, "barrier", RETRY_MAX))
-  local can_compare, err = pcall(question, copy, false, "copies.split", 0, {})
-  if not can_compare and err.code ~= "wrong_version" then
-    error(err, 0)
+  local cluster = must(core.cluster_status(copy.node)).id
+  local since = cluster == copy.cluster and copy.revision or nil
+  local limits = { keys = TOLD_MAX, bytes = TOLD_BYTES }
+  local can_compare, answer = pcall(question, copy, false, "copies.is_cheaper", copy.target.text, since, copy.prefix, limits)
+  if not can_compare and answer.code ~= "wrong_version" then
+    error(answer, 0)
   end
   copy.poll_seconds = can_compare and POLL or OLD_POLL
-  local cluster = must(core.cluster_status(copy.node)).id
   if cluster ~= copy.cluster then
     copy:rebase_writes()
   end
-  if cluster ~= copy.cluster or copy.draft then
+  local must_compare = cluster ~= copy.cluster or copy.draft
+  if must_compare or answer == true then
     step_by_comparing(copy, cluster)
   end
-  poll(copy)
-  copy:remove_outdated()
-  pauses:reset()
   while true do
     poll(copy)
+    copy:remove_outdated()
+    pauses:reset()
   end
 end
 
@@ -231,6 +233,8 @@ return function(copy)
     attempt(copy, load)
     if not copy.problem or UNUSABLE[copy.problem.code] then
       break
+    elseif copy.problem.code == "io" and copy.tracker:arm() then
+      break
     end
     copy.loaded:open()
     pauses:sleep()
@@ -249,6 +253,7 @@ return function(copy)
     local was_following = copy.age.is_following
     copy.age:freeze()
     copy.is_in_step = false
+    copy:notify()
     if was_following then
       attempt(copy, store_age)
     end

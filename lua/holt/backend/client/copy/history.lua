@@ -45,7 +45,7 @@ function History:add(step)
   end
   step.bytes = CHANGE_BYTES
   for at = 1, #list, FIELDS do
-    step.bytes = step.bytes + CHANGE_BYTES + #(list[at + 2] or "") + #(list[at + 3] or "")
+    step.bytes = step.bytes + CHANGE_BYTES + #(list[at + 1] or "") + #(list[at + 2] or "") + #(list[at + 3] or "")
   end
   self.last, self.bytes = self.last + 1, self.bytes + step.bytes
   self.steps[self.last] = step

@@ -3,12 +3,14 @@
 -- @module holt.backend.client.copy
 local ages = require("holt.backend.client.copy.age")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
 local files = require("holt.backend.client.copy.files")
 local follower = require("holt.backend.client.copy.follower")
 local histories = require("holt.backend.client.copy.history")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local readers = require("holt.backend.client.copy.readers")
 local tables = require("holt.util.tables")
@@ -154,6 +156,22 @@ function Copy:refresh(timeout)
     end
     self.moved:wait(deadline - core.now())
   end
+end
+
+---Run `f(…)`, and give up when contact ends.
+---@param f function
+---@return any result Its first one.
+function Copy:while_in_contact(f, ...)
+  local results
+  local task = core.go_uncounted(function(...)
+    results = { pcall(f, ...) }
+    self:notify()
+  end, ...)
+  local _ <close> = defer(task.cancel, task)
+  while not results and self.tracker:contact() do
+    self.moved:wait()
+  end
+  return results and select(2, must(results[1] or nil, results[2]))
 end
 
 ---@return holt.Error
