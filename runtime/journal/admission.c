@@ -96,7 +96,7 @@ static void report(struct holt_journal *j, struct holt__author *author, const ch
 
 /* Whether the name is proven for other folders only. */
 static bool is_name_taken(struct holt_journal *j, const struct holt__author *author) {
-  bool is_taken = strcmp(author->node, j->all->node_name) == 0;
+  bool is_taken = author->is_disputed_elsewhere || strcmp(author->node, j->all->node_name) == 0;
   if (holt__author_is_own(j, author)) return false;
   for (uint32_t number = 0; number < holt_dag_author_count(j->dag); number++) {
     const struct holt__author *other = holt__author(j, number);
@@ -111,7 +111,8 @@ static void compare_name(struct holt_journal *j, struct holt__author *author,
                          const struct holt_identity *sender) {
   if (author->was_compared || author->is_disputed) return;
   author->was_compared = true;
-  if (is_sent_by_author(author, sender) || !is_name_taken(j, author)) return;
+  bool is_vouched_for = is_sent_by_author(author, sender) && !author->is_disputed_elsewhere;
+  if (is_vouched_for || !is_name_taken(j, author)) return;
   author->is_disputed = true;
   holt__author_save(j, author);
   holt_log(HOLT_LOG_WARN,

@@ -266,11 +266,26 @@ void holt__author_renew(struct holt_journal *j, struct holt__author *author) {
   holt_writer_free(&proof);
 }
 
-void holt__proof_received(struct holt_journal *j, struct holt_buf message) {
+void holt__proof_received(struct holt_journal *j, struct holt_buf message,
+                          const struct holt_identity *sender) {
   uint32_t number;
-  if (message.len <= HOLT_DAG_KEY || holt_dag_author_find(j->dag, message.data, &number) != 0) return;
-  holt__author_offer(j, holt__author(j, number),
-                     holt_buf(message.data + HOLT_DAG_KEY, message.len - HOLT_DAG_KEY));
+  if (message.len < HOLT_DAG_KEY || holt_dag_author_find(j->dag, message.data, &number) != 0) return;
+  struct holt__author *author = holt__author(j, number);
+  if (message.len > HOLT_DAG_KEY)
+    holt__author_offer(j, author, holt_buf(message.data + HOLT_DAG_KEY, message.len - HOLT_DAG_KEY));
+  else if (!holt__is_limited(j, sender) || holt_identity_is(sender, author->node))
+    author->is_disputed_elsewhere = true;
+}
+
+bool holt__author_find_proven(struct holt_journal *j, const struct holt__author *author, uint32_t *number) {
+  for (*number = holt_dag_author_count(j->dag); (*number)-- > 0;) {
+    struct holt_dag_author indexed;
+    holt_dag_author(j->dag, *number, &indexed);
+    if (memcmp(indexed.directory, author->directory, HOLT_DAG_KEY) != 0) continue;
+    const struct holt__author *other = holt__author(j, *number);
+    if (other->proven_to > 0 && strcmp(other->node, author->node) == 0) return true;
+  }
+  return false;
 }
 
 void holt_journals_keys_changed(struct holt_journals *all) {

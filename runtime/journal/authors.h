@@ -35,6 +35,7 @@ struct holt__author {
   struct holt__judgment judgment;
   unsigned judged_with, signed_with; /* Values of `keys_version`. */
   unsigned proof_version;            /* 0 without a proof; it rises with each new one. */
+  bool is_disputed_elsewhere;
   bool was_compared, was_refused, was_warned_of;
 };
 
@@ -57,8 +58,11 @@ void holt__author_offer_entry(struct holt_journal *j, struct holt__author *autho
 void holt__author_renew(struct holt_journal *j, struct holt__author *author);
 /* Replace `out` with the proof for a chain of this node. It is empty without keys. */
 void holt__proof_make(struct holt_journal *j, const uint8_t *key, struct holt_writer *out);
-/* A message: the key of a chain, and its proof. */
-void holt__proof_received(struct holt_journal *j, struct holt_buf message);
+/* A message: the key of a chain, and its proof. Without a proof it says that the sender disputes the name. */
+void holt__proof_received(struct holt_journal *j, struct holt_buf message,
+                          const struct holt_identity *sender);
+/* Find the newest proven chain with the same folder and name. */
+bool holt__author_find_proven(struct holt_journal *j, const struct holt__author *author, uint32_t *number);
 /* On the worker: copy the commit's conclusions to where the view finds them. */
 int holt__authors_write(const struct holt__commit *commit, struct holt_kv_txn *txn);
 /* Of this node; NULL without keys. */

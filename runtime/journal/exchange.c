@@ -109,19 +109,48 @@ static void tell_all(struct holt_journal *j, struct holt__exchange *x) {
   x->owes_have = x->asks = false;
 }
 
-/* Each proof goes once a connection. */
-static void tell_proof(struct holt_journal *j, struct holt__exchange *x, uint32_t number) {
-  struct holt__author *author = holt__author(j, number);
-  if (!x->takes_proofs || author->proof.len == 0) return;
-  holt__author_renew(j, author);
-  size_t at = (size_t)number * sizeof(uint32_t);
-  while (x->proofs_sent.len <= at) holt_write_u32(&x->proofs_sent, 0);
-  if (holt_get_u32(x->proofs_sent.data + at) == author->proof_version) return;
-  holt_put_u32(x->proofs_sent.data + at, author->proof_version);
+static void send_opening(struct holt_journal *j, struct holt__exchange *x, uint32_t chain);
+
+static void post_proof(struct holt_journal *j, const struct holt__exchange *x,
+                       const struct holt__author *author) {
   begin_message(j, PROOF);
   holt_write_bytes(&j->out, author->key, sizeof author->key);
   holt_write_bytes(&j->out, author->proof.data, author->proof.len);
   post(j, x);
+}
+
+/* The neighbour would take the word of the node whose name is claimed, or know nothing against the claim. */
+static void tell_dispute(struct holt_journal *j, const struct holt__exchange *x,
+                         const struct holt__author *author) {
+  begin_message(j, PROOF);
+  holt_write_bytes(&j->out, author->key, sizeof author->key);
+  post(j, x);
+}
+
+/* A later chain may prove that the folder of an unproven one has its name. The neighbour needs that first. */
+static void tell_folder_proof(struct holt_journal *j, struct holt__exchange *x,
+                              const struct holt__author *author) {
+  uint32_t number;
+  struct holt_dag_author proven;
+  if (holt__own_identity(j) == NULL || !holt__author_find_proven(j, author, &number)) return;
+  holt_dag_author(j->dag, number, &proven);
+  if (proven.horizon == 0 && holt_dag_link_lacks(x->link, proven.chain, 1)) send_opening(j, x, proven.chain);
+  post_proof(j, x, holt__author(j, number));
+}
+
+/* What is known of an author's name goes once a connection, and again with each new proof. */
+static void tell_proof(struct holt_journal *j, struct holt__exchange *x, uint32_t number) {
+  struct holt__author *author = holt__author(j, number);
+  if (!x->takes_proofs) return;
+  if (author->proof.len > 0) holt__author_renew(j, author);
+  size_t at = (size_t)number * sizeof(uint32_t);
+  uint32_t mark = author->proof_version + 1; /* 0 means that nothing was told. */
+  while (x->proofs_sent.len <= at) holt_write_u32(&x->proofs_sent, 0);
+  if (holt_get_u32(x->proofs_sent.data + at) == mark) return;
+  holt_put_u32(x->proofs_sent.data + at, mark);
+  if (author->proof.len > 0) post_proof(j, x, author);
+  if (author->proven_to == 0) tell_folder_proof(j, x, author);
+  if (author->is_disputed) tell_dispute(j, x, author);
 }
 
 /* The successors of revoked proofs, for chains that the neighbour has already. */

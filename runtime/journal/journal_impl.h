@@ -114,7 +114,7 @@ struct holt__exchange {
   bool owes_end;                   /* our last full HAVE had none */
   bool was_caught_up;              /* told once a connection */
   bool may_fetch, takes_proofs, owes_proofs;
-  struct holt_writer proofs_sent; /* the `proof_version` of each author, 4 bytes each */
+  struct holt_writer proofs_sent; /* `proof_version` + 1 of each author, 4 bytes each */
 };
 
 /* Own entries that are sealed together: hashed, linked, the last of each run signed. */

@@ -401,7 +401,7 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
   struct holt__station *station = inbound->station;
   uint64_t source = station->source;
   if (inbound->is_proof) {
-    holt__proof_received(j, holt_buf(inbound->message, inbound->len));
+    holt__proof_received(j, holt_buf(inbound->message, inbound->len), station->identity);
     holt__inbound_done(inbound);
     return;
   }

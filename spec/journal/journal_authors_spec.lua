@@ -129,6 +129,50 @@ describe("a journal with keys", function()
     assert.same({ "office? unproven", "office? unproven" }, { author(office, 1), author(office, 2) })
   end)
 
+  it("keeps a claimed name marked when the node of that name passes the entries on", function()
+    issue("office", "shop", "till", "last")
+    write_offline("office", 1, { data = "shop", keys = false })
+    local office = start("office", { to = start("shop"), options = "{ announce = false }" })
+    local till = start("till", { to = office })
+    assert.equal("office? unproven", author(till, 1))
+    assert.equal("office? unproven", author(start("last", { to = till }), 1))
+  end)
+
+  it("gives a node that has lost its disk the unproven entries of its former folder under its name", function()
+    issue("office", "shop")
+    write_offline("shop", 1, { keys = false })
+    write_offline("shop", 2)
+    local office = start("office")
+    local shop = start("shop", { to = office })
+    author(office, 2)
+    shop:stop()
+    shop = start("shop", { to = office, data = "new" })
+    assert.same({ "shop unproven", "shop proven" }, { author(shop, 1), author(shop, 2) })
+  end)
+
+  it("proves all entries of a running node whose keys are renewed, revoked and issued again #slow", function()
+    issue("office", "shop", "strict")
+    local office = start("office")
+    local shop = start("shop", { to = office })
+    local strict = start("strict", { to = office, options = "{ authors = { 'shop', 'office' } }" })
+    shop:eval("write(1) first = core.node_prove(node, 'spec', ''):sub(1, 200)")
+    keys("renew", "shop")
+    shop:wait_for("core.node_prove(node, 'spec', ''):sub(1, 200) ~= first", { timeout = 30 })
+    shop:eval("write(2)")
+    author(strict, 2)
+    keys("revoke", "shop")
+    shop:wait_for("log:stats().holders == 0", { timeout = 30 })
+    shop:eval("write(3)")
+    issue("shop")
+    shop:wait_for("log:stats().holders == 1", { timeout = 60 })
+    shop:eval("write(4)")
+    for _, node in ipairs({ shop, office, strict }) do
+      for n = 4, 1, -1 do
+        assert.equal("shop proven", author(node, n))
+      end
+    end
+  end)
+
   it("takes only proven entries of the names in `authors`, also those that follow refused ones", function()
     issue("office", "shop", "till", "last")
     write_offline("office", 1, { data = "shop", keys = false })
@@ -279,6 +323,41 @@ describe("a journal with keys", function()
     relay:stop()
     issue("late")
     assert.equal("shop proven", author(start("late", { to = start("relay") }), 1))
+  end)
+
+  releases.one("HOLT_OLD", "has each entry handled once by a group with members of both releases", function(old)
+    local MEMBER = [[
+      node = require("holt").node { cluster = { members = 3 } }
+      log = assert(node:journal("sales", { codec = "json" }))
+      counts = node:map("counts")
+      function join()
+        log:on("Sale", function(n) assert(counts:set(n, (counts:get(n, { linearizable = true }) or 0) + 1)) end, { group = "g" })
+      end]]
+    local members, sold = {}, 0
+    for i, name in ipairs({ "a", "b", "c" }) do
+      issue(name)
+      members[i] = test.start({ name = name, script = MEMBER, program = i == 1 and old or nil, connect = { table.unpack(members) },
+        flags = { "--data", ("%s/%s.data"):format(folder, name), "--keys", ("%s/%s.keys"):format(folder, name) } })
+    end
+    for _, member in ipairs(members) do
+      member:wait_for("join and node:ready(1)", { timeout = 60 })
+    end
+    local former
+    for _, i in ipairs({ 2, 1, 3, 1, 2 }) do
+      members[i]:eval("join()")
+      if former then
+        former:eval("log:off('Sale')")
+      end
+      former = members[i]
+      for _, member in ipairs(members) do
+        sold = sold + 1
+        member:eval(("assert(log:emit('Sale', %d))"):format(sold))
+        former:wait_for(("counts:get(%d)"):format(sold), { timeout = 30 })
+      end
+    end
+    for n = 1, sold do
+      assert.equal(1, former:eval(("(counts:get(%d))"):format(n)))
+    end
   end)
 
   releases.one("HOLT_OLD", "gives no link at an old neighbour to a certificate with the new rights", function(old)

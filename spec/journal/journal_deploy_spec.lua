@@ -136,6 +136,35 @@ describe("a journal whose schema goes back", function()
   end)
 end)
 
+describe("a message that reaches a holder before its schema does", function()
+  local SCRIPT = [[
+    node = require("holt").node { cluster = arg[2] and { members = 1 } }
+    log = assert(node:journal("shop", { schema = arg[1] }))
+    got = {}
+    for _, name in ipairs(arg[2] and { "Sale", "Refund" } or {}) do
+      log:on(name, function() got["cursor " .. name] = true end, { cursor = name })
+      log:on(name, function() got["group " .. name] = true end, { group = "g" })
+    end
+    function loop()
+      for entry in log:read { cursor = "loop" } do got["loop " .. entry.name] = true end
+    end]]
+
+  it("is handled by the cursors, groups and loops of the next script #slow", function()
+    local office = nodes.start({ name = "office", script = SCRIPT, args = { nodes.write("office.proto", V1), "handles" },
+      flags = { "--data", nodes.folder() .. "/office" } })
+    local shop = nodes.start({ name = "shop", script = SCRIPT, args = { nodes.write("shop.proto", V2) }, connect = { office } })
+    shop:wait_for("loop ~= nil")
+    shop:eval("assert(log:emit('Refund', {})) assert(log:emit('Sale', {}))")
+    office:wait_for("loop and got['cursor Sale'] and got['group Sale']")
+    assert.equal("schema", office:eval("select(2, pcall(loop)).code"))
+    office:stop()
+    nodes.write("office.proto", V2)
+    office:restart()
+    office:wait_for("loop and got['cursor Refund'] and got['group Refund']")
+    assert.is_true(office:eval("loop() return got['loop Refund']"))
+  end)
+end)
+
 describe("a reload #slow", function()
   local SCRIPT = [[
     holt = require "holt"
@@ -204,9 +233,15 @@ describe("a reload #slow", function()
     a:wait_for("hash")
   end)
 
-  it("is refused in words when it changes or leaves out keep, fetch or authors", function()
+  it("that leaves out keep succeeds, and says that the option stays", function()
+    local ok, said = reload(V1, "")
+    assert.is_true(ok)
+    assert.matches("still has the option 'keep'.*restart the node", said)
+  end)
+
+  it("is refused in words when it changes keep, fetch or authors", function()
     local authors = ("%s, authors = { %q }"):format(KEEP, ("a"):rep(64))
-    for given, name in pairs({ [""] = "keep", ["keep = {}"] = "keep", [KEEP .. ", fetch = false"] = "fetch", [authors] = "authors" }) do
+    for given, name in pairs({ ["keep = {}"] = "keep", [KEEP .. ", fetch = false"] = "fetch", [authors] = "authors" }) do
       local ok, said = reload(V1, given)
       assert.is_false(ok)
       assert.matches("option '" .. name .. "'.*restart the node", said)

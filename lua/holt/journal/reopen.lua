@@ -12,14 +12,15 @@ local RESTART = "a reload cannot change it, so restart the node"
 -- The options that mean something else when they are left out, each with a value that means the same.
 local DEFAULTS = { authors = false, fetch = true, keep = {} }
 
--- Refuse a reload whose top level has left out such an option in all its calls.
+-- Report a reload whose top level has left out such an option in all its calls.
 ---@param log table
----@param asked table
-local function check_left_out(log, asked)
+---@param run holt.Scope
+local function note_left_out(log, run)
+  local asked = log.asked[run]
   for _, name in ipairs(lists.keys(DEFAULTS)) do
     local is_left_out = asked[name] == nil and log.given[name] ~= nil
     if is_left_out and not reload.is_alike(log.given[name], DEFAULTS[name]) then
-      error(("node:journal: '%s' is open with the option '%s', which the script leaves out; %s"):format(log.name, name, RESTART), 0)
+      table.insert(run.notes, ("journal '%s' still has the option '%s', which the script leaves out; %s"):format(log.name, name, RESTART))
     end
   end
 end
@@ -30,10 +31,9 @@ end
 ---@return table
 local function asked_by(log, run)
   if not log.asked[run] then
-    local asked = {}
-    log.asked[run] = asked
+    log.asked[run] = {}
     if run.state == "preparing" and log.is_of_top_level then
-      table.insert(run.checks, function() check_left_out(log, asked) end)
+      table.insert(run.checks, function() note_left_out(log, run) end)
     end
   end
   return log.asked[run]
