@@ -108,6 +108,25 @@ describe("a data folder of format", function()
         end
       end)
 
+      if format >= 6 then
+        it("opens with the proofs, earlier schemas, filters and counts of a journal", function()
+          local log, numbers, gap = assert(node:journal("sales")), {}, nil
+          for entry in log:read({ filter = { "Sale", "Refund" } }) do
+            assert.is_true(entry.proven)
+            numbers[#numbers + 1] = entry.payload.n
+          end
+          assert.same({ 16, 17, 18, 19, 20 }, numbers)
+          assert.equal(5, log:stats().unshared)
+          log.events:on("gap", function(told) gap = told.cursor end)
+          local late <close> = log:read({ cursor = "late", filter = "Sale" })
+          for n = 16, 19 do
+            assert.equal(n, late().payload.n)
+          end
+          assert.equal("timeout", select(2, late:next({ timeout = 0.01 })).code)
+          assert.equal("late", gap)
+        end)
+      end
+
       it("opens with its journal, every entry and cursor in place", function()
         local log = assert(node:journal("orders", { codec = "json" }))
         local numbers = {}

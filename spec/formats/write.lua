@@ -258,5 +258,23 @@ local function write_version_5(place, snapshot_threshold)
   node:close()
 end
 
+-- The journal has a proof, a schema that has gone back, and a cursor that retention has overtaken.
+local function write_sales()
+  local SALE = 'syntax = "proto3"; message Sale { int32 n = 1; }'
+  node = holt.node { name = "keeper", data = "d", keys = "keys/keeper.keys" }
+  local sales = assert(node:journal("sales", { schema = SALE .. "message Refund { int32 n = 1; }", keep = { entries = 5, time = 1e6 } }))
+  for n = 1, 19 do
+    assert(sales:emit("Sale", { n = n }))
+  end
+  assert(sales:emit("Refund", { n = 20 }))
+  assert(sales:cursor("late", 1))
+  sales:read({ cursor = "late", filter = { "Sale", "Refund" } }):close()
+  holt.sleep(3)
+  sales:close()
+  assert(node:journal("sales", { schema = SALE }))
+  node:close()
+end
+
+write_sales()
 write_version_5("snapshot-", 250)
 write_version_5("log-")

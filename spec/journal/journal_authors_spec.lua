@@ -7,7 +7,7 @@ local test = require("holt.test")
 -- Its argument is the options of the journal, as Lua.
 local SCRIPT = [[
   core = require "holt.core"
-  node = require("holt").node {}
+  node = require("holt").node { backoff_max = 1 }
   local options = load("return " .. arg[1])()
   options.codec, options.redial = "json", false
   log = assert(node:journal("sales", options))
@@ -155,6 +155,9 @@ describe("a journal with keys", function()
     local office = start("office")
     local shop = start("shop", { to = office })
     local strict = start("strict", { to = office, options = "{ authors = { 'shop', 'office' } }" })
+    for _, node in ipairs({ shop, office, strict }) do
+      node:eval("require('holt.link.tls').interval = 0.1")
+    end
     shop:eval("write(1) first = core.node_prove(node, 'spec', ''):sub(1, 200)")
     keys("renew", "shop")
     shop:wait_for("core.node_prove(node, 'spec', ''):sub(1, 200) ~= first", { timeout = 30 })

@@ -15,6 +15,7 @@
 
 enum {
   LIAR_HEAD = 6,      /* of a message: name of the journal, flags */
+  LIAR_PROOF = 32,    /* the flag of a proof */
   LIAR_KEPT = 128,    /* messages that it has seen */
   LIAR_REFS = 64,     /* tips that it was told */
   LIAR_AUTHORS = 4,   /* chains of its own */
@@ -122,6 +123,21 @@ static void liar_alter(struct liar *l, struct holt_msg *msg) {
   l->altered++;
 }
 
+/* Any bytes as the proof of an author that it has heard of, cut off anywhere. */
+static void liar_prove(struct liar *l, struct holt_link *link, struct holt_buf body) {
+  if (l->ref_count == 0) return;
+  uint8_t bytes[LIAR_HEAD + 2 * HOLT_DAG_KEY];
+  for (size_t i = 0; i < sizeof bytes; i++) bytes[i] = (uint8_t)holt_rand_below(l->chance, 256);
+  memcpy(bytes, body.data, LIAR_HEAD);
+  bytes[LIAR_HEAD - 1] |= LIAR_PROOF;
+  memcpy(bytes + LIAR_HEAD, l->refs[holt_rand_below(l->chance, l->ref_count)].author, HOLT_DAG_KEY);
+  size_t len = LIAR_HEAD + holt_rand_below(l->chance, sizeof bytes - LIAR_HEAD);
+  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_JOURNAL, len);
+  memcpy(msg->data, bytes, len);
+  liar_send(l, link, msg);
+  holt_msg_release(msg);
+}
+
 /* What one said to us, the others hear; perhaps. */
 static void liar_pass_on(struct liar *l, const struct holt_link *from, struct holt_buf body) {
   struct holt_msg *msg = holt_msg_new(HOLT_WIRE_JOURNAL, body.len);
@@ -136,6 +152,7 @@ static void liar_pass_on(struct liar *l, const struct holt_link *from, struct ho
     }
     liar_send(l, link, msg);
     if (what == 3) liar_send(l, link, msg);
+    if (what == 9) liar_prove(l, link, body);
     if (what > 6) continue;
     struct holt_msg *altered = holt_msg_new(HOLT_WIRE_JOURNAL, msg->len);
     memcpy(altered->data, msg->data, msg->len);
@@ -169,7 +186,8 @@ static void liar_note_told_back(struct liar *l, struct holt_link *link, const st
 static void liar_message(void *arg, struct holt_link *link, const struct holt_link_message *message) {
   struct liar *l = arg;
   struct holt_dag_message m;
-  if (message->lane == HOLT_LANE_JOURNAL && message->body.len > LIAR_HEAD) {
+  bool is_of_journal = message->lane == HOLT_LANE_JOURNAL && message->body.len > LIAR_HEAD;
+  if (is_of_journal && !(message->body.data[LIAR_HEAD - 1] & LIAR_PROOF)) {
     struct holt_buf body = holt_buf(message->body.data + LIAR_HEAD, message->body.len - LIAR_HEAD);
     assert_int_equal(holt_dag_message_decode(body, &m), 0);
     if (m.type == HOLT_DAG_HAVE) liar_note_tips(l, &m);
