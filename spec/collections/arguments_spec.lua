@@ -63,7 +63,7 @@ describe("a call of the shared objects", function()
   -- An object of each class, and the event that it tells.
   local OBJECTS = {
     Node = function() return node end,
-    Map = function() return node:map(fresh()), "clear" end,
+    Map = function(call) return node:map(fresh(), { offline = call == "copy" or nil }), "clear" end,
     Queue = function() return node:queue(fresh()), "add" end,
     Record = function() return node:record(fresh()), "clear" end,
     Counter = function() return node:counter(fresh()), "update" end,
@@ -98,7 +98,7 @@ describe("a call of the shared objects", function()
 
   -- What the call raises and logs. Each call is on a line of its own, since a line is warned once.
   local function words_of(class, name, change)
-    local object, event = OBJECTS[class]()
+    local object, event = OBJECTS[class](name)
     local list, options_at = arguments_for(calls_of("holt." .. class, {})[name], object, event)
     if not change(list, options_at) then
       return nil

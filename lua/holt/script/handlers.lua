@@ -211,11 +211,10 @@ local next_batch = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, 
 -- End the handlers that `off` has taken out of their groups. Those that it takes out meanwhile form the next batch.
 ---@param node holt.Node
 local function end_batches(node)
-  local is_client = node.cluster_settings and node.cluster_settings.is_client
   repeat
     local batch = next_batch[node]
     next_batch[node] = batch + 1
-    if is_client then
+    if node.backend.has_one_link then
       core.node_flush(node, RETURN_TIMEOUT)
     end
     await_chosen(node, nil, math.huge)
