@@ -103,7 +103,7 @@ end
 ---@param author string
 ---@param sequence integer
 function M.truncated(log, author, sequence)
-  if not log.events:fire("truncated", author, sequence) then
+  if not log.events:fire("truncated", author, sequence) then ---@diagnostic disable-line: invisible
     warn(log, "a linked holder has dropped entries before this node had them; if it needs them all, raise keep there")
   end
 end

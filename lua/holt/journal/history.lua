@@ -19,7 +19,7 @@ local BATCH = 256
 ---@class holt.SchemaHistory
 ---@field current holt.Schema|nil
 ---@field schemas holt.Schema[] The current schema and the earlier ones, the newest first. Empty while there are no entries.
----@field private replaced table<string, integer>
+---@field package replaced table<string, integer>
 ---@field private box userdata
 local History = {}
 History.__index = History
@@ -104,7 +104,7 @@ local function find_misread(box, position, misreading, may_yield)
     elseif may_yield then
       core.sleep(0)
     end
-    position = after
+    position = after --[[@as integer]]
   end
 end
 

@@ -31,7 +31,7 @@ end
 ---@param bytes string
 function M.add_schema(bytes)
   local modules = loading.schemas[bytes] or {}
-  for name, record in pairs(core.loading or {}) do
+  for name, record in pairs(rawget(core, "loading") or {}) do
     if record.task == core.current() then
       modules[#modules + 1] = name
     end

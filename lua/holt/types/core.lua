@@ -566,9 +566,14 @@ function core.node_tunnel(node, is_server) end
 ---@return string
 function core.sha256_hex(text) end
 
----A folder, made where it is missing, and locked until it is closed: write(name, text), remove(name), close().
+---@class holt.LockedFolder
+---@field write fun(self: holt.LockedFolder, name: string, text: string): true|nil, holt.Error?
+---@field remove fun(self: holt.LockedFolder, name: string): true|nil, holt.Error?
+---@field close fun(self: holt.LockedFolder)
+
+---A folder, made where it is missing, and locked until it is closed.
 ---@param path string
----@return userdata|nil
+---@return holt.LockedFolder|nil
 ---@return holt.Error? err locked, permission, disk_full, io
 function core.keys_folder(path) end
 

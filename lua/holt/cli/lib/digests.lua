@@ -9,7 +9,7 @@ local lists = require("holt.util.lists")
 local remote = require("holt.cli.lib.remote")
 local session = require("holt.admin.session")
 local term = require("holt.cli.lib.term")
-local topology = require("holt.topology")
+local topology = require("holt.topology") --[[@as table]]
 
 local M = {}
 

@@ -24,7 +24,7 @@ end
 ---@param now number
 function M.note(needed, bytes, now)
   contents.each_entry(bytes, false, now, function(key, value)
-    local entry = key:find("^open:") and select(2, core.msgpack_decode(value))
+    local entry = key:find("^open:") and select(2, core.msgpack_decode(value --[[@as string]]))
     if type(entry) ~= "table" or entry.ended then
       return
     elseif type(entry.parent) == "table" then

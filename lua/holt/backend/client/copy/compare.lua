@@ -114,7 +114,7 @@ local function fetch_all(copy, draft, question, id)
   local revision, page, is_last = select(4, must(core.msgpack_decode(question("reads.one", id, read))))
   entries.free(draft.entries)
   draft.entries, draft.since, draft.reached = copy:empty(), 0, nil
-  must(draft.entries:apply(page))
+  must(draft.entries:apply(page --[[@as string]]))
   local pages = 0
   while not is_last do
     page, is_last = select(2, still_held(question("views.page", id, pages, "entries", 128 << 10)))

@@ -58,7 +58,7 @@ local function net_changes(old, new, revision)
     while at <= #page do
       local key, value, changed, following = core.page_entry(page, at)
       local _, before = old:get(key)
-      local change = { "insert", key, before or false, value, revision }
+      local change = { "insert", key, before or false, value, revision } ---@type any[]
       if changed == 0 then
         change[1], change[4] = "remove", false
       elseif before then
