@@ -50,6 +50,41 @@ describe("a journal", function()
     return nodes.start(given)
   end
 
+  it("lets t:ack accept one entry for each sequence of a forked author, also in a later turn", function()
+    local a = nodes.start({ name = "a", script = (SCRIPT:gsub("holt.node {}", "holt.node { cluster = { members = 1 } }")) })
+    local b = start("b", {})
+    local author = fork_between(a, b)
+    a:wait_for("count() > 0")
+    b:wait_for("count() > 0")
+    a:eval(("node:connect(%q)"):format(b:address()))
+    wait_in_step({ a, b })
+    a:eval(([[
+      counts, entries = node:map("counts"), {}
+      for entry in log:read() do
+        if entry.author == %q then table.insert(entries, entry) end
+      end
+      function take_turn()
+        calls = 0
+        log:off(entries[1].name)
+        log:on(entries[1].name, function(_, entry)
+          local ok, err = node:txn(function(t)
+            t:set(counts, entry.sequence, (t:get(counts, entry.sequence) or 0) + 1)
+            t:ack(entry)
+          end)
+          assert(ok or err.code == "exists")
+          calls = calls + 1
+        end, { group = "g" })
+      end
+    ]]):format(author))
+    for _ = 1, 2 do
+      a:eval("take_turn()")
+      a:wait_for("calls >= #entries")
+      a:eval("for _, entry in ipairs(entries) do assert(counts:get(entry.sequence) == 1) end")
+      assert.is_true(a:eval("return counts:size() < #entries"))
+    end
+    assert.matches("its author has forked", a:output())
+  end)
+
   it("gives a group the entries of both histories", function()
     local a = nodes.start({ name = "a", script = (SCRIPT:gsub("holt.node {}", "holt.node { cluster = { members = 1 } }")) })
     local b = start("b", {})

@@ -154,7 +154,7 @@ describe("a journal handler with a group", function()
     assert.equal(0, finish(s, 1000))
   end)
 
-  test.sim("forgets authors whose entries are dropped", options({ args = { "top", "0", "20" }, nodes = 1, seeds = 1 }), function(s)
+  test.sim("retires authors whose entries are dropped", options({ args = { "top", "0", "20" }, nodes = 1, seeds = 1 }), function(s)
     s:ready()
     s:eval("n1", [[
       for n = 1, 400 do node:map("holt.places"):set(("shop/billing/Order#%064x"):format(n), { 2, n }) end -- of earlier starts
@@ -166,7 +166,9 @@ describe("a journal handler with a group", function()
       s:run(7)
     end
     assert.equal(0, finish(s, 150))
-    assert.equal(256 + 1 + 1, s:eval("n1", "node:map('holt.places'):size()")) -- the margin, the present author, the group's own key
+    local keys = s:eval("n1", "local n = 0 for _ in node:map('holt.places'):pairs({ prefix = ... }) do n = n + 1 end return n",
+      "shop/billing/Order#")
+    assert.equal(256 + 1 + 1, keys) -- the margin, the present author, the group's own key
     assert.same({ false, true }, s:eval("n1", [[
       local function has(n) return node:map("holt.places"):get(("shop/billing/Order#%064x"):format(n)) ~= nil end
       return { has(1), has(400) }

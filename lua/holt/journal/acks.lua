@@ -52,10 +52,11 @@ function M.ack(t, entry)
   local map, key = offer.place:ack_key(offer.author)
   local stored = t:entry(map, key)
   local is_committed = stored and stored.revision -- What this body has written has no revision yet.
-  if is_committed and stored.value >= offer.sequence then
+  local done = is_committed and stored.value or offer.place:retired_at(t, offer.author)
+  if done >= offer.sequence then
     offer.is_repeated = true
-    offer.place:advance(offer.author, stored.value)
-    if offer.place:is_new(entry) then
+    offer.place:advance(offer.author, done)
+    if offer.place:has_forked(offer.author) then
       core.log("warn", ("%s: t:ack refuses entry %s: its author has forked, and an entry with its sequence is acknowledged"):format(
         t.node.name, entry.hash))
     end

@@ -8,24 +8,38 @@ local core = require("holt.core")
 local M = {}
 
 local WARN_EVERY = 60 -- seconds between two warnings about the same subject
+local GATHER = 0.25 -- seconds in which the losses at linked holders add up to one warning
 
 ---@type table<holt.Log, table<string, number>>
 local warned_at = setmetatable({}, { __mode = "k" })
 ---@type table<holt.Place, table<string, integer>> The sequence of each author up to which a gap was reported.
 local reported = setmetatable({}, { __mode = "k" })
+---@type table<holt.Log, table<string, integer>> The sequence of each truncated author that the next warning covers.
+local gathered = setmetatable({}, { __mode = "k" })
 
-local function warn(log, text)
+local function warn(log, text, details)
   local times = warned_at[log] or {}
   warned_at[log] = times
   if core.now() >= (times[text] or -math.huge) + WARN_EVERY then
     times[text] = core.now()
-    core.log("warn", ("%s: journal '%s': %s"):format(log.node.name, log.name, text))
+    core.log("warn", ("%s: journal '%s': %s%s"):format(log.node.name, log.name, text, details or ""))
   end
+end
+
+-- Warn once for each node. The numbers are upper bounds, because sequences count the entries of all messages, and holt's own.
+local function warn_of_nodes(log, text, counts)
+  for node, count in pairs(counts) do
+    warn(log, ("%s. Missing from node '%s'"):format(text, node), (": up to %d entries"):format(count))
+  end
+end
+
+local function overtaken(who)
+  return ("keep has dropped entries before %s had read them; raise its limits"):format(who)
 end
 
 local function report(log, who, gap)
   if not log.events:fire("gap", gap) then
-    warn(log, ("keep has dropped entries before %s had read them; raise its limits"):format(who))
+    warn(log, overtaken(who), (". Missing: positions %d to %d"):format(gap.from, gap.to))
   end
 end
 
@@ -34,18 +48,18 @@ local function noted(log, key)
   return bytes and string.unpack("<i8", bytes) or 0
 end
 
--- The authors whose dropped entries reach beyond the place and were not reported, as a list of { group, author, sequence }.
+-- The authors whose dropped entries reach beyond the place and were not reported, as a list of { group, author, node, sequence, count }.
 local function beyond(log, place)
   local heads, told = core.journal_authors(log[1]) or {}, reported[place] or {}
   reported[place] = told
   local forgotten, list = place:last_forgotten(heads), {}
   for index, head in ipairs(heads) do
     local author = head.author
-    local done = math.max(place.sequences[author] or 0, told[author] or 0)
+    local done = math.max(place:done(author), told[author] or 0)
     local may_have_missed = head.horizon > done and (done > 0 or index > forgotten)
     local last = may_have_missed and noted(log, "dropped/" .. author) or 0
     if last > done then
-      table.insert(list, { group = place.group, author = author, sequence = last })
+      table.insert(list, { group = place.group, author = author, node = head.node, sequence = last, count = last - math.max(done, 1) })
     end
   end
   return list
@@ -55,14 +69,21 @@ end
 ---@param log holt.Log
 ---@param place table A holt.Place.
 function M.check_place(log, place)
+  local list, counts = beyond(log, place), {}
+  while place:recall(list) do
+    list = beyond(log, place)
+  end
   if not place.is_marked then
-    place:cover(beyond(log, place))
+    place:cover(list)
     return
   end
-  for _, gap in ipairs(beyond(log, place)) do
+  for _, gap in ipairs(list) do
     reported[place][gap.author] = gap.sequence
-    report(log, ("group '%s'"):format(gap.group), gap)
+    if not log.events:fire("gap", gap) then ---@diagnostic disable-line: invisible
+      counts[gap.node] = (counts[gap.node] or 0) + gap.count
+    end
   end
+  warn_of_nodes(log, overtaken(("group '%s'"):format(place.group)), counts)
 end
 
 ---The group has read all before `position`. Dropped entries that it has seen and did not want are no gap.
@@ -72,7 +93,9 @@ end
 function M.pass(log, place, position)
   local last = noted(log, "dropped")
   if last > 0 and last < position then
-    place:cover(beyond(log, place))
+    local list = beyond(log, place)
+    place:recall(list)
+    place:cover(list)
   end
 end
 
@@ -98,13 +121,32 @@ function M.check_reader(reader)
   end
 end
 
+local function warn_of_truncated(log)
+  pcall(core.sleep, GATHER)
+  local sequences, nodes, counts = gathered[log], {}, {}
+  gathered[log] = nil
+  for _, head in ipairs(core.journal_authors(log[1]) or {}) do
+    nodes[head.author] = head.node
+  end
+  for author, sequence in pairs(sequences) do
+    local node = nodes[author] or "?"
+    counts[node] = (counts[node] or 0) + sequence - 1
+  end
+  warn_of_nodes(log, "a linked holder has dropped entries before this node had them; if it needs them all, raise keep there", counts)
+end
+
 ---A linked holder has dropped entries that never came here.
 ---@param log holt.Log
 ---@param author string
 ---@param sequence integer
 function M.truncated(log, author, sequence)
-  if not log.events:fire("truncated", author, sequence) then ---@diagnostic disable-line: invisible
-    warn(log, "a linked holder has dropped entries before this node had them; if it needs them all, raise keep there")
+  if log.events:fire("truncated", author, sequence) then ---@diagnostic disable-line: invisible
+    return
+  elseif gathered[log] then
+    gathered[log][author] = sequence
+  else
+    gathered[log] = { [author] = sequence }
+    core.go_quiet(warn_of_truncated, log)
   end
 end
 

@@ -94,7 +94,7 @@ end
 -- "JOURNAL/GROUP/MESSAGE", and "/KEY" if it has one; the digest of that if it is too long for a lock.
 ---@param handler holt.GroupHandler
 ---@return string
-local function id_of(handler)
+function M.id_of(handler)
   local parts = { handler.log.name, handler.group, handler.filter, handler.key }
   for i, part in ipairs(parts) do
     parts[i] = part:gsub("[%%/#%c]", function(char)
@@ -318,7 +318,7 @@ local function take_turn(self)
   save(self, lock)
   local start, cluster = place:find_start(), cluster_id(self)
   if self.idle_in == cluster and not place:has_fork() then
-    start = math.max(start, self.position) -- The place may have forgotten authors that only this member still keeps.
+    start = math.max(start, self.position) -- An earlier turn has dealt with all before it.
   end
   self.position, self.idle_in = start, nil
   self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
@@ -345,7 +345,7 @@ end
 ---@param handle fun(log: holt.Log, handler: holt.GroupHandler, entry: holt.Entry): boolean Runs the handler with its retries.
 ---@param report fun(log: holt.Log, err: holt.Error)
 function M.serve(handler, handle, report)
-  local id = id_of(handler)
+  local id = M.id_of(handler)
   ---@type holt.GroupMember
   local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
     position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge }

@@ -147,6 +147,11 @@ function Log:cursor(name, where)
   return ok and position, closed
 end
 
+---Remove the place of a group that is out of use.
+function Log:drop_place(name, given)
+  return require("holt.journal.drop_place")(self, name, given)
+end
+
 ---Let cursors and groups give up the entries up to this position that they cannot read.
 function Log:skip(position)
   if math.type(position) ~= "integer" or position < 1 then
@@ -489,6 +494,6 @@ M.closed = for_each(function(log)
   log.events:fire("closed")
 end)
 
-options.check_self(Log, "log", "read skip register_codec heads stats verify compact known_peers close")
+options.check_self(Log, "log", "read drop_place skip register_codec heads stats verify compact known_peers close")
 
 return M

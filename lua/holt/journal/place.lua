@@ -5,12 +5,15 @@
 -- writes only the authors that have moved, and `round` counts the saves.
 --
 -- - An author has forked: a sequence names several entries, so all its entries count as new.
--- - Retention has dropped the entries of an author: its record goes, after a margin for members that drop them later.
+-- - Retention has dropped the entries of an author: after a margin its record moves to holt.journal.retired. That is read
+--   only for an author without a record whose entries would otherwise count as new.
+-- - The cluster is restored: the place goes back with the handlers' writes, so a member discards what it remembers.
 -- @module holt.journal.place
 local core = require("holt.core")
 local gaps = require("holt.journal.gaps")
 local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
+local retired = require("holt.journal.retired")
 
 local M = {}
 
@@ -18,16 +21,21 @@ local MAP = "holt.places"
 local OPENING = 1 -- the sequence of an author's first entry, which is no event
 local MARGIN = 256 -- the least number of dropped authors that stay
 local WRITE_KEYS = 256 -- in one command
+local BUCKETS = 32 -- in one read or transaction
 
 ---@class holt.Place
 ---@field private log holt.Log
 ---@field group? string Its name.
 ---@field prefix string
+---@field private id string
+---@field private cluster any The id of the cluster that it was loaded from.
+---@field private recalled table<string, integer> By retired author. Another member may have raised it since an earlier turn.
+---@field private is_current table<string, true> The authors that were recalled in this turn.
 ---@field private sequences table<string, integer> By author.
 ---@field private rounds table<string, integer> By author: the save in which it moved last.
 ---@field private round integer Of the next save.
 ---@field private moved table<string, true> The authors that the next save writes.
----@field private dropped string[] The authors that the next save removes.
+---@field private dropped string[] The authors that the next save retires.
 ---@field private forked table<string, true>
 ---@field private is_marked boolean The map says that the group has begun.
 local Place = {}
@@ -39,7 +47,7 @@ Place.__index = Place
 ---@return holt.Place
 function M.new(log, id, group)
   return setmetatable({ log = log, prefix = id .. "#", sequences = {}, rounds = {}, round = 1, moved = {}, dropped = {}, forked = {},
-    is_marked = false, group = group }, Place)
+    is_marked = false, group = group, id = id, recalled = {}, is_current = {} }, Place)
 end
 
 ---Read the place from the cluster; what this member could not save stays. Raises an error table.
@@ -55,6 +63,12 @@ function Place:load()
       self.round = math.max(self.round, value[2] + 1)
     end
   end
+  local cluster = (core.cluster_status(self.log.node) or {}).id
+  local was_dropped = self.is_marked and not is_marked
+  if cluster ~= self.cluster or was_dropped then
+    self.moved, self.recalled = {}, {}
+  end
+  self.cluster, self.is_current = cluster, {}
   for author in pairs(self.moved) do
     sequences[author], rounds[author] = math.max(sequences[author] or 0, self.sequences[author]), self.round
   end
@@ -66,6 +80,94 @@ end
 ---@return boolean
 function Place:is_saved()
   return self.is_marked and not next(self.moved) and not self.dropped[1]
+end
+
+---The sequence up to which an author is dealt with, as far as it is loaded or recalled.
+---@param author string
+---@return integer
+function Place:done(author)
+  return math.max(self.sequences[author] or 0, self.recalled[author] or 0)
+end
+
+---Look among the retired authors for those of these entries that seem new. Raises an error table.
+---@param entries { author: string, sequence: integer }[]
+---@return boolean has_waited
+function Place:recall(entries)
+  local keys, authors = {}, {}
+  for _, entry in ipairs(entries) do
+    local author = entry.author
+    local is_known = self.sequences[author] or self.is_current[author]
+    if not is_known and entry.sequence > self:done(author) then
+      local key = retired.key(self.id, author)
+      if not authors[key] then
+        keys[#keys + 1], authors[key] = key, {}
+      end
+      table.insert(authors[key], author)
+    end
+  end
+  for first = 1, #keys, BUCKETS do
+    local batch = table.move(keys, first, first + BUCKETS - 1, 1, {})
+    local buckets = must(self.log.node:map(MAP):get_all(batch, { linearizable = true }))
+    for _, key in ipairs(batch) do
+      for _, author in ipairs(authors[key]) do
+        self.recalled[author], self.is_current[author] = retired.find(buckets[key], author), true
+      end
+    end
+  end
+  return #keys > 0
+end
+
+---The sequence with which an author was retired, or 0.
+---@param t any A transaction.
+---@param author string
+---@return integer
+function Place:retired_at(t, author)
+  return (retired.find(t:get(self.log.node:map(MAP), retired.key(self.id, author)), author))
+end
+
+---Move some of the dropped authors to their buckets, in one transaction.
+---@private
+---@param opts { fence: integer, timeout: number }
+---@return true|nil ok
+---@return holt.Error? err
+function Place:retire(opts)
+  local map, first = self.log.node:map(MAP), math.max(#self.dropped - BUCKETS + 1, 1)
+  local ok, err = self.log.node:txn(function(t)
+    t:fence(map, opts.fence)
+    for i = first, #self.dropped do
+      local author = self.dropped[i]
+      local key, _, ack_key = retired.key(self.id, author), self:ack_key(author)
+      local sequence = math.max(self:done(author), t:get(map, ack_key) or 0)
+      t:set(map, key, retired.with(t:get(map, key), author, sequence))
+      t:remove(map, self.prefix .. author)
+      t:remove(map, ack_key)
+    end
+  end, { timeout = opts.timeout })
+  if not ok then
+    return nil, err
+  end
+  for _ = first, #self.dropped do
+    local author = table.remove(self.dropped)
+    self.recalled[author] = self:done(author)
+    self.sequences[author], self.rounds[author], self.is_current[author] = nil, nil, nil
+  end
+  return true
+end
+
+---Remove all keys of the place. Raises an error table.
+---@param opts { fence: integer, timeout?: number }
+---@return boolean was_there
+function Place:drop(opts)
+  local map, keys = self.log.node:map(MAP), {}
+  for _, kind in ipairs({ "#", "%#", "%@" }) do
+    for key in map:pairs({ prefix = self.id .. kind, linearizable = true, timeout = opts.timeout }) do
+      keys[#keys + 1] = key
+    end
+  end
+  for first = 1, #keys, BUCKETS do
+    must(map:remove_all(table.move(keys, first, first + BUCKETS - 1, 1, {}), opts))
+  end
+  return #keys > 0
 end
 
 ---Write what has changed. Each record is true by itself, so a save may end half-way.
@@ -90,13 +192,7 @@ function Place:save(opts)
       ok, err = map:set(self.prefix, true, opts)
       self.is_marked = ok == true
     else
-      local keys = {}
-      for _ = 1, math.min(#self.dropped, WRITE_KEYS // 2) do
-        local author = table.remove(self.dropped)
-        keys[#keys + 1] = self.prefix .. author
-        keys[#keys + 1] = select(2, self:ack_key(author))
-      end
-      ok, err = map:remove_all(keys, opts)
+      ok, err = self:retire(opts)
     end
     if not ok then
       return nil, err
@@ -114,14 +210,23 @@ end
 ---@return holt.Map map
 ---@return string key
 function Place:ack_key(author)
-  return self.log.node:map(MAP), self.prefix:sub(1, -2) .. "%#" .. author
+  return self.log.node:map(MAP), self.id .. "%#" .. author
 end
 
----Whether the group has yet to deal with this entry.
+---Whether the group has yet to deal with this entry. It may wait, and raise an error table.
 ---@param entry holt.Entry
 ---@return boolean
 function Place:is_new(entry)
-  return entry.sequence > (self.sequences[entry.author] or 0) or self.forked[entry.author] == true
+  if not self.sequences[entry.author] then
+    self:recall({ entry })
+  end
+  return entry.sequence > self:done(entry.author) or self.forked[entry.author] == true
+end
+
+---@param author string
+---@return boolean
+function Place:has_forked(author)
+  return self.forked[author] == true
 end
 
 ---Whether `find_start` has met an author that has forked.
@@ -134,7 +239,7 @@ end
 ---@param author string
 ---@param sequence integer
 function Place:advance(author, sequence)
-  if sequence > (self.sequences[author] or 0) then
+  if sequence > self:done(author) then
     self.sequences[author], self.rounds[author], self.moved[author] = sequence, self.round, true
   end
 end
@@ -143,12 +248,18 @@ end
 ---Raises an error table.
 ---@return integer
 function Place:find_start()
-  gaps.check_place(self.log, self)
-  local box = self.log[1]
+  local box, held = self.log[1], {}
+  for _, head in ipairs(core.journal_authors(box) or {}) do
+    if head.sequence > math.max(head.horizon, OPENING) then
+      held[#held + 1] = head
+    end
+  end
+  self:recall(held)
+  gaps.check_place(self.log, self) -- Nothing waits after this, so the journal stays as it is.
   local first, start = must(core.journal_bounds(box))
   for _, head in ipairs(core.journal_authors(box) or {}) do
     self.forked[head.author] = head.forked or nil
-    local done = self.sequences[head.author] or OPENING
+    local done = math.max(self:done(head.author), OPENING)
     if head.forked then
       start = first
     elseif head.sequence > done then
@@ -185,7 +296,7 @@ local function last_before(log, head, low, position)
   return found
 end
 
----Forget the oldest of the authors whose handled entries are all dropped here.
+---Let the next save retire the oldest of the authors whose handled entries are all dropped here.
 ---@private
 ---@param horizons table<string, integer> By author.
 function Place:prune(horizons)
@@ -205,24 +316,18 @@ function Place:prune(horizons)
   table.sort(gone, function(a, b)
     return self.rounds[a] < self.rounds[b]
   end)
-  for i = 1, #gone - math.max(MARGIN, kept) do
-    local author = gone[i]
-    self.sequences[author], self.rounds[author], self.moved[author] = nil, nil, nil
-    self.dropped[#self.dropped + 1] = author
+  self.dropped = table.move(gone, 1, #gone - math.max(MARGIN, kept), 1, {})
+end
+
+---Count the entries up to these as dealt with.
+---@param entries { author: string, sequence: integer }[]
+function Place:cover(entries)
+  for _, last in ipairs(entries) do
+    self:advance(last.author, last.sequence)
   end
 end
 
----Count dropped entries as dealt with. New authors beyond the margin get no record, as if they were pruned.
----@param dropped { author: string, sequence: integer }[] In the order of their arrival.
-function Place:cover(dropped)
-  for index, last in ipairs(dropped) do
-    if index > #dropped - MARGIN or self.sequences[last.author] then
-      self:advance(last.author, last.sequence)
-    end
-  end
-end
-
----The index in `heads` up to which an author without a record may have been pruned.
+---The index in `heads` up to which an author without a record counts as retired when gaps are looked for.
 ---@param heads holt.Head[] In the order of their arrival.
 ---@return integer
 function Place:last_forgotten(heads)
@@ -240,16 +345,18 @@ end
 ---@return boolean has_new_fork Entries before the position may be new: find the start again.
 function Place:pass(position)
   gaps.pass(self.log, self, position)
-  local horizons, has_new_fork = {}, false
+  local horizons, passed, has_new_fork = {}, {}, false
   for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
     local author = head.author
     horizons[author] = head.horizon
     has_new_fork = has_new_fork or (head.forked and not self.forked[author])
-    local last = last_before(self.log, head, math.max(self.sequences[author] or OPENING, head.horizon), position)
+    local last = last_before(self.log, head, math.max(self:done(author), OPENING, head.horizon), position)
     if last then
-      self:advance(author, last)
+      passed[#passed + 1] = { author = author, sequence = last }
     end
   end
+  self:recall(passed)
+  self:cover(passed)
   self:prune(horizons)
   return has_new_fork
 end

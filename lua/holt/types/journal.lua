@@ -103,7 +103,7 @@ local Log = {}
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
----| "gap" # (gap) `keep` dropped entries that were not read: `{ cursor, from, to }` in positions, or `{ group, author, sequence }`.
+---| "gap" # (gap) `keep` dropped unread entries: `{ cursor, from, to }` in positions, or `{ group, author, node, sequence, count }`.
 ---| "damaged" # (position) An entry is damaged on the disk. Linked holders give it back.
 ---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.
@@ -174,6 +174,13 @@ function Log:cursor(name, where) end
 ---@return true|nil ok
 ---@return holt.Error? err not_found, closed
 function Log:skip(position) end
+
+---Remove the place of a group, after its handler is removed at every node. A later group of that name handles all entries again.
+---@param name string The message, as in `log:on`.
+---@param options { group: string, key?: string, timeout?: number }
+---@return boolean|nil was_there
+---@return holt.Error? err locked, timeout, closed
+function Log:drop_place(name, options) end
 
 ---Give messages codecs of your own: a name and a codec, or a table of codecs by name.
 ---@param name string|table
