@@ -1,7 +1,7 @@
 /* idle.c - a client with nothing at stake saves traffic.
  *
  * - It is idle after HOLT__IDLE_AFTER_MS without traffic, unless it holds a lease or waits for something
- *   other than changes and events. It then pings rarely, and asks its member to send no INDEX.
+ *   other than changes. It then pings rarely, and asks its member to send no INDEX.
  * - The longer no member serves an idle client, the more rarely it dials.
  * - It has work again: it pings or dials at once, and the short limit for silence counts from then. */
 #include "clients/client_impl.h"

@@ -301,15 +301,17 @@ bool holt_uplink_needs_member(struct holt_uplink *uplink) {
          holt_calls_need(uplink->calls, link != NULL ? holt_link_data(link) : NULL);
 }
 
-static void find_group(void *has_group, const struct holt_sub *sub) {
-  if (sub->membership != NULL) *(bool *)has_group = true;
+static void note_listener(void *is_listening, const struct holt_sub *sub) {
+  (void)sub;
+  *(bool *)is_listening = true;
 }
 
 bool holt_uplink_awaits_work(struct holt_uplink *uplink) {
   if (!holt_calls_are_at_rest(uplink->calls) || holt_calls_expect_requests(uplink->calls)) return true;
-  bool has_group = false;
-  holt_events_subs(uplink->events, 0, find_group, &has_group);
-  return has_group;
+  /* Members of a busy cluster do not keep events for as long as an idle client bears silence. */
+  bool is_listening = false;
+  holt_events_subs(uplink->events, 0, note_listener, &is_listening);
+  return is_listening;
 }
 
 /* --- Connections ------------------------------------------------------------------------------------- */

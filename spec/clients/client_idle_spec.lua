@@ -27,7 +27,7 @@ describe("an idle client", function()
   test.sim("exchanges a few bytes a second while another client is busy", options(2), function(s)
     s:ready()
     sell(s, "c1")
-    s:eval("c1", "assert(node:lock('till')):close() node:on('news', print)")
+    s:eval("c1", "assert(node:lock('till')):close()")
     s:go("c2", "while true do sales:emit('Sold', {}) node:emit('other') holt.sleep(1) end")
     s:run(10)
     local before = traffic_of(s, "c1")
@@ -39,15 +39,14 @@ describe("an idle client", function()
     assert.equal(3, s:eval("c1", "price"))
   end)
 
-  test.sim("leaves a silent member within 18 s, and misses no change or event", options(1), function(s)
+  test.sim("leaves a silent member within 18 s, and misses no change", options(1), function(s)
     s:ready()
-    s:eval("c1", "node:on('news', function(text) news = text end)")
     s:run(16)
     local silent = member_of(s, "c1")
     s:pause(silent)
-    s:go(silent == "n1" and "n2" or "n1", "node:emit('news', 'sale') assert(prices:set('fig', 3))")
+    s:go(silent == "n1" and "n2" or "n1", "assert(prices:set('fig', 3))")
     s:run(19)
-    assert.same({ 3, "sale" }, { s:eval("c1", "price, news") })
+    assert.equal(3, s:eval("c1", "price"))
   end)
 
   for what, code in pairs({
@@ -60,6 +59,7 @@ describe("an idle client", function()
     ["runs a job"] = "local q = node:queue('q', { visibility = 600 }) q:put(1) q:work(function() holt.sleep(13) end)",
     ["subscribes to an emitter"] = "assert(node:emitter('news'):subscribe('sale', print))",
     ["serves requests"] = "node:serve('stock', print)",
+    ["listens to events"] = "node:on('news', print)",
     ["is in a group of events"] = "node:on('news', print, { group = 'g' })",
   }) do
     test.sim("leaves a silent member after two election time-outs if it " .. what, options(1), function(s)

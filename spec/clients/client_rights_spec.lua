@@ -225,6 +225,13 @@ describe("the verbs on objects without entries", function()
 end)
 
 describe("a client that no member serves", function()
+  it("logs which address it waits for #slow", function()
+    local port = test.free_port()
+    local client = test.start { name = "c", listen = false, flags = { "--connect", "127.0.0.1:" .. port },
+      script = [[node = require("holt").node { cluster = { name = "shop", client = true } }]] }
+    client:wait_output("is not served by the cluster 'shop' yet: cannot connect to 127.0.0.1:" .. port, { timeout = 60 })
+  end)
+
   it("leads its errors with the cause", function()
     local client = test.start { name = "c", listen = false, flags = { "--connect", "127.0.0.1:" .. test.free_port() },
       script = [[node = require("holt").node { cluster = { name = "shop", client = true } }]] }
