@@ -179,6 +179,9 @@ bool holt_watch_limit(struct holt_script *script, uint64_t deadline_ms);
 /* Call the Lua function on top of L's stack, which is popped: f(where, seconds), where is "file:line". It
  * must not wait. */
 void holt_watch_on_slow(lua_State *L);
+/* Pop a function f(where), which is asked at each tick while a task holds the loop, and must not wait. If it
+ * returns true, the task ends with `canceled`, even if it catches errors. */
+void holt_watch_abort_if(lua_State *L);
 
 struct holt_watch_counts {
   uint64_t slow;       /* runs that were told */

@@ -53,7 +53,9 @@ struct holt__watch {
   uint64_t asked_ns, latest_ns, end_ns; /* first and last request, without repeated signals */
   bool was_interrupted;
   bool is_hurried; /* it was asked twice */
-  int grace_ref;
+  int grace_ref, abort_ref;
+  uint64_t aborted;        /* The serial of the task that is being aborted. */
+  uint64_t warn_again_ns;  /* The length of the present run at its next warning. */
   struct holt_list urgent; /* of struct holt_urgent */
   uint64_t turned_ns;      /* when the hook last turned the loop */
 };
@@ -94,6 +96,8 @@ void holt__watch_init(struct holt_script *script);
 void holt__watch_close(struct holt_script *script);
 void holt__watch_start(struct holt_script *script);
 void holt__watch_give_back(struct holt_script *script); /* host_hook */
+/* A coroutine has failed. If it was aborted, so is the one that resumed it. */
+void holt__watch_pass_abort(lua_State *failed, lua_State *resumer);
 /* The run that was slow is over. */
 void holt__watch_over(struct holt_script *script);
 

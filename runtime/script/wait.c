@@ -175,6 +175,7 @@ static int carry(lua_State *L, lua_State *co, int count, lua_KFunction k) {
       continue;
     }
     if (status != LUA_OK && status != LUA_YIELD) {
+      holt__watch_pass_abort(co, L);
       lua_xmove(co, L, 1);
       return -1;
     }

@@ -3,8 +3,10 @@
  * - The scheduler notes which coroutine runs. While Lua runs, the tick of the env looks at that note, inside
  * a signal handler. The loop has not turned since the last tick: it arms a hook on that coroutine, which Lua
  *   calls before its next instruction. (lua.c does the same to answer Ctrl-C.)
- * - The hook turns the loop without Lua, writes a warning once a run, raises an error if the process is to
- * end or the task's deadline has come.
+ * - The hook turns the loop without Lua, warns at growing intervals, and raises an error if the process is to
+ *   end or the task's deadline has come.
+ * - A task that is to be aborted gets one error. If it computes on, it gets one at each instruction of the
+ *   script, so that no pcall can keep it alive.
  * - Nothing runs at a tick: the tick stops; whoever enters Lua next starts it. So a node that sleeps has
  * none, and a busy one pays no system call for a handler.
  * - The hook is armed still: a C function takes long. The tick stops, it could only disturb; the hook starts
@@ -24,6 +26,7 @@
 #include "script/urgent.h"
 
 enum { TICK_MS = 50, TICK_MIN_MS = 5 };
+enum { WARN_AGAIN_MS = 10000 };         /* The least time between two warnings about one run. */
 enum { URGENT_TURNS = 16 };             /* A write may take so many turns, if it meets an election. */
 #define GRACE_NS ((uint64_t)1000000000) /* from being asked to the error */
 #define ECHO_NS                                                                                              \
@@ -86,9 +89,11 @@ static void find_where(lua_State *L, char out[128]) {
 
 static void warn(struct holt_script *script, lua_State *L, uint64_t held_ns) {
   struct holt__watch *watch = &script->watch;
-  if (watch->limit_ms == 0 || watch->is_hot || held_ns < watch->limit_ms * 1000000) return;
+  if (watch->limit_ms == 0 || held_ns < watch->limit_ms * 1000000) return;
+  if (watch->is_hot && held_ns < watch->warn_again_ns) return;
+  if (!watch->is_hot) watch->counts.slow++;
   watch->is_hot = true;
-  watch->counts.slow++;
+  watch->warn_again_ns = 2 * held_ns + (uint64_t)WARN_AGAIN_MS * 1000000;
   find_where(L, watch->where);
   /* No line of the script caused the delay, as when a busy machine starts many nodes: there is nothing to
    * fix.
@@ -147,12 +152,16 @@ static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns,
   holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s because it held the loop", where, why);
 }
 
+static bool is_in_script(lua_State *L, lua_Debug *at) {
+  if (!lua_getstack(L, 0, at) || !lua_getinfo(L, "Sl", at)) return false;
+  return strncmp(at->source, "@lua/holt/", 10) != 0;
+}
+
 /* The process goes on after this error, so holt's own Lua must not be left halfway. May raise. */
 static void enforce_limit(struct holt_task *task, lua_State *L, uint64_t now_ns) {
   lua_Debug at;
   if (task == NULL || task->deadline_ms == 0 || now_ns / 1000000 < task->deadline_ms) return;
-  if (!lua_getstack(L, 0, &at) || !lua_getinfo(L, "Sl", &at) || strncmp(at.source, "@lua/holt/", 10) == 0)
-    return;
+  if (!is_in_script(L, &at)) return;
   task->deadline_ms = (now_ns + GRACE_NS) / 1000000;
   task->is_overdue = true;
   holt_lua_raise(L, HOLT_ECANCELED, "%s:%d: this task was canceled", at.short_src, at.currentline);
@@ -176,6 +185,49 @@ static bool has_urgent_work(struct holt__watch *watch, uint64_t before_ns) {
     if (HOLT_CONTAINER(at, struct holt_urgent, node)->deadline_ns < before_ns) return true;
   }
   return false;
+}
+
+static void on_abort_hook(lua_State *L, lua_Debug *debug) {
+  (void)debug;
+  struct holt_script *script = holt_script_of(L);
+  struct holt_task *task = script->current;
+  lua_Debug at;
+  if (task == NULL || task->serial != script->watch.aborted) {
+    lua_sethook(L, NULL, 0, 0);
+    return;
+  }
+  if (!may_turn(script) || !is_in_script(L, &at)) return;
+  if (!task->is_overdue) lua_sethook(L, NULL, 0, 0); /* After the first error the script may clean up. */
+  task->is_overdue = true;
+  holt_lua_raise(L, HOLT_ECANCELED, "%s:%d: this task was canceled", at.short_src, at.currentline);
+}
+
+void holt__watch_pass_abort(lua_State *failed, lua_State *resumer) {
+  if (lua_gethook(failed) == on_abort_hook) lua_sethook(resumer, on_abort_hook, LUA_MASKCOUNT, 1);
+}
+
+struct abort_question {
+  int ref;
+  char where[128];
+  bool is_due;
+};
+
+static void ask_abort(lua_State *L, void *arg) {
+  struct abort_question *question = arg;
+  lua_rawgeti(L, LUA_REGISTRYINDEX, question->ref);
+  lua_pushstring(L, question->where);
+  lua_call(L, 1, 1);
+  question->is_due = lua_toboolean(L, -1);
+}
+
+static void abort_if_due(struct holt_script *script, lua_State *L) {
+  if (script->watch.abort_ref == LUA_NOREF || script->current == NULL) return;
+  struct abort_question question = {.ref = script->watch.abort_ref};
+  find_where(L, question.where);
+  holt_lua_call(script, ask_abort, &question, NULL);
+  if (!question.is_due) return;
+  script->watch.aborted = script->current->serial;
+  lua_sethook(L, on_abort_hook, LUA_MASKCOUNT, 1);
 }
 
 /* Returns false when nothing is left that could ever happen. */
@@ -229,6 +281,7 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
     holt__watch_start(script);
   uint64_t now_ns = holt_env_clock_ns(script->env);
   if (watch->why != NULL || watch->ending != NULL) interrupt(script, L, now_ns, held_ns);
+  if (may_turn(script)) abort_if_due(script, L);
   if (may_turn(script)) enforce_limit(script->current, L, now_ns);
   if (is_host_interrupting(script, L)) {
     char where[128];
@@ -280,7 +333,7 @@ void holt__watch_over(struct holt_script *script) {
 }
 
 void holt__watch_init(struct holt_script *script) {
-  script->watch.sink_ref = script->watch.grace_ref = LUA_NOREF;
+  script->watch.sink_ref = script->watch.grace_ref = script->watch.abort_ref = LUA_NOREF;
   script->watch.tick_ms = TICK_MS;
   holt_list_init(&script->watch.urgent);
   holt_source_init(&script->watch.source, run_source);
@@ -322,6 +375,12 @@ void holt_watch_on_slow(lua_State *L) {
   struct holt__watch *watch = &holt_script_of(L)->watch;
   luaL_unref(L, LUA_REGISTRYINDEX, watch->sink_ref);
   watch->sink_ref = luaL_ref(L, LUA_REGISTRYINDEX);
+}
+
+void holt_watch_abort_if(lua_State *L) {
+  struct holt__watch *watch = &holt_script_of(L)->watch;
+  luaL_unref(L, LUA_REGISTRYINDEX, watch->abort_ref);
+  watch->abort_ref = luaL_ref(L, LUA_REGISTRYINDEX);
 }
 
 void holt_watch_counts(const struct holt_script *script, struct holt_watch_counts *out) {

@@ -30,6 +30,30 @@ describe("a reload", function()
     assert.equal(1, b:eval("node:status().peers[1].connects"))
   end)
 
+  for where, code in pairs({
+    ["at its top level"] = "spin()",
+    ["in pcall"] = "pcall(spin)",
+    ["in a loop of pcall #slow"] = "while true do pcall(spin) end",
+    ["in a module #slow"] = "require('endless')",
+    ["in a coroutine #slow"] = "coroutine.wrap(spin)()",
+    ["in loops of coroutines"] = "local function again(f) while true do pcall(coroutine.wrap(f), spin) end end again(again)",
+    ["in a task #slow"] = "holt.go(spin)",
+    ["in holt.all #slow"] = "holt.all { spin, spin }",
+  }) do
+    it("refuses a script that computes for ever " .. where, function()
+      local SCRIPT = "holt = require('holt') node = holt.node {} node:serve('version', function() return %d end)\n"
+      local a = start(SCRIPT:format(1))
+      nodes.write("endless.lua", "\nwhile true do end")
+      nodes.write("a.lua", SCRIPT:format(2) .. "local function spin() while true do end end " .. code)
+      a:eval("reloader = require('holt.script.reload') reloader.TOP_LEVEL_MAX = 0.3")
+      assert.matches("%.lua:2: the new script still computes .*nothing was changed", a:eval("select(2, reloader.run()).message"))
+      assert.equal(1, a:eval("node:call('version')"))
+      a:eval("reloader.TOP_LEVEL_MAX = 30")
+      reload(a, SCRIPT:format(3))
+      assert.equal(3, a:eval("node:call('version')"))
+    end)
+  end
+
   it("exchanges handlers without missing an event or a request, or handling one twice", function()
     local SCRIPT = [[
       local holt = require("holt")

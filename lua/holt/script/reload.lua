@@ -17,7 +17,7 @@ local text = require("holt.util.text")
 
 local M = {}
 
-local TOP_LEVEL_MAX = 30 -- seconds until the top level must have returned
+M.TOP_LEVEL_MAX = 30 -- seconds until the top level must have returned
 local SETTLING = 0.2 -- seconds that a reload waits for the scope that ends: without work under way it is closed by then
 
 local script ---@type { path: string, arguments: string[] }|nil
@@ -145,8 +145,24 @@ function M.await_first(timeout)
   first_returned:wait(timeout)
 end
 
+-- The time limits of the runs that prepare or were refused.
+local limits = setmetatable({}, { __mode = "k" }) ---@type table<holt.Scope, { deadline: number, exceeded_at?: string }>
+
+-- The watchdog asks this about a task that holds the loop, when no timer can fire.
+local function is_overdue(where)
+  local context = scope.context()
+  local limit = context and limits[context.scope]
+  if not limit or core.now() < limit.deadline then
+    return false
+  end
+  limit.exceeded_at = limit.exceeded_at or where
+  return true
+end
+
 -- Run the chunk to the end of its top level: true; or nil and why not.
 local function prepare(run, chunk)
+  limits[run] = { deadline = core.now() + M.TOP_LEVEL_MAX }
+  core.abort_if(is_overdue)
   local task = core.go_quiet(scope.within, { role = "top", scope = run }, function()
     chunk(table.unpack(script.arguments))
     for _, check in ipairs(run.checks) do
@@ -157,15 +173,21 @@ local function prepare(run, chunk)
     run.decided:wait() -- a stop refuses the run
     task:cancel()
   end)
-  local ok, err = task:join(TOP_LEVEL_MAX)
+  local ok, err = task:join(M.TOP_LEVEL_MAX)
   watcher:cancel()
   if run.state ~= "preparing" then
     task:cancel()
     return errors.fail("closed", "the process is stopping")
+  elseif limits[run].exceeded_at then
+    task:cancel()
+    local problem = "%s: the new script still computes after %g s; end this loop, or put it into holt.go with a call that waits"
+    return errors.fail("timeout", problem:format(limits[run].exceeded_at, M.TOP_LEVEL_MAX))
   elseif not ok and task:cancel() then
-    local problem = "the top level of %s has not returned within %d s; put a loop into holt.go, and do not wait there for a timer, "
+    local problem = "the top level of %s has not returned within %g s; put a loop into holt.go, and do not wait there for a timer, "
       .. "an event or a job: a reload starts these when the top level has returned"
-    return errors.fail("timeout", problem:format(script.path, TOP_LEVEL_MAX))
+    return errors.fail("timeout", problem:format(script.path, M.TOP_LEVEL_MAX))
+  elseif ok then
+    limits[run] = nil
   end
   return ok, err
 end

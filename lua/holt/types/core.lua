@@ -205,6 +205,10 @@ function core.on_grace(f) end
 ---@return boolean was_overdue The former deadline has raised that error.
 function core.limit_run(deadline) end
 
+---Ask `f` while a task holds the loop. If it returns true, the task ends with `canceled`, even if it catches errors.
+---@param f fun(where: string): boolean
+function core.abort_if(f) end
+
 ---Run `f(where, seconds)` for each piece of Lua that held the loop beyond the limit, once it is over; f must not wait.
 ---@param f fun(where: string, seconds: number)
 function core.on_slow(f) end

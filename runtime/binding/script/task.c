@@ -428,6 +428,14 @@ static int l_limit_run(lua_State *L) {
   return 1;
 }
 
+/* abort_if(f): see holt_watch_abort_if */
+static int l_abort_if(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  holt_watch_abort_if(L);
+  return 0;
+}
+
 static int l_task_count(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)holt_script_task_count(holt_script_of(L)));
   return 1;
@@ -557,6 +565,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"canceler", l_canceler},
                                        {"lifetime", l_lifetime},
                                        {"limit_run", l_limit_run},
+                                       {"abort_if", l_abort_if},
                                        {"gate", l_gate},
                                        {"gate_wake", l_gate_wake},
                                        {"error_text", l_error_text},

@@ -213,6 +213,15 @@ static void a_long_run_is_named_once_and_told_when_it_is_over(void **state) {
   assert_null(strstr(strstr(room.log, "has held") + 1, "has held"));
 }
 
+static void a_very_long_run_is_named_at_growing_intervals(void **state) {
+  (void)state;
+  expect("for i = 1, 2000 do tick() end return 1", "1"); /* This takes 100 s. */
+  int warnings = 0;
+  for (const char *at = room.log; (at = strstr(at, "has held")) != NULL; at++) warnings++;
+  assert_int_equal(warnings, 4); /* They come at once, and after about 10, 30 and 70 s. */
+  assert_int_equal(counts().slow, 1);
+}
+
 static void a_long_run_without_a_line_of_the_script_is_no_warning(void **state) {
   (void)state;
   expect("core.go(load('for i = 1, 10 do tick() end', '@lua/holt/node/init.lua'))\n"
@@ -349,6 +358,7 @@ int main(void) {
       TEST(what_becomes_ready_meanwhile_waits),
       TEST(callbacks_run_and_know_that_they_are_within_a_run),
       TEST(a_long_run_is_named_once_and_told_when_it_is_over),
+      TEST(a_very_long_run_is_named_at_growing_intervals),
       TEST(a_long_run_without_a_line_of_the_script_is_no_warning),
       TEST(short_runs_one_behind_the_other_are_not_named),
       TEST(the_tick_stops_where_nothing_runs_and_starts_with_the_next_run),
