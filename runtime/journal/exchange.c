@@ -199,7 +199,12 @@ struct holt__exchange *holt__exchange_of(struct holt_journal *j, const struct ho
   return NULL;
 }
 
-static bool may_share(const struct holt_journal *j, const struct holt__station *station) {
+/* The certificate that the link has now decides. The station keeps it for runs that outlast the link. */
+static bool may_share(const struct holt_journal *j, struct holt__station *station) {
+  if (station->link != NULL) {
+    holt_identity_release(station->identity);
+    station->identity = holt_link_retain_identity(station->link);
+  }
   return holt__has_right(j, station->identity, HOLT_MAY_FETCH) ||
          holt__has_right(j, station->identity, HOLT_MAY_APPEND);
 }
