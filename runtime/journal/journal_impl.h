@@ -191,6 +191,7 @@ struct holt__unshared {
   uint64_t saved_to;
   uint64_t newest;            /* number of the last durable one in the chain of this start */
   uint64_t dropped, dropping; /* by retention: so far, and in the commit under way */
+  uint64_t earlier_to;        /* our earlier chains lie below this position */
   uint64_t from_before_drop;
   bool is_confirming; /* a confirmation has yet to be counted */
   bool has_met_holder, has_warned;

@@ -2,7 +2,8 @@
  *
  * An entry names what was here before it, so holders confirm ours in the order of the log. The state is a
  * range of positions and the count of our entries in it. Commits extend the range; confirmations and
- * retention move its start. A note saves it now and then, and an opening counts what lies behind the note. */
+ * retention move its start. A note saves it now and then, and an opening counts what lies behind the note.
+ * An entry that all holders refuse keeps the later ones in the count. */
 #include "base/log.h"
 #include "journal/journal_impl.h"
 
@@ -105,6 +106,7 @@ void holt__unshared_load(struct holt_journal *j) {
   uint64_t fields[NOTE_FIELDS] = {0};
   uint64_t first = holt_book_first(j->book);
   holt__numbers_load(j, NOTE, fields, NOTE_FIELDS);
+  u->earlier_to = holt_book_next(j->book);
   u->from = fields[0];
   u->to = u->saved_to = fields[1];
   u->count = fields[2];
@@ -123,6 +125,20 @@ static bool holds_our_newest(const struct holt_journal *j, const struct holt__ex
   return holt_dag_link_holds(x->link, author.chain, j->unshared.newest);
 }
 
+/* A holder may take the chain of this start and refuse an earlier one, such as one without a proof. */
+static bool holds_our_earlier(const struct holt_journal *j, const struct holt__exchange *x) {
+  if (j->unshared.from >= j->unshared.earlier_to) return true;
+  for (uint32_t number = 0; number < holt_dag_chain_count(j->dag); number++) {
+    struct holt_dag_chain chain;
+    struct holt_dag_author author;
+    holt_dag_chain(j->dag, number, &chain);
+    if (chain.author == j->self || !is_own_chain(j, number)) continue;
+    holt_dag_author(j->dag, chain.author, &author);
+    if (chain.tip > author.horizon && !holt_dag_link_holds(x->link, number, chain.tip)) return false;
+  }
+  return true;
+}
+
 static void look_soon(struct holt__unshared *u) {
   u->is_confirming = true;
   if (!holt_timer_is_active(&u->timer)) holt_timer_start(&u->timer, LOOK_MS);
@@ -132,7 +148,7 @@ void holt__unshared_confirm(struct holt_journal *j, const struct holt__exchange 
   struct holt__unshared *u = &j->unshared;
   u->has_met_holder = true;
   if (u->from == holt_book_next(j->book)) return;
-  if (!holds_our_newest(j, x)) {
+  if (!holds_our_newest(j, x) || !holds_our_earlier(j, x)) {
     look_soon(u);
     return;
   }
@@ -174,6 +190,7 @@ void holt__unshared_committed(struct holt_journal *j, int status) {
     const struct holt__chunk *chunk = HOLT_CONTAINER(at, struct holt__chunk, node);
     appended += chunk->count;
     if (!is_own_chain(j, chunk->chain)) continue;
+    if (chunk->first == 1) u->earlier_to = holt_book_next(j->book);
     if (chunk->author != j->self) look_soon(u); /* A restored folder gets its entries back. */
     for (uint32_t i = 0; i < chunk->count; i++) {
       if (!holt__is_users(j, holt_dag_run_entry(&chunk->run, chunk->skip + i))) continue;
