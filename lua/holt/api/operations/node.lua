@@ -3,9 +3,21 @@
 local core = require("holt.core")
 local digest = require("holt.script.digest")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local reload = require("holt.script.reload")
 local schema = require("holt.api.schema")
+
+---The names of all members that the node has seen, including those that have left.
+---@param node table
+---@return string[]
+local function members_seen(node)
+  local names = {}
+  for _, name in pairs(node.member_names) do
+    names[name] = true
+  end
+  return json.array(lists.keys(names))
+end
 
 ---@type table<string, table>
 return {
@@ -38,9 +50,10 @@ return {
       end
       local cluster = call.node.cluster_settings.has_cluster and core.cluster_status(call.node)
       for _, member in ipairs(cluster and cluster.members or {}) do
-        known[#known + 1] = { name = member.name }
+        known[#known + 1] = { name = member.name, is_member = true }
       end
-      return { script = digest.status(), known = known }
+      local is_member = cluster and cluster.state == "member"
+      return { script = digest.status(), known = known, members_seen = is_member and members_seen(call.node) or nil }
     end,
   },
   node_reload = {

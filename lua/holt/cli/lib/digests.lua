@@ -80,6 +80,10 @@ end
 ---@param timeout number
 local function ask_over_links(rows, node, timeout)
   local targets, clients = {}, {}
+  local members_seen, expected = {}, {} -- Nodes of the topology and present members are expected.
+  for name in pairs(rows) do
+    expected[name] = true
+  end
   local own_prefix = node.name:match("^[^#]*") .. "#"
   local function add(list, name, target)
     if name == "" or name == node.name then
@@ -103,6 +107,12 @@ local function ask_over_links(rows, node, timeout)
     for _, other in ipairs(not target.client and field(answer, "known", "table") or {}) do
       local name, boot = field(other, "name", "string"), field(other, "boot", "string")
       add(clients, name or "", boot and { name = name, boot = target.boot, client = boot })
+      if name and other.is_member then
+        expected[name] = true
+      end
+    end
+    for _, name in ipairs(field(answer, "members_seen", "table") or {}) do
+      members_seen[tostring(name)] = true
     end
   end
   for name, target in pairs(finder.graph(node, timeout)) do
@@ -113,6 +123,12 @@ local function ask_over_links(rows, node, timeout)
   local absent = lists.filter(lists.keys(rows), function(name) return rows[name].problem == ABSENT end)
   in_parallel(finder.await(node, absent, timeout), ask)
   in_parallel(clients, ask)
+  for name, row in pairs(rows) do
+    local has_left = members_seen[name] and not expected[name]
+    if has_left and row.problem == ABSENT then
+      rows[name] = nil
+    end
+  end
 end
 
 ---@param list table[] Rows.
