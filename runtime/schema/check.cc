@@ -4,9 +4,7 @@
  * numbers that are none of their enum or too wide for their field, texts that are not UTF-8. Not seen,
  * because the bytes do not show it: a field that has another name or meaning now, signed numbers that became
  * unsigned. */
-#include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/unknown_field_set.h>
-#include <google/protobuf/wire_format.h>
 
 #include "schema/protobuf.h"
 
@@ -24,7 +22,6 @@ class Checker {
 public:
   explicit Checker(const holt_schema *schema) : schema_(schema) {}
   bool message(const gpb::Message &message);
-  bool widths(const gpb::Descriptor *type, const gpb::UnknownFieldSet &fields);
   std::string path, problem;
 
 private:
@@ -35,8 +32,6 @@ private:
   }
   bool unknown(const gpb::Descriptor *type, const gpb::UnknownField &field);
   bool item(const gpb::Message &message, const FieldDescriptor *field, int index);
-  bool width(const FieldDescriptor *field, uint64_t varint);
-  bool width_within(const FieldDescriptor *field, std::string_view bytes);
 
   const holt_schema *schema_;
 };
@@ -109,70 +104,6 @@ bool Checker::message(const gpb::Message &message) {
   return true;
 }
 
-/* --- Numbers that are too wide for their field ------------------------------------------------------ */
-
-/* libprotobuf cuts them in silence; so the bytes are read once more, without a schema. */
-bool Checker::width(const FieldDescriptor *field, uint64_t varint) {
-  int64_t number = static_cast<int64_t>(varint);
-  bool fits = true;
-  switch (field->type()) {
-  case FieldDescriptor::TYPE_INT32:
-  case FieldDescriptor::TYPE_ENUM:
-    fits = number >= INT32_MIN && number <= INT32_MAX;
-    break;
-  case FieldDescriptor::TYPE_UINT32:
-  case FieldDescriptor::TYPE_SINT32: /* both are 32 bits on the wire */
-    fits = varint <= UINT32_MAX;
-    break;
-  case FieldDescriptor::TYPE_BOOL:
-    fits = varint <= 1;
-    break;
-  default:
-    break;
-  }
-  if (fits) return true;
-  return fail(step_of(field, -1), "the bytes hold " + std::to_string(number) + ", out of the range of " +
-                                      holt__type_name(schema_, field));
-}
-
-bool Checker::width_within(const FieldDescriptor *field, std::string_view bytes) {
-  if (field->type() == FieldDescriptor::TYPE_MESSAGE) {
-    gpb::UnknownFieldSet inner;
-    if (!inner.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
-      return true; /* was judged before */
-    if (widths(field->message_type(), inner)) return true;
-    path.insert(0, step_of(field, -1));
-    return false;
-  }
-  bool is_packed = field->is_packable() && gpb::internal::WireFormat::WireTypeForFieldType(field->type()) ==
-                                               gpb::internal::WireFormatLite::WIRETYPE_VARINT;
-  if (!is_packed) return true;
-  gpb::io::CodedInputStream in(reinterpret_cast<const uint8_t *>(bytes.data()),
-                               static_cast<int>(bytes.size()));
-  uint64_t varint;
-  while (in.ReadVarint64(&varint))
-    if (!width(field, varint)) return false;
-  return true;
-}
-
-bool Checker::widths(const gpb::Descriptor *type, const gpb::UnknownFieldSet &fields) {
-  for (int i = 0; i < fields.field_count(); i++) {
-    const gpb::UnknownField &found = fields.field(i);
-    const FieldDescriptor *field = type->FindFieldByNumber(found.number());
-    if (field == nullptr) continue;
-    if (found.type() == gpb::UnknownField::TYPE_VARINT && !width(field, found.varint())) return false;
-    if (found.type() == gpb::UnknownField::TYPE_LENGTH_DELIMITED &&
-        !width_within(field, found.length_delimited()))
-      return false;
-    if (found.type() != gpb::UnknownField::TYPE_GROUP || field->type() != FieldDescriptor::TYPE_GROUP)
-      continue;
-    if (widths(field->message_type(), found.group())) continue;
-    path.insert(0, step_of(field, -1));
-    return false;
-  }
-  return true;
-}
-
 } // namespace
 
 int holt__schema_check(const holt_schema *schema, int message, const char *bytes, size_t len,
@@ -181,10 +112,8 @@ int holt__schema_check(const holt_schema *schema, int message, const char *bytes
     std::unique_ptr<gpb::Message> object = holt__read(schema, message, bytes, len, answer);
     if (object == nullptr) return HOLT_SCHEMA_REFUSED;
     Checker checker(schema);
-    gpb::UnknownFieldSet fields;
-    if (checker.message(*object) && (!fields.ParseFromArray(bytes, static_cast<int>(len)) ||
-                                     checker.widths(schema->messages[message], fields)))
-      return HOLT_SCHEMA_OK;
+    if (checker.message(*object))
+      return holt__refuse_misfit(schema, message, bytes, len, answer) ? HOLT_SCHEMA_REFUSED : HOLT_SCHEMA_OK;
     return holt__refuse(answer,
                         holt__short_name(schema->messages[message]) + checker.path + ": " + checker.problem);
   });

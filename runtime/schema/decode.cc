@@ -176,6 +176,7 @@ std::unique_ptr<gpb::Message> holt__read(const holt_schema *schema, int number, 
 int holt__schema_decode(const holt_schema *schema, int message, const char *bytes, size_t len,
                         bool has_defaults, holt_schema_answer *answer) {
   return holt__guard(answer, [&]() -> int {
+    if (holt__refuse_misfit(schema, message, bytes, len, answer)) return HOLT_SCHEMA_REFUSED;
     std::unique_ptr<gpb::Message> object = holt__read(schema, message, bytes, len, answer);
     if (object == nullptr) return HOLT_SCHEMA_REFUSED;
     answer->value = Decoder(schema, answer, has_defaults).table(*object);

@@ -93,6 +93,9 @@ int holt__schema_decode(const holt_schema *schema, int message, const char *byte
                         bool has_defaults, holt_schema_answer *answer);
 int holt__schema_check(const holt_schema *schema, int message, const char *bytes, size_t len,
                        holt_schema_answer *answer);
+/* True, with the reason in the answer, if well-formed bytes have a value that its field cannot hold. */
+bool holt__refuse_misfit(const holt_schema *schema, int message, const char *bytes, size_t len,
+                         holt_schema_answer *answer);
 /* The enum type of a message's field, or NULL. */
 const gpb::EnumDescriptor *holt__enum_of(const holt_schema *schema, const gpb::FieldDescriptor *field);
 /* "int32", "enum" … */

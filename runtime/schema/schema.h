@@ -46,6 +46,7 @@ struct holt_schema_answer {
   const char *bytes; /* what was asked for, on success */
   size_t bytes_len;
   struct holt_value value;
+  bool is_misfit; /* The refused bytes are well formed, but a value does not fit its field. */
 };
 
 /* The functions of the library. `answer` is the caller's, zeroed before each call; the caller frees its

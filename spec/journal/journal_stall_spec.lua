@@ -1,4 +1,5 @@
 -- A cursor and a group at an entry that only a newer schema reads, for a long time.
+local schemas = require("holt.schema")
 local test = require("holt.test")
 
 local OPTIONS = { script = "spec/journal/billing.lua", args = { "none" }, nodes = 2, seeds = 1, options = { cluster = { members = 2 } } }
@@ -45,5 +46,53 @@ describe("at an entry that cannot be read yet", function()
     s:run(15)
     assert.same({ WIDE, 3 }, s:eval("n2", "got"))
     assert.is_nil(s:eval("n1", "sales:stats().stalls"))
+  end)
+end)
+
+describe("a value of a type that the reader has never had", function()
+  for _, kind in ipairs({ "cursor", "group" }) do
+    test.sim("holds a " .. kind .. " until the deploy", OPTIONS, function(s)
+      s:ready()
+      s:eval("n1", OPEN, "int32")
+      s:eval("n1", GATHER, { [kind] = "totals" })
+      s:eval("n2", OPEN, "int64")
+      s:eval("n2", "for _, n in ipairs { 1, ..., 3 } do assert(sales:emit('Sale', { n = n })) end", WIDE)
+      s:run(30)
+      assert.same({ 1 }, s:eval("n1", "got"))
+      assert.matches("Sale.n: the bytes hold " .. WIDE, s:eval("n1", "sales:stats().stalls[1].message"))
+      assert.same("schema", s:eval("n1", "local read = sales:read { filter = 'Sale' } read() return select(2, pcall(read)).code"))
+      s:eval("n1", OPEN, "int64")
+      s:eval("n1", GATHER, { [kind] = "totals" })
+      s:run(30)
+      assert.same({ WIDE, 3 }, s:eval("n1", "got"))
+    end)
+  end
+
+  it("is an error wherever it stands in a message", function()
+    local shapes = {
+      ["optional %s n = 1;"] = function(n) return { n = n } end,
+      ["repeated %s n = 1;"] = function(n) return { n = { n, n } } end, -- It is packed in proto3.
+      ["map<string, %s> n = 1;"] = function(n) return { n = { key = n } } end,
+      ["message I { optional %s n = 1; } repeated I n = 1;"] = function(n) return { n = { { n = n } } } end,
+    }
+    local changes = { -- The reader's type, the writer's, a value that does not fit, and one that does.
+      { "int32", "int64", 1 << 31, -(1 << 31) }, { "uint32", "uint64", 1 << 32, (1 << 32) - 1 }, { "uint32", "int64", -1, 1 },
+      { "sint32", "sint64", -(1 << 31) - 1, -(1 << 31) }, { "string", "bytes", "\255", "é" }, { "string", "double", 0.1 },
+    }
+    for syntax = 2, 3 do
+      for shape, wrap in pairs(shapes) do
+        local text = ('syntax = "proto%d"; message M { %s }'):format(syntax, shape)
+        for _, change in ipairs(changes) do
+          local reader, writer = schemas.new(text:format(change[1])):message("M"), schemas.new(text:format(change[2])):message("M")
+          local bytes = assert(writer.encode(wrap(change[3])))
+          local _, err = reader.decode(bytes)
+          assert.same({ "schema", true }, { err.code, err.is_misfit })
+          assert.is_nil(select(2, reader.decode(bytes .. "\128")).is_misfit) -- No schema reads malformed bytes.
+          if change[4] then
+            assert.same(wrap(change[4]), reader.decode(writer.encode(wrap(change[4]))))
+          end
+        end
+      end
+    end
   end)
 end)

@@ -318,8 +318,9 @@ end
 ---A message as one of the journal's earlier schemas reads it, if possible one that knows all its fields; nil if none reads it.
 ---@param name string
 ---@param bytes string
+---@param must_be_whole? boolean Take only a schema that knows all its fields.
 ---@return table|nil
-function Codecs:decode_earlier(name, bytes)
+function Codecs:decode_earlier(name, bytes, must_be_whole)
   local partial
   for _, schema in ipairs(self.versions:get().earlier or {}) do
     local found = schema:message(name)
@@ -329,7 +330,7 @@ function Codecs:decode_earlier(name, bytes)
     end
     partial = partial or message
   end
-  return partial
+  return not must_be_whole and partial or nil
 end
 
 ---A message from its bytes.

@@ -207,6 +207,8 @@ local function must_wait(self, err)
     return false
   elseif err.code == "corrupt" then
     return stalls.has_other_holders(self.log)
+  elseif err.is_misfit then -- Its author has a schema with a wider type.
+    return true
   end
   return err.code == "schema" and self.log.codecs:decode_earlier(err.entry.name, err.entry.payload) ~= nil
 end
@@ -297,7 +299,7 @@ end
 function M.decode(log, entry, is_exact)
   local ok, value = log.codecs:decode(entry.name, entry.payload)
   if not ok and not is_exact and value.code == "schema" then
-    local message = log.codecs:decode_earlier(entry.name, entry.payload)
+    local message = log.codecs:decode_earlier(entry.name, entry.payload, value.is_misfit)
     ok, value = message and true, message or value
   end
   if not ok then

@@ -212,6 +212,7 @@ holt.log = log
 ---@field is_lost? boolean The lease of a job or lock has ended, so a repeat cannot succeed. A mere time-out lacks this field.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
+---@field is_misfit? boolean With `schema`: the message is well formed, but a value does not fit the type of its field.
 ---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
 ---@field remote? { code: string, message: string } With `remote_error`: the error that the other handler raised, if it has a code.
 ---@field done? integer The entries that a bulk write had written before it failed.

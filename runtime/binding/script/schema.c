@@ -216,8 +216,14 @@ static int l_decode(lua_State *L) {
   const char *bytes = luaL_checklstring(L, 3, &len);
   bool has_defaults = lua_toboolean(L, 4);
   struct holt_schema_answer *answer = push_answer(L);
-  return give_value(L, self->library->decode(self->schema, message, bytes, len, has_defaults, answer),
-                    answer);
+  int status = self->library->decode(self->schema, message, bytes, len, has_defaults, answer);
+  bool is_misfit = answer->is_misfit;
+  int results = give_value(L, status, answer);
+  if (is_misfit) {
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, "is_misfit");
+  }
+  return results;
 }
 
 /* schema:check(number, bytes) -> true | nil, err */
