@@ -13,6 +13,7 @@
 -- - Its journal cannot write, so new entries reach only the others: it handles what it has, and leaves the lock to them.
 -- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
 -- - An author has forked: each turn would repeat that author's entries, so the member keeps the lock while it is idle.
+-- - Its Lua does not return: the lock is not renewed. If it does return, later turns allow twice that time, so a long entry gets done.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
 local acks = require("holt.journal.acks")
@@ -20,6 +21,7 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local locks = require("holt.objects.lock")
 local must = require("holt.util.must")
 local places = require("holt.journal.place")
 local reader = require("holt.journal.reader")
@@ -34,6 +36,7 @@ local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
 local ALONE = 2 -- seconds that a client may lack a linked holder, as in a move
 local IDLE_AFTER = 2 -- seconds without an entry until a turn ends
+local PATIENCE = 8 -- Seconds that Lua may compute before the lock is left to expire.
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 
 ---What this module uses of a handler.
@@ -60,6 +63,7 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field position integer All entries before it are dealt with.
 ---@field passed integer The place covers all entries before this position.
 ---@field unsaved integer Entries since the last save.
+---@field patience number See PATIENCE.
 ---@field save_at number
 ---@field pass_at number
 ---@field is_stuck? boolean Its last turn has ended because its journal could not write.
@@ -309,6 +313,7 @@ local function take_turn(self)
   end
   local lock <close> = must(log.node:lock("holt.group." .. self.id, LOCK))
   handler.lock = lock
+  locks.set_patience(lock, self.patience)
   local _ <close> = defer(function() handler.is_waiting = false end)
   local has_begun = place:load()
   handler.is_waiting = false
@@ -332,6 +337,7 @@ local function take_turn(self)
       self.idle_in = cluster
     end
   elseif not handler.is_off then
+    self.patience = math.max(self.patience, 2 * locks.unattended(lock))
     core.log("warn", ("%s: journal '%s': group '%s' has lost its lock; the last entries may be handled twice"):format(
       log.node.name, log.name, handler.group))
   end
@@ -348,7 +354,7 @@ function M.serve(handler, handle, report)
   local id = M.id_of(handler)
   ---@type holt.GroupMember
   local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
-    position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge }
+    position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge, patience = PATIENCE }
   while not handler.is_off do
     local ok, raised = pcall(take_turn, self)
     handler.lock = nil

@@ -14,6 +14,7 @@ local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local reader = require("holt.journal.reader")
 local scope = require("holt.script.scope")
+local stalls = require("holt.journal.stalls")
 
 local M = {}
 
@@ -64,12 +65,14 @@ end
 -- Run the handler for one entry until it returns, or its retries are used up. Whether it did return.
 local function handle(log, handler, entry)
   local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
+  stalls.begin_entry(handler, entry.position)
   for attempt = 1, math.huge do
     local ok, err = call(handler, entry)
     ok = ok or acks.is_repeated(entry)
     if ok or handler.is_off or group.is_lost(handler) then
       return ok
     end
+    handler.failure = err
     err.handler, err.attempt, err.entry = ("handler of '%s'"):format(handler.name), attempt, entry
     M.report(log, err)
     if attempt > handler.retries then
@@ -140,6 +143,7 @@ end
 local function run(log, handler)
   local _ <close> = defer(function()
     handler.entry, handler.lock = nil, nil
+    stalls.forget(handler)
     remove(log, handler)
   end)
   handler.current = core.current()
@@ -210,6 +214,13 @@ local HANDLER = scope.kind({
   work = function(handler, visit)
     return (handler.entry or handler.lock)
       and visit(handler.current, "the handler of '%s' in journal '%s'", handler.name, handler.log.name)
+  end,
+  overdue = function(handler)
+    if handler.entry then
+      local text = "%s: journal '%s': the former handler of '%s' is canceled, because drain_timeout is over; its entry is not handled yet"
+      core.log("warn", text:format(handler.log.node.name, handler.log.name, handler.name))
+      handler.task:cancel()
+    end
   end,
   cancel = function(handler, spared)
     if handler.entry and not spared[handler.current] then

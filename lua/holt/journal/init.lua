@@ -392,6 +392,7 @@ function M.open(node, name, given, addresses)
     is_of_top_level = (scope.context() or {}).role == "top",
     asked = setmetatable({}, { __mode = "k" }), -- The options that each later run of the script has given.
     stalls = {},
+    stalled_handlers = {},
     skipped_to = 0,
     announces = given.announce ~= false,
     redials = given.redial ~= false and not node.backend.has_one_link,

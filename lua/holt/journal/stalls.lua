@@ -1,5 +1,6 @@
 --- Cursors and groups that wait at an entry which they cannot read yet, since they would never come back to it.
 -- The wait shows in the log and in `log:stats().stalls`. It ends with a repair, a reload, or `log:skip`.
+-- A handler that does not get past an entry, because it waits or fails, shows in the same way.
 -- @module holt.journal.stalls
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -9,6 +10,7 @@ local show = require("holt.util.show")
 local M = {}
 
 local LOOK_AGAIN = 10 -- Seconds until a reader tries again by itself, because retention may have dropped the entry.
+local HANDLER_STALL = 30 -- Seconds that a handler may spend on one entry before it is reported.
 local LINGER = 2 -- Seconds that a stall stays listed after a wait, such as between two turns of a group.
 
 ---Let those who wait try again.
@@ -58,6 +60,61 @@ function M.wait(log, who, err, deadline)
   log.mending:wait(math.max(0.001, math.min(LOOK_AGAIN, (deadline or math.huge) - core.now())))
 end
 
+---@param handler table
+---@return string
+local function name_of(handler)
+  local name = ("the handler of '%s'"):format(handler.name)
+  if handler.group then
+    return ("%s in group '%s'"):format(name, handler.group)
+  end
+  return handler.cursor and ("%s with cursor '%s'"):format(name, handler.cursor) or name
+end
+
+---@param handler table
+---@return holt.JournalStall
+local function stall_of(handler)
+  local cause = handler.failure and ("keeps failing (%s)"):format(handler.failure.message) or "has not returned"
+  local text = "%s has been at position %d for over %d s and %s; later entries wait: mend the cause, or reload the script"
+  local message = text:format(name_of(handler), handler.busy_at, HANDLER_STALL, cause)
+  return { position = handler.busy_at, code = "stuck_handler", message = show.utf8(message) }
+end
+
+-- One task serves many entries, and ends when it finds the handler idle or stalled.
+---@param handler table
+local function watch(handler)
+  local log = handler.log
+  while handler.entry and core.now() < handler.stalls_at do
+    core.sleep(math.max(0.001, handler.stalls_at - core.now()))
+  end
+  handler.watcher = nil
+  if handler.entry then
+    handler.is_stalled = true
+    table.insert(log.stalled_handlers, handler)
+    core.log("warn", ("%s: journal '%s': %s"):format(log.node.name, log.name, stall_of(handler).message))
+  end
+end
+
+---The handler has ended, or has left the entry that it was stalled at.
+---@param handler table
+function M.forget(handler)
+  lists.remove(handler.log.stalled_handlers, handler)
+  if handler.watcher then
+    handler.watcher:cancel()
+  end
+  handler.is_stalled, handler.watcher = false, nil
+end
+
+---The handler begins an entry: report it if that takes too long.
+---@param handler table
+---@param position integer
+function M.begin_entry(handler, position)
+  if handler.is_stalled then
+    M.forget(handler)
+  end
+  handler.busy_at, handler.stalls_at, handler.failure = position, core.now() + HANDLER_STALL, nil
+  handler.watcher = handler.watcher or core.go_quiet(watch, handler)
+end
+
 ---@param log table
 ---@return holt.JournalStall[]|nil
 function M.list(log)
@@ -66,6 +123,11 @@ function M.list(log)
     local stall = log.stalls[who]
     if stall.ends > core.now() and stall.position > log.skipped_to then
       list[#list + 1] = { position = stall.position, code = stall.code, message = stall.message }
+    end
+  end
+  for _, handler in ipairs(log.stalled_handlers) do
+    if handler.entry then
+      list[#list + 1] = stall_of(handler)
     end
   end
   return list[1] and list

@@ -34,6 +34,7 @@ local ADVICE = { -- of alerts that are no error codes
     .. "`holt queue retry QUEUE` puts them back.",
   late_runs = "`holt workflow runs WORKFLOW --state running` lists them, and `holt workflow get WORKFLOW RUN` tells what holds a run.",
   failing_runs = "They are tried again after their back-off.",
+  stuck_handler = "A reload cancels the handler, and the new one gets the entry. Give its waits a time-out, or limit its `retries`.",
   stuck_runs = "Fix the cause; then `holt workflow retry WORKFLOW` resumes the runs. `holt workflow cancel WORKFLOW RUN` undoes a run.",
 }
 

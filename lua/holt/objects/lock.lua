@@ -274,9 +274,33 @@ local function renew(lease, ttl)
   lease.renewal:start(lease, ms(ttl), lease.ticket)
 end
 
+-- Tell the loop that tasks still get their turns.
+local function attend(lease)
+  if lease.patience and holds(lease) then
+    lease.attended_at = core.now()
+    lease.renewal:set_deadline(lease.attended_at + lease.patience)
+  end
+end
+
+---Stop renewing the lock when Lua has computed for `seconds` without a pause.
+---@param lock table
+---@param seconds number
+function M.set_patience(lock, seconds)
+  lock.hold.lease.patience = seconds
+  attend(lock.hold.lease)
+end
+
+---Seconds since tasks last ran while this lock, which has a patience, was held.
+---@param lock table
+---@return number
+function M.unattended(lock)
+  return core.now() - (lock.hold.lease.attended_at or core.now())
+end
+
 -- The renewal opens `ending` when the lease is lost.
 local function watch(lease)
   while not lease.ending:wait(lease.ttl / CHECKS) do
+    attend(lease)
     give_back_dropped(lease)
   end
   if not lease.is_over then

@@ -8,7 +8,7 @@
 --
 -- - The process stops: every scope, within `drain_timeout`. Then the nodes close.
 -- - A node closes: its resources in every scope, within its `drain_timeout`. The hooks run if it is the last one.
--- - A reload succeeds: the former run. Its background tasks are canceled at once; its work has no time limit.
+-- - A reload succeeds: the former run. Its background tasks are canceled at once; only work that holds up its successor has a time limit.
 -- - A reload is refused: the new run, from step 4 on.
 -- @module holt.script.drain
 local arguments = require("holt.util.arguments")
@@ -385,6 +385,20 @@ local function of_run(run, reason, timeout)
   end, timeout, "")
 end
 
+-- Cancel the work that holds up the next run. True: no work is left.
+---@param self holt.Drain
+---@return boolean
+local function cancel_overdue(self)
+  local deadline = 0
+  for _, entry in ipairs(scope.select(self.covers)) do
+    if entry.kind.overdue then
+      entry.kind.overdue(entry.resource)
+      deadline = core.now() + GRACE
+    end
+  end
+  return await_work(self, deadline, cancel_background)
+end
+
 ---The next run is active: this one takes nothing new from now on, and closes when its work has ended. Does not wait.
 ---@param run holt.Scope
 ---@param timeout? number Seconds after which a warning names the work that goes on.
@@ -395,7 +409,7 @@ function M.retire(run, timeout)
   stop_intake(self)
   cancel_background(self)
   return core.go(function()
-    if not await_work(self, self.deadline, cancel_background) then
+    if not await_work(self, self.deadline, cancel_background) and not cancel_overdue(self) then
       local text = "%g s after the reload the former script is still at work, and keeps its locks and programs until that ends: %s"
       core.log("warn", text:format(self.timeout, name_work(self)))
       await_work(self, math.huge, cancel_background)

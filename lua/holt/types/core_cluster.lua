@@ -405,6 +405,9 @@ function Renewal:start(holder, milliseconds, number, fence) end
 ---@return boolean is_refused The cluster has said that the lease is lost.
 function Renewal:stop() end
 
+---@param time number No renewal is sent after it.
+function Renewal:set_deadline(time) end
+
 ---@param box holt.Box Of a queue or a semaphore.
 ---@param gate holt.Gate It opens when a lease is lost.
 ---@return holt.Renewal

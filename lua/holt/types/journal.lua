@@ -55,7 +55,7 @@
 ---A cursor or group that waits at an entry which it cannot read.
 ---@class holt.JournalStall
 ---@field position integer Of the entry.
----@field code string `corrupt` or `schema`.
+---@field code string `corrupt` or `schema`; `stuck_handler` for a handler that has spent 30 s on the entry.
 ---@field message string Who waits, and for what.
 
 ---@class holt.JournalStats

@@ -9,6 +9,7 @@
  * - Until it is done it is urgent work, for which the loop gets further turns between two C calls of Lua.
  * - It fails: it is submitted again, ten times in each third.
  * - It is refused, or `ends` has come: the renewal stops, and opens its gate.
+ * - The deadline that Lua may set has passed: nothing is submitted, unless Lua moves it before `ends`.
  * - `is_over` is true: the renewal stops. */
 #include "binding/binding.h"
 #include "binding/objects/object_impl.h"
@@ -34,6 +35,7 @@ struct renewal {
   uint8_t op;
   struct holt_op_args args;
   double length, asked; /* seconds: of a lease; when the request was sent */
+  double deadline;      /* No renewal is sent after this time; 0 means no limit. */
 };
 
 static double now_of(const struct renewal *renewal) {
@@ -138,7 +140,8 @@ static void on_timer(void *arg) {
   } else {
     ends = least(ends, now + renewal->length); /* a shorter time may count though its answer is lost */
     set_ends(renewal, ends);
-    bool must_submit = cluster != NULL && !renewal->is_open;
+    bool is_overdue = renewal->deadline > 0 && now > renewal->deadline;
+    bool must_submit = cluster != NULL && !renewal->is_open && !is_overdue;
     renewal->is_open |= must_submit;
     look_again(renewal, ends - now);
     if (!must_submit) return;
@@ -190,6 +193,13 @@ static int l_stop(lua_State *L) {
   return 1;
 }
 
+/* renewal:set_deadline(time) */
+static int l_set_deadline(lua_State *L) {
+  struct renewal *renewal = check_renewal(L);
+  renewal->deadline = luaL_checknumber(L, 2);
+  return 0;
+}
+
 static int l_gc(lua_State *L) {
   struct renewal *renewal = lua_touserdata(L, 1);
   if (renewal->object == NULL) return 0;
@@ -200,7 +210,8 @@ static int l_gc(lua_State *L) {
 }
 
 static void push_metatable(lua_State *L) {
-  static const luaL_Reg methods[] = {{"start", l_start}, {"stop", l_stop}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {
+      {"start", l_start}, {"stop", l_stop}, {"set_deadline", l_set_deadline}, {NULL, NULL}};
   if (!luaL_newmetatable(L, RENEWAL_TYPE)) return;
   holt_lua_set_finalizer(L, l_gc);
   lua_newtable(L);

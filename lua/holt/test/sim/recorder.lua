@@ -163,6 +163,9 @@ local function watch_renewals()
         job = names[holder.queue or false] and holder
         own:start(holder, ...)
       end,
+      set_deadline = function(_, time)
+        own:set_deadline(time)
+      end,
       stop = function()
         if job then
           tell("job", names[job.queue], "extended", job.number, job.fence, job.ends)
