@@ -21,8 +21,6 @@ bool is_in_range(const FieldDescriptor *field, uint64_t varint) {
   case FieldDescriptor::TYPE_UINT32:
   case FieldDescriptor::TYPE_SINT32: /* Both have 32 bits on the wire. */
     return varint <= UINT32_MAX;
-  case FieldDescriptor::TYPE_BOOL:
-    return varint <= 1;
   default:
     return true;
   }
@@ -77,7 +75,8 @@ bool Walk::delimited(const FieldDescriptor *field) {
   if (!in_.ReadVarintSizeAsInt(&len) || len > in_.BytesUntilLimit()) return false;
   if (field->type() == FieldDescriptor::TYPE_STRING) {
     const char *text = bytes_ + in_.CurrentPosition();
-    if (misfit.empty() && !holt__is_utf8(text, static_cast<size_t>(len)))
+    bool is_other = misfit.empty() && !holt__is_utf8(text, static_cast<size_t>(len));
+    if (is_other && holt__is_proto3(field->file())) /* A string of proto2 arrives whole with any bytes. */
       misfit = ": expected UTF-8, found " + holt__quoted(text, static_cast<size_t>(len));
     return in_.Skip(len);
   }

@@ -85,8 +85,12 @@ describe("a value of a type that the reader has never had", function()
         for _, change in ipairs(changes) do
           local reader, writer = schemas.new(text:format(change[1])):message("M"), schemas.new(text:format(change[2])):message("M")
           local bytes = assert(writer.encode(wrap(change[3])))
-          local _, err = reader.decode(bytes)
-          assert.same({ "schema", true }, { err.code, err.is_misfit })
+          local value, err = reader.decode(bytes)
+          if syntax == 2 and change[2] == "bytes" then
+            assert.same(wrap(change[3]), value)
+          else
+            assert.same({ "schema", true }, { err.code, err.is_misfit })
+          end
           assert.is_nil(select(2, reader.decode(bytes .. "\128")).is_misfit) -- No schema reads malformed bytes.
           if change[4] then
             assert.same(wrap(change[4]), reader.decode(writer.encode(wrap(change[4]))))
