@@ -52,7 +52,9 @@ end
 local function corrector(self, linked)
   local node, is_in_touch, is_leader = self.node, {}, false
   for _, member in ipairs(must(node:members())) do
-    is_in_touch[member.name] = member.linked
+    if member.name then -- A member that has just joined may be known only by its id.
+      is_in_touch[member.name] = member.linked
+    end
     if member.self then
       is_leader = member.leader
     end
