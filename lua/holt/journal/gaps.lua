@@ -29,7 +29,8 @@ end
 -- Warn once for each node. The numbers are upper bounds, because sequences count the entries of all messages, and holt's own.
 local function warn_of_nodes(log, text, counts)
   for node, count in pairs(counts) do
-    warn(log, ("%s. Missing from node '%s'"):format(text, node), (": up to %d entries"):format(count))
+    warn(log, ("%s. Missing from node '%s'"):format(text, node),
+      (": up to %d entries, not counting its starts that are unknown here"):format(count))
   end
 end
 
