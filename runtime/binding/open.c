@@ -3,6 +3,7 @@
 
 #include "binding/binding.h"
 #include "binding/outside/outside.h"
+#include "binding/script/task.h"
 #include "binding/sources.h"
 
 static char core_key; /* place of the core table in the registry */
@@ -14,6 +15,7 @@ void holt_binding_open(lua_State *L) {
   lua_pushliteral(L, HOLT_VERSION);
   lua_setfield(L, -2, "version");
   holt_binding_tasks(L);
+  holt_binding_task_scan(L);
   holt_binding_codecs(L);
   holt_binding_system(L);
   holt_binding_outside(L);

@@ -16,7 +16,8 @@ struct holt_task {
   int ref;          /* anchors `co` in the registry */
   const struct holt_job *job;
   void *arg;
-  uint64_t serial;        /* unique for each run of a task, because the struct is reused */
+  uint64_t serial; /* unique for each run of a task, because the struct is reused */
+  uint64_t began_ms;
   uint64_t deadline_ms;   /* see holt_watch_limit; 0: none */
   struct holt_wait *wait; /* the innermost wait while parked */
   enum holt_task_state state;

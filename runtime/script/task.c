@@ -19,6 +19,7 @@
 static void begin(struct holt_task *task) {
   struct holt_script *script = task->script;
   task->serial = ++script->task_serial;
+  task->began_ms = holt_env_now_ms(script->env);
   task->is_cancel_pending = false;
   task->deadline_ms = 0;
   task->is_overdue = false;

@@ -11,6 +11,7 @@
 #include <lualib.h>
 
 #include "base/assert.h"
+#include "script/inspect.h"
 #include "script/script_impl.h"
 
 char holt__park_mark;
@@ -281,6 +282,19 @@ static int l_wrap(lua_State *L) {
   lua_xmove(L, co, 1);
   lua_pushcclosure(L, l_wrapped, 1);
   return 1;
+}
+
+lua_State *holt_coroutine_inner(lua_State *co) {
+  lua_Debug at;
+  if (!lua_getstack(co, 0, &at) || !lua_checkstack(co, 2)) return NULL;
+  int top = lua_gettop(co);
+  lua_getinfo(co, "f", &at);
+  lua_CFunction function = lua_tocfunction(co, -1);
+  if (function == l_resume) lua_getlocal(co, &at, 1);
+  if (function == l_wrapped) lua_getupvalue(co, -1, 1);
+  lua_State *inner = lua_tothread(co, -1);
+  lua_settop(co, top);
+  return inner;
 }
 
 /* Upvalue 1 is Lua's own coroutine.close. */

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "script/inspect.h"
 #include "script/script_impl.h"
 #include "script/urgent.h"
 
@@ -281,6 +282,7 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
     holt__watch_start(script);
   uint64_t now_ns = holt_env_clock_ns(script->env);
   if (watch->why != NULL || watch->ending != NULL) interrupt(script, L, now_ns, held_ns);
+  if (may_turn(script)) holt__inspect_held(script, L, held_ns);
   if (may_turn(script)) abort_if_due(script, L);
   if (may_turn(script)) enforce_limit(script->current, L, now_ns);
   if (is_host_interrupting(script, L)) {

@@ -73,7 +73,8 @@ describe("the shell", function()
     node:pause()
     for _, words in ipairs({ { "set", "stock", "apple", "1" }, { "status" }, { "eval", "node:map('stock'):set('apple', 1)" } }) do
       words[#words + 1] = "--timeout=0.3"
-      assert.same({ 4, "", "holt: no answer: the node is busy or paused [timeout]" }, { shell(node, table.unpack(words)) })
+      local message = "holt: no answer: the node is busy or paused (holt tasks shows what it runs) [timeout]"
+      assert.same({ 4, "", message }, { shell(node, table.unpack(words)) })
     end
     node:resume()
     assert.is_nil(node:eval("return (node:map('stock'):get('apple'))"))

@@ -41,6 +41,7 @@ local NO_MODEL = {
   object_member = "it is about the membership",
   object_quota = "it is about the whole state",
   node_status = "it is about one node",
+  node_tasks = "it is about one node",
   node_clients = "it is about one node",
   node_digest = "it is about one node",
   node_reload = "it is about one node",

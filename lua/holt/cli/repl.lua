@@ -220,7 +220,7 @@ end
 local function run_at_terminal(client)
   local status, err = client:request({ op = "status" }, 5)
   if not status then
-    return term.stop(asking.EXIT[err.code] or 1, "no answer: the node is busy or paused [%s]", err.code)
+    return term.stop(asking.EXIT[err.code] or 1, "no answer: %s [%s]", asking.BUSY, err.code)
   end
   local self = setmetatable({ name = status.name or "node", path = client.path, gate = core.gate() }, Repl)
   self.session = sessions.new(client)

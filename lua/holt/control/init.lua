@@ -6,6 +6,7 @@
 -- @module holt.control
 local core = require("holt.core")
 local errors = require("holt.errors")
+local held = require("holt.control.held")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
@@ -231,6 +232,7 @@ function M.open(name, path, context)
   end
   local newest = context.nodes[#context.nodes]
   core.go(M.serve, control, context, newest and newest.name == name and newest or nil)
+  held.serve(control)
   log.debug("control socket at %s", place)
   return control
 end

@@ -93,6 +93,31 @@ function core.lifetime() end
 ---@return integer tasks That have not ended.
 function core.task_count() end
 
+---@class holt.TaskSample
+---@field id integer
+---@field age number
+---@field state "running"|"ready"|"waiting"
+---@field where? string "KIND at FILE:LINE"
+---@field coroutines thread[] The task's own, then those that it has resumed.
+
+---@class holt.TaskGroup
+---@field count integer
+---@field youngest number
+---@field [integer] holt.TaskSample The oldest tasks.
+
+---A slice of the tasks whose id is above `after`, without the running one.
+---@param after integer
+---@return table<integer, holt.TaskGroup> groups By the hash of their stack.
+---@return integer|nil after For the next slice, if there is one.
+function core.task_scan(after) end
+
+---@return holt.TaskSample|nil running
+function core.task_sample() end
+
+---Have the watchdog call `f` at each tick while Lua has held the loop for long.
+---@param f fun(seconds: number, running: thread)
+function core.on_held(f) end
+
 ---A gate: who waits goes on once it is open.
 ---@return holt.Gate
 function core.gate() end

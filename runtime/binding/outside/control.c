@@ -10,6 +10,8 @@
 
 #define CONTROL "holt.control"
 
+enum { PEEK_BYTES_MAX = 256 };
+
 struct request {
   struct holt_list node;
   uint64_t client;
@@ -84,6 +86,20 @@ static int l_control_take(lua_State *L) {
     return 1;
   }
   return 0;
+}
+
+/* control:peek() -> { [client] = the line that take would give }; a long line is given as an empty one */
+static int l_control_peek(lua_State *L) {
+  struct lua_control *c = check_control(L);
+  lua_newtable(L);
+  for (struct holt_list *node = c->requests.prev; node != &c->requests; node = node->prev) {
+    const struct request *request = HOLT_CONTAINER(node, struct request, node);
+    lua_Integer client = (lua_Integer)request->client;
+    lua_pushlstring(L, request->text, request->len <= PEEK_BYTES_MAX ? request->len : 0);
+    lua_rawseti(L, -2, client);
+    if (c->control == NULL) break; /* A finaliser has closed it. */
+  }
+  return 1;
 }
 
 /* control:is_there(client) -> whether it may still send */
@@ -173,9 +189,13 @@ static int l_control_find(lua_State *L) {
 }
 
 void holt__binding_control(lua_State *L) {
-  static const luaL_Reg control[] = {{"next", l_control_next},         {"take", l_control_take},
-                                     {"is_there", l_control_is_there}, {"answer", l_control_answer},
-                                     {"close", l_control_close},       {NULL, NULL}};
+  static const luaL_Reg control[] = {{"next", l_control_next},
+                                     {"take", l_control_take},
+                                     {"is_there", l_control_is_there},
+                                     {"answer", l_control_answer},
+                                     {"peek", l_control_peek},
+                                     {"close", l_control_close},
+                                     {NULL, NULL}};
   static const luaL_Reg functions[] = {{"control_open", l_control_open},
                                        {"control_path", l_control_path},
                                        {"control_find", l_control_find},

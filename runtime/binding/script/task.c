@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/script/determinism.h"
+#include "binding/script/task.h"
 
 #define TASK_TYPE "holt.task"
 #define GATE_TYPE "holt.gate"
@@ -144,6 +145,12 @@ static void task_ended(void *arg, struct holt_task *task, lua_State *co, bool ok
 }
 
 static const struct holt_job task_job = {.push = task_push, .ended = task_ended};
+
+const char *holt__task_where(const struct holt_task *task) {
+  if (holt_task_job(task) != &task_job) return NULL;
+  const struct lua_task *self = holt_task_arg(task);
+  return self->where;
+}
 
 static int l_task_gc(lua_State *L) {
   struct lua_task **box = luaL_checkudata(L, 1, TASK_TYPE);

@@ -39,6 +39,14 @@ return {
       return require("holt.link.clients")(call.node)
     end,
   },
+  node_tasks = {
+    is_remote = true, rights = {},
+    summary = "The tasks of the process in groups of equal stacks, as `holt tasks --json` shows them. `all` adds holt's own.",
+    request = schema.object({ all = { type = "boolean" } }), answer = {},
+    run = function(_, request)
+      return require("holt.script.task_list").list(request.all)
+    end,
+  },
   node_digest = {
     is_remote = true, rights = {},
     summary = "The digest of the running script, and the peers and members that this node knows. A linked client has its `boot`.",

@@ -11,6 +11,7 @@ local M = {}
 
 M.EXIT = { no_quorum = 3, timeout = 4, unknown = 6, no_responder = 7 }
 M.TIMEOUT = 5 -- seconds, where the user gave none
+M.BUSY = "the node is busy or paused (holt tasks shows what it runs)"
 local PATIENCE = 10 -- seconds in addition to the time-out of the operation, where the user gave none
 local GRACE = 1 -- the same, where the user gave one and the node has shown that it is not busy
 local CALL = 5 -- seconds until a node has taken a call
@@ -129,14 +130,16 @@ local TOPOLOGY_OF = [[(function(file)
 end)(require("holt.cli.run").topology_file)]]
 
 -- Those of the nodes that were started from this file; the connections to the others are closed. Also whether one did not tell.
-local function started_from(file, list, timeout)
+local function started_from(file, list, timeout, keeps_silent)
   local wanted, tasks, kept, has_doubt = core.real_path(file) or file, {}, {}, false
   for i, found in ipairs(list) do
     tasks[i] = core.go(found.client.request, found.client, { op = "eval", code = TOPOLOGY_OF }, timeout or CALL)
   end
   for i, found in ipairs(list) do
     local _, answer, err = tasks[i]:join()
-    if answer and answer[1] == wanted then
+    if err and keeps_silent then
+      kept[#kept + 1], err = found, nil
+    elseif answer and answer[1] == wanted then
       kept[#kept + 1] = found
     else
       found.client:close()
@@ -157,7 +160,7 @@ end
 ---The nodes that run here and answer, of this name or all, in the order in which places are looked at. Sockets of killed nodes are
 ---removed.
 ---@param name string|nil
----@param values? table Flags: sockets, topology, timeout.
+---@param values? table Flags: sockets, topology, timeout. With `keeps_silent`, a node that does not tell its topology file is kept.
 ---@return holt.Running[]
 ---@return string|nil problem Why an existing node cannot be reached.
 ---@return boolean has_doubt A node is left out that may belong to the topology file.
@@ -178,7 +181,7 @@ function M.running(name, values)
   end
   local has_doubt = false
   if file then
-    list, has_doubt = started_from(file, list, values.timeout)
+    list, has_doubt = started_from(file, list, values.timeout, values.keeps_silent)
   end
   return list, problem, has_doubt
 end
@@ -362,7 +365,7 @@ end
 ---@param err holt.Error
 ---@return string
 function M.silence(err)
-  return rawget(err, "silence") or err.code == "timeout" and "the node is busy or paused" or "the node ended"
+  return rawget(err, "silence") or err.code == "timeout" and M.BUSY or "the node ended"
 end
 
 -- There was no answer: the message for that case, and the exit code.
