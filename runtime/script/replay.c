@@ -10,7 +10,6 @@
 enum {
   OBJECT_BYTES = 128,
   DEBT_MIN = 2 << 20,
-  TICK_INSTRUCTIONS = 10000,
   TICKS_MAX = 10000,
   HEADER_MAX = 256, /* bytes of a userdata or coroutine in front of the address that Lua shows */
 };
@@ -43,14 +42,18 @@ static void collect_if_due(struct holt_replay *replay, lua_State *L) {
 
 static void on_tick(lua_State *L, lua_Debug *where) {
   struct holt_replay *replay = replay_of(L);
+  if (where->event != LUA_HOOKCOUNT) {
+    holt__hooks_dispatch(L, where);
+    return;
+  }
   if (++replay->ticks < TICKS_MAX) {
-    replay->debt += TICK_INSTRUCTIONS; /* stands for short strings */
-    lua_sethook(L, on_tick, LUA_MASKCOUNT, TICK_INSTRUCTIONS);
+    replay->debt += HOLT__PACE_INSTRUCTIONS; /* stands for short strings */
+    if (lua_gethook(L) == on_tick) holt__hooks_restore(L);
     collect_if_due(replay, L);
     return;
   }
   lua_getinfo(L, "Sl", where);
-  lua_sethook(L, on_tick, LUA_MASKCOUNT, 1); /* until it has left every pcall */
+  holt__hooks_single_step(L, on_tick); /* until it has left every pcall */
   if (strncmp(where->source, "@lua/holt/", 10) == 0 && replay->ticks < 1000 * TICKS_MAX) return;
   lua_pushfstring(L,
                   "%s:%d: 100 million instructions without a wait; simulated time passes only while a script "
@@ -70,8 +73,9 @@ void holt_replay_init(struct holt_replay *replay, struct holt_script *script, ui
   replay->alloc = lua_getallocf(script->L, &replay->alloc_arg);
   lua_setallocf(script->L, note_alloc, replay);
   lua_gc(script->L, LUA_GCSTOP);
-  lua_sethook(script->L, on_tick, LUA_MASKCOUNT, TICK_INSTRUCTIONS); /* coroutines inherit it */
-  script->keeps_hooks = true;
+  script->hooks.pace = on_tick;
+  script->hooks.is_used = true;
+  holt__hooks_restore(script->L); /* coroutines inherit it */
 }
 
 void holt_replay_close(struct holt_replay *replay) {

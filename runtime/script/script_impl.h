@@ -4,6 +4,7 @@
 
 #include "script/blocks.h"
 #include "script/collector.h"
+#include "script/hooks.h"
 #include "script/script.h"
 
 struct holt_task {
@@ -20,6 +21,7 @@ struct holt_task {
   uint64_t began_ms;
   uint64_t deadline_ms;   /* see holt_watch_limit; 0: none */
   struct holt_wait *wait; /* the innermost wait while parked */
+  struct holt__hook hook; /* its copy of the shared hook */
   enum holt_task_state state;
   bool is_cancel_pending;
   bool has_parked;
@@ -53,6 +55,7 @@ struct holt__watch {
   unsigned asked;     /* how many times */
   uint64_t asked_ns, latest_ns, end_ns; /* first and last request, without repeated signals */
   bool was_interrupted;
+  bool is_asking;  /* The watchdog runs Lua of its own, which no hook of the script shall see. */
   bool is_hurried; /* it was asked twice */
   int grace_ref, abort_ref;
   uint64_t aborted;        /* The serial of the task that is being aborted. */
@@ -66,7 +69,6 @@ struct holt_script {
   struct holt_env *env;
   bool owns_env;
   bool is_closing;
-  bool keeps_hooks;         /* of pooled coroutines: replay.c */
   struct holt_list ready;   /* tasks to go on with */
   uint64_t chore_due_ms;    /* 0: no chore is planned */
   struct holt_list sources; /* sources that have work */
@@ -87,6 +89,7 @@ struct holt_script {
   struct holt_texts *texts;
   bool is_exiting;
   int exit_code;
+  struct holt__hooks hooks;
   struct holt__watch watch;
   struct holt__collector collector;
 };
@@ -99,6 +102,8 @@ void holt__watch_start(struct holt_script *script);
 void holt__watch_give_back(struct holt_script *script); /* host_hook */
 /* A coroutine has failed. If it was aborted, so is the one that resumed it. */
 void holt__watch_pass_abort(lua_State *failed, lua_State *resumer);
+/* Do what the tick has armed `L` for. Only a hook of `L` calls this. May raise. */
+void holt__watch_look(struct holt_script *script, lua_State *L);
 /* The run that was slow is over. */
 void holt__watch_over(struct holt_script *script);
 

@@ -141,6 +141,7 @@ static void install(lua_State *L, struct holt_script *script) {
   *slot(script->L) = script;
   *slot(L) = script;
   holt__coroutine_install(L);
+  holt__hooks_install(L);
   wrap_load(L, "load");
   wrap_load(L, "loadfile");
 }

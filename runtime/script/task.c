@@ -18,6 +18,10 @@
 
 static void begin(struct holt_task *task) {
   struct holt_script *script = task->script;
+  if (script->hooks.is_used)
+    holt__hooks_begin(task);
+  else
+    lua_sethook(task->co, NULL, 0, 0); /* The watchdog or a C module may have left one. */
   task->serial = ++script->task_serial;
   task->began_ms = holt_env_now_ms(script->env);
   task->is_cancel_pending = false;
@@ -26,16 +30,10 @@ static void begin(struct holt_task *task) {
   holt_list_push(&script->live, &task->live);
 }
 
-/* debug.sethook is for one coroutine; the next body never asked for it. */
-static void remove_hook(const struct holt_task *task) {
-  if (!task->script->keeps_hooks) lua_sethook(task->co, NULL, 0, 0);
-}
-
 /* From within the coroutine: the task has ended, and the job's next task takes its place. */
 static void renew(struct holt_task *task) {
   holt__watch_leave(task->script, task->outer);
   holt_list_remove(&task->live);
-  remove_hook(task);
   begin(task);
   holt__watch_enter(task->script, task->co);
 }
@@ -143,7 +141,6 @@ static void give_back(struct holt_task *task) {
     return;
   }
   lua_settop(task->co, 0);
-  remove_hook(task);
   task->pooled = script->pool;
   script->pool = task;
   script->pool_count++;

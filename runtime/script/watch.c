@@ -13,7 +13,7 @@
  * it.
  * - Urgent work (urgent.h) needs more turns than the script would leave it: the hook turns the loop until
  *   that work has ended, but no longer than the script has just run.
- * - A hook of somebody else's (debug.sethook) is put back before ours does anything.
+ * - The hook of hooks.c stays in place, and calls us. That of a C module gets its events and is put back.
  * - A coroutine made while the hook was armed inherits it: it is taken away where it fires. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,7 +44,8 @@ static void stop(struct holt_script *script) {
   holt_env_tick(script->env, 0, NULL, NULL);
 }
 
-static bool is_armed(lua_State *L) {
+static bool is_armed(const struct holt__watch *watch, lua_State *L) {
+  if (lua_gethook(L) == holt__hooks_dispatch) return watch->armed == L;
   /* Without a mask the hook never runs: the signal came while a script changed its hook (debug.sethook). */
   return lua_gethook(L) == on_hook && lua_gethookmask(L) != 0;
 }
@@ -54,6 +55,11 @@ static void arm(struct holt__watch *watch, lua_State *L) {
   watch->before_mask = lua_gethookmask(L);
   watch->before_count = lua_gethookcount(L);
   watch->armed = L;
+  if (watch->before == holt__hooks_dispatch) return;
+  if (watch->before != NULL) {
+    lua_sethook(L, on_hook, watch->before_mask | LUA_MASKLINE, watch->before_count);
+    return;
+  }
   /* By lines too: the signal may come where Lua has read the mask of the hook before and then counts ours
    * down. */
   lua_sethook(L, on_hook, LUA_MASKCOUNT | LUA_MASKLINE, 1);
@@ -68,7 +74,7 @@ static void on_tick(void *arg) {
   if (watch->runs != watch->seen_runs) watch->since_ns = holt_env_clock_ns(script->env);
   watch->seen_runs = watch->runs;
   if (has_turned) return;
-  if (L == NULL || is_armed(L))
+  if (L == NULL || is_armed(watch, L))
     stop(script);
   else
     arm(watch, L);
@@ -107,6 +113,12 @@ static void warn(struct holt_script *script, lua_State *L, uint64_t held_ns) {
       watch->where, (double)held_ns / 1e9);
 }
 
+static void ask(struct holt_script *script, void (*question)(lua_State *, void *), void *arg) {
+  script->watch.is_asking = true;
+  holt_lua_call(script, question, arg, NULL);
+  script->watch.is_asking = false;
+}
+
 struct grace {
   int ref;
   uint64_t ending_ns, allowed_ns;
@@ -129,7 +141,7 @@ static uint64_t delay_ns(struct holt_script *script, uint64_t now_ns, uint64_t h
   if (waited_ns < GRACE_NS || watch->ending == NULL || watch->is_hurried || watch->grace_ref == LUA_NOREF)
     return waited_ns;
   struct grace grace = {.ref = watch->grace_ref, .ending_ns = now_ns - watch->end_ns};
-  holt_lua_call(script, ask_grace, &grace, NULL);
+  ask(script, ask_grace, &grace);
   if (grace.ending_ns < grace.allowed_ns) return 0;
   uint64_t over_ns = grace.ending_ns - grace.allowed_ns + GRACE_NS;
   return over_ns < waited_ns ? over_ns : waited_ns;
@@ -172,6 +184,7 @@ static void enforce_limit(struct holt_task *task, lua_State *L, uint64_t now_ns)
 static bool is_host_interrupting(const struct holt_script *script, lua_State *L) {
   const int all = LUA_MASKCALL | LUA_MASKRET | LUA_MASKLINE | LUA_MASKCOUNT;
   if (!script->owns_env || L == script->L) return false;
+  if (lua_gethook(script->L) == holt__hooks_dispatch) return false;
   return lua_gethook(script->L) != NULL && lua_gethook(script->L) != on_hook &&
          lua_gethookmask(script->L) == all && lua_gethookcount(script->L) == 1;
 }
@@ -189,22 +202,25 @@ static bool has_urgent_work(struct holt__watch *watch, uint64_t before_ns) {
 }
 
 static void on_abort_hook(lua_State *L, lua_Debug *debug) {
-  (void)debug;
+  if (debug->event != LUA_HOOKCOUNT) {
+    holt__hooks_dispatch(L, debug);
+    return;
+  }
   struct holt_script *script = holt_script_of(L);
   struct holt_task *task = script->current;
   lua_Debug at;
   if (task == NULL || task->serial != script->watch.aborted) {
-    lua_sethook(L, NULL, 0, 0);
+    holt__hooks_restore(L);
     return;
   }
   if (!may_turn(script) || !is_in_script(L, &at)) return;
-  if (!task->is_overdue) lua_sethook(L, NULL, 0, 0); /* After the first error the script may clean up. */
+  if (!task->is_overdue) holt__hooks_restore(L); /* After the first error the script may clean up. */
   task->is_overdue = true;
   holt_lua_raise(L, HOLT_ECANCELED, "%s:%d: this task was canceled", at.short_src, at.currentline);
 }
 
 void holt__watch_pass_abort(lua_State *failed, lua_State *resumer) {
-  if (lua_gethook(failed) == on_abort_hook) lua_sethook(resumer, on_abort_hook, LUA_MASKCOUNT, 1);
+  if (lua_gethook(failed) == on_abort_hook) holt__hooks_single_step(resumer, on_abort_hook);
 }
 
 struct abort_question {
@@ -225,10 +241,10 @@ static void abort_if_due(struct holt_script *script, lua_State *L) {
   if (script->watch.abort_ref == LUA_NOREF || script->current == NULL) return;
   struct abort_question question = {.ref = script->watch.abort_ref};
   find_where(L, question.where);
-  holt_lua_call(script, ask_abort, &question, NULL);
+  ask(script, ask_abort, &question);
   if (!question.is_due) return;
   script->watch.aborted = script->current->serial;
-  lua_sethook(L, on_abort_hook, LUA_MASKCOUNT, 1);
+  holt__hooks_single_step(L, on_abort_hook);
 }
 
 /* Returns false when nothing is left that could ever happen. */
@@ -247,20 +263,31 @@ static bool turn_loop(struct holt_script *script) {
 }
 
 static void on_hook(lua_State *L, lua_Debug *debug) {
-  (void)debug;
   struct holt_script *script = holt_script_of(L);
   struct holt__watch *watch = &script->watch;
-  lua_State *running = watch->running;
-  watch->running =
-      NULL; /* the tick shall not arm anything while we are here: lua_sethook takes several steps */
-  if (watch->armed != L) { /* inherited */
-    lua_sethook(L, NULL, 0, 0);
-    watch->running = running;
-    if (!watch->is_ticking) holt__watch_start(script);
+  bool is_inherited = watch->armed != L;
+  lua_Hook foreign = is_inherited ? NULL : watch->before;
+  int foreign_mask = watch->before_mask;
+  if (foreign != NULL && debug->event != LUA_HOOKLINE) {
+    foreign(L, debug);
     return;
   }
+  lua_State *running = watch->running;
+  watch->running = NULL; /* The tick must not see a hook that is half set. */
+  lua_sethook(L, foreign, foreign_mask, watch->before_count);
+  watch->running = running;
+  if (!is_inherited)
+    holt__watch_look(script, L);
+  else if (!watch->is_ticking)
+    holt__watch_start(script);
+  if (foreign != NULL && (foreign_mask & LUA_MASKLINE)) foreign(L, debug);
+}
+
+void holt__watch_look(struct holt_script *script, lua_State *L) {
+  struct holt__watch *watch = &script->watch;
+  lua_State *running = watch->running;
+  watch->running = NULL; /* The tick shall not arm anything while we are here. */
   watch->armed = NULL;
-  lua_sethook(L, watch->before, watch->before_mask, watch->before_count);
   if (script->is_closing) {
     watch->running = running;
     return;

@@ -271,6 +271,7 @@ function verb.run(values, arguments, rest)
   digest.set_script(source)
   _G.arg = table.move(rest, 1, #rest, 1, { [0] = path })
   local ok, raised = reload.first(path, rest, function()
+    core.mark_top_level()
     return xpcall(chunk, function(value)
       return { value = value, traceback = debug.traceback(nil, 2) }
     end, table.unpack(rest))

@@ -164,6 +164,7 @@ local function prepare(run, chunk)
   limits[run] = { deadline = core.now() + M.TOP_LEVEL_MAX }
   core.abort_if(is_overdue)
   local task = core.go_quiet(scope.within, { role = "top", scope = run }, function()
+    core.mark_top_level()
     chunk(table.unpack(script.arguments))
     for _, check in ipairs(run.checks) do
       check()

@@ -234,6 +234,9 @@ function core.limit_run(deadline) end
 ---@param f fun(where: string): boolean
 function core.abort_if(f) end
 
+---The running task is the top level of the script: a hook that it sets with `debug.sethook` holds for all tasks.
+function core.mark_top_level() end
+
 ---Run `f(where, seconds)` for each piece of Lua that held the loop beyond the limit, once it is over; f must not wait.
 ---@param f fun(where: string, seconds: number)
 function core.on_slow(f) end

@@ -10,6 +10,7 @@
 #include "binding/binding.h"
 #include "binding/script/determinism.h"
 #include "binding/script/task.h"
+#include "script/hooks.h"
 
 #define TASK_TYPE "holt.task"
 #define GATE_TYPE "holt.gate"
@@ -443,6 +444,11 @@ static int l_abort_if(lua_State *L) {
   return 0;
 }
 
+static int l_mark_top_level(lua_State *L) {
+  holt_hooks_mark_top_level(holt_script_of(L));
+  return 0;
+}
+
 static int l_task_count(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)holt_script_task_count(holt_script_of(L)));
   return 1;
@@ -573,6 +579,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"lifetime", l_lifetime},
                                        {"limit_run", l_limit_run},
                                        {"abort_if", l_abort_if},
+                                       {"mark_top_level", l_mark_top_level},
                                        {"gate", l_gate},
                                        {"gate_wake", l_gate_wake},
                                        {"error_text", l_error_text},

@@ -126,6 +126,7 @@ local function set_up(plan, prepare)
 end
 
 local function top_level(plan, prepare)
+  core.mark_top_level()
   require("holt.script.scope").within(nil, set_up, plan, prepare) -- what `setup` opens outlives a reload
   local result = assert(load(plan.source, "@" .. plan.script))(table.unpack(plan.args))
   if type(result) == "table" and result.nodes and not first_node then

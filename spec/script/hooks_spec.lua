@@ -1,0 +1,104 @@
+local test = require("holt.test")
+
+local function output_of(program)
+  assert.equal(0, program:wait(), program:output())
+  return program:output():match("seen: ([^\n]*)")
+end
+
+local function run(source)
+  return output_of(test.holt("run", test.write("script.lua", source)))
+end
+
+-- It computes through many ticks of the watchdog, and sums up which event came in which round.
+local EVENTS = [[
+local mask, count, rounds = %q, %d, %d
+local core = package.loaded["holt.core"]
+if core then core.watch(0.005, 0) end
+local round, events, sum = 0, 0, 0
+local function hook(event, line)
+  events, sum = events + 1, sum * 31 + #event + (line or 0) + round
+end
+local function leaf(n) return math.abs(n) end
+local function branch(n) return leaf(n) end
+local co = coroutine.create(function()
+  for i = 1, rounds do
+    round = branch(i)
+  end
+end)
+debug.sethook(co, hook, mask, count)
+local turns = core and select(3, core.watch_counts())
+assert(coroutine.resume(co))
+assert(not core or select(3, core.watch_counts()) > turns, "the watchdog did not run")
+print("seen: " .. events, sum, debug.gethook(co) == hook, select(2, debug.gethook(co)))
+]]
+
+describe("debug.sethook", function()
+  for _, case in ipairs({
+    { "", 1000000000, 3e6 }, { "", 1234567, 3e6 }, { "", 100, 3e6 }, { "l", 0, 5e5 }, { "c", 0, 5e5 }, { "r", 0, 1e6 },
+    { "cr", 1001, 3e5 }, { "crl", 250001, 2e5 },
+  }) do
+    it(("gives the events of plain Lua for the mask '%s' and the count %d #slow"):format(case[1], case[2]), function()
+      local source = EVENTS:format(table.unpack(case))
+      assert.equal(assert(output_of(test.program { "lua5.4", test.write("plain.lua", source) })), run(source))
+    end)
+  end
+
+  it("at the top level reaches waiting, pooled and new tasks until it is removed", function()
+    assert.equal("301 301", run([[
+      local holt = require "holt"
+      local calls = 0
+      local function body() end
+      local function burst()
+        local last
+        for _ = 1, 300 do last = holt.go(body) end
+        last:join()
+        collectgarbage()
+      end
+      local gate = require("holt.core").gate()
+      local waiting = holt.go(function() gate:wait() body() end)
+      burst()
+      debug.sethook(function()
+        if debug.getinfo(2, "f").func == body then calls = calls + 1 end
+      end, "l")
+      gate:open()
+      waiting:join()
+      burst()
+      local hooked = calls
+      debug.sethook()
+      burst()
+      print(("seen: %d %d"):format(hooked, calls))
+    ]]))
+  end)
+
+  it("keeps the budget of a handler from its tasks and from later handlers #slow", function()
+    assert.equal("false true true", run([[
+      local holt = require "holt"
+      local node = holt.node {}
+      local function shared() end
+      local function work()
+        for _ = 1, 100000 do end
+        return debug.gethook() == shared
+      end
+      debug.sethook(shared, "r")
+      local child
+      node:serve("limited", function()
+        debug.sethook(function() error("too long") end, "", 50000)
+        child = holt.go(work)
+        return (pcall(work))
+      end)
+      node:serve("free", work)
+      print(("seen: %s %s %s"):format(node:call "limited", node:call "free", select(2, child:join())))
+      holt.exit(0)
+    ]]))
+  end)
+
+  it("keeps a hook that was set before holt was loaded #slow", function()
+    local path = test.write("early.lua", [[
+      local function hook() end
+      debug.sethook(hook, "l")
+      local _, found = require("holt").go(debug.gethook):join()
+      print("seen: " .. tostring(found == hook))
+    ]])
+    assert.equal("true", output_of(test.program { "lua5.4", path, env = { LUA_PATH = package.path, LUA_CPATH = package.cpath } }))
+  end)
+end)
