@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
+#include "script/coverage.h"
 #include "script/script_impl.h"
 #include "script/shapes.h"
 #include "script/texts.h"
@@ -142,6 +143,7 @@ static void install(lua_State *L, struct holt_script *script) {
   *slot(L) = script;
   holt__coroutine_install(L);
   holt__hooks_install(L);
+  holt__coverage_install(L);
   wrap_load(L, "load");
   wrap_load(L, "loadfile");
 }

@@ -43,6 +43,7 @@ local VARIABLES = {
   HOLT_CONTROL = "The path of the control socket, or `none`, for `holt run` and for verbs that ask a node.",
   HOLT_HTTP_TOKEN = "The bearer token or password for /metrics, /status and the dashboard.",
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
+  HOLT_COVERAGE = "Set by `holt test --coverage`: the folder in which each process counts the lines that it runs.",
   HOLT_PROGRAM = "The program `holt` that the test kit starts.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",
   HOLT_TEST_DATA = "Set by `test.up`: a data folder that the script names is replaced by a folder with this prefix.",

@@ -1,6 +1,8 @@
 --- holt test: runs specs with busted, where `require "holt.test"` finds the kit and the kit finds this program.
 local core = require("holt.core")
+local coverage = require("holt.cli.lib.coverage")
 local exists = require("holt.util.paths").exists
+local file = require("holt.file")
 local lists = require("holt.util.lists")
 local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
@@ -28,8 +30,14 @@ local verb = {
     { "holt test", "all specs of the project" },
     { "holt test spec/shop_spec.lua --filter \"sells\"", "some specs of one file" },
     { "holt test --shuffle --repeat 20", "look for specs that fail now and then" },
+    { "holt test --coverage", "find the lines that no spec runs" },
   },
-  flags = { { "strict", help = "run every seed of a simulation twice, and fail if the runs differ" }, table.unpack(PASSED) },
+  flags = {
+    { "strict", help = "run every seed of a simulation twice, and fail if the runs differ" },
+    { "coverage", help = "print which lines of the project's scripts and modules ran, and write them to lcov.info" },
+    { "coverage-file", value = "FILE", help = "as --coverage, but write the LCOV report to FILE" },
+    table.unpack(PASSED),
+  },
   arguments = { min = 0, max = math.maxinteger, names = "PATH" },
   takes_rest = true,
 }
@@ -100,6 +108,19 @@ local function command_of(lua, values, paths, rest)
   return lists.joined(command, rest, paths)
 end
 
+local function report_coverage(folder, values, paths)
+  local files = coverage.collect(folder, paths)
+  if values.output and not values.output:find("Terminal$") then -- A program reads stdout.
+    io.stderr:write(coverage.table(files, 2), "\n")
+  else
+    term.print("\n" .. coverage.table(files, 1))
+  end
+  local ok, err = file.write(values.coverage_file or "lcov.info", coverage.lcov(files))
+  if not ok then
+    term.stop(1, "cannot write the coverage report: %s; choose another place with --coverage-file", assert(err).message)
+  end
+end
+
 function verb.run(values, paths, rest)
   for _, path in ipairs(paths) do
     if not exists(path) then
@@ -114,6 +135,9 @@ function verb.run(values, paths, rest)
   command.die_with_parent = true
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
+  local wants_coverage = values.coverage or values.coverage_file
+  local counters <close> = wants_coverage and not values.list and coverage.folder()
+  command.env.HOLT_COVERAGE = counters and counters.path or nil
   local process, err = core.spawn(command)
   if not process then
     return term.stop(1, "cannot start %s: %s", lua, err.message)
@@ -124,6 +148,9 @@ function verb.run(values, paths, rest)
     process:kill("KILL")
   end)
   local code, signal = process:wait()
+  if counters and code ~= MISSING then
+    report_coverage(counters.path, values, paths)
+  end
   return signal and 1 or code == MISSING and 2 or code
 end
 
