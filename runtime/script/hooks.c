@@ -11,7 +11,8 @@
 
 #include "script/script_impl.h"
 
-enum { SLICE_INSTRUCTIONS = 100000 };
+/* Lua drops a count event that falls within a hook. With a prime, a loop does not do that to every slice. */
+enum { SLICE_INSTRUCTIONS = 100003 };
 enum { STACK_SLOTS = 4 };
 
 /* Places in the registry. */

@@ -83,7 +83,7 @@ describe("holt test --coverage #slow", function()
 
   it("counts in the spec's process, beside a hook of the spec", function()
     local files = cover([[it("a", function()
-      local prices, lines = dofile "prices.lua", 0
+      local prices, lines, debug = dofile "prices.lua", 0, debug
       debug.sethook(function() lines = lines + 1 end, "l") prices.of(1) debug.sethook()
       prices.of(1)
       assert.equal(2, lines)
@@ -104,9 +104,9 @@ describe("holt test --coverage #slow", function()
     ]])
     local spec = [[test.sim("a", { script = "busy.lua", nodes = 2, seeds = 1 }, function(s)
       s:run(1)
-      s.nodes.n1:kill()
+      s:crash("n1")
       s:run(3)
-      print("course " .. s.nodes.n2:eval("course"))
+      print("course " .. s:eval("n2", "course"))
     end)]]
     local files, output = cover(spec)
     assert.is_true(files["busy.lua"][1] >= 2)
