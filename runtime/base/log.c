@@ -14,7 +14,9 @@
 #include <string.h>
 #include <time.h>
 
-#define TIME_MAX 32
+#define TIME_MAX     32
+#define FIELD_BYTES  200  /* of a name or a value */
+#define FIELDS_BYTES 2048 /* of all fields of a line, as they are written */
 
 static enum holt_log_level threshold = HOLT_LOG_WARN;
 static enum holt_log_format format_used = HOLT_LOG_TEXT;
@@ -118,13 +120,39 @@ size_t holt_log_escape(char *out, const char *text, size_t len) {
   return to;
 }
 
-static void write_json(enum holt_log_level level, const char *time, const char *text, size_t len) {
-  char line[HOLT_LOG_ESCAPED * HOLT_LOG_BYTES + 128];
+static void escape_field(char *out, const char *text) {
+  size_t len = strlen(text);
+  out[holt_log_escape(out, text, len < FIELD_BYTES ? len : FIELD_BYTES)] = '\0';
+}
+
+/* Returns the length. Fields that do not fit are left out. */
+static size_t write_fields(char out[FIELDS_BYTES], const struct holt_log_field *fields, size_t count,
+                           bool is_json) {
+  size_t at = 0;
+  for (size_t i = 0; i < count; i++) {
+    char name[HOLT_LOG_ESCAPED * FIELD_BYTES + 1], value[sizeof name];
+    escape_field(name, fields[i].name);
+    escape_field(value, fields[i].value);
+    const char *quote = strpbrk(value, " =]\\") != NULL ? "\"" : "";
+    size_t room = FIELDS_BYTES - 1 - at;
+    int len = is_json
+                  ? snprintf(out + at, room, ",\"%s\":\"%s\"", name, value)
+                  : snprintf(out + at, room, " %s%s=%s%s%s", at == 0 ? "[" : "", name, quote, value, quote);
+    if (len > 0 && (size_t)len < room) at += (size_t)len;
+  }
+  if (at > 0 && !is_json) out[at++] = ']';
+  out[at] = '\0';
+  return at;
+}
+
+static void write_json(enum holt_log_level level, const char *time, const char *text, size_t len,
+                       const char *fields) {
+  char line[HOLT_LOG_ESCAPED * HOLT_LOG_BYTES + FIELDS_BYTES + 128];
   size_t at = (size_t)sprintf(line, "{");
   if (*time != '\0') at += (size_t)sprintf(line + at, "\"time\":\"%s\",", time);
   at += (size_t)sprintf(line + at, "\"level\":\"%s\",\"message\":\"", words[level]);
   at += holt_log_escape(line + at, text, len);
-  at += (size_t)sprintf(line + at, "\"}\n");
+  at += (size_t)sprintf(line + at, "\"%s}\n", fields);
   fwrite(line, 1, at, stderr);
 }
 
@@ -163,11 +191,20 @@ static void write_text(enum holt_log_level level, const char *time, const char *
 }
 
 void holt_log_bytes(enum holt_log_level level, const char *text, size_t len) {
+  holt_log_with(level, text, len, NULL, 0);
+}
+
+void holt_log_with(enum holt_log_level level, const char *text, size_t len,
+                   const struct holt_log_field *fields, size_t count) {
   static const char more[] = "…";
   if (level < threshold) return;
   char kept[HOLT_LOG_BYTES + 1];
-  if (len > HOLT_LOG_BYTES) {
-    len = HOLT_LOG_BYTES - (sizeof more - 1);
+  char written[FIELDS_BYTES];
+  bool is_json = format_used == HOLT_LOG_JSON && sink_cb == NULL;
+  size_t fields_len = write_fields(written, fields, count, is_json);
+  size_t suffix_len = is_json ? 0 : fields_len;
+  if (len > HOLT_LOG_BYTES - suffix_len) {
+    len = HOLT_LOG_BYTES - suffix_len - (sizeof more - 1);
     for (int i = 0; i < 3 && ((uint8_t)text[len] & 0xc0) == 0x80; i++)
       len--; /* do not cut a character in two */
     memcpy(kept, text, len);
@@ -176,6 +213,8 @@ void holt_log_bytes(enum holt_log_level level, const char *text, size_t len) {
   } else {
     memcpy(kept, text, len);
   }
+  memcpy(kept + len, written, suffix_len);
+  len += suffix_len;
   kept[len] = '\0';
   char time[TIME_MAX];
   if (sink_cb != NULL) {
@@ -183,7 +222,10 @@ void holt_log_bytes(enum holt_log_level level, const char *text, size_t len) {
     return;
   }
   write_time(time);
-  (format_used == HOLT_LOG_JSON ? write_json : write_text)(level, time, kept, len);
+  if (is_json)
+    write_json(level, time, kept, len, written);
+  else
+    write_text(level, time, kept, len);
 }
 
 void holt_log(enum holt_log_level level, const char *format, ...) {

@@ -13,6 +13,9 @@ void holt_binding_add_searcher(lua_State *L, bool first);
 
 /* Each sets its functions on the table on top of the stack. */
 void holt_binding_tasks(lua_State *L);
+void holt_binding_records(lua_State *L);
+/* The counters of a handler at `index`, borrowed; NULL for nil. */
+struct holt_record *holt__opt_record(lua_State *L, int index);
 void holt_binding_codecs(lua_State *L);
 void holt_binding_system(lua_State *L);
 void holt_binding_nodes(lua_State *L);

@@ -39,9 +39,10 @@ struct holt_env *holt_script_env(const struct holt_script *script);
 lua_State *holt_script_state(const struct holt_script *script);
 
 struct holt_memory {
-  size_t bytes;       /* held by the state now */
-  size_t peak_bytes;  /* the most it ever held */
-  size_t limit_bytes; /* 0: no limit */
+  size_t bytes;         /* held by the state now */
+  size_t peak_bytes;    /* the most it ever held */
+  size_t limit_bytes;   /* 0: no limit */
+  uint64_t freed_bytes; /* in all */
 };
 /* What the state's allocator counted; `bytes` only, from the collector, in a foreign state. */
 void holt_script_memory(const struct holt_script *script, struct holt_memory *out);

@@ -5,6 +5,7 @@
 #include "script/blocks.h"
 #include "script/collector.h"
 #include "script/hooks.h"
+#include "script/record.h"
 #include "script/script.h"
 
 struct holt_task {
@@ -28,6 +29,7 @@ struct holt_task {
   bool has_failed; /* the body raised; its failure value is the result */
   bool is_kept;
   bool is_overdue; /* its deadline has raised an error */
+  struct holt_record_stack records;
 };
 
 /* See watch.c. What the tick looks at is volatile: it comes between any two instructions. */
@@ -92,6 +94,7 @@ struct holt_script {
   struct holt__hooks hooks;
   struct holt__watch watch;
   struct holt__collector collector;
+  struct holt_record_meter meter;
 };
 
 /* --- watch.c -------------------------------------------------------------------------------------- */

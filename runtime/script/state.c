@@ -187,6 +187,7 @@ static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_siz
   if (block == NULL) return new_size == 0 ? NULL : take(script, new_size); /* `old_size` tells a type */
   if (new_size > 0) return obtain(script, block, old_size, new_size);
   script->memory.bytes -= old_size;
+  script->memory.freed_bytes += old_size;
   holt_block_give(&script->blocks, block, old_size);
   return NULL;
 }

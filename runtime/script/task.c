@@ -27,11 +27,13 @@ static void begin(struct holt_task *task) {
   task->is_cancel_pending = false;
   task->deadline_ms = 0;
   task->is_overdue = false;
+  task->records.last_id = 0;
   holt_list_push(&script->live, &task->live);
 }
 
 /* From within the coroutine: the task has ended, and the job's next task takes its place. */
 static void renew(struct holt_task *task) {
+  holt__record_end(task);
   holt__watch_leave(task->script, task->outer);
   holt_list_remove(&task->live);
   begin(task);
@@ -163,6 +165,8 @@ static void end(struct holt_task *task, bool ok, int count) {
   task->state = HOLT_TASK_ENDED;
   holt_list_remove(&task->live);
   script->live_count--;
+  holt__record_end(task);
+  script->meter.ended_id = task->records.last_id;
   task->job->ended(task->arg, task, task->co, ok, count);
   if (!task->is_kept) give_back(task);
 }
@@ -205,11 +209,13 @@ static enum holt_task_state step(struct holt_task *task) {
   }
   task->state = HOLT_TASK_RUNNING;
   script->current = task;
+  if (task->records.depth > 0) holt__record_switch(script, task);
   int count = 0;
   task->outer = holt__watch_enter(script, co);
   int status = lua_resume(co, script->L, given, &count);
   holt__watch_leave(script, task->outer);
   script->current = before;
+  if (script->meter.call != NULL) holt__record_switch(script, before);
   if (status == LUA_OK) {
     end(task, !task->has_failed, count);
     return HOLT_TASK_ENDED;
@@ -218,6 +224,7 @@ static enum holt_task_state step(struct holt_task *task) {
     bool is_park = count == 1 && holt__is_mark(co);
     lua_pop(co, count);
     task->state = HOLT_TASK_PARKED;
+    if (task->records.depth > 0) holt__record_park(task);
     task->wait = NULL;
     if (is_park) {
       task->wait = script->parked;
@@ -335,6 +342,7 @@ void holt__tasks_close(struct holt_script *script) {
     if (task->state == HOLT_TASK_PARKED && task->wait != NULL) task->wait->cancel(task->wait);
     task->wait = NULL;
     task->state = HOLT_TASK_ENDED;
+    holt__record_end(task);
     lua_pushnil(task->co);
     task->job->ended(task->arg, task, task->co, false, 1);
     if (!task->is_kept) destroy(task);

@@ -22,6 +22,7 @@ local lease_watch = require("holt.jobs.lease_watch")
 local object = require("holt.objects.object")
 local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
+local records = require("holt.script.records")
 local results = require("holt.jobs.results")
 local scope = require("holt.script.scope")
 local txn_warnings = require("holt.objects.txn.warnings")
@@ -37,11 +38,13 @@ local LONG = 0.1 -- seconds; after a job that took longer, other queues of this 
 local OVERDUE = "it did not end within %g s (option 'timeout')"
 
 local by_task, is_news = jobs.by_task, failures.is_news
+local record_xpcall = core.record_xpcall
 local worker_of_task = {}
 
 ---@class holt.WorkerSettings
 ---@field count integer
 ---@field timeout? number
+---@field record? holt.HandlerRecord In place of that of the function.
 ---@field report_failure? fun(job: any, why: any): true|nil, holt.Error? Ends a failed attempt, in place of `job:nack`.
 
 ---@class holt.Workers
@@ -224,7 +227,7 @@ local function call(self, worker, job)
     core.limit_run(worker.due)
   end
   by_task[worker.current] = job
-  local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
+  local has_returned, result, why = record_xpcall(self.counters, worker.note_raised, self.f, job.body, job)
   worker.is_inside, by_task[worker.current] = false, nil
   if worker.due ~= NEVER and core.limit_run() then
     worker.is_canceled, worker.is_overdue = true, true
@@ -291,8 +294,10 @@ local function fail(self, worker, job, outcome, err)
     outcome, err = "raised", errors.new("timeout", OVERDUE:format(worker.timeout))
   end
   if outcome == "raised" and not self.is_left and not is_cancellation(err) then
+    records.count_error(worker.failed_record or self.record, err)
     tell_raised(self.queue, job, err)
   end
+  worker.failed_record = nil
   if job.is_acknowledged then
     tell_too_late(self.queue, job, err)
   elseif job.is_over then -- The function has reported the outcome itself, or the lease is lost.
@@ -589,6 +594,8 @@ function M.new(queue, settings, f, lease, lease_after)
   local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
     lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
     limit_changed = core.gate(), report_failure = settings.report_failure }, Workers)
+  self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
+  self.counters = self.record.counters
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end

@@ -13,6 +13,7 @@ local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local reader = require("holt.journal.reader")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local stalls = require("holt.journal.stalls")
 
@@ -53,9 +54,9 @@ local function as_error(raised, traceback)
 end
 
 local function call(handler, entry)
-  local ok, err = xpcall(handler.f, function(raised)
+  local ok, err = core.record_xpcall(handler.record.counters, function(raised)
     return as_error(raised, debug.traceback(nil, 2))
-  end, entry.payload, entry)
+  end, handler.f, entry.payload, entry)
   if not ok then
     pieces.finish()
   end
@@ -73,6 +74,7 @@ local function handle(log, handler, entry)
       return ok
     end
     handler.failure = err
+    records.count_error(handler.record, err)
     err.handler, err.attempt, err.entry = ("handler of '%s'"):format(handler.name), attempt, entry
     M.report(log, err)
     if attempt > handler.retries then
@@ -255,6 +257,7 @@ function M.add(log, method, name, f, given)
     name = name,
     filter = full,
     f = f,
+    record = records.of(log.node, "journal", ("%s %s"):format(log.name, name), f),
     is_once = method == "once",
     cursor = given.cursor,
     group = given.group,

@@ -9,6 +9,7 @@ local links = require("holt.node.links")
 local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
+local records = require("holt.script.records")
 local tables = require("holt.util.tables")
 local watchdog = require("holt.node.watchdog")
 
@@ -104,9 +105,9 @@ function M.raised(value, traceback, what, owner)
     core.mark_err(value)
   end
   err.handler, err.traceback = what, err.traceback or traceback
+  records.count_reported(value, owner)
   local heard = false
   for _, node in ipairs(owner and { owner } or nodes.all()) do
-    node.error_count = (node.error_count or 0) + 1
     node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }
     heard = node.events:fire("error", err) or heard
   end

@@ -12,6 +12,7 @@ local errors = require("holt.errors")
 local library = require("holt.postgres.library")
 local options = require("holt.util.options")
 local pooler = require("holt.postgres.pooler")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
 local values = require("holt.postgres.values")
@@ -226,6 +227,7 @@ function M.new(pool, siblings, channels, f, given)
   local self = setmetatable({ pool = pool, siblings = siblings, sql = sql, f = f, active = core.gate(),
     on_gap = options.check("db:listen", given, RULES).on_gap, spawner = { what = "listener", owner = scope.current() or scope.process },
   }, Listener)
+  self.spawner.record = records.of(nil, "subscription", "postgres " .. sql, f)
   local attempt <close> = defer(self.close, self)
   if not pool.is_closed then
     siblings[self] = true

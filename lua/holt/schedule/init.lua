@@ -23,6 +23,7 @@ local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 local zone = require("holt.time.zone")
@@ -229,7 +230,7 @@ local function run(self, due)
       gate:open()
     end)
     self.runs[own] = true
-    scope.as_work(self.f, due)
+    scope.as_work(records.call, self.record, self.f, due)
   end), "schedule", self.f)
   gate:wait()
 end
@@ -587,6 +588,7 @@ function M.new(node, text, given, f, level)
     gate = core.gate(),
     began = core.now(),
   }, Schedule)
+  self.record = records.of(node, "schedule", self.id, f)
   if has_cluster then
     self.map = node:map(MAP)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil

@@ -6,6 +6,7 @@ local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
 local log = require("holt.log")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
 
@@ -63,6 +64,17 @@ local function check_name(self, what, name)
   end
 end
 
+-- The events of a listener that wait for the bound.
+local function backlog_of(listener)
+  local bound, count = listener.emitter.bounded, 0
+  for _, event in pairs(bound and bound.waiting or {}) do
+    if event[1] == listener.name then
+      count = count + 1
+    end
+  end
+  return lists.find(listener.emitter.handlers[listener.name], listener) and count or 0
+end
+
 ---@param self holt.Emitter
 ---@param method "on"|"once"
 ---@param name string
@@ -73,7 +85,11 @@ local function add(self, method, name, f)
   arguments.handler(what, f)
   local list, run = self.handlers[name] or {}, scope.current()
   run = run and (run.state == "preparing" or run.state == "active") and run or nil
-  list[#list + 1] = { f = f, is_once = is_once, what = "listener", owner = run or scope.process, node = self.node } -- a holt.Spawner
+  local owner = run or scope.process
+  local listener = { f = f, is_once = is_once, what = "listener", owner = owner, node = self.node, emitter = self, name = name }
+  listener.record = records.of_script(self.node, "listener", ("%s %s"):format(self.what, name), f, owner)
+  records.add_backlog(listener.record, listener, backlog_of)
+  list[#list + 1] = listener -- It is a holt.Spawner.
   if run then
     scope.group(run, LISTENER).members[self] = true
   end
@@ -170,8 +186,9 @@ function Emitter:fire(name, ...)
   for _, handler in ipairs(hearers) do
     if tell then
       core.go_quiet(function(...)
-        local ok, problem = xpcall(handler.f, debug.traceback, ...)
+        local ok, problem = core.record_xpcall(handler.record.counters, debug.traceback, handler.f, ...)
         if not ok then
+          records.count_error(handler.record, problem)
           tell("a handler of '%s' raised an error itself: %s", name, tostring(problem))
         end
       end, ...)

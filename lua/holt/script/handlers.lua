@@ -11,6 +11,7 @@ local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -26,6 +27,7 @@ local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no ev
 ---@field is_once boolean
 ---@field concurrency? integer
 ---@field group? string
+---@field counters? userdata Of its record.
 
 ---What a script holds of a service.
 ---@class holt.Served
@@ -33,6 +35,7 @@ local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no ev
 ---@field f function
 ---@field concurrency? integer
 ---@field scope holt.Scope
+---@field counters? userdata Of its record.
 ---@field number? integer The binding's, while it serves.
 ---@field noted holt.Served[] The list in which it waits while its scope prepares.
 
@@ -69,7 +72,7 @@ end
 ---@return holt.Error? err
 local function subscribe(node, handler, run)
   local on = core[handler.is_once and "node_once" or "node_on"]
-  return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group)
+  return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group, handler.counters)
 end
 
 -- A handler takes the place of a former one with the same key.
@@ -101,7 +104,7 @@ local function start_handlers(group)
   for _, handler in ipairs(noted) do
     local former = table.remove(formers[key_of(handler)] or {}, 1)
     local is_replaced = former
-      and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number, handler.group)
+      and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number, handler.group, handler.counters)
     if not is_replaced then
       more[#more + 1] = handler
     end
@@ -199,6 +202,7 @@ local HANDLER = scope.kind({
 function M.on(node, pattern, f, is_once, concurrency, group_name)
   local run, handler = owner(), { pattern = pattern, f = f, is_once = is_once, concurrency = concurrency, group = group_name }
   local group = scope.group(run, HANDLER, node)
+  handler.counters = records.of_script(node, "event", pattern, f, run).counters
   if run.state ~= "preparing" then
     return subscribe(node, handler, run)
   end
@@ -264,9 +268,9 @@ end
 ---@return holt.Error? err
 local function serve(node, service, former)
   local run = service.scope.number
-  local number, err = former and core.node_reserve(node, former.number, service.f, service.concurrency, run), nil
+  local number, err = former and core.node_reserve(node, former.number, service.f, service.concurrency, run, service.counters), nil
   if not number then
-    number, err = core.node_serve(node, service.subject, service.f, service.concurrency, false, run)
+    number, err = core.node_serve(node, service.subject, service.f, service.concurrency, false, run, service.counters)
   end
   if number then
     service.number, served[node][service.subject] = number, service
@@ -328,6 +332,7 @@ function M.serve(node, subject, f, concurrency)
   local run = owner()
   local noted = scope.group(run, SERVICE, node).members
   local service = { subject = subject, f = f, concurrency = concurrency, scope = run, noted = noted }
+  service.counters = records.of_script(node, "service", subject, f, run).counters
   if run.state ~= "preparing" then
     local number, err = serve(node, service)
     return number and service, err

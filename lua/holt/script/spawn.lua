@@ -5,6 +5,7 @@
 -- - A task that work has started is work, too: a reload lets it finish, and a stop waits for it.
 -- @module holt.script.spawn
 local core = require("holt.core")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -13,6 +14,7 @@ local M = {}
 ---@field f function
 ---@field what string "task", "timer" or "listener".
 ---@field group holt.ResourceGroup
+---@field record holt.HandlerRecord
 ---@field task? holt.Task
 ---@field cancel? fun() Of one that has no handle.
 ---@field current? lightuserdata Once it runs.
@@ -57,6 +59,7 @@ local Spawned = {
 ---@return any ...
 local function run(own, ...)
   local _ <close> = own
+  local _ <close> = core.record_enter(own.record.counters)
   own.current = core.current()
   return scope.within(own, own.f, ...)
 end
@@ -75,6 +78,7 @@ function M.go(f, ...)
   end
   local role, group = parent.role == "work" and "work" or "task", scope.group(parent.scope or scope.process, TASK)
   local own = setmetatable({ f = f, what = "task", role = role, scope = parent.scope, is_late = parent.is_late, group = group }, Spawned)
+  own.record = records.of(nil, "task", "holt.go", f, parent.scope or scope.latest)
   own.task, group.members[own] = core.name_task(core.go_within(run, own, ...), "task", f), true
   return own.task
 end
@@ -82,6 +86,7 @@ end
 ---How a timer or a listener runs its function.
 ---@class holt.Spawner
 ---@field what string
+---@field record holt.HandlerRecord
 ---@field owner holt.Scope Waits for the function when it drains.
 ---@field node? holt.Node So does this node.
 ---@field scope? holt.Scope The run that owns what the function opens.
@@ -91,7 +96,7 @@ end
 ---@return holt.Spawned
 local function new_work(spawner, f)
   local group, is_late = scope.group(spawner.owner, TASK, spawner.node), scope.state(scope.process, spawner.node) ~= "active"
-  return { f = f, what = spawner.what, role = "work", scope = spawner.scope, group = group, is_late = is_late }
+  return { f = f, what = spawner.what, role = "work", scope = spawner.scope, group = group, is_late = is_late, record = spawner.record }
 end
 
 ---Run `f` as work, in the running task.

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
 
@@ -63,11 +64,11 @@ local TIMER = scope.kind({
 })
 
 -- The timers of the top level, of its tasks and of their timers end with their run. Work under way may need the others.
-local function new_timer(what, f, body)
+local function new_timer(what, record, f, body)
   core.task_room(what, 1)
   local run = scope.current()
   local timer = setmetatable({ is_waiting = true, is_over = false }, Timer)
-  timer.spawner = { what = "timer", owner = run or scope.process, scope = run }
+  timer.spawner = { what = "timer", owner = run or scope.process, scope = run, record = record }
   timer.task = core.name_task(go(body, timer), "timer", f)
   if run and (run.state == "preparing" or run.state == "active") then
     scope.group(run, TIMER).members[timer] = true
@@ -95,7 +96,7 @@ function M.after(seconds, f, ...)
   check_seconds("holt.after", seconds, true)
   arguments.expect("holt.after", f, "function")
   local count, values = select("#", ...), { ... }
-  return new_timer("holt.after", f, function(timer)
+  return new_timer("holt.after", records.of_script(nil, "timer", "holt.after", f), f, function(timer)
     if await(timer, seconds) then
       timer.is_waiting, timer.is_over = false, true
       spawn.run(timer.spawner, f, table.unpack(values, 1, count))
@@ -126,7 +127,8 @@ function M.every(seconds, f)
   if (scope.context() or {}).role == "top" then
     scope.add(SERIES, series, nil, tostring(seconds))
   end
-  return new_timer("holt.every", f, function(timer)
+  local record = records.of_script(nil, "timer", ("every %g s"):format(seconds), f)
+  return new_timer("holt.every", record, f, function(timer)
     local due = now() + seconds
     while not timer.is_over do
       timer.is_waiting = true
@@ -170,7 +172,8 @@ local function start_all(what, functions, on_end)
   core.task_room(what, 2 * #functions) -- none begins when there is no room for all
   local context = scope.context()
   for i, f in ipairs(functions) do
-    local inner = context and core.go_quiet(scope.within, context, f) or core.go_quiet(f)
+    local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
+    local inner = core.go_quiet(scope.within, context, records.call, record, f)
     running[#running + 1] = inner
     running[#running + 1] = go(function()
       on_end(i, inner:join())

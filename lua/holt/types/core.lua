@@ -170,7 +170,8 @@ function core.error_list() end
 
 ---@param level string
 ---@param text string
-function core.log(level, text) end
+---@param ... any The names and values of fields, in turn.
+function core.log(level, text, ...) end
 
 ---@param level? string
 ---@return string before

@@ -54,16 +54,18 @@ function core.node_backlog(node) end
 ---@param concurrency? integer 0: no limit.
 ---@param run? integer The run of the script that it ends with.
 ---@param group? string
+---@param counters? userdata Of the record of the handler.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_on(node, pattern, f, concurrency, run, group) end
+function core.node_on(node, pattern, f, concurrency, run, group, counters) end
 
 ---@param node table
 ---@param pattern string
 ---@param f function
+---@param counters? userdata Of the record of the handler.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_once(node, pattern, f) end
+function core.node_once(node, pattern, f, counters) end
 
 ---@param node table
 ---@param pattern string
@@ -93,8 +95,9 @@ function core.node_subscriptions(node, run) end
 ---@param concurrency? integer
 ---@param run integer The run of the script that it ends with from now on.
 ---@param group? string The one that it is in.
+---@param counters? userdata Of the record of the handler.
 ---@return boolean found
-function core.node_resubscribe(node, pattern, f, new, concurrency, run, group) end
+function core.node_resubscribe(node, pattern, f, new, concurrency, run, group, counters) end
 
 ---Have origins prefer other members to the handlers with a group.
 ---@param node table
@@ -113,9 +116,10 @@ function core.node_group_lag(node, run) end
 ---@param concurrency? integer
 ---@param is_ours? boolean For holt's own modules: not subject to max_services and max_requests.
 ---@param run? integer The run of the script that it ends with.
+---@param counters? userdata Of the record of the handler.
 ---@return integer|nil number
 ---@return holt.Error? err
-function core.node_serve(node, subject, f, concurrency, is_ours, run) end
+function core.node_serve(node, subject, f, concurrency, is_ours, run, counters) end
 
 ---@param node table
 ---@param number integer
@@ -140,8 +144,9 @@ function core.node_subjects(node, only_served) end
 ---@param f function
 ---@param concurrency? integer
 ---@param run? integer
+---@param counters? userdata Of the record of the handler.
 ---@return integer|false number The new one.
-function core.node_reserve(node, number, f, concurrency, run) end
+function core.node_reserve(node, number, f, concurrency, run, counters) end
 
 ---Take away all subscriptions of one run of the script.
 ---@param node table

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
+#include "script/record.h"
 #include "wire/direct.h"
 
 #define BATCH    256 /* handlers begun between two turns of the loop */
@@ -23,9 +24,10 @@
 struct lua_serve {
   struct holt_list node_list;
   struct lua_node *node;
-  struct holt_serve *serve; /* NULL when closed */
-  unsigned refs;            /* the node's list, and requests */
-  int ref;                  /* the handler */
+  struct holt_serve *serve;   /* NULL when closed */
+  unsigned refs;              /* the node's list, and requests */
+  int ref;                    /* the handler */
+  struct holt_record *record; /* a reference, or NULL */
   lua_Integer number;
   lua_Integer run;      /* the run of the script that it ends with; 0: none */
   unsigned concurrency; /* 0: no limit */
@@ -47,6 +49,7 @@ struct serving {
 static void serve_release(struct lua_serve *serve) {
   if (--serve->refs > 0) return;
   luaL_unref(holt_script_state(serve->node->script), LUA_REGISTRYINDEX, serve->ref);
+  holt_record_assign(&serve->record, NULL);
   holt__node_release(serve->node);
   free(serve);
 }
@@ -130,6 +133,7 @@ static int run_push(lua_State *L, void *arg) {
   struct serving *serving = arg;
   const struct holt_request *request = serving->request;
   struct holt__origin from = {.kind = "request", .subject = request->subject, .node = request->origin};
+  holt_record_enter(serving->serve->node->script, serving->serve->record);
   lua_pushcfunction(L, l_handle);
   lua_pushlightuserdata(L, serving);
   lua_rawgeti(L, LUA_REGISTRYINDEX, serving->serve->ref);
@@ -242,6 +246,16 @@ bool holt__requests_run(struct lua_node *node) {
   return !holt_list_is_empty(&node->requests);
 }
 
+void holt__requests_count(struct lua_node *node) {
+  HOLT_LIST_EACH(&node->work, at, next) {
+    struct lua_work *work = HOLT_CONTAINER(at, struct lua_work, of_node);
+    if (!work->is_request) continue;
+    const struct serving *serving = HOLT_CONTAINER(work, struct serving, work);
+    bool is_queued = !holt_list_is_empty(&serving->node_list);
+    if (is_queued && serving->serve->record != NULL) serving->serve->record->backlog++;
+  }
+}
+
 /* A request is on the way in: for holt.event(). False when `task` handles none. */
 bool holt__request_event(lua_State *L, const struct holt_task *task) {
   if (holt_task_job(task) != &serve_job) return false;
@@ -305,14 +319,15 @@ static void serve_close(struct lua_serve *serve) {
 
 static lua_Integer serves_made;
 
-/* serve(node, subject, handler, concurrency | nil, is_ours, run) -> number | nil, err. With `is_ours` holt's
- * own modules serve it, which the limit does not keep from working. */
+/* serve(node, subject, handler, concurrency | nil, is_ours, run, counters) -> number | nil, err. With
+ * `is_ours` holt's own modules serve it, which the limit does not keep from working. */
 int holt__l_serve(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
   const char *subject = luaL_checklstring(L, 2, &len);
   luaL_checktype(L, 3, LUA_TFUNCTION);
   lua_Integer concurrency = luaL_optinteger(L, 4, 0), run = luaL_optinteger(L, 6, 0);
+  struct holt_record *record = holt__opt_record(L, 7);
   struct holt_err err;
   if (holt_subject_check(subject, len, false, &err) != 0) return luaL_argerror(L, 2, err.message);
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
@@ -343,6 +358,7 @@ int holt__l_serve(lua_State *L) {
   serve->node = holt__node_retain(node);
   serve->refs = 1;
   serve->ref = ref;
+  holt_record_assign(&serve->record, record);
   serve->number = ++serves_made;
   serve->run = run;
   serve->concurrency = (unsigned)concurrency;
@@ -423,18 +439,20 @@ int holt__l_subjects(lua_State *L) {
   return 1;
 }
 
-/* reserve(node, number, handler, concurrency | nil, run) -> new number | false. The subject is served without
- * a gap: requests that have not begun go to the new handler. */
+/* reserve(node, number, handler, concurrency | nil, run, counters) -> new number | false. The subject is
+ * served without a gap: requests that have not begun go to the new handler. */
 int holt__l_reserve(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer number = luaL_checkinteger(L, 2), concurrency = luaL_optinteger(L, 4, 0);
   lua_Integer run = luaL_optinteger(L, 5, 0);
+  struct holt_record *record = holt__opt_record(L, 6);
   luaL_checktype(L, 3, LUA_TFUNCTION);
   HOLT_LIST_EACH(&node->serves, at, next) {
     struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
     if (serve->number != number) continue;
     lua_pushvalue(L, 3);
     lua_rawseti(L, LUA_REGISTRYINDEX, serve->ref);
+    holt_record_assign(&serve->record, record);
     serve->concurrency = (unsigned)concurrency;
     serve->number = ++serves_made;
     serve->run = run;

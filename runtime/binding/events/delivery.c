@@ -5,6 +5,7 @@
 #include "base/cold.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
+#include "script/record.h"
 
 /* --- The ring ------------------------------------------------------------------------------------- */
 
@@ -41,6 +42,7 @@ void holt__queue_free(struct delivery_queue *queue) {
 void holt__sub_release(struct lua_sub *sub) {
   if (--sub->refs > 0) return;
   holt__node_release(sub->node);
+  holt_record_assign(&sub->record, NULL);
   free(sub->place);
   free(sub);
 }

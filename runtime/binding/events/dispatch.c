@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
+#include "script/record.h"
 
 /* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read
  * more events than it handles, a whole window of them would wait, and leave the processor's cache. */
@@ -79,8 +80,8 @@ static void make_room(struct lua_node *node) {
   }
 }
 
-/* on(node, pattern, handler, concurrency, run, group): `run` is the number of the script's run that it ends
- * with */
+/* on(node, pattern, handler, concurrency, run, group, counters): `run` is the number of the script's run that
+ * it ends with */
 static int subscribe(lua_State *L, bool is_once) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
@@ -88,6 +89,7 @@ static int subscribe(lua_State *L, bool is_once) {
   luaL_checktype(L, 3, LUA_TFUNCTION);
   lua_Integer concurrency = luaL_optinteger(L, 4, 1), run = luaL_optinteger(L, 5, 0);
   const char *group = luaL_optstring(L, 6, "");
+  struct holt_record *record = holt__opt_record(L, 7);
   bool is_member = group[0] != '\0';
   struct holt_err err;
   if (holt_subject_check(pattern, len, true, &err) != 0) return luaL_argerror(L, 2, err.message);
@@ -108,6 +110,7 @@ static int subscribe(lua_State *L, bool is_once) {
   sub->node = holt__node_retain(node);
   sub->refs = 1;
   sub->ref = ref;
+  holt_record_assign(&sub->record, record);
   sub->is_once = is_once;
   sub->concurrency = (unsigned)concurrency;
   sub->run = run;
@@ -221,8 +224,8 @@ int holt__l_subscriptions(lua_State *L) {
   return 1;
 }
 
-/* resubscribe(node, pattern, handler, new handler, concurrency, run, group) -> whether there was one. Events
- * that wait go to the new handler, in their order; a handler that runs goes on. */
+/* resubscribe(node, pattern, handler, new handler, concurrency, run, group, counters) -> whether there was
+ * one. Events that wait go to the new handler, in their order; a handler that runs goes on. */
 int holt__l_resubscribe(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
@@ -230,6 +233,7 @@ int holt__l_resubscribe(lua_State *L) {
   luaL_checktype(L, 4, LUA_TFUNCTION);
   lua_Integer concurrency = luaL_optinteger(L, 5, 1), run = luaL_checkinteger(L, 6);
   const char *group = luaL_optstring(L, 7, "");
+  struct holt_record *record = holt__opt_record(L, 8);
   bool found = false;
   HOLT_LIST_EACH(&node->subs, at, next) {
     struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
@@ -244,6 +248,7 @@ int holt__l_resubscribe(lua_State *L) {
     sub->concurrency = (unsigned)concurrency;
     sub->run = run;
     if (group[0] != '\0') holt_events_set_leaving(holt_node_events(node->node), sub->sub, false);
+    holt_record_assign(&sub->record, record);
     free(sub->place);
     sub->place = NULL;
     break;
@@ -339,6 +344,7 @@ static int run_push(lua_State *L, void *arg) {
   struct run *run = arg;
   lua_rawgeti(L, LUA_REGISTRYINDEX, run->sub->ref);
   const struct lua_node *node = run->sub->node;
+  holt_record_enter(node->script, run->sub->record);
   if (run->began_ns != 0 && run->sub->place == NULL) note_place(L, run->sub);
   if (run->sub->is_once) sub_off(run->sub); /* `run` holds one reference more */
   const struct holt_event *event = run->event;

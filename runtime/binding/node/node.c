@@ -783,6 +783,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_reachable", l_reachable},
                                        {"address_problem", l_address_problem},
                                        {"event", holt__l_event},
+                                       {"node_count_backlogs", holt__l_count_backlogs},
                                        {NULL, NULL}};
   holt__binding_lua_transport(L);
   lua_createtable(L, 0, 1);

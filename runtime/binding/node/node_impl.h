@@ -124,7 +124,8 @@ struct lua_sub {
   struct lua_node *node;
   struct holt_sub *sub; /* NULL when off */
   unsigned refs;
-  int ref; /* the handler */
+  int ref;                    /* the handler */
+  struct holt_record *record; /* a reference, or NULL */
   bool is_once;
   unsigned concurrency;  /* 0: no limit */
   lua_Integer run;       /* the run of the script that it ends with; 0: none */
@@ -204,6 +205,9 @@ int holt__l_off_run(lua_State *L);
 int holt__l_subscriptions(lua_State *L);
 int holt__l_resubscribe(lua_State *L);
 int holt__l_event(lua_State *L);
+int holt__l_count_backlogs(lua_State *L);
+/* Add the requests that wait to the backlogs of their records. */
+void holt__requests_count(struct lua_node *node);
 bool holt__handles_event(const struct holt_task *task);
 bool holt__dispatch(struct lua_node *node); /* true: more is left */
 void holt__subs_close(struct lua_node *node);

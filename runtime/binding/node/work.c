@@ -2,6 +2,7 @@
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
 #include "binding/node/node_impl.h"
+#include "script/record.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {
   return work->run == run && work->is_request == are_requests;
@@ -106,6 +107,25 @@ int holt__l_group_lag(lua_State *L) {
   }
   lua_pushnumber(L, (lua_Number)lag_ms / 1000.0);
   return 1;
+}
+
+/* count_backlogs(node): add the events and requests that wait to the backlogs of their records */
+int holt__l_count_backlogs(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  const struct delivery_queue *queue = &node->queue;
+  for (size_t i = 0; i < queue->count; i++) {
+    struct holt_record *record = queue->items[(queue->first + i) & (queue->cap - 1)].sub->record;
+    if (record != NULL) record->backlog++;
+  }
+  HOLT_LIST_EACH(&node->subs, at, next) {
+    struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    if (sub->record == NULL) continue;
+    HOLT_LIST_EACH(&sub->lanes, lane, after) {
+      sub->record->backlog += HOLT_CONTAINER(lane, struct lane, of_sub)->waiting.count;
+    }
+  }
+  holt__requests_count(node);
+  return 0;
 }
 
 /* withdraw(node): from now on it serves only its own calls */

@@ -11,12 +11,19 @@
 
 /* --- log and errors ------------------------------------------------------------------------------- */
 
+/* log(level, text, name, value, …): a field whose value is nil is left out */
 static int l_log(lua_State *L) {
   int level = holt_log_level_from_word(luaL_checkstring(L, 1));
   luaL_argcheck(L, level >= 0, 1, "not a log level: trace, debug, info, warn, error");
   size_t len;
   const char *text = luaL_checklstring(L, 2, &len);
-  holt_log_bytes((enum holt_log_level)level, text, len);
+  struct holt_log_field fields[HOLT_LOG_FIELDS];
+  size_t count = 0;
+  for (int at = 3; at < lua_gettop(L) && count < HOLT_LOG_FIELDS; at += 2) {
+    if (!lua_isstring(L, at + 1)) continue;
+    fields[count++] = (struct holt_log_field){luaL_checkstring(L, at), lua_tostring(L, at + 1)};
+  }
+  holt_log_with((enum holt_log_level)level, text, len, fields, count);
   return 0;
 }
 

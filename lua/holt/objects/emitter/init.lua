@@ -11,6 +11,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local outbox = require("holt.objects.emitter.outbox")
+local records = require("holt.script.records")
 local registry = require("holt.objects.registry")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
@@ -296,6 +297,7 @@ function Emitter:subscribe(event, f, opts)
   opts = options.check("emitter:subscribe", opts, SUBSCRIBE_RULES)
   local owner = scope.current() or scope.process
   local listener = { f = f, emitter = self, event = event, what = "listener", owner = owner, node = self.node } -- a holt.Spawner
+  listener.record = records.of(self.node, "listener", ("emitter '%s' %s"):format(self.name, event), f)
   if owner.state == "preparing" and not self.closed then
     listener.opts = opts
   else

@@ -1,0 +1,267 @@
+--- One record for each handler of the script, of every kind: its calls, errors, time, allocation and backlog.
+--
+-- - Handlers with the same node, kind, name and place share a record. Beyond the limits, further names share the record "(others)".
+-- - After a reload a handler continues the record of its predecessor. A record without a successor goes when its calls have ended.
+-- - runtime/script/record.h counts and measures the calls.
+-- @module holt.script.records
+local core = require("holt.core")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local nodes = require("holt.script.nodes")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+local show = require("holt.util.show")
+
+local M = {}
+
+local NAMES_MAX = 64 -- Records for one place in the code.
+local RECORDS_MAX = 500 -- Records of one node, besides one "(others)" for each kind.
+local NAME_BYTES, MESSAGE_BYTES = 200, 300
+local OTHERS, NOWHERE = "(others)", "?"
+local WEAK_KEYS = { __mode = "k" }
+
+---The kinds of handlers, and what causes their calls: an "input", the "clock", or nothing, because one call is "lasting".
+M.KINDS = { event = "input", service = "input", job = "input", workflow = "input", step = "input", route = "input", watch = "input",
+  journal = "input", listener = "input", subscription = "input", datagram = "input", timer = "clock", schedule = "clock",
+  task = "lasting", connection = "lasting", leader = "lasting", hook = "lasting" }
+
+---@class holt.HandlerRecord
+---@field kind string
+---@field name string
+---@field place string The latest that it was registered with.
+---@field first_place string It counts against the limit of this place.
+---@field places table<holt.Scope, string> The scopes that have the handler, and where it stands in each.
+---@field node? holt.Node Without one it belongs to all nodes of the process.
+---@field counters? userdata
+---@field errors integer
+---@field last_error? { message: string, at: number }
+---@field backlogs table<any, fun(source: any): integer>
+
+---@class holt.HandlerFigures
+---@field kind string
+---@field name string
+---@field place string "file:line"
+---@field calls integer
+---@field errors integer
+---@field last_error? { message: string, age: number }
+---@field seconds number Of computing.
+---@field bytes integer Allocated.
+---@field running integer Calls under way.
+---@field oldest number The age of the oldest of these, in seconds.
+---@field backlog integer
+
+---The records of one node, or of the process.
+---@class holt.RecordSet
+---@field list holt.HandlerRecord[]
+---@field by_name table<string, holt.HandlerRecord[]> By kind and name.
+---@field counts table<string, integer> By place.
+---@field pruned_for? holt.Scope
+
+---In place of a record, for holt's own handlers.
+M.NONE = {} --[[@as holt.HandlerRecord]]
+
+local sets = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.RecordSet> By node, or `scope.process`.
+local by_id = setmetatable({}, { __mode = "v" }) ---@type table<integer, holt.HandlerRecord>
+local last_id = 0
+
+--- Finding a record ----------------------------------------------------------------------------------------------------
+
+---@param node? holt.Node
+---@return holt.RecordSet
+local function set_of(node)
+  local key = node or scope.process
+  sets[key] = sets[key] or { list = {}, by_name = {}, counts = {} }
+  return sets[key]
+end
+
+---@param set holt.RecordSet
+---@param record holt.HandlerRecord
+local function insert(set, record)
+  local key = record.kind .. " " .. record.name
+  set.by_name[key] = set.by_name[key] or {}
+  table.insert(set.by_name[key], record)
+  table.insert(set.list, record)
+  set.counts[record.first_place] = (set.counts[record.first_place] or 0) + 1
+end
+
+---@param record holt.HandlerRecord
+---@return boolean
+local function is_in_use(record)
+  for owner in pairs(record.places) do
+    if owner.state == "closed" then
+      record.places[owner] = nil
+    end
+  end
+  return next(record.places) ~= nil or select(2, core.record_read(record.counters)) > 0
+end
+
+-- Drop the records of former runs of the script.
+---@param set holt.RecordSet
+local function prune(set)
+  local kept = lists.filter(set.list, is_in_use)
+  set.pruned_for = scope.latest
+  if #kept < #set.list then
+    set.list, set.by_name, set.counts = {}, {}, {}
+    for _, record in ipairs(kept) do
+      insert(set, record)
+    end
+  end
+end
+
+-- The record at this place. An edit moves lines, so a reload also takes one of the same name that it has not registered yet.
+---@return holt.HandlerRecord|nil
+local function find(set, kind, name, place, owner)
+  local may_move = owner.state == "preparing" and kind ~= "task"
+  local moved
+  for _, record in ipairs(set.by_name[kind .. " " .. name] or M.NONE) do
+    if (record.places[owner] or record.place) == place then
+      return record
+    elseif may_move and not (record.places[owner] or record.places[scope.process]) then
+      moved = moved or record
+    end
+  end
+  return moved
+end
+
+---@return holt.HandlerRecord
+local function new(node, kind, name, place)
+  assert(M.KINDS[kind], "the kind is not in records.KINDS")
+  last_id = last_id + 1
+  local record = { node = node, kind = kind, name = name, place = place, first_place = place, places = {}, errors = 0,
+    counters = core.record_new(last_id), backlogs = setmetatable({}, WEAK_KEYS) }
+  by_id[last_id] = record
+  insert(set_of(node), record)
+  return record
+end
+
+---@return holt.HandlerRecord
+local function register(node, kind, name, place, owner)
+  local set = set_of(node)
+  local record = find(set, kind, name, place, owner)
+  if not record and (set.counts[place] or 0) >= NAMES_MAX then
+    name = OTHERS
+    record = find(set, kind, name, place, owner)
+  end
+  if not record and #set.list >= RECORDS_MAX then
+    name, place = OTHERS, NOWHERE
+    record = find(set, kind, name, place, owner)
+  end
+  record = record or new(node, kind, name, place)
+  record.place, record.places[owner] = place, place
+  if set.pruned_for ~= scope.latest then
+    prune(set)
+  end
+  return record
+end
+
+---The record of a handler.
+---@param node holt.Node|nil
+---@param kind string One of KINDS.
+---@param name string
+---@param f function|string The handler, or its place.
+---@param owner? holt.Scope The record lasts as long; by default the scope of the running code.
+---@return holt.HandlerRecord
+function M.of(node, kind, name, f, owner)
+  if #name > NAME_BYTES or not utf8.len(name) then
+    name = show.utf8(show.cut(name, NAME_BYTES))
+  end
+  local place = type(f) == "function" and core.place_of(f) or tostring(f)
+  return register(node, kind, name, place, owner or scope.current() or scope.process)
+end
+
+---As `of`, where holt's own modules register handlers, too. These get NONE.
+---@param node holt.Node|nil
+---@param kind string
+---@param name string
+---@param f function
+---@param owner? holt.Scope
+---@return holt.HandlerRecord
+function M.of_script(node, kind, name, f, owner)
+  if type(f) == "function" and options.is_own(f) then
+    return M.NONE
+  end
+  return M.of(node, kind, name, f, owner)
+end
+
+---@param id? integer By default that of the running task.
+---@return holt.HandlerRecord|nil
+function M.get(id)
+  return by_id[id or core.record_ids()]
+end
+
+--- Calls and errors ----------------------------------------------------------------------------------------------------
+
+---Call `f` for a record. An error passes, and counts if it is reported: see `count_reported`.
+---@param record holt.HandlerRecord
+---@param f function
+---@param ... any
+---@return any ...
+function M.call(record, f, ...)
+  local _ <close> = core.record_enter(record.counters)
+  return f(...)
+end
+
+---Count an error, also in the total of the record's node.
+---@param record holt.HandlerRecord
+---@param err any
+function M.count_error(record, err)
+  if record == M.NONE then
+    return
+  end
+  local text = errors.is(err) and tostring(err.message) or core.error_text(err)
+  text = text:gsub("\nstack traceback:.*", "")
+  record.errors = record.errors + 1
+  record.last_error = { message = show.utf8(show.cut(text, MESSAGE_BYTES)), at = core.now() }
+  for _, node in ipairs(record.node and { record.node } or nodes.all()) do
+    node.error_count = (node.error_count or 0) + 1
+  end
+end
+
+---Count an error that the runtime reports, for the call that it has ended.
+---@param err any
+---@param node? holt.Node
+function M.count_reported(err, node)
+  local _, id = core.record_ids()
+  M.count_error(by_id[id] or register(node, "task", OTHERS, NOWHERE, scope.process), err)
+end
+
+---Add `count(source)` to the backlog of a record, as long as `source` lives. `count` must not wait.
+---@param record holt.HandlerRecord
+---@param source any
+---@param count fun(source: any): integer
+function M.add_backlog(record, source, count)
+  if record ~= M.NONE then
+    record.backlogs[source] = count
+  end
+end
+
+--- Reading -------------------------------------------------------------------------------------------------------------
+
+---@param record holt.HandlerRecord
+---@return holt.HandlerFigures
+local function figures_of(record)
+  local calls, running, seconds, bytes, oldest, backlog = core.record_read(record.counters)
+  for source, count in pairs(record.backlogs) do
+    backlog = backlog + count(source)
+  end
+  local last = record.last_error
+  return { kind = record.kind, name = record.name, place = record.places[scope.latest] or record.place, calls = calls,
+    errors = record.errors, last_error = last and { message = last.message, age = core.now() - last.at }, seconds = seconds,
+    bytes = bytes, running = running, oldest = oldest, backlog = backlog }
+end
+
+---The handlers of a node, then those of its process, each in the order of their registration. It does not wait.
+---@param node holt.Node
+---@return holt.HandlerFigures[]
+function M.list(node)
+  local own, shared, list = set_of(node), set_of(nil), {}
+  prune(own)
+  prune(shared)
+  core.node_count_backlogs(node)
+  for i, record in ipairs(lists.joined(own.list, shared.list)) do
+    list[i] = figures_of(record)
+  end
+  return list
+end
+
+return M

@@ -1,0 +1,48 @@
+---@meta
+-- The counters of handlers: runtime/binding/script/record.c.
+
+---@class holt.core
+local core = {}
+
+---@param id integer
+---@return userdata counters
+function core.record_new(id) end
+
+---Begin a call in the running task. Closing the result ends it.
+---@param counters? userdata
+---@return userdata|nil
+function core.record_enter(counters) end
+
+---End the running task's call, if it has one.
+---@param counters userdata
+function core.record_leave(counters) end
+
+---As xpcall, and counted as a call.
+---@param counters userdata|nil
+---@param on_error function
+---@param f function
+---@param ... any
+---@return boolean ok
+---@return any ...
+function core.record_xpcall(counters, on_error, f, ...) end
+
+---@param counters userdata
+---@return integer calls
+---@return integer running
+---@return number seconds
+---@return integer bytes
+---@return number oldest
+---@return integer backlog What `node_count_backlogs` has counted since the last reading.
+function core.record_read(counters) end
+
+---@return integer running The id of the running task's record, or 0.
+---@return integer failed The same for the error that is being reported.
+function core.record_ids() end
+
+---@param f function
+---@return string place "file:line"
+function core.place_of(f) end
+
+---Count the events and requests that wait, for the next `record_read` of their handlers.
+---@param node holt.Node
+function core.node_count_backlogs(node) end

@@ -1,0 +1,108 @@
+/* record.c - the counters of handlers for Lua. Upvalue 1 of each function is their metatable. */
+#include "script/record.h"
+
+#include "binding/binding.h"
+
+#define COUNTERS_TYPE "holt.counters"
+
+struct holt_record *holt__opt_record(lua_State *L, int index) {
+  if (lua_isnoneornil(L, index)) return NULL;
+  return *(struct holt_record **)luaL_checkudata(L, index, COUNTERS_TYPE);
+}
+
+static struct holt_record **check_box(lua_State *L) {
+  struct holt_record **box = lua_touserdata(L, 1);
+  if (box == NULL || !lua_getmetatable(L, 1) || !lua_rawequal(L, -1, lua_upvalueindex(1)))
+    luaL_typeerror(L, 1, COUNTERS_TYPE);
+  lua_pop(L, 1);
+  return box;
+}
+
+/* record_new(id) -> counters */
+static int l_new(lua_State *L) {
+  lua_Integer id = luaL_checkinteger(L, 1);
+  struct holt_record **box = lua_newuserdatauv(L, sizeof(void *), 0);
+  *box = NULL;
+  luaL_setmetatable(L, COUNTERS_TYPE);
+  *box = holt_record_new(id);
+  return 1;
+}
+
+static int l_gc(lua_State *L) {
+  holt_record_assign(check_box(L), NULL);
+  return 0;
+}
+
+/* record_enter(counters | nil) -> a value whose closing ends the call */
+static int l_enter(lua_State *L) {
+  if (!lua_toboolean(L, 1) || !holt_record_enter(holt_script_of(L), *check_box(L))) return 0;
+  lua_settop(L, 1);
+  return 1;
+}
+
+/* record_leave(counters) */
+static int l_leave(lua_State *L) {
+  holt_record_leave(holt_script_of(L), *check_box(L));
+  return 0;
+}
+
+static int finish_call(lua_State *L, int status, lua_KContext entered) {
+  if (entered != 0) holt_record_leave(holt_script_of(L), (struct holt_record *)entered);
+  luaL_checkstack(L, 1, NULL);
+  lua_pushboolean(L, status == LUA_OK || status == LUA_YIELD);
+  lua_replace(L, 2);
+  return lua_gettop(L) - 1;
+}
+
+/* record_xpcall(counters | nil, message handler, f, …) -> as xpcall */
+static int l_xpcall(lua_State *L) {
+  struct holt_record *record = lua_toboolean(L, 1) ? *check_box(L) : NULL;
+  int count = lua_gettop(L) - 3;
+  luaL_argcheck(L, count >= 0 && lua_isfunction(L, 2), 2, "expected two functions");
+  lua_KContext entered = holt_record_enter(holt_script_of(L), record) ? (lua_KContext)record : 0;
+  return finish_call(L, lua_pcallk(L, count, LUA_MULTRET, 2, entered, finish_call), entered);
+}
+
+/* record_read(counters) -> calls, running, seconds, bytes, oldest, backlog */
+static int l_read(lua_State *L) {
+  struct holt_record *record = *check_box(L);
+  if (record == NULL) return luaL_argerror(L, 1, "the counters have been collected");
+  lua_pushinteger(L, (lua_Integer)record->calls);
+  lua_pushinteger(L, record->running);
+  lua_pushnumber(L, (lua_Number)record->busy_ns / 1e9);
+  lua_pushinteger(L, (lua_Integer)record->bytes);
+  lua_pushnumber(L, (lua_Number)holt_record_oldest_ms(holt_script_of(L), record) / 1000.0);
+  lua_pushinteger(L, (lua_Integer)record->backlog);
+  record->backlog = 0;
+  return 6;
+}
+
+/* record_ids() -> the id of the running task's record, and that of the error which is being reported */
+static int l_ids(lua_State *L) {
+  const struct holt_script *script = holt_script_of(L);
+  lua_pushinteger(L, holt_record_of_task(holt_task_current(script)));
+  lua_pushinteger(L, holt_record_of_error(script));
+  return 2;
+}
+
+/* place_of(f) -> "file:line" */
+static int l_place_of(lua_State *L) {
+  lua_Debug debug;
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  lua_getinfo(L, ">S", &debug);
+  lua_pushfstring(L, "%s:%d", debug.short_src, debug.linedefined);
+  return 1;
+}
+
+void holt_binding_records(lua_State *L) {
+  static const luaL_Reg methods[] = {{"__gc", l_gc}, {"__close", l_leave}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"record_new", l_new},     {"record_enter", l_enter},
+                                       {"record_leave", l_leave}, {"record_xpcall", l_xpcall},
+                                       {"record_read", l_read},   {"record_ids", l_ids},
+                                       {"place_of", l_place_of},  {NULL, NULL}};
+  luaL_newmetatable(L, COUNTERS_TYPE);
+  lua_pushvalue(L, -1);
+  luaL_setfuncs(L, methods, 1);
+  luaL_setfuncs(L, functions, 1);
+}
