@@ -93,7 +93,6 @@ static HOLT_INLINE void pop(struct holt_task *task) {
   struct holt_record_call *call = &task->records.calls[--task->records.depth];
   if (task->script->meter.call == call) measure(task->script, NULL);
   if (call->has_parked) holt_list_remove(&call->of_record);
-  task->records.last_id = call->record->id;
   call->record->running--;
   free_if_unused(call->record);
 }
@@ -103,11 +102,25 @@ void holt_record_leave(struct holt_script *script, const struct holt_record *rec
   unsigned depth = task == NULL ? 0 : task->records.depth;
   while (depth > 0 && task->records.calls[depth - 1].record != record) depth--;
   if (depth == 0) return;
+  task->records.last_id = holt_record_of_task(task);
   while (task->records.depth >= depth) pop(task);
   if (depth > 1) holt__record_switch(script, task);
 }
 
+void holt_record_leave_parked(struct holt_script *script, const struct holt_record *record,
+                              const void *address) {
+  if (record == NULL || record->running == 0) return;
+  HOLT_LIST_EACH(&script->live, at, next) {
+    struct holt_task *task = HOLT_CONTAINER(at, struct holt_task, live);
+    if (task != address) continue;
+    if (task->records.depth > 0 && holt_record_of_task(task) == record->id) pop(task);
+    return;
+  }
+}
+
 void holt__record_end(struct holt_task *task) {
+  if (task->records.depth > 0)
+    task->records.last_id = task->records.calls[task->records.depth - 1].record->id;
   while (task->records.depth > 0) pop(task);
 }
 

@@ -51,6 +51,9 @@ void holt_record_assign(struct holt_record **slot, struct holt_record *record);
 bool holt_record_enter(struct holt_script *script, struct holt_record *record);
 /* End the running task's innermost call of `record`, if it has one, and the calls inside it. */
 void holt_record_leave(struct holt_script *script, const struct holt_record *record);
+/* End the innermost call of the task at `address`, if there is such a task and the call is of `record`. */
+void holt_record_leave_parked(struct holt_script *script, const struct holt_record *record,
+                              const void *address);
 /* The id of the record that a task works for; 0: none. */
 lua_Integer holt_record_of_task(const struct holt_task *task);
 /* The id of the record that an error belongs to which is being reported now; 0: none. */

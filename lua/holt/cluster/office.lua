@@ -7,6 +7,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -14,6 +15,7 @@ local M = {}
 local CANCEL_AGAIN = 1 -- seconds
 
 ---@class holt.Node
+---@field record? holt.HandlerRecord
 ---@field package offices table<holt.Office, true> Those that are open.
 
 ---@class holt.Office
@@ -37,7 +39,7 @@ local function run(self, before)
   scope.await_formers(self.formers or {}, 0)
   self.formers, self.current = nil, core.current()
   local _ <close> = defer(function() self.current = nil end)
-  self.f()
+  records.call(self.record or records.NONE, self.f)
 end
 
 ---@param self holt.Office
@@ -145,6 +147,7 @@ function M.on_leader(node, f)
       .. "to run something at one client at a time, hold a lock: node:lock(name, { wait = math.huge, cancel = true })"):format(node.name))
   end
   local self = M.new(node, f)
+  self.record = records.of_script(node, "leader", "on_leader", f)
   scope.add(ON_LEADER, self, node, "")
   return self
 end

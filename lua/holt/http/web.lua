@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local responses = require("holt.http.response")
 local router = require("holt.http.router")
 local scope = require("holt.script.scope")
@@ -71,6 +72,17 @@ local function check_self(self, name)
   end
 end
 
+-- A function of the script, with its calls recorded. Any other value stays as it is.
+local function recorded(self, kind, name, f)
+  if type(f) ~= "function" or options.is_own(f) then
+    return f
+  end
+  local record = records.of(self.node, kind, name, f)
+  return function(...)
+    return records.call(record, f, ...)
+  end
+end
+
 local function add(self, name, method, path, handler)
   local problem = type(handler) ~= "function" and "the handler must be a function, got " .. type(handler)
     or self.routes:add(method, path, handler)
@@ -82,13 +94,14 @@ end
 for name, method in pairs({ get = "GET", post = "POST", put = "PUT", patch = "PATCH", delete = "DELETE", any = "*" }) do
   Web[name] = function(self, path, handler)
     check_self(self, name)
-    add(self, name, method, path, handler)
+    add(self, name, method, path, recorded(self, "route", ("%s %s"):format(method, path), handler))
     return self
   end
 end
 
 function Web:before(f)
   check_self(self, "before")
+  f = recorded(self, "route", "web:before", f)
   table.insert(self.filters, type(f) == "function" and f or error("web:before: expected a function, got " .. type(f), 2))
   return self
 end
@@ -133,6 +146,7 @@ function Web:websocket(path, given, opts)
     end
   end
   local route = { path = path, origins = self.settings.origins, protocols = protocols }
+  handler = recorded(self, "connection", ("websocket %s"):format(path), handler)
   add(self, "websocket", "GET", path, require("holt.http.websocket")(handler, route))
   return self
 end
@@ -140,6 +154,7 @@ end
 function Web:events(path, given)
   check_self(self, "events")
   local handler = handler_of(self, "events", given, { hear = SUBJECT_RULES.hear }, "feed")
+  handler = recorded(self, "connection", ("events %s"):format(path), handler)
   add(self, "events", "GET", path, require("holt.http.events")(handler, self.settings.origins))
   return self
 end

@@ -19,6 +19,7 @@ local failures = require("holt.jobs.failures")
 local hints = require("holt.script.hints")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
+local log_context = require("holt.script.log_context")
 local object = require("holt.objects.object")
 local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
@@ -44,6 +45,7 @@ local worker_of_task = {}
 ---@class holt.WorkerSettings
 ---@field count integer
 ---@field timeout? number
+---@field workflow? string The jobs are the runs of this workflow.
 ---@field record? holt.HandlerRecord In place of that of the function.
 ---@field report_failure? fun(job: any, why: any): true|nil, holt.Error? Ends a failed attempt, in place of `job:nack`.
 
@@ -294,10 +296,9 @@ local function fail(self, worker, job, outcome, err)
     outcome, err = "raised", errors.new("timeout", OVERDUE:format(worker.timeout))
   end
   if outcome == "raised" and not self.is_left and not is_cancellation(err) then
-    records.count_error(worker.failed_record or self.record, err)
+    records.count_error(job.failed_record or self.record, err)
     tell_raised(self.queue, job, err)
   end
-  worker.failed_record = nil
   if job.is_acknowledged then
     tell_too_late(self.queue, job, err)
   elseif job.is_over then -- The function has reported the outcome itself, or the lease is lost.
@@ -387,11 +388,23 @@ local function leave(self)
   end
 end
 
+local function log_fields(worker)
+  local job, pool = worker.job, worker.pool
+  if job and pool.record.kind == "workflow" then
+    local record = records.get() or pool.record
+    local step = record.kind == "step" and worker.step or nil
+    return "workflow", pool.workflow, "run", job.id, "step", step, "tenant", job.tenant
+  elseif job then
+    return "queue", pool.queue.name, "job", job.id, "tenant", job.tenant
+  end
+end
+
 -- A worker outlives every error. Its task can be canceled at any moment, for example by a lock with `cancel` that a job has left behind.
 local function work(self, worker)
   local _ <close> = quota.use_reserve()
   worker.current, worker.cancel = core.current(), core.canceler()
   worker_of_task[worker.current] = worker
+  local _ <close> = log_context.provide(log_fields, worker)
   repeat
     local ok, err = pcall(scope.as_work, take_all, self, worker)
     release(self, worker)
@@ -584,6 +597,18 @@ local WORKER = scope.kind({
   end,
 })
 
+-- The jobs that are ready. A client would have to ask for them, so it counts none.
+---@param queue holt.Queue
+---@return integer
+local function backlog_of(queue)
+  local node = queue.node
+  if queue.closed or not node.backend.holds_state(node) then
+    return 0
+  end
+  local figures = core.queue_summary(node, queue.name)
+  return figures and figures.ready or 0
+end
+
 ---@param queue holt.Queue
 ---@param settings holt.WorkerSettings
 ---@param f fun(body: any, job: holt.Job): ...
@@ -595,7 +620,8 @@ function M.new(queue, settings, f, lease, lease_after)
     lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
     limit_changed = core.gate(), report_failure = settings.report_failure }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
-  self.counters = self.record.counters
+  self.counters, self.workflow = self.record.counters, settings.workflow
+  records.add_backlog(self.record, queue, backlog_of)
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end

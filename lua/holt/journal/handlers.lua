@@ -9,6 +9,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local group = require("holt.journal.group")
 local lists = require("holt.util.lists")
+local log_context = require("holt.script.log_context")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
@@ -142,6 +143,10 @@ local function handle_all(log, handler)
   end
 end
 
+local function log_fields(handler)
+  return "journal", handler.log.name, "position", handler.entry and handler.busy_at
+end
+
 local function run(log, handler)
   local _ <close> = defer(function()
     handler.entry, handler.lock = nil, nil
@@ -149,6 +154,7 @@ local function run(log, handler)
     remove(log, handler)
   end)
   handler.current = core.current()
+  local _ <close> = log_context.provide(log_fields, handler)
   if handler.group then
     scope.as_work(group.serve, handler, handle, M.report)
   else
@@ -231,6 +237,15 @@ local HANDLER = scope.kind({
   end,
 })
 
+-- The entries behind the one that is being handled, of any name. A handler that waits for entries has none.
+local function backlog_of(handler)
+  if not handler.entry then
+    return 0
+  end
+  local first, following = core.journal_bounds(handler.log[1])
+  return first and math.max(0, following - handler.busy_at - 1) or 0
+end
+
 ---Add a handler; misuse is told at the line of the script.
 ---@param log holt.Log
 ---@param method "on"|"once"
@@ -277,6 +292,7 @@ function M.add(log, method, name, f, given)
     end
   end
   log.handlers[#log.handlers + 1] = handler
+  records.add_backlog(handler.record, handler, backlog_of)
   if handler.group then -- its lock orders it after its predecessor
     scope.add(HANDLER, handler, log.node)
     offices.at_term_end(log.node, function()

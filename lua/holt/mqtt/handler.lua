@@ -5,6 +5,7 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local pieces = require("holt.script.pieces")
+local records = require("holt.script.records")
 
 -- These pass too, once another program or an operator has acted.
 local OUTAGES = { "contended", "locked", "full", "disk_full", "buffer_full", "wrong_version", "no_responder", "connection_refused",
@@ -16,6 +17,9 @@ local function with_traceback(err)
   return type(err) == "string" and debug.traceback(err, 2) or err
 end
 
+---@class holt.MqttIntake
+---@field record? holt.HandlerRecord Of a handler of the script.
+
 ---@param intake holt.MqttIntake
 ---@param f fun(payload: string, message: table): any, any
 ---@param topic string
@@ -25,7 +29,7 @@ end
 return function(intake, f, topic, payload, is_retained, qos)
   local message, pauses = { topic = topic, qos = qos, retained = is_retained }, nil
   while true do
-    local ok, result, returned = xpcall(f, with_traceback, payload, message)
+    local ok, result, returned = core.record_xpcall(intake.record.counters, with_traceback, f, payload, message)
     pieces.finish()
     if ok and not (result == nil and errors.is(returned)) then
       return
@@ -38,6 +42,7 @@ return function(intake, f, topic, payload, is_retained, qos)
       pauses = backoff.new()
       core.log("warn", ("the MQTT handler of %q has failed, and runs again until it succeeds: %s"):format(topic, tostring(err)))
     end
+    records.count_error(intake.record, err)
     pauses:sleep()
   end
 end

@@ -13,6 +13,7 @@ local errors = require("holt.errors")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -62,6 +63,7 @@ end
 ---@param inlet holt.NatsInlet
 local function handle_all(inlet)
   local task = assert(core.current())
+  local record_xpcall = core.record_xpcall
   while inlet.first <= inlet.last do
     local subscription, slots, following = inlet.subscription, inlet.slots, inlet.first + 1
     local at, bare_header, busy = 5 * following - 5, subscription.bare_header, subscription.busy
@@ -73,21 +75,28 @@ local function handle_all(inlet)
       shift(inlet)
     end
     busy[task] = true
+    local counters = subscription.record.counters
     local ok, err
     if bare_header then
-      ok, err = xpcall(subscription.f, as_error, subject, payload, headers and message.header(headers, bare_header))
+      ok, err = record_xpcall(counters, as_error, subscription.f, subject, payload, headers and message.header(headers, bare_header))
     else
-      ok, err = xpcall(subscription.f, as_error, payload,
+      ok, err = record_xpcall(counters, as_error, subscription.f, payload,
         setmetatable({ subject = subject, payload = payload, reply = reply, headers = headers }, subscription.class))
     end
     busy[task] = nil
     if not ok then
       pieces.finish()
+      records.count_error(subscription.is_canceled and records.NONE or subscription.record, err)
     end
     if not ok and not subscription.is_canceled and not subscription.client.events:fire("error", err) then
       core.log("error", ("the NATS handler of '%s' raised an error: %s\n%s"):format(inlet.subject, tostring(err), err.traceback))
     end
   end
+end
+
+local function backlog_of(subscription)
+  local inlet = subscription.inlet
+  return inlet and inlet.last - inlet.first + 1 or 0
 end
 
 local cancelers = {} ---@type table<lightuserdata, fun(): boolean> Of the tasks that run handlers.
@@ -305,6 +314,8 @@ function M.open(what, client, subject, f, given, node)
     concurrency = given.concurrency or defaults.nats_subscribe.concurrency,
     buffer_bytes = given.buffer_bytes or defaults.nats_subscribe.buffer_bytes, dropped = 0, busy = {},
     bare_header = given.bare_header }, Subscription)
+  self.record = records.of_script(node, "subscription", "nats " .. subject, f)
+  records.add_backlog(self.record, self, backlog_of)
   client.parts[self] = true
   scope.add(SUBSCRIPTION, self, node, ("nats %s %s"):format(subject, given.queue or ""))
   if self.refusal then

@@ -12,6 +12,7 @@ local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tls = require("holt.net.tls")
 
@@ -50,6 +51,7 @@ local RULES = Connection.rules({ tls = { "string|table" }, insecure = { "boolean
 ---@class holt.ServerState: holt.Server
 ---@field port holt.Port
 ---@field settings holt.ListenOptions
+---@field record? holt.HandlerRecord
 ---@field handler? fun(connection: holt.Connection)
 ---@field plan? holt.TlsPlan
 ---@field context? userdata|true The last one that could be made.
@@ -126,7 +128,7 @@ local function serve(session)
   session.current, session.is_shaking = core.current(), true
   if shake_hands(session.server, session.connection) then
     session.is_shaking = false
-    scope.as_work(session.server.handler --[[@as function]], session.connection)
+    scope.as_work(records.call, session.server.record, session.server.handler, session.connection)
   end
 end
 
@@ -403,6 +405,7 @@ function M.new(address, given, handler)
   port.listener:pace(settings.max_connections)
   local self = setmetatable({ port = port, address = port.listener:address(), settings = settings, handler = handler, plan = plan,
     context = context, is_draining = false }, Server)
+  self.record = handler and records.of_script(nil, "connection", self.address, handler --[[@as function]])
   scope.add(SERVER, self)
   return self
 end

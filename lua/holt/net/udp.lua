@@ -14,6 +14,7 @@ local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
@@ -56,6 +57,7 @@ local ports = setmetatable({}, { __mode = "k" }) ---@type table<holt.UdpPort, tr
 ---@class holt.UdpSocketState: holt.UdpSocket
 ---@field package port holt.UdpPort
 ---@field package settings holt.UdpListenOptions
+---@field package record? holt.HandlerRecord
 ---@field package handler? holt.UdpHandler
 local Socket = {}
 Socket.__index = Socket
@@ -127,7 +129,7 @@ local function pump(port)
     local server = port.server
     if data and server then
       port.working = server
-      scope.as_work(server.handler, data, from, server)
+      scope.as_work(records.call, server.record, server.handler, data, from, server)
       port.working = nil
     end
     handled = handled + 1
@@ -135,6 +137,10 @@ local function pump(port)
       core.sleep(0)
     end
   end
+end
+
+local function backlog_of(port)
+  return port.server and port.handle:counts() or 0
 end
 
 function serve(port, server)
@@ -168,6 +174,10 @@ local UDP ---@type holt.ResourceKind
 ---@param owner holt.Scope
 local function register(self, owner)
   self.port.sockets[self] = owner
+  if self.handler then
+    self.record = records.of(nil, "datagram", self.port.address, self.handler, owner)
+    records.add_backlog(self.record, self.port, backlog_of)
+  end
   scope.add_to(owner, UDP, self)
 end
 

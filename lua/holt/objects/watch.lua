@@ -6,6 +6,7 @@ local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -14,6 +15,8 @@ local CATCH_UP = 1 -- seconds
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
 ---@class holt.Watch
+---@field record? holt.HandlerRecord
+---@field looping_task? lightuserdata It is in a round of the loop.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
@@ -141,12 +144,40 @@ local function take(self, list, upto)
   return #self.waiting > 0
 end
 
+-- In the record of a watch, a call is one round of its loop.
+local function end_round(self)
+  if self.looping_task then
+    core.record_leave(self.record.counters, self.looping_task)
+    self.looping_task = nil
+  end
+end
+
+local function backlog_of(self)
+  return self.is_over and 0 or #self.waiting - self.at + 1
+end
+
+-- The record is named after the line of the script that takes the changes.
+local function record_of(self)
+  local caller = debug.getinfo(3, "flS")
+  if not caller or caller.currentline < 0 or options.is_own(caller.func) then
+    return records.NONE
+  end
+  local place = ("%s:%d"):format(caller.short_src, caller.currentline)
+  local record = records.of(self.map.node, "watch", self.map.name, place)
+  records.add_backlog(record, self, backlog_of)
+  return record
+end
+
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
 ---@return holt.Change|nil
 function Watch:__call(_, control)
   if control == loop.FIRST then
     loop.enter(self, self)
   end
+  if control ~= nil and not self.record then
+    self.record = record_of(self)
+  end
+  end_round(self)
   scope.await_active()
   local deadline = self.timeout and core.now() + self.timeout or math.huge
   while self.at > #self.waiting do
@@ -168,11 +199,15 @@ function Watch:__call(_, control)
   elseif not self.is_listing and following.revision > change.revision then
     self.revision = change.revision
   end
+  if control ~= nil and core.record_enter(self.record.counters) then
+    self.looping_task = core.current()
+  end
   return change
 end
 
 -- A watch is a subscription of the node until it is closed or collected.
 local function let_go(self)
+  end_round(self)
   if self.is_counted then
     self.is_counted = false
     core.subscriptions_add(self.map.node, -1)

@@ -588,7 +588,6 @@ function M.new(node, text, given, f, level)
     gate = core.gate(),
     began = core.now(),
   }, Schedule)
-  self.record = records.of(node, "schedule", self.id, f)
   if has_cluster then
     self.map = node:map(MAP)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
@@ -596,6 +595,7 @@ function M.new(node, text, given, f, level)
   if self.queue then
     self.queue.job_waits.is_rarely_used = true
   end
+  self.record = self.queue and records.NONE or records.of(node, "schedule", self.id, f) -- With a queue its runs are jobs.
   warn_of_slips(self, given, register(self), level)
   self.office = given.leader and offices.new(node, function()
     serve(self)

@@ -16,6 +16,7 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local notify = require("holt.script.notify")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -177,7 +178,7 @@ local HOOK = scope.kind({
 ---@param f fun(reason: "stop"|"reload")
 function M.on_stop(f)
   arguments.expect("holt.on_stop", f, "function")
-  scope.add(HOOK, { f = f })
+  scope.add(HOOK, { f = f, record = records.of_script(nil, "hook", "on_stop", f) })
 end
 
 ---@param hook holt.Hook
@@ -187,8 +188,9 @@ local function run_hook(hook, reason)
   local _ <close> = defer(function() hook.current = nil end)
   local ok, err = xpcall(scope.as_work, function(raised)
     return type(raised) == "table" and raised or debug.traceback(tostring(raised), 2)
-  end, hook.f, reason)
+  end, records.call, hook.record, hook.f, reason)
   if not ok and not (type(err) == "table" and err.code == "canceled") then
+    records.count_error(hook.record, err)
     core.log("error", "an on_stop hook raised an error: " .. core.error_text(err))
   end
 end

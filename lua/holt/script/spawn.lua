@@ -6,6 +6,7 @@
 -- @module holt.script.spawn
 local core = require("holt.core")
 local records = require("holt.script.records")
+local log_context = require("holt.script.log_context")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -15,6 +16,7 @@ local M = {}
 ---@field what string "task", "timer" or "listener".
 ---@field group holt.ResourceGroup
 ---@field record holt.HandlerRecord
+---@field log_fields? any[] Those of the handler that has started it.
 ---@field task? holt.Task
 ---@field cancel? fun() Of one that has no handle.
 ---@field current? lightuserdata Once it runs.
@@ -60,6 +62,7 @@ local Spawned = {
 local function run(own, ...)
   local _ <close> = own
   local _ <close> = core.record_enter(own.record.counters)
+  local _ <close> = own.log_fields and log_context.provide(table.unpack, own.log_fields)
   own.current = core.current()
   return scope.within(own, own.f, ...)
 end
@@ -79,6 +82,7 @@ function M.go(f, ...)
   local role, group = parent.role == "work" and "work" or "task", scope.group(parent.scope or scope.process, TASK)
   local own = setmetatable({ f = f, what = "task", role = role, scope = parent.scope, is_late = parent.is_late, group = group }, Spawned)
   own.record = records.of(nil, "task", "holt.go", f, parent.scope or scope.latest)
+  own.log_fields = role == "work" and log_context.capture() or nil
   own.task, group.members[own] = core.name_task(core.go_within(run, own, ...), "task", f), true
   return own.task
 end

@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local log_context = require("holt.script.log_context")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -96,7 +97,8 @@ function M.after(seconds, f, ...)
   check_seconds("holt.after", seconds, true)
   arguments.expect("holt.after", f, "function")
   local count, values = select("#", ...), { ... }
-  return new_timer("holt.after", records.of_script(nil, "timer", "holt.after", f), f, function(timer)
+  local record = records.of_script(nil, "timer", "holt.after", f, scope.current() or scope.latest)
+  return new_timer("holt.after", record, f, function(timer)
     if await(timer, seconds) then
       timer.is_waiting, timer.is_over = false, true
       spawn.run(timer.spawner, f, table.unpack(values, 1, count))
@@ -166,14 +168,20 @@ local function check_functions(what, functions)
   return #functions
 end
 
+local function run_branch(record, log_fields, f)
+  local _ <close> = log_fields and log_context.provide(table.unpack, log_fields)
+  return records.call(record, f)
+end
+
 -- Start all; `on_end(i, ok, ...)` runs as each ends. Closing the result cancels them.
 local function start_all(what, functions, on_end)
   local running = {}
   core.task_room(what, 2 * #functions) -- none begins when there is no room for all
   local context = scope.context()
+  local log_fields = log_context.capture()
   for i, f in ipairs(functions) do
     local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
-    local inner = core.go_quiet(scope.within, context, records.call, record, f)
+    local inner = core.go_quiet(scope.within, context, run_branch, record, log_fields, f)
     running[#running + 1] = inner
     running[#running + 1] = go(function()
       on_end(i, inner:join())

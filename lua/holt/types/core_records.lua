@@ -1,4 +1,5 @@
 ---@meta
+-- luacheck: ignore 241
 -- The counters of handlers: runtime/binding/script/record.c.
 
 ---@class holt.core
@@ -13,9 +14,10 @@ function core.record_new(id) end
 ---@return userdata|nil
 function core.record_enter(counters) end
 
----End the running task's call, if it has one.
+---End a task's call, if it has one.
 ---@param counters userdata
-function core.record_leave(counters) end
+---@param task? lightuserdata By default the running one.
+function core.record_leave(counters, task) end
 
 ---As xpcall, and counted as a call.
 ---@param counters userdata|nil

@@ -40,9 +40,14 @@ static int l_enter(lua_State *L) {
   return 1;
 }
 
-/* record_leave(counters) */
+/* record_leave(counters, task | nil) */
 static int l_leave(lua_State *L) {
-  holt_record_leave(holt_script_of(L), *check_box(L));
+  struct holt_script *script = holt_script_of(L);
+  const void *task = lua_islightuserdata(L, 2) ? lua_touserdata(L, 2) : NULL;
+  if (task == NULL || task == holt_task_current(script))
+    holt_record_leave(script, *check_box(L));
+  else
+    holt_record_leave_parked(script, *check_box(L), task);
   return 0;
 }
 

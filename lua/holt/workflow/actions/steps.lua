@@ -8,6 +8,7 @@ local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.keys")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
+local records = require("holt.script.records")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
 local undoing = require("holt.workflow.undoing")
@@ -99,6 +100,26 @@ local function catch(raised)
   return { raised = raised, traceback = debug.traceback(nil, 2) }
 end
 
+---@class holt.workflow.Job
+---@field failed_record? holt.HandlerRecord That of the step which has raised the error of this attempt.
+
+---@class holt.workflow.Handle
+---@field step_records table<string, holt.HandlerRecord> By the name of the step.
+---@field owner holt.Scope
+
+-- The record of a step's function. Names that share a record are not cached, because they have no bound.
+---@param workflow holt.workflow.Handle
+---@param call holt.workflow.Call
+---@return holt.HandlerRecord
+local function handler_of(workflow, call)
+  local name = ("%s %s"):format(workflow.name, call.name)
+  local handler = records.of(workflow.node, "step", name, call.f, workflow.owner)
+  if handler.name == name then
+    workflow.step_records[call.name] = handler
+  end
+  return handler
+end
+
 -- Call `f(run, call, record)` in protected mode, under the step's time-out.
 ---@param f function
 ---@param run holt.workflow.LeasedRun
@@ -107,12 +128,17 @@ end
 ---@return string outcome That of `f`, or "raised".
 ---@return any why
 local function attempt(f, run, call, record)
-  workers.restart_timeout(run.worker, (call.step_options or NONE).timeout)
-  local has_returned, outcome, why = xpcall(f, catch, run, call, record)
-  local overdue = workers.stop_timeout(run.worker)
+  local worker, name = run.worker, call.name
+  local handler = run.workflow.step_records[name] or handler_of(run.workflow, call)
+  worker.step = name
+  workers.restart_timeout(worker, (call.step_options or NONE).timeout)
+  local has_returned, outcome, why = core.record_xpcall(handler.counters, catch, f, run, call, record)
+  local overdue = workers.stop_timeout(worker)
   if overdue and (not has_returned or outcome == "failed") then
+    run.job.failed_record = handler
     return "raised", errors.new("timeout", ("%s: %s"):format(replays.words(call), overdue))
   elseif not has_returned then
+    run.job.failed_record = handler
     return "raised", type(outcome) == "table" and error_of(run, call, outcome) or outcome -- A lack of memory bypasses `catch`.
   end
   return outcome, why
