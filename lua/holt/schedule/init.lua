@@ -57,6 +57,7 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field id string
 ---@field private node holt.Node
 ---@field private due holt.Due
+---@field package record holt.HandlerRecord
 ---@field private plan string What decides the due times, as a text.
 ---@field private rival? string The other plan of its id that the log has named.
 ---@field private began number When the script made it, by `core.now`.

@@ -103,8 +103,8 @@ local function start_handlers(group)
   local formers, more = noted[1] and former_subscriptions(group) or {}, {}
   for _, handler in ipairs(noted) do
     local former = table.remove(formers[key_of(handler)] or {}, 1)
-    local is_replaced = former
-      and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number, handler.group, handler.counters)
+    local is_replaced = former and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number,
+      handler.group, handler.counters)
     if not is_replaced then
       more[#more + 1] = handler
     end

@@ -213,6 +213,15 @@ function Node:status()
   return list and list[1], problem
 end
 
+---See holt.test.Place. A node of an older release has no records.
+---@private
+---@return holt.HandlerFigures[]
+function Node:handler_records()
+  local code = "local found = package.loaded['holt.script.records'] return found and found.list(node)"
+  local list = self:request({ op = "eval", code = code }, waiting.scaled(2))
+  return list and list[1] or {}
+end
+
 ---See holt.test.Place.
 ---@private
 function Node:ask_member()

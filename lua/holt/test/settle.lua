@@ -3,6 +3,7 @@
 -- @module holt.test.settle
 local links = require("holt.test.links")
 local lists = require("holt.util.lists")
+local progress = require("holt.test.progress")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -11,6 +12,7 @@ local M = {}
 ---@field name string
 ---@field status fun(self: table): table|nil, string?
 ---@field ask_member fun(self: table) A client asks any question. An idle client hears of new entries only with a reply.
+---@field handler_records fun(self: table): holt.HandlerFigures[]
 ---@field wants? string[] Names of the nodes that it dials.
 
 local function sum(statuses, name)
@@ -161,12 +163,21 @@ local function clients_problem(places, statuses, has_cut, is_whole)
   end
 end
 
+local function handlers_problem(places, statuses, seen)
+  local problem
+  for _, place in ipairs(places) do
+    problem = progress.problem(seen, place.name, place:handler_records(), statuses[place.name].journals or {}) or problem
+  end
+  return problem
+end
+
 ---Look at all nodes once.
 ---@param places holt.test.Place[]
 ---@param part? "links"|"start" Only whether links are up; or that, and whether clusters agree.
+---@param seen holt.test.Progress
 ---@return string|nil problem The first thing that is not at rest.
 ---@return string moved Another text whenever events have moved.
-local function look(places, part)
+local function look(places, part, seen)
   local statuses = {}
   for _, place in ipairs(places) do
     local status, problem = place:status()
@@ -181,6 +192,10 @@ local function look(places, part)
   end
   local problem = links_problem(places, statuses, has_cut) or part ~= "links" and cluster_problem(statuses, has_cut)
     or clients_problem(places, statuses, has_cut, not part) or not part and work_problem(statuses, has_cut) or nil
+  if not part then
+    local at_work = handlers_problem(places, statuses, seen)
+    problem = problem or at_work
+  end
   return problem, ("%d %d"):format(sum(statuses, "emitted"), sum(statuses, "received"))
 end
 
@@ -190,9 +205,10 @@ end
 ---@param part? "links"|"start" Of being at rest; default all.
 function M.wait(places, timeout, part)
   local problem, moved, before
+  local seen = {}
   waiting.until_true(function()
     before = moved
-    problem, moved = look(places(), part)
+    problem, moved = look(places(), part, seen)
     return not problem and (part or moved == before) -- two looks: an event may pass between nodes that were looked at and others
   end, timeout, function()
     return ("waited %s for the nodes to %s: %s"):format(waiting.seconds(timeout), part and "find each other" or "settle",

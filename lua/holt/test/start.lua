@@ -13,6 +13,7 @@ local node = require("holt.test.node")
 local options = require("holt.util.options")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
+local records = require("holt.script.records")
 local settle = require("holt.test.settle")
 local topology = require("holt.topology")
 local waiting = require("holt.test.waiting")
@@ -333,6 +334,9 @@ local function here(own)
         return nil, ("%s: %s"):format(own.name, err.message)
       end
       return own:status()
+    end,
+    handler_records = function()
+      return records.list(own)
     end,
     ask_member = function()
       own.backend.further_subjects(own, "holt.")

@@ -13,6 +13,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/binding.h"
 #include "binding/node/node_impl.h"
 #include "script/record.h"
 #include "wire/direct.h"

@@ -19,6 +19,7 @@
 #include "base/cold.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/binding.h"
 #include "binding/node/node_impl.h"
 #include "script/record.h"
 
