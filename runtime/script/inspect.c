@@ -12,7 +12,12 @@ struct holt_task *holt_task_next(struct holt_script *script, const struct holt_t
 }
 
 uint64_t holt_task_age_ms(const struct holt_task *task) {
-  return holt_env_now_ms(task->script->env) - task->began_ms;
+  uint64_t since_ms = task->began_ms;
+  if (task->records.depth > 0) {
+    const struct holt_record_call *call = &task->records.calls[task->records.depth - 1];
+    if (call->has_parked) since_ms = call->parked_ms;
+  }
+  return holt_env_now_ms(task->script->env) - since_ms;
 }
 
 const char *holt_task_activity(const struct holt_task *task) {

@@ -6,6 +6,7 @@
 
 /* The task that began next after `task`, or the oldest for NULL. Returned: valid until a task ends. */
 struct holt_task *holt_task_next(struct holt_script *script, const struct holt_task *task);
+/* One task may call a handler many times, so in such a call the age counts from its first wait. */
 uint64_t holt_task_age_ms(const struct holt_task *task);
 /* "running", "ready" or "waiting". */
 const char *holt_task_activity(const struct holt_task *task);

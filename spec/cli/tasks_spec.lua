@@ -44,6 +44,7 @@ describe("holt tasks", function()
     assert.same({ 22, "waiting", { 3 } }, { callers.count, callers.state, lines_of(callers) })
     assert.matches("^call 'price'", callers.tasks[1].waits_for)
     assert.same({ "holt.sleep(900)", { 2 } }, { service.tasks[1].waits_for, lines_of(service) })
+    assert.same({ "service", "price" }, { service.handler.kind, service.handler.name })
     assert.same({ 2, answer.count }, { #answer.groups, 22 + service.count + answer.folded })
     assert.is_true(list("--all").groups[3].is_own)
   end)
@@ -96,6 +97,27 @@ describe("holt tasks", function()
     node:kill()
     assert.equal(4, code)
     assert.matches("long call of C", err)
+  end)
+
+  it("causes no election at a leader with 100,000 tasks #slow", function()
+    local members = {}
+    for i = 1, 3 do
+      members[i] = test.start({ name = "n" .. i, connect = { table.unpack(members) },
+        script = 'holt = require "holt" node = holt.node { max_tasks = 200000, cluster = { members = 3 } }' })
+    end
+    for _, member in ipairs(members) do
+      member:eval("for _ = 1, 100000 do holt.go(function() holt.sleep(900) end) end holt.sleep(0)", { timeout = 120 })
+    end
+    members[1]:eval("assert(node:ready(60))", { timeout = 120 })
+    local term = assert(members[1]:status().cluster.term)
+    for _, member in ipairs(members) do
+      node = member
+      assert.equal(100000, list().groups[1].count)
+    end
+    assert.equal(term, members[1]:status().cluster.term)
+    for _, member in ipairs(members) do
+      member:kill()
+    end
   end)
 
   it("prints names as text #slow", function()

@@ -62,6 +62,16 @@ describe("remote verbs", function()
   end)
   after_each(test.stop_all)
 
+  it("list the tasks of a client, for an operator only #slow", function()
+    local script = PLAIN .. '\nrequire("holt").go(function() node:queue("mail"):pop { wait = 900 } end)'
+    start("till", office, { script = script, listen = false, flags = { "--admin=ops", "--client" } })
+    test.wait_until("the task waits for the queue", function()
+      return (ask("tasks", "till", "--json").groups[1].tasks[1].waits_for or ""):find("^pop on .*mail")
+    end)
+    issue("guest")
+    assert_fails("--admin", as("guest", "tasks", "till"))
+  end)
+
   it("reach a node that only dials and a client, with narrow rules", function()
     local relay = start("relay", office, { flags = {}, rules = { "--allow=call _holt.admin.*", "--allow=serve _holt.admin.*" } })
     for _, node in ipairs({ start_edge("shop", relay), start_edge("till", office, "--client") }) do

@@ -13,7 +13,7 @@ local ANSWER_MAX = 64 * 1024 * 1024
 local HINTS = {
   unsupported = "%s takes no remote verbs: it runs an older holt, or is stopping; restart it with this release and --admin NAME",
   unreachable = "no link leads to %s now; a node in between with rules needs 'call _holt.admin.*' and 'serve _holt.admin.*'",
-  timeout = "%s has not answered in time",
+  timeout = "%s has not answered in time; if it is busy, holt tasks on its machine shows what it runs",
 }
 
 ---@class holt.admin.Target

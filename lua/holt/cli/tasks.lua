@@ -67,7 +67,7 @@ local function print_waits(group)
     end
   end
   if count > 1 and group.count > #group.tasks then
-    put("  (these are the waits of the oldest %d)", #group.tasks)
+    put("  (these are the waits of the first %d)", #group.tasks)
   end
 end
 
@@ -82,7 +82,7 @@ end
 ---@param group table
 ---@param with_own? boolean
 local function print_group(group, with_own)
-  local ages, youngest = age_text(group.oldest), age_text(math.min(group.youngest, group.oldest))
+  local ages, youngest = age_text(group.oldest), age_text(group.youngest)
   if youngest ~= ages then
     ages = youngest .. " to " .. ages
   end

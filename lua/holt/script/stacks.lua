@@ -59,7 +59,7 @@ local function object_text(value)
     return nil
   elseif rawget(class, "__name") == "holt.task" or is_own(debug.getinfo(describe, "S")) then
     local ok, text = pcall(describe, value)
-    return ok and text or nil
+    return ok and M.is_script_place(text) and text or nil
   end
 end
 
@@ -113,23 +113,46 @@ local function key_of(holder, f)
   end
 end
 
----After a tail call Lua has lost the name of a method. It is then the last method of the object that the caller's line names.
+---@param object any
+---@return table
+local function methods_of(object)
+  local methods = rawget(debug.getmetatable(object) or {}, "__index")
+  return type(methods) == "table" and methods or debug.getmetatable(object) or {}
+end
+
+---The method that is `f`, or the only one that refers to it.
+---@param object any
+---@param f function
+---@return string|nil
+local function method_for(object, f)
+  local names = {}
+  for name, method in next, methods_of(object) do
+    for i = 1, type(method) == "function" and debug.getinfo(method, "u").nups or 0 do
+      if rawequal(select(2, debug.getupvalue(method, i)), f) then
+        names[#names + 1] = name
+      end
+    end
+  end
+  return key_of(methods_of(object), f) or (#names == 1 and names[1] or nil)
+end
+
+---After a tail call Lua has lost the name of a call. The caller's line has it, as a method of the object or a function of holt.
 ---@param line string
 ---@param object any
 ---@return string|nil
-local function method_in(line, object)
+local function name_in(line, object)
   local found
-  for name in line:gmatch("[:.]([%a_][%w_]*)%s*[({\"']") do
-    local class = object and debug.getmetatable(object)
-    local methods = class and rawget(class, "__index")
-    if type(methods) ~= "table" or methods[name] then
+  for path, name in line:gmatch("([%w_.]*)[:.]([%a_][%w_]*)%s*[({,\"']") do
+    if rawget(methods_of(object), name) then
       found = name
+    elseif path:find("^holt%.") then
+      found = path .. "." .. name
     end
   end
   return found
 end
 
----What a task waits for, such as `pop on queue 'mail'`.
+---What a task waits for, such as `pop on holt.queue (mail)`.
 ---@param frames holt.Frame[]
 ---@param sources table<string, string[]> A cache of the lines of files.
 ---@return string|nil
@@ -156,11 +179,18 @@ function M.wait(frames, sources)
     return "holt." .. public
   end
   local object, subject = target_of(frames, entry)
-  local name = key_of(debug.getmetatable(object), frame.func)
-  if caller then
-    name = frame.name or method_in(line_of(caller, sources), object) or name
+  local text = caller and frame.name
+  if text == "for iterator" then
+    text = "the next item of a loop"
   end
-  local text = name or "a call of holt"
+  text = text or method_for(object, frame.func)
+  if caller and not text then
+    text = name_in(line_of(caller, sources), object)
+  end
+  if not text then
+    local area = caller and frame.source:match("^%w+", #OWN + 1)
+    text = area and "a call of holt." .. area or "a call"
+  end
   if subject then
     text = ("%s '%s'"):format(text, subject)
   end
@@ -170,7 +200,7 @@ end
 ---@param where string "timer at FILE:LINE"
 ---@return boolean
 function M.is_script_place(where)
-  return not where:find(" at " .. OWN:sub(2), 1, true)
+  return not where:find(" at " .. OWN:sub(2), 1, true) and not where:find(" at [C]", 1, true)
 end
 
 return M

@@ -2,6 +2,7 @@
 -- @module holt.script.task_list
 local core = require("holt.core")
 local json = require("holt.json")
+local records = require("holt.script.records")
 local stacks = require("holt.script.stacks")
 
 local M = {}
@@ -20,15 +21,22 @@ local SLICE = 0.01 -- Other tasks get a turn after so many seconds.
 ---@return table group
 local function new_group(sample)
   local frames, is_cut = stacks.frames(sample.coroutines)
-  local group = { count = 0, state = sample.state, oldest = sample.age, is_cut = is_cut }
+  local group = { count = 0, state = sample.state, oldest = sample.age, youngest = sample.age, is_cut = is_cut }
   group.tasks, group.stack, group.holt_stack = json.array(), json.array(), json.array()
-  for _, frame in ipairs(frames) do
+  for i, frame in ipairs(frames) do
+    local caller = frames[i + 1]
+    if frame.is_script and not (caller and caller.is_script) then
+      frame.name = nil -- It would be the name of a variable of holt.
+    end
     if frame.what ~= "C" then
       local place = stacks.clip(("%s:%d"):format(frame.short_src, frame.currentline))
       table.insert(frame.is_script and group.stack or group.holt_stack, { place = place, name = frame.name and stacks.clip(frame.name) })
     end
   end
-  if sample.where and stacks.is_script_place(sample.where) then
+  local record = records.get(sample.record or 0)
+  if record then
+    group.handler = { kind = record.kind, name = record.name, place = stacks.clip(record.place) }
+  elseif sample.where and stacks.is_script_place(sample.where) then
     local kind, place = sample.where:match("^(.-) at (.*)$")
     group.handler = { kind = kind, place = stacks.clip(place) }
   end
@@ -55,7 +63,8 @@ local function add(listing, key, found)
   elseif group.count == 0 then
     table.insert(answer.groups, group)
   end
-  group.count, group.youngest = group.count + found.count, found.youngest
+  group.count = group.count + found.count
+  group.oldest, group.youngest = math.max(group.oldest, found.oldest), math.min(group.youngest, found.youngest)
   for i = 1, math.min(#found, SAMPLES_MAX - #group.tasks) do
     local task = { id = found[i].id, age = found[i].age }
     if group.state == "waiting" then
@@ -129,7 +138,7 @@ function M.held(with_own, seconds, running)
   if sample.coroutines[#sample.coroutines] ~= running then
     table.insert(sample.coroutines, running)
   end
-  add(listing, 0, { sample, count = 1, youngest = sample.age })
+  add(listing, 0, { sample, count = 1, oldest = sample.age, youngest = sample.age })
   if add_slice(listing, 0) then
     answer.unlisted = answer.unlisted + core.task_count() - answer.count
     answer.count = core.task_count()

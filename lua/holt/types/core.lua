@@ -97,13 +97,15 @@ function core.task_count() end
 ---@field id integer
 ---@field age number
 ---@field state "running"|"ready"|"waiting"
+---@field record? integer The id of its handler's record, or 0.
 ---@field where? string "KIND at FILE:LINE"
 ---@field coroutines thread[] The task's own, then those that it has resumed.
 
 ---@class holt.TaskGroup
 ---@field count integer
 ---@field youngest number
----@field [integer] holt.TaskSample The oldest tasks.
+---@field oldest number
+---@field [integer] holt.TaskSample The first tasks.
 
 ---A slice of the tasks whose id is above `after`, without the running one.
 ---@param after integer

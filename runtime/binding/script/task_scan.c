@@ -4,6 +4,7 @@
 #include "binding/binding.h"
 #include "binding/script/task.h"
 #include "script/inspect.h"
+#include "script/record.h"
 
 enum { SLICE_TASKS = 2000, SAMPLES_MAX = 10, LEVELS_MAX = 64 };
 
@@ -19,6 +20,7 @@ static uint64_t mix_text(uint64_t hash, const char *text) {
 
 static lua_Integer key_of(const struct holt_task *task) {
   uint64_t hash = mix_text(mix_text(0, holt_task_activity(task)), holt__task_where(task));
+  hash = mix(hash, (uint64_t)holt_record_of_task(task));
   for (lua_State *co = holt_task_stack(task); co != NULL; co = holt_coroutine_inner(co)) {
     lua_Debug at;
     for (int level = 0; level < LEVELS_MAX && lua_getstack(co, level, &at); level++) {
@@ -39,6 +41,8 @@ static void push_sample(lua_State *L, const struct holt_task *task) {
   lua_setfield(L, -2, "state");
   lua_pushstring(L, holt__task_where(task));
   lua_setfield(L, -2, "where");
+  lua_pushinteger(L, holt_record_of_task(task));
+  lua_setfield(L, -2, "record");
   lua_newtable(L);
   int count = 0;
   for (lua_State *co = holt_task_stack(task); co != NULL; co = holt_coroutine_inner(co)) {
@@ -63,8 +67,15 @@ static void add(lua_State *L, const struct holt_task *task) {
   lua_Integer count = lua_tointeger(L, -1) + 1;
   lua_pushinteger(L, count);
   lua_setfield(L, group, "count");
-  lua_pushnumber(L, (lua_Number)holt_task_age_ms(task) / 1000);
-  lua_setfield(L, group, "youngest");
+  lua_Number age = (lua_Number)holt_task_age_ms(task) / 1000;
+  if (lua_getfield(L, group, "youngest") == LUA_TNIL || age < lua_tonumber(L, -1)) {
+    lua_pushnumber(L, age);
+    lua_setfield(L, group, "youngest");
+  }
+  if (lua_getfield(L, group, "oldest") == LUA_TNIL || age > lua_tonumber(L, -1)) {
+    lua_pushnumber(L, age);
+    lua_setfield(L, group, "oldest");
+  }
   if (count <= SAMPLES_MAX) {
     push_sample(L, task);
     lua_rawseti(L, group, count);

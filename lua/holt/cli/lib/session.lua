@@ -1,5 +1,6 @@
 --- The other side of holt.control.session: several requests at a time over one connection to a node, and what it sends meanwhile.
 -- @module holt.cli.lib.session
+local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
@@ -39,7 +40,7 @@ function Session:ask(method, request, timeout)
   end
   local answer = asker:wait(timeout and core.now() + timeout)
   if not answer then
-    return errors.fail(self.is_over and "end_of_stream" or "timeout", self.is_over and "the node has ended" or "the node is busy or paused")
+    return errors.fail(self.is_over and "end_of_stream" or "timeout", self.is_over and "the node has ended" or asking.BUSY)
   elseif answer.ok then
     return answer.value
   end
