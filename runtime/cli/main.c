@@ -14,6 +14,7 @@
 #include "binding/sources.h"
 #include "cli/edit.h"
 #include "cli/init.h"
+#include "cli/screen.h"
 #include "env/limits.h"
 #include "env/uv.h"
 
@@ -54,6 +55,7 @@ static void prepare(lua_State *L, void *arg) {
   lua_pushstring(L, holt_commit);
   lua_setfield(L, -2, "commit");
   holt_cli_edit(L);
+  holt_cli_screen(L);
   luaL_getsubtable(L, LUA_REGISTRYINDEX, LUA_LOADED_TABLE);
   lua_pushvalue(L, -2);
   lua_setfield(L, -2, "holt.core");

@@ -43,6 +43,7 @@ local NO_MODEL = {
   node_status = "it is about one node",
   node_tasks = "it is about one node",
   node_clients = "it is about one node",
+  node_handlers = "it is about one node",
   node_digest = "it is about one node",
   node_reload = "it is about one node",
   cluster_backup = "it carries backups, in a form that is not public",

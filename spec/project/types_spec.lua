@@ -240,7 +240,7 @@ describe("what the editor shows is what there is:", function()
         end
       end
       for _, name in ipairs(keys(all_functions(class))) do
-        local is_excepted = name == "edit_open" -- that one is in the program only
+        local is_excepted = name == "edit_open" or name == "screen_new" -- These are in the program only
           or (classes[class].description or ""):find("lacks [^.]*`" .. name .. "`")
         if not there[name] and not is_excepted then
           wrong[#wrong + 1] = name .. " is described, and does not exist"

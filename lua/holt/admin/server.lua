@@ -28,6 +28,7 @@ local LOGS_MAX, LOG_PERIOD = 60, 60 -- So many refusals are logged in so many se
 ---@field used number
 ---@field is_admin boolean
 ---@field is_busy? boolean
+---@field last_op? string
 
 ---@class holt.admin.Server
 ---@field package node holt.Node
@@ -87,7 +88,9 @@ local function perform(self, session, request)
   if not (operation and operation.is_remote) then
     deny("its version of holt has no such remote operation")
   end
-  core.log(request.action == "read" and "debug" or "info", ("%s runs %s"):format(self.node.name, what))
+  local is_routine = request.action == "read" or operation.is_polled and session.last_op == operation.name
+  session.last_op = operation.name
+  core.log(is_routine and "debug" or "info", ("%s runs %s"):format(self.node.name, what))
   request.op, request.target = nil, nil
   return api.perform(self.node, operation.name, request)
 end

@@ -25,6 +25,7 @@ local M = {}
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.
 ---@field is_remote? boolean The operators that the option `admin` names may run it over links: see holt.admin.
+---@field is_polled? boolean An operator repeats it, so only the first of a session is logged at the level info.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
 ---@field late_fields? table<string, fun(request: table): any> The fields that `once.amend` adds, each with its value if it never does.
 ---@field is_for_producers? boolean The right `produce` does in place of `rights`.

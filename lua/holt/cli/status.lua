@@ -3,6 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local clock = require("holt.cluster.clock")
 local backlog = require("holt.jobs.counts")
 local copies = require("holt.monitor.copies")
+local handlers = require("holt.monitor.handlers")
 local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
@@ -14,6 +15,7 @@ local term = require("holt.cli.lib.term")
 local workflows = require("holt.monitor.workflows")
 
 local QUEUES_MAX = 10 -- lines, beside those of queues with failing jobs
+local HANDLERS_MAX = 10 -- lines
 
 local verb = {
   name = "status",
@@ -188,6 +190,17 @@ local function print_workflows(list)
   end
 end
 
+---@param list holt.HandlerFigures[]
+local function print_handlers(list)
+  local troubled = lists.filter(list, handlers.is_troubled)
+  for i = 1, math.min(#troubled, HANDLERS_MAX) do
+    term.print("handler  " .. handlers.line(troubled[i]))
+  end
+  if #troubled > HANDLERS_MAX then
+    term.print("         and more; holt top shows all")
+  end
+end
+
 -- One peer a link: two nodes that dial each other have a peer for each end of it.
 local function links_of(status)
   local dialled, list = {}, {}
@@ -225,6 +238,7 @@ local function print_status(status)
   for _, slow in ipairs(status.slow or {}) do
     term.print(("slow     %s is %.1f s behind, and holds up events"):format(slow.name, slow.lag))
   end
+  print_handlers(status.handlers or {})
   for _, line in ipairs(limits.lines(status.limits or {})) do
     term.print("limit    " .. line)
   end

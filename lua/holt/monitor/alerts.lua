@@ -5,6 +5,7 @@ local backlog = require("holt.jobs.counts")
 local clock = require("holt.cluster.clock")
 local copies = require("holt.monitor.copies")
 local core = require("holt.core")
+local handlers = require("holt.monitor.handlers")
 local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
@@ -34,6 +35,9 @@ local ADVICE = { -- of alerts that are no error codes
     .. "`holt queue retry QUEUE` puts them back.",
   late_runs = "`holt workflow runs WORKFLOW --state running` lists them, and `holt workflow get WORKFLOW RUN` tells what holds a run.",
   failing_runs = "They are tried again after their back-off.",
+  failing_handler = "`holt top --sort errors` lists the handlers with their last errors (docs/use/handlers.md).",
+  hung_handler = "`holt tasks` shows what each call waits for, and at which line. Give that wait a time-out.",
+  handler_backlog = "Work arrives faster than the handler ends it. `holt profile` shows where it computes, `holt tasks` where it waits.",
   stuck_handler = "A reload cancels the handler, and the new one gets the entry. Give its waits a time-out, or limit its `retries`.",
   stuck_runs = "Fix the cause; then `holt workflow retry WORKFLOW` resumes the runs. `holt workflow cancel WORKFLOW RUN` undoes a run.",
 }
@@ -201,6 +205,7 @@ return function(node, status, seen, rules)
   for _, queue in ipairs(status.queues or {}) do
     of_queue(add, queue, status.cluster.quorum)
   end
+  handlers.alert(add, status.handlers, seen, now)
   copies.alert(add, status.copies)
   journals.alert(add, has_risen, status.journals)
   return list

@@ -19,6 +19,17 @@ function M.error_text(rules, text, queue)
   return text and (is_shown and text or HIDDEN)
 end
 
+---The name of a step may quote a run's input, so it needs the right to read every object.
+---@param rules holt.Rules
+---@param record holt.HandlerFigures
+---@return string
+function M.handler_name(rules, record)
+  if record.kind == "step" and not rules:allow_all("read") then
+    return "(hidden)"
+  end
+  return record.name
+end
+
 ---`node:status()` without the errors that the rules hide.
 ---@param node holt.Node
 ---@param rules holt.Rules
@@ -32,6 +43,13 @@ function M.status(node, rules)
   end
   for _, queue in ipairs(status.queues or {}) do
     queue.last_error = M.error_text(rules, queue.last_error, queue.name)
+  end
+  for _, record in ipairs(status.handlers) do
+    if record.last_error then
+      local queue = record.kind == "job" and record.name or nil
+      record.last_error.message = M.error_text(rules, record.last_error.message, queue)
+    end
+    record.name = M.handler_name(rules, record)
   end
   return status
 end

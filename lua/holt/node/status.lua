@@ -6,6 +6,7 @@ local core = require("holt.core")
 local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local fields = require("holt.node.fields")
+local handlers = require("holt.monitor.handlers")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
@@ -84,6 +85,7 @@ function Node:status()
     peer.problem = peers.problem(self, peer.number)
     peer.number = nil
   end
+  local records, handler_count = handlers.of(self)
   return add_cluster(self, {
     name = self.name,
     id = self.id,
@@ -98,6 +100,8 @@ function Node:status()
     stats = node_stats(self),
     memory = core.memory().bytes,
     tasks = core.task_count(),
+    handlers = codec.array(records),
+    handler_count = handler_count,
     drain_timeout = drain.timeout_of(self),
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),

@@ -750,6 +750,17 @@ function core.stdio_kind(number) end
 ---@return holt.LineEdit
 function core.edit_open(prompt, history_file) end
 
+---@class holt.Screen
+---@field enter fun(self: holt.Screen) Take the whole terminal, and get each key at once.
+---@field leave fun(self: holt.Screen) Restore the terminal.
+---@field suspend fun(self: holt.Screen) Stop as with Ctrl-Z, until the shell continues the job.
+---@field size fun(self: holt.Screen): integer, integer Columns and rows.
+---@field width fun(self: holt.Screen, code: integer): integer The columns of a character.
+
+---In the program `holt` only: the terminal, for a verb that redraws it.
+---@return holt.Screen
+function core.screen_new() end
+
 ---@class holt.LineEdit
 local LineEdit = {}
 

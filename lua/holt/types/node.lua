@@ -221,6 +221,7 @@ function Node:stats() end
 ---`peers`: `cluster.clients` counts them. A client has `cluster.via`. `cluster.health` is "healthy", "slow", "stalled" or "failed", and
 ---`cluster.health_reason` says why. `advertise` lists the addresses that it advertises.
 ---`script.digest` identifies the running script with its modules and schemas.
+---`handlers` has up to 200 records as in `holt top --json`, the troubled and the busiest first; `handler_count` counts all.
 ---@return table
 function Node:status() end
 

@@ -57,6 +57,17 @@ function M.harmless(text)
   return (text:gsub("\1", "\27"))
 end
 
+---The text as one line that a terminal only shows: colours, tabs, line breaks and changes of direction are escaped too.
+---@param text string
+---@return string
+function M.line(text)
+  local function escaped(character)
+    return ("\\u{%x}"):format(utf8.codepoint(character))
+  end
+  text = M.harmless((text:gsub("[\n\t\27]", { ["\n"] = "\\n", ["\t"] = "\\t", ["\27"] = "\\27" })))
+  return (text:gsub("\xE2\x80[\xA8-\xAE]", escaped):gsub("\xE2\x81[\xA6-\xA9]", escaped))
+end
+
 ---At most so many bytes of the text, and no part of a character.
 ---@param text string
 ---@param most integer

@@ -31,6 +31,15 @@ return {
       return status
     end,
   },
+  node_handlers = {
+    is_remote = true, is_polled = true, rights = {},
+    summary = "The records of the node's handlers, as `holt top --json` shows them. `now` is the node's monotonic clock.",
+    request = schema.object({ timeout = { type = "number" } }), answer = {},
+    run = function(call)
+      return { name = call.node.name, boot = call.node.boot, now = core.now(), tasks = core.task_count(), memory = core.memory().bytes,
+        handlers = require("holt.monitor.handlers").all(call.node) }
+    end,
+  },
   node_clients = {
     is_remote = true, rights = {},
     summary = "The clients that are linked to this member.",

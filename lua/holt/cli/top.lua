@@ -1,0 +1,65 @@
+--- holt top: the records of a node's handlers, live in a terminal or once.
+local asking = require("holt.cli.lib.ask")
+local core = require("holt.core")
+local json = require("holt.json")
+local layout = require("holt.cli.top.layout")
+local live = require("holt.cli.top.live")
+local term = require("holt.cli.lib.term")
+
+local INTERVAL_MIN, INTERVAL_MAX = 0.1, 30 -- seconds; an operator's session ends after a minute of silence
+
+local verb = {
+  name = "top",
+  usage = "holt top [NODE] [options]",
+  summary = "Show a node's handlers with their calls, errors, time, allocations and backlog. A terminal shows them live until you press "
+    .. "q; a pipe gets them once.",
+  examples = {
+    { "holt top n1", "which handler takes the time" },
+    { "holt top n1 --once --sort errors", "one table, with the most errors first" },
+    { "holt top n1 --json", "the records, as one JSON object" },
+    { "holt top shop7 --connect office:7001 --keys ops.keys", "a node on another machine, which runs with --admin ops" },
+  },
+  flags = asking.operator_flags(
+    { "sort", value = "COLUMN", values = layout.ORDERS, default = "time",
+      help = "sort by " .. table.concat(layout.ORDERS, ", ") .. " (time)" },
+    { "interval", value = "SECONDS", kind = "seconds", default = 1, help = "the time between two readings (1)" },
+    { "once", help = "print one table, also in a terminal" },
+    { "json", help = "print JSON, once" }),
+  arguments = { min = 0, max = 1, names = "NODE" },
+}
+
+---@param values table
+---@return boolean
+local function is_live(values)
+  if values.once or values.json or os.getenv("TERM") == "dumb" then
+    return false
+  end
+  return core.is_terminal(0) and core.is_terminal(1)
+end
+
+function verb.run(values, arguments)
+  asking.name_node(values, arguments[1])
+  asking.check_operator(values)
+  if values.interval < INTERVAL_MIN or values.interval > INTERVAL_MAX then
+    term.stop(2, "top: --interval must be from %g to %g seconds", INTERVAL_MIN, INTERVAL_MAX)
+  end
+  values.timeout = values.timeout or asking.TIMEOUT
+  local reading, exit = asking.ask(values, { op = "node_handlers", own = not values.via or nil })
+  if not reading then
+    return exit
+  elseif is_live(values) then
+    return live.run(values, reading)
+  end
+  layout.sort(reading.handlers, values.sort)
+  if values.json then
+    reading.handlers = json.array(reading.handlers)
+    term.print(assert(json.encode(reading)))
+    return 0
+  end
+  local screen = core.screen_new()
+  local width = core.is_terminal(1) and screen:size() or math.maxinteger
+  term.print(table.concat(layout.lines(screen, reading.handlers, values.sort, width), "\n"))
+  return 0
+end
+
+return verb

@@ -1,0 +1,191 @@
+--- The records of a node's handlers for `holt top`, its status, metrics and alerts.
+-- @module holt.monitor.handlers
+local json = require("holt.json")
+local metric = require("holt.metric")
+local records = require("holt.script.records")
+local show = require("holt.util.show")
+
+local M = {}
+
+local LISTED_MAX = 200 -- records in the status, and records with series of their own
+local FAILURES_MIN, RECENT = 3, 300 -- A handler keeps failing if it has so many errors, the last within so many seconds.
+local BACKLOG_MIN, BACKLOG_PERIOD = 100, 10 -- A backlog of this size grows if it rose in two periods of so many seconds.
+local HUNG = 60 -- seconds
+local HUNG_BY_KIND = { job = 900, step = 900, workflow = 900, schedule = 900, route = math.huge } -- A route may stream for ever.
+local SUMS = { "calls", "errors", "seconds", "bytes", "running", "backlog" }
+
+---Of each handler: the name without holt_, the field that has the value, the help.
+M.METRICS = {
+  { "handler_calls_total", "calls", "Calls of the handler." },
+  { "handler_failures_total", "errors", "Calls of the handler that raised an error." },
+  { "handler_compute_seconds_total", "seconds", "Time that the handler has computed, without its waits." },
+  { "handler_allocated_bytes_total", "bytes", "Lua memory that the handler has allocated." },
+  { "handler_running_calls", "running", "Calls of the handler that are under way." },
+  { "handler_oldest_call_age_seconds", "oldest", "Age of the oldest call that is under way." },
+  { "handler_backlog", "backlog", "Events, jobs or entries that wait for the handler." },
+}
+
+---@type table<holt.Node, table<string, boolean>> By the key of a record: whether it has series of its own.
+local admitted = setmetatable({}, { __mode = "k" })
+
+---What identifies a record from one reading to the next.
+---@param record holt.HandlerFigures
+---@return string
+function M.key(record)
+  return table.concat({ record.kind, record.name, record.place }, "\0")
+end
+
+---@param record holt.HandlerFigures
+---@return boolean
+function M.is_failing(record)
+  if not record.last_error then
+    return false
+  end
+  return record.errors >= FAILURES_MIN and record.last_error.age < RECENT
+end
+
+---@param record holt.HandlerFigures
+---@return boolean
+function M.is_hung(record)
+  return records.KINDS[record.kind] ~= "lasting" and record.oldest >= (HUNG_BY_KIND[record.kind] or HUNG)
+end
+
+---@param record holt.HandlerFigures
+---@return boolean
+function M.is_troubled(record)
+  return M.is_failing(record) or M.is_hung(record) or record.backlog >= BACKLOG_MIN
+end
+
+---All records. The troubled ones come first, then those that have computed most.
+---@param node holt.Node
+---@return holt.HandlerFigures[]
+function M.all(node)
+  local list, keys, is_troubled = records.list(node), {}, {}
+  for _, record in ipairs(list) do
+    record.place = show.utf8(record.place)
+    keys[record], is_troubled[record] = M.key(record), M.is_troubled(record)
+  end
+  table.sort(list, function(a, b)
+    if is_troubled[a] ~= is_troubled[b] then
+      return is_troubled[a]
+    elseif a.seconds ~= b.seconds then
+      return a.seconds > b.seconds
+    end
+    return keys[a] < keys[b]
+  end)
+  return json.array(list)
+end
+
+---The first records, for the status.
+---@param node holt.Node
+---@return holt.HandlerFigures[]
+---@return integer count Of all records.
+function M.of(node)
+  local list = M.all(node)
+  return table.move(list, 1, math.min(#list, LISTED_MAX), 1, json.array()), #list
+end
+
+---Decide which records have series of their own. A decision holds for the life of a record, since a move would make a counter fall.
+---@param node holt.Node
+---@param list holt.HandlerFigures[]
+---@return table<string, boolean>
+local function admit(node, list)
+  local before, decided, count = admitted[node] or {}, {}, 0
+  for _, record in ipairs(list) do
+    local key = M.key(record)
+    decided[key] = before[key]
+    count = count + (decided[key] and 1 or 0)
+  end
+  for _, record in ipairs(list) do
+    local key = M.key(record)
+    if decided[key] == nil then
+      count = count + 1
+      decided[key] = count <= LISTED_MAX
+    end
+  end
+  admitted[node] = decided
+  return decided
+end
+
+---The values of `METRICS` by their labels. Records with equal labels are added up.
+---@param node holt.Node
+---@param name_of fun(record: holt.HandlerFigures): string The name that the visitor may see.
+---@return table<string, table<string, number>>
+function M.rows(node, name_of)
+  local list, rows = M.all(node), {}
+  local has_series = admit(node, list)
+  for _, record in ipairs(list) do
+    local name, place = "(others)", ""
+    if has_series[M.key(record)] then
+      name, place = show.line(name_of(record)), show.line(record.place)
+    end
+    local labels = table.concat({ metric.label("kind", record.kind), metric.label("name", name), metric.label("place", place) }, ",")
+    local row = rows[labels] or { oldest = 0 }
+    for _, field in ipairs(SUMS) do
+      row[field] = (row[field] or 0) + record[field]
+    end
+    row.oldest = math.max(row.oldest, record.oldest)
+    rows[labels] = row
+  end
+  return rows
+end
+
+---@alias holt.BacklogTrend { at: number, backlog: integer, rises: integer }
+
+---@param trend holt.BacklogTrend|nil
+---@param backlog integer
+---@param now number
+---@return holt.BacklogTrend
+local function advanced(trend, backlog, now)
+  if trend and now < trend.at + BACKLOG_PERIOD then
+    return trend
+  elseif trend and backlog > trend.backlog then
+    return { at = now, backlog = backlog, rises = trend.rises + 1 }
+  end
+  return { at = now, backlog = backlog, rises = 0 }
+end
+
+---@param add fun(level: string, code: string, format: string, ...: any)
+---@param list holt.HandlerFigures[] As the visitor may see them.
+---@param seen { backlogs?: table<string, holt.BacklogTrend> } The caller keeps it between calls.
+---@param now number
+function M.alert(add, list, seen, now)
+  local before, trends = seen.backlogs or {}, {}
+  for _, record in ipairs(list) do
+    local title = ("The %s handler '%s' at %s"):format(record.kind, record.name, record.place)
+    if M.is_failing(record) then
+      add("warning", "failing_handler", "%s has failed in %d of %d calls; the last error: %s", title, record.errors, record.calls,
+        record.last_error.message)
+    end
+    if M.is_hung(record) then
+      add("warning", "hung_handler", "%s has not returned for %.0f s; calls under way: %d", title, record.oldest, record.running)
+    end
+    if record.backlog >= BACKLOG_MIN then
+      local key = M.key(record)
+      trends[key] = advanced(before[key], record.backlog, now)
+      if trends[key].rises >= 2 then
+        add("warning", "handler_backlog", "%s has a growing backlog of %d", title, record.backlog)
+      end
+    end
+  end
+  seen.backlogs = trends
+end
+
+---A record as a line of `holt status`.
+---@param record holt.HandlerFigures
+---@return string
+function M.line(record)
+  local parts = {}
+  if record.running > 0 then
+    parts[#parts + 1] = ("%d running, the oldest for %.0f s"):format(record.running, record.oldest)
+  end
+  if record.backlog > 0 then
+    parts[#parts + 1] = ("backlog %d"):format(record.backlog)
+  end
+  if record.last_error then
+    parts[#parts + 1] = ("%d of %d calls failed; last error: %s"):format(record.errors, record.calls, record.last_error.message)
+  end
+  return show.line(("%s %s at %s: %s"):format(record.kind, record.name, record.place, table.concat(parts, "; ")))
+end
+
+return M
