@@ -96,7 +96,7 @@ With the op `session`, `method` names one of these methods. A session ends with 
 ## In an editor
 
 holt comes with the same descriptions for the Lua language server. With this `.luarc.json` beside your scripts, an editor completes
-functions, options and events, and marks wrong types:
+functions, options and events, and marks wrong types. `holt new` writes such a file, with the path of your installation:
 
 ```json
 {

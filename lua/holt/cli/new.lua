@@ -1,5 +1,6 @@
 --- holt new NAME: the files of a small project, whose specs pass.
 local core = require("holt.core")
+local editor = require("holt.cli.lib.editor")
 local exists = require("holt.util.paths").exists
 local manual = require("holt.cli.lib.manual")
 local shell = require("holt.util.shell")
@@ -13,7 +14,7 @@ local BOOKING = { "README.md", "booking.lua", "services.lua", "mock.lua", "rende
 local verb = {
   name = "new",
   usage = "holt new FOLDER [options]",
-  summary = "Begin a project: a script, a topology, a spec and a README. Files that exist are never overwritten.",
+  summary = "Begin a project: a script, a topology, a spec, a README and editor settings. Files that exist are never overwritten.",
   examples = {
     { "holt new shop && cd shop && holt test", "make the project shop, and run its specs" },
     { "holt new .", "the same in this folder" },
@@ -69,6 +70,21 @@ local function booking()
   return files
 end
 
+local function write_editor_settings(folder)
+  local path, text = folder .. "/" .. editor.FILE, editor.settings()
+  if exists(path) or exists(path .. "c") then
+    term.note("the editor's settings exist already, and stay; %s says what to add", manual.locate("docs/reference/README.md"))
+  elseif not text then
+    term.note("%s was left out: the types are not installed beside this program; install the whole package of holt", path)
+  else
+    local ok, problem = write(path, text)
+    if not ok then
+      term.stop(1, "cannot write %s: %s", path, problem)
+    end
+    term.print(path)
+  end
+end
+
 function verb.run(values, arguments)
   if arguments[1] == "" then
     term.stop(2, "new: the name of the folder is empty; give one, as in: holt new shop")
@@ -96,6 +112,7 @@ function verb.run(values, arguments)
     end
     term.print(path)
   end
+  write_editor_settings(folder)
   local word = folder:find("[^%w%._/-]") and shell.quote(folder) or folder
   term.note("next: %sholt test", folder ~= "." and "cd " .. word .. " && " or "")
   return 0
