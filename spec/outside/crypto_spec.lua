@@ -43,7 +43,9 @@ describe("holt.crypto", function()
       assert.equal(output({ algorithm .. "sum" }, ""):match("%x+"), hash:digest("hex"))
       local expected = output({ algorithm .. "sum" }, head .. tail):match("%x+")
       assert.equal(expected, hash:update(head):update(""):update(tail):digest("hex"))
-      assert.equal(expected, crypto[algorithm] and crypto[algorithm](head .. tail, "hex") or expected)
+      if algorithm ~= "sha1" and algorithm ~= "sha224" then -- These two have no function of their own.
+        assert.equal(expected, crypto[algorithm](head .. tail, "hex"))
+      end
     end
     assert.same({ 32, "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=", "47DEQpj8HBSa-_TImW-5JCeuQeRkm5NMpJWZG3hSuFU" },
       { #crypto.sha256(""), crypto.sha256("", "base64"), crypto.sha256("", "base64url") })
