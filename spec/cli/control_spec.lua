@@ -112,7 +112,7 @@ describe("of a running node", function()
     local client = assert(control.connect(other.control))
     assert.is_true(client:request { op = "emit", subject = "greet.you", args = { "Ada", json.null, 3 } })
     client:close()
-    assert.same({ "greet.you", "Ada" }, { node:wait_for("got[1] and got[1][1]"), node:eval("got[1][2]") })
+    assert.same({ "greet.you", "Ada" }, { node:wait_for("got[1]")[1], node:eval("got[1][2]") })
     assert.same(4, node:eval("got[1].n"))
   end)
 

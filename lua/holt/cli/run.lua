@@ -17,6 +17,7 @@ local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
 local text = require("holt.util.text")
 local topology = require("holt.topology")
+local under_test = require("holt.node.under_test")
 
 local verb = {
   name = "run",
@@ -237,6 +238,7 @@ function verb.prepare(values, flags, launcher)
     core.log_level(level)
   end
   config.set_layer("flags", flags)
+  launcher.data = under_test.data(launcher.data)
   config.set_layer("file", launcher)
   local context = new_context(flags.drain_timeout)
   watch_signals(context)

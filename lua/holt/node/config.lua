@@ -4,8 +4,8 @@
 -- @module holt.node.config
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
-local paths = require("holt.util.paths")
 local secret = require("holt.util.secret")
+local under_test = require("holt.node.under_test")
 
 local M = {}
 
@@ -123,16 +123,10 @@ local function from_environment()
       end
     end
   end
-  return values
-end
-
--- Under `test.up`, a data folder that the script names is replaced by one in the folder of the spec, unless it is temporary.
-local function set_aside(path)
-  local aside = os.getenv("HOLT_TEST_DATA")
-  if not aside or type(path) ~= "string" or path == "" or paths.is_temporary(path) then
-    return path
+  if values.data == under_test.inherited_data then
+    values.data = nil
   end
-  return aside .. "-" .. path:gsub("%W", function(sign) return ("_%02x"):format(sign:byte()) end)
+  return values
 end
 
 ---Merge all layers over what the script says, until a node has taken them.
@@ -144,7 +138,7 @@ function M.resolve(script)
   for name, value in pairs(script) do
     values[name], origins[name] = value, "script"
   end
-  values.data = set_aside(values.data)
+  values.data = under_test.data(values.data)
   if is_taken then
     return values, origins
   end

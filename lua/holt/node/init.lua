@@ -29,6 +29,7 @@ local status = require("holt.node.status")
 local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 local transport = require("holt.link.transport")
+local under_test = require("holt.node.under_test")
 local watchdog = require("holt.node.watchdog")
 
 require("holt.objects") -- registers with the cluster
@@ -167,6 +168,7 @@ local function start_monitor(node, settings)
     local has_tls = is_outside and settings.keys ~= nil
     local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, api = settings.api, api_tokens = settings.api_tokens,
       insecure = is_outside and not has_tls and settings.insecure, reuse_port = settings.http_reuse_port })
+    node[fields.HTTP_ADDRESS] = web.url:match("//(.*)")
     core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
   end
 end
@@ -190,6 +192,7 @@ end
 function M.settle(given)
   local settings, origins = config.resolve(given)
   cluster_settings.merge(settings)
+  under_test.decline_address(settings, origins, given)
   return settings, origins, settings_problem(settings, origins)
 end
 

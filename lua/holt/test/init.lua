@@ -11,6 +11,7 @@ local folder = require("holt.test.folder")
 local group = require("holt.test.group")
 local guard = require("holt.test.guard")
 local leftovers = require("holt.test.leftovers")
+local merged = require("holt.util.tables").merged
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local sim = require("holt.test.sim")
@@ -41,7 +42,7 @@ end
 ---@param command holt.test.Words
 ---@return holt.test.Program
 function M.program(command)
-  command.env = folder.environment(command.env)
+  command.env = folder.environment(merged(data.variables(command, command.env, command.directory), command.env))
   return program.start(command.terminal and program.on_terminal(command) or command)
 end
 

@@ -3,9 +3,12 @@
 local arguments = require("holt.util.arguments")
 local control = require("holt.control")
 local core = require("holt.core")
+local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local merged = require("holt.util.tables").merged
+local packed = require("holt.test.packed")
 local program = require("holt.test.program")
 local semaphore = require("holt.util.semaphore")
 local waiting = require("holt.test.waiting")
@@ -24,6 +27,7 @@ local PAUSE = 0.005 -- seconds between two attempts to reach a new node
 ---@field delay fun(self: holt.test.Node, seconds: number, other?: holt.test.Others)
 ---@field throttle fun(self: holt.test.Node, rate: number, other?: holt.test.Others)
 ---@field settle fun(self: holt.test.Node, timeout?: number)
+---@field package data_variables table<string, string> Fixed at the first start, so that a restart finds the same data.
 ---@field protected given holt.test.Command
 ---@field protected door holt.test.Door|nil The way to this node through the network of the kit.
 local Node = setmetatable({}, { __index = program.Program })
@@ -56,7 +60,7 @@ local function command_of(self)
     command[#command + 1] = "--connect=" .. (type(target) == "table" and target:address() or target)
   end
   command = lists.joined(command, given.flags, given.args and given.args[1] and { "--" }, given.args)
-  command.env, command.input = given.env, given.input
+  command.env, command.input = merged(self.data_variables, given.env), given.input
   return command
 end
 
@@ -67,8 +71,15 @@ end
 function M.launch(given, door)
   local self = setmetatable({ name = given.name, script = given.script, given = given, lines = {}, door = door }, Node)
   self.control = given.control or folder.path() .. "/" .. given.name .. ".sock"
+  self.data_variables = data.variables(lists.joined(given.args, given.flags), given.env)
   self:relaunch()
   return self
+end
+
+-- A request that runs `code` with the node of the kit as `node`, also if the script makes several.
+local function at_own_node(self, code)
+  local choice = "local node = node for _, one in ipairs(require('holt.node').all()) do if one.name == %q then node = one end end return "
+  return { op = "eval", code = choice:format(self.name) .. code }
 end
 
 ---Wait until the node answers on its control socket.
@@ -77,9 +88,16 @@ function Node:wait_start()
   while true do
     local client = control.connect(self.control, waiting.scaled(1))
     local status = client and client:request({ op = "status" }, waiting.scaled(5))
+    if client and type(status) == "table" and status.name and status.name ~= self.name then
+      local list = client:request(at_own_node(self, "node:status()"), waiting.scaled(5))
+      status = list and list[1]
+    end
     if type(status) == "table" and status.name == self.name then
       self.client = client
       self.listen = #status.listen > 0 and status.listen or self.listen -- a restart takes the same port
+      if self.door and status.cluster and status.cluster.role == "client" then
+        self.is_client, self.listen = true, {}
+      end
       break
     elseif client then
       client:close()
@@ -138,6 +156,16 @@ function Node:address()
   return self.door and self.door.address or self.listen[1]
 end
 
+---Where it serves HTTP by the option `http`.
+---@return string
+function Node:http_address()
+  local address = self:eval(at_own_node(self, "node[require('holt.node.fields').HTTP_ADDRESS]").code)
+  if not address then
+    waiting.fail(("node %s does not have the option http; set it in the topology, or in `options`"):format(self.name))
+  end
+  return address
+end
+
 -- --- Asking -----------------------------------------------------------------------------------------------------
 
 -- A node that does not answer: why.
@@ -183,6 +211,8 @@ function Node:eval(code, opts)
   for i = 1, count do
     if list[i] == json.null then
       list[i] = nil
+    else
+      list[i] = packed.restore(list[i])
     end
   end
   return table.unpack(list, 1, count)
@@ -209,7 +239,7 @@ end
 ---@return table|nil
 ---@return string? problem
 function Node:status()
-  local list, problem = self:request({ op = "eval", code = "node:status()" }, self.is_paused and 2 or waiting.scaled(2))
+  local list, problem = self:request(at_own_node(self, "node:status()"), self.is_paused and 2 or waiting.scaled(2))
   return list and list[1], problem
 end
 
@@ -225,7 +255,7 @@ end
 ---See holt.test.Place.
 ---@private
 function Node:ask_member()
-  self:request({ op = "eval", code = "node.backend.further_subjects(node, 'holt.')" }, waiting.scaled(2))
+  self:request(at_own_node(self, "node.backend.further_subjects(node, 'holt.')"), waiting.scaled(2))
 end
 
 -- What the left side of "count == 3" is now, where it is a mere name.

@@ -4,6 +4,7 @@
 -- one process, of whichever user, and takes it back when that process ends, so a crash leaves no claim behind.
 -- @module holt.test.ports
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -27,7 +28,7 @@ local function claim(port)
   if not socket then
     return nil, err
   end
-  claims[#claims + 1] = socket
+  claims[#claims + 1] = { socket = socket, port = port }
   local listener, refusal = core.listen("127.0.0.1:" .. port)
   if listener then
     listener:close()
@@ -74,6 +75,16 @@ function M.address()
   return "127.0.0.1:" .. M.reserve(1)
 end
 
+---Reserve this port if it is free, and else another. One that the spec has reserved stays.
+---@param port integer
+---@return integer
+function M.prefer(port)
+  if lists.find_by(claims, "port", port) or claim_row(port, 1) then
+    return port
+  end
+  return M.reserve(1)
+end
+
 ---How many ports are reserved.
 ---@return integer
 function M.count()
@@ -84,7 +95,7 @@ end
 ---@param count integer
 function M.release_after(count)
   while #claims > count do
-    table.remove(claims):close()
+    table.remove(claims).socket:close()
   end
 end
 

@@ -16,6 +16,7 @@ local program = require("holt.test.program")
 local records = require("holt.script.records")
 local settle = require("holt.test.settle")
 local topology = require("holt.topology")
+local under_test = require("holt.node.under_test")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -191,7 +192,7 @@ function M.run(script, given)
     listen = given.listen ~= false or given.client,
     is_client = given.client,
     args = given.args,
-    env = given.env,
+    env = merged(given.env, { HOLT_TEST_LISTEN = "1" }),
     input = given.input,
     options = given.options,
   } })[1]
@@ -271,6 +272,17 @@ local function resolve(what, env)
   return plan, folder.write((".topology%d.lua"):format(serial), ("return { script = 'none', base_port = 1, nodes = %s }"):format(text))
 end
 
+-- Another address for a node whose `http` port is taken, or nil. Nodes that share a port find the same one in `chosen`.
+local function free_http_address(one, chosen)
+  local host, digits = tostring(one.env.HOLT_HTTP or one.options.http):match("^(.*):(%d+)$")
+  local port = host and tonumber(digits) or 0
+  if port < 1 or port > 65535 then
+    return nil
+  end
+  chosen[port] = chosen[port] or ports.prefer(port --[[@as integer]])
+  return chosen[port] ~= port and ("%s:%d"):format(host, chosen[port]) or nil
+end
+
 ---Start the nodes of a topology, as `holt up` does but on free ports, and wait until all have their links; those of a cluster, until it
 ---has a leader and serves its clients.
 ---@param what string|table Path of a topology file, or what such a file returns.
@@ -280,7 +292,7 @@ function M.up(what, given)
   given = options.check("test.up", given, UP_RULES)
   local env = merged(variables(given.options or {}), given.env)
   local plan, path = resolve(what, env)
-  local by_address, plans = {}, {}
+  local by_address, plans, http_ports = {}, {}, {}
   for _, one in ipairs(plan.nodes) do
     if one.listen[1] then
       by_address[one.listen[1]] = one.name
@@ -301,8 +313,11 @@ function M.up(what, given)
       is_client = one.is_client,
       only_dials = not one.listen[1],
       args = given.args or one.args,
-      env = merged(one.env, given.env, { HOLT_DATA = place, HOLT_TEST_DATA = data.prefix(),
-        HOLT_KEYS = one.grant and data.keys(one.grant) }),
+      env = merged(one.env, given.env, data.variables(given.args, given.env), {
+        HOLT_DATA = place,
+        HOLT_HTTP = env.HOLT_HTTP or free_http_address(one, http_ports),
+        HOLT_KEYS = one.grant and data.keys(one.grant),
+      }),
       options = given.options,
       own_options = one.options,
       topology = path,
@@ -315,12 +330,26 @@ end
 
 -- --- All nodes --------------------------------------------------------------------------------------------------
 
----Nodes that the spec makes with holt.node get the same quick options.
+-- The source of the function that has called the caller, directly or through pcall.
+local function caller_source()
+  local caller = debug.getinfo(3, "Sf")
+  if caller and (caller.func == pcall or caller.func == xpcall) then
+    caller = debug.getinfo(4, "S")
+  end
+  return caller and caller.source or ""
+end
+
+---Nodes that the spec makes with holt.node get the same quick options, and keep out of real data folders too.
 function M.quicken()
   local holt = require("holt")
   local new = holt.node
+  under_test.inherited_data = os.getenv("HOLT_DATA")
   function holt.node(given)
-    return new((given == nil or type(given) == "table") and merged(QUICK, given) or given)
+    if given == nil or type(given) == "table" then
+      given = merged(QUICK, given)
+      given.data = data.in_process(given.data, caller_source(), debug.getinfo(1, "t").istailcall)
+    end
+    return new(given)
   end
 end
 

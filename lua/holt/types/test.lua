@@ -99,7 +99,7 @@ function test.wait_until(what, check, options) end
 ---@field name? string Default: n1, n2 and so on.
 ---@field connect? holt.TestNode|holt.TestNode[]|string|string[] Nodes or addresses that it dials.
 ---@field listen? boolean `false`: the script says where the node listens. The spec cannot cut its links then. Default true.
----@field client? boolean Make the node a client of the members in `connect`.
+---@field client? boolean Make the node a client of the members in `connect`, if its script does not say so.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> Environment variables.
 ---@field input? boolean Whether the spec writes to its standard input.
@@ -196,6 +196,10 @@ function Node:restart() end
 ---Where other nodes dial it.
 ---@return string
 function Node:address() end
+
+---Where it serves HTTP by the option `http`, such as "127.0.0.1:8081". `test.up` replaces a port that is taken.
+---@return string
+function Node:http_address() end
 
 ---Run Lua in the node. `node`, `holt` and the globals of the script are there.
 ---@param code string An expression, or statements.

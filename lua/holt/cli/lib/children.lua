@@ -1,6 +1,7 @@
 --- Child processes of one command: started together, their lines passed on, stopped together.
 -- @module holt.cli.lib.children
 local core = require("holt.core")
+local under_test = require("holt.node.under_test")
 
 local M = {}
 
@@ -37,6 +38,7 @@ function Children:start(name, command, on_line, on_end, place)
   command.stdout, command.stderr, command.die_with_parent = "pipe", "pipe", true
   command.env = command.env or {}
   command.env.HOLT_LAUNCHED = "1"
+  command.env.HOLT_DATA = under_test.data(command.env.HOLT_DATA)
   if command.env.HOLT_CONTROL == nil then
     command.env.HOLT_CONTROL = false -- one place cannot be that of all of them
   end
