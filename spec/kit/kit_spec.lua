@@ -398,7 +398,7 @@ end)
 
 describe("lua/holt/types/test.lua", function()
   -- What only the kit itself calls.
-  local IS_INTERNAL = { ended = true, relaunch = true, request = true, wait_start = true }
+  local IS_INTERNAL = { ask_member = true, ended = true, handler_records = true, relaunch = true, request = true, wait_start = true }
 
   it("describes each function of the kit, and no other", function()
     local file <close> = assert(io.open("lua/holt/types/test.lua"))

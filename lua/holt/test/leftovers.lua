@@ -2,6 +2,7 @@
 -- @module holt.test.leftovers
 local core = require("holt.core")
 local folder = require("holt.test.folder")
+local program = require("holt.test.program")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -137,11 +138,28 @@ function M.snapshot()
   return { counts = core.handles(), files = files(pid), processes = processes(pid), tasks = tasks() }
 end
 
+-- A node from `setup` that the spec has restarted has a new process and a new control socket. Neither is left behind.
+local function excuse_restarts(before, now)
+  local count = 0
+  for _, one in ipairs(program.all()) do
+    local pid = one:is_running() and tostring(one.process:pid())
+    if pid and not before.processes[pid] then
+      now.processes[pid], count = nil, count + 1
+    end
+  end
+  for key, target in pairs(now.files) do
+    if count > 0 and not before.files[key] and target:find("^socket:") then
+      now.files[key], count = nil, count - 1
+    end
+  end
+end
+
 ---What there is now and was not there before, as lines for people.
 ---@param before holt.test.Snapshot
 ---@return string[]
 local function compare(before)
   local now, lines, is_named = M.snapshot(), {}, {}
+  excuse_restarts(before, now)
   for pid, name in pairs(now.processes) do
     if not before.processes[pid] then
       lines[#lines + 1], is_named.processes = name, true
