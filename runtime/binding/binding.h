@@ -31,6 +31,7 @@ void holt_binding_rooms(lua_State *L);
 void holt_binding_views(lua_State *L);
 void holt_binding_defaults(lua_State *L);
 void holt_binding_determinism(lua_State *L);
+void holt_binding_profile(lua_State *L);
 void holt_binding_language(lua_State *L);
 
 /* task.c. A gate lives as long as its Lua value. Opening is allowed in callbacks of the env. */

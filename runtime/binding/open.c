@@ -27,6 +27,7 @@ void holt_binding_open(lua_State *L) {
   holt_binding_rebuild(L);
   holt_binding_keys(L);
   holt_binding_rules(L);
+  holt_binding_profile(L);
   holt_binding_tunnels(L);
   holt_binding_probes(L);
   holt_binding_rooms(L);

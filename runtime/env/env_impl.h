@@ -13,6 +13,7 @@ struct holt_env_ops {
   uint64_t (*clock_ns)(struct holt_env *env);
   double (*wall_s)(struct holt_env *env);
   uint64_t (*random)(struct holt_env *env);
+  void (*plan_reclaim)(struct holt_env *env, uint64_t delay_ms, holt_timer_cb cb, void *arg); /* or NULL */
   uint64_t (*memory_bytes)(void); /* NULL: that of a simulated host */
   /* The earliest timer may have changed. */
   void (*timers_changed)(struct holt_env *env);

@@ -1,7 +1,8 @@
-/* memory.c - the memory limit of this process: cgroups, resource limits, the machine. */
+/* memory.c - the memory limit of this process (cgroups, resource limits, the machine), and trimming. */
 #include "env/memory.h"
 
 #include <limits.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -74,4 +75,28 @@ uint64_t holt__process_memory_bytes(void) {
 
 uint64_t holt_env_memory_bytes(struct holt_env *env) {
   return env->ops->memory_bytes ? env->ops->memory_bytes() : SIMULATED_BYTES;
+}
+
+void holt_env_plan_reclaim(struct holt_env *env, uint64_t delay_ms, holt_timer_cb cb, void *arg) {
+  if (env->ops->plan_reclaim != NULL) env->ops->plan_reclaim(env, delay_ms, cb, arg);
+}
+
+/* These are NULL unless the program is linked with mimalloc. */
+extern void mi_collect(bool force) __attribute__((weak));
+extern long mi_option_get(int option) __attribute__((weak));
+extern void mi_option_set(int option, long value) __attribute__((weak));
+enum { MI_PURGE_DELAY = 15 }; /* The name of this option differs between versions. */
+
+long holt_memory_swap_delay(long delay_ms) {
+  if (mi_option_get == NULL || mi_option_set == NULL) return 0;
+  long before_ms = mi_option_get(MI_PURGE_DELAY);
+  mi_option_set(MI_PURGE_DELAY, delay_ms);
+  return before_ms;
+}
+
+void holt_memory_trim(void) {
+  if (mi_collect != NULL) mi_collect(true);
+#ifdef __GLIBC__
+  if (mi_collect == NULL) malloc_trim(0);
+#endif
 }

@@ -1,4 +1,4 @@
-/* memory.h - how much memory this process may use. */
+/* memory.h - how much memory this process may use, and giving it back. */
 #ifndef HOLT_ENV_MEMORY_H
 #define HOLT_ENV_MEMORY_H
 
@@ -11,5 +11,15 @@ uint64_t holt_env_memory_bytes(struct holt_env *env);
 /* The smallest memory limit of the cgroups (versions 1 and 2) that the file `listing` names, as
  * /proc/self/cgroup does, and of their ancestors under the folder `mount`. UINT64_MAX: none. */
 uint64_t holt_cgroup_memory_bytes(const char *listing, const char *mount);
+
+/* Call `cb` once after `delay_ms`, in place of what was planned before; NULL cancels. Unlike a timer, this
+ * does not keep the loop alive, and never comes in a simulation. `arg` is borrowed until then. */
+void holt_env_plan_reclaim(struct holt_env *env, uint64_t delay_ms, holt_timer_cb cb, void *arg);
+
+/* Make the allocator give its free pages back to the system. That of musl does so by itself. */
+void holt_memory_trim(void);
+/* Set for how long mimalloc keeps a page that becomes free, and return the previous delay. Version 2.0 checks
+ * the delay only when it next uses a nearby page, and a trim does not reach such pages. */
+long holt_memory_swap_delay(long delay_ms);
 
 #endif /* HOLT_ENV_MEMORY_H */

@@ -104,6 +104,25 @@ static void timers_changed(struct holt_env *env) {
   uv_timer_start(&uv->timer, on_timer, due > loop_now ? due - loop_now : 0, 0);
 }
 
+static void on_reclaim(uv_timer_t *handle) {
+  struct holt_uv *uv = handle->data;
+  holt__uv_end_turn(uv);
+  if (uv->reclaim_cb != NULL) uv->reclaim_cb(uv->reclaim_arg);
+}
+
+static void plan_reclaim(struct holt_env *env, uint64_t delay_ms, holt_timer_cb cb, void *arg) {
+  struct holt_uv *uv = (struct holt_uv *)env;
+  uv->reclaim_cb = cb;
+  uv->reclaim_arg = arg;
+  if (cb == NULL || uv->is_closing) return;
+  if (uv->reclaim.data == NULL) {
+    uv_timer_init(&uv->loop, &uv->reclaim);
+    uv_unref((uv_handle_t *)&uv->reclaim);
+    uv->reclaim.data = uv;
+  }
+  uv_timer_start(&uv->reclaim, on_reclaim, delay_ms, 0);
+}
+
 static void on_look(uv_idle_t *handle) {
   (void)handle;
 }
@@ -206,6 +225,7 @@ static const struct holt_env_ops uv_ops = {
     .wall_s = wall_s,
     .random = uv_env_random,
     .memory_bytes = holt__process_memory_bytes,
+    .plan_reclaim = plan_reclaim,
     .timers_changed = timers_changed,
     .listen = holt__uv_listen,
     .listener_flush = holt__uv_listener_flush,

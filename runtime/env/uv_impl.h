@@ -42,6 +42,9 @@ struct holt_uv {
   struct holt_uv_signal *signals[HOLT_UV_SIGNALS];
   timer_t tick; /* while has_tick is set */
   bool has_tick;
+  uv_timer_t reclaim; /* zeroed until holt_env_plan_reclaim */
+  holt_timer_cb reclaim_cb;
+  void *reclaim_arg;
   struct holt_list streams, listeners, dials;
   struct holt_uv_names *names; /* NULL until the first name is looked up */
   uv_async_t names_wake;       /* of `names` */

@@ -113,6 +113,7 @@ void holt__hooks_dispatch(lua_State *L, lua_Debug *event) {
   struct holt_script *script = holt_script_find(L);
   if (script == NULL) return; /* A finaliser has resumed a coroutine while the state closes. */
   struct holt__hooks *hooks = &script->hooks;
+  if (script->sampler.due_ns != 0) holt__sampler_take(script, L);
   if (hooks->trace != NULL) hooks->trace(L, event);
   /* At a call or a return, C code of ours may be in the middle of something. */
   bool is_in_lua = event->event == LUA_HOOKLINE || event->event == LUA_HOOKCOUNT;

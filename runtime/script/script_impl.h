@@ -5,7 +5,9 @@
 #include "script/blocks.h"
 #include "script/collector.h"
 #include "script/hooks.h"
+#include "script/reclaim.h"
 #include "script/record.h"
+#include "script/sampler.h"
 #include "script/script.h"
 
 struct holt_task {
@@ -95,6 +97,8 @@ struct holt_script {
   struct holt__watch watch;
   struct holt__collector collector;
   struct holt_record_meter meter;
+  struct holt__reclaim reclaim;
+  struct holt__sampler sampler;
 };
 
 /* --- watch.c -------------------------------------------------------------------------------------- */
@@ -122,7 +126,9 @@ static inline lua_State *holt__watch_enter(struct holt_script *script, lua_State
 
 static inline void holt__watch_leave(struct holt_script *script, lua_State *before) {
   struct holt__watch *watch = &script->watch;
+  lua_State *left = watch->running;
   watch->running = before;
+  if (script->sampler.due_ns != 0) holt__sampler_take(script, left);
   if (before == NULL) {
     if (watch->is_hot) holt__watch_over(script);
   } else if (!watch->is_ticking) {
@@ -144,6 +150,8 @@ void holt__task_ready(struct holt_task *task);
 bool holt__is_task_coroutine(lua_State *L, int index);
 /* Replace coroutine.resume, wrap and close by those that pass a park on. */
 void holt__coroutine_install(lua_State *L);
+/* Free the idle coroutines. */
+void holt__tasks_free_pool(struct holt_script *script);
 /* Cancel the wait of every parked task and free all tasks. */
 void holt__tasks_close(struct holt_script *script);
 /* Whether a table has the metatable of our errors. */

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
+#include "env/memory.h"
 #include "script/coverage.h"
 #include "script/script_impl.h"
 #include "script/shapes.h"
@@ -197,6 +198,7 @@ static int l_open(lua_State *L) {
   luaL_openlibs(L);
   install(L, script);
   holt__collector_init(&script->collector, L);
+  script->reclaim.is_due = true;
   return 0;
 }
 
@@ -229,6 +231,7 @@ void holt_script_free(struct holt_script *script) {
   if (script == NULL) return;
   HOLT_ASSERT(!script->owns_env);
   holt__tasks_close(script);
+  if (script->env != NULL) holt_env_plan_reclaim(script->env, 0, NULL, NULL);
   lua_close(script->L);
   script_dealloc(script);
 }

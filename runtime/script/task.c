@@ -347,6 +347,10 @@ void holt__tasks_close(struct holt_script *script) {
     task->job->ended(task->arg, task, task->co, false, 1);
     if (!task->is_kept) destroy(task);
   }
+  holt__tasks_free_pool(script);
+}
+
+void holt__tasks_free_pool(struct holt_script *script) {
   while (script->pool != NULL) {
     struct holt_task *task = script->pool;
     script->pool = task->pooled;
@@ -419,6 +423,7 @@ bool holt_script_turn(struct holt_script *script, bool wait) {
   script->watch.turns++;
   holt__watch_leave(script, NULL);
   holt__collector_adapt(&script->collector, script->L, script->memory.bytes);
+  if (script->reclaim.is_due) holt__reclaim_step(script);
   bool is_alive = holt_env_turn(script->env, wait && !holt_script_has_ready(script));
   bool has_run = holt_script_has_ready(script); /* and may have started what keeps the loop alive */
   holt_script_run_ready(script);

@@ -14,6 +14,7 @@
  * - Urgent work (urgent.h) needs more turns than the script would leave it: the hook turns the loop until
  *   that work has ended, but no longer than the script has just run.
  * - The hook of hooks.c stays in place, and calls us. That of a C module gets its events and is put back.
+ * - During a profile the tick is faster, and goes on while nothing runs: see sampler.h.
  * - A coroutine made while the hook was armed inherits it: it is taken away where it fires. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,7 +52,8 @@ static bool is_armed(const struct holt__watch *watch, lua_State *L) {
 }
 
 static void arm(struct holt__watch *watch, lua_State *L) {
-  watch->before = lua_gethook(L) == on_hook ? NULL : lua_gethook(L);
+  bool is_ours = lua_gethook(L) == on_hook || lua_gethook(L) == holt__sampler_hook;
+  watch->before = is_ours ? NULL : lua_gethook(L);
   watch->before_mask = lua_gethookmask(L);
   watch->before_count = lua_gethookcount(L);
   watch->armed = L;
@@ -62,18 +64,21 @@ static void arm(struct holt__watch *watch, lua_State *L) {
   }
   /* By lines too: the signal may come where Lua has read the mask of the hook before and then counts ours
    * down. */
-  lua_sethook(L, on_hook, LUA_MASKCOUNT | LUA_MASKLINE, 1);
+  int for_sample = watch->before_mask & LUA_MASKRET;
+  lua_sethook(L, on_hook, LUA_MASKCOUNT | LUA_MASKLINE | for_sample, 1);
 }
 
 static void on_tick(void *arg) {
   struct holt_script *script = arg;
   struct holt__watch *watch = &script->watch;
   lua_State *L = watch->running;
+  if (script->sampler.is_on && !holt__sampler_tick(script)) return;
   bool has_turned = watch->turns != watch->seen_turns;
   watch->seen_turns = watch->turns;
   if (watch->runs != watch->seen_runs) watch->since_ns = holt_env_clock_ns(script->env);
   watch->seen_runs = watch->runs;
   if (has_turned) return;
+  if (L == NULL && script->sampler.is_on) return;
   if (L == NULL || is_armed(watch, L))
     stop(script);
   else
@@ -268,6 +273,8 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
   bool is_inherited = watch->armed != L;
   lua_Hook foreign = is_inherited ? NULL : watch->before;
   int foreign_mask = watch->before_mask;
+  if (script->sampler.due_ns != 0) holt__sampler_take(script, L);
+  if (foreign == NULL && debug->event == LUA_HOOKRET) return;
   if (foreign != NULL && debug->event != LUA_HOOKLINE) {
     foreign(L, debug);
     return;
@@ -334,7 +341,7 @@ void holt__watch_start(struct holt_script *script) {
   if (script->is_closing || script->env == NULL) return; /* without an env nothing is held up */
   if (watch->since_ns == 0) watch->since_ns = holt_env_clock_ns(script->env); /* no tick has seen a run yet */
   watch->is_ticking = true;
-  holt_env_tick(script->env, watch->tick_ms, on_tick, script);
+  holt_env_tick(script->env, script->sampler.is_on ? HOLT_SAMPLE_MS : watch->tick_ms, on_tick, script);
 }
 
 static void tell(lua_State *L, void *arg) {
@@ -369,6 +376,7 @@ void holt__watch_init(struct holt_script *script) {
 }
 
 void holt__watch_close(struct holt_script *script) {
+  holt_sampler_reset(script, false);
   script->watch.running = NULL;
   stop(script);
   while (holt_list_shift(&script->watch.urgent) != NULL) continue; /* Its owners may outlive the script. */

@@ -45,6 +45,7 @@ local NO_MODEL = {
   node_clients = "it is about one node",
   node_handlers = "it is about one node",
   node_digest = "it is about one node",
+  node_profile = "it is about one node",
   node_reload = "it is about one node",
   cluster_backup = "it carries backups, in a form that is not public",
   object_transfer = "it carries exports and backups, in a form that is not public",

@@ -260,6 +260,27 @@ function core.pid() end
 ---@return boolean
 function core.is_collector_incremental() end
 
+---Start or stop sampling Lua's stacks, and take the samples so far.
+---@param is_on boolean
+---@return table<string, integer> samples By stack; runtime/script/sampler.h has the form.
+---@return number interval Seconds that a sample stands for.
+function core.sample(is_on) end
+
+---A function that gives an object's size, without its contents, the first time it sees the object. Otherwise it gives 0.
+---@return fun(value: any): integer
+function core.heap_marker() end
+
+---The file that defines `f`, or "[C]". Unlike debug.getinfo, it makes no table.
+---@param f function
+---@return string
+function core.function_file(f) end
+
+---The function at this level of a stack. Unlike debug.getinfo, it makes no table.
+---@param thread thread
+---@param level integer
+---@return function|nil
+function core.frame_function(thread, level) end
+
 ---Send one datagram to a Unix socket, without waiting; code `again` when the receiver's queue is full.
 ---@param path string "@NAME" is the abstract socket NAME.
 ---@param text string

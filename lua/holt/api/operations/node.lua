@@ -1,6 +1,7 @@
 --- The operations on one node and its process. They have no route, so no token reaches them.
 -- @module holt.api.operations.node
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local digest = require("holt.script.digest")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -71,6 +72,24 @@ return {
       end
       local is_member = cluster and cluster.state == "member"
       return { script = digest.status(), known = known, members_seen = is_member and members_seen(call.node) or nil }
+    end,
+  },
+  node_profile = {
+    is_remote = true, rights = {}, errors = { "canceled" },
+    summary = "Start a profile of time or of memory, then read its `run` until there is a `result`. It ends if nobody reads.",
+    request = schema.object({
+      action = { type = "string", enum = { "start", "read" } },
+      memory = { type = "boolean" },
+      seconds = { type = "number", minimum = 0 },
+      run = { type = "integer" },
+    }),
+    answer = {},
+    run = function(_, request)
+      local runs, kind = require("holt.profile.runs"), request.memory and "memory" or "time"
+      if request.action == "read" then
+        return { run = request.run, result = runs.read(kind, request.run) }
+      end
+      return { run = runs.start(kind, request.seconds or defaults.profile.seconds) }
     end,
   },
   node_reload = {

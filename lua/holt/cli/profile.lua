@@ -1,0 +1,133 @@
+--- holt profile: where a running node's Lua spends its time, or what holds its memory.
+local asking = require("holt.cli.lib.ask")
+local defaults = require("holt.util.defaults").profile
+local json = require("holt.json")
+local sizes = require("holt.util.sizes")
+local stacks = require("holt.profile.stacks")
+local term = require("holt.cli.lib.term")
+
+local SECONDS_MAX = 86400
+
+local verb = {
+  name = "profile",
+  usage = "holt profile [NODE] [options]",
+  summary = "Show where a node's Lua spends its time, or what holds its memory. The node keeps running.",
+  examples = {
+    { "holt profile n1", "the hottest functions, with file and line" },
+    { "holt profile n1 --seconds 30 --output n1.folded", "also write folded stacks, which speedscope opens" },
+    { "holt profile n1 --memory", "the variables that hold the most" },
+  },
+  flags = asking.operator_flags(
+    { "seconds", value = "SECONDS", kind = "seconds", help = ("how long to sample (%d)"):format(defaults.seconds) },
+    { "output", "o", value = "FILE", help = "write folded stacks into this file" },
+    { "memory", help = "show what holds Lua's heap" },
+    { "limit", value = "N", kind = "integer", min = 1, help = ("show at most this many rows (%d)"):format(defaults.limit) },
+    { "json", help = "print the profile as JSON" }),
+  arguments = { min = 0, max = 1, names = "NODE" },
+}
+
+local function ask(client, values, request)
+  request.op, request.memory = "node_profile", values.memory
+  local answer, err, has_answered = client:request(request, values.timeout and values.timeout + 1 or 3 * asking.TIMEOUT)
+  if answer then
+    return answer
+  end
+  client:close()
+  if not has_answered then
+    local hint = err.code == "timeout" and "; holt tasks shows what it runs, and --timeout waits longer" or ""
+    term.stop(asking.exit_of(err), "no answer: %s%s [%s]", asking.silence(err), hint, err.code)
+  elseif err.message:find("^there is no op") then
+    term.stop(1, "this node runs an older holt, which has no profiles: restart it with this release")
+  end
+  return term.stop(asking.exit_of(err), "%s", tostring(err))
+end
+
+local function measure(client, values)
+  local run = ask(client, values, { action = "start", seconds = values.seconds }).run
+  local result
+  repeat
+    result = ask(client, values, { action = "read", run = run }).result
+  until result
+  client:close()
+  return result
+end
+
+local function write(path, mode, text)
+  local file, problem = io.open(path, mode)
+  if file then
+    local _, unwritten = file:write(text)
+    local _, unclosed = file:close()
+    problem = unwritten or unclosed
+  end
+  if problem then
+    term.stop(1, "profile: cannot write the file of --output: %s", problem)
+  end
+end
+
+local function first_rows(rows, values)
+  return table.move(rows, 1, math.min(#rows, values.limit or defaults.limit), 1, json.array())
+end
+
+local function print_time(profile)
+  local share = math.min(1, profile.samples * profile.interval / profile.seconds)
+  term.print(("%d samples in %.1f s: Lua ran %.0f%% of the time"):format(profile.samples, profile.seconds, 100 * share))
+  if profile.samples > 0 then
+    term.print("  SELF   TOTAL  FUNCTION")
+  end
+  for _, row in ipairs(profile.functions) do
+    local own, total = 100 * row.self / profile.samples, 100 * row.total / profile.samples
+    local line = row.line and (", hottest line %d"):format(row.line) or ""
+    term.print(stacks.printable(("%5.1f%%  %5.1f%%  %s (%s)%s"):format(own, total, row.name, row.place, line)))
+  end
+end
+
+local function print_memory(profile)
+  term.print(("Lua's heap has %s; variables hold about %s"):format(sizes.text(profile.heap), sizes.text(profile.reached)))
+  term.print("      SIZE  PATH")
+  for _, row in ipairs(profile.paths) do
+    local largest = row.largest and (" (%s in %s)"):format(sizes.text(row.largest.bytes), row.largest.field) or ""
+    term.print(stacks.printable(("%10s  %s%s"):format(sizes.text(row.bytes), row.path, largest)))
+  end
+  if profile.is_partial then
+    term.note("some data changed too fast or lies too deep to be counted exactly")
+  end
+end
+
+local function check(values)
+  local seconds = values.seconds or defaults.seconds
+  if values.memory and (values.seconds or values.output) then
+    term.stop(2, "profile: --seconds and --output are for a profile of time; leave them out with --memory")
+  elseif seconds < 0.01 or seconds > SECONDS_MAX then
+    term.stop(2, "profile: --seconds must be between 0.01 and %d", SECONDS_MAX)
+  end
+  asking.check_operator(values)
+end
+
+function verb.run(values, arguments)
+  asking.name_node(values, arguments[1])
+  check(values)
+  local client = asking.connect(values)
+  if values.output then
+    write(values.output, "a", "") -- A wrong path fails before the wait.
+  end
+  local profile = measure(client, values)
+  if values.memory then
+    profile.paths = first_rows(profile.paths, values)
+  else
+    local functions, samples, folded = stacks.summarize(profile.stacks)
+    profile.functions, profile.samples, profile.stacks = first_rows(functions, values), samples, nil
+    if values.output then
+      write(values.output, "w", folded)
+    end
+  end
+  if values.json then
+    term.print(assert(json.encode(profile)))
+  elseif values.memory then
+    print_memory(profile)
+  else
+    print_time(profile)
+  end
+  return 0
+end
+
+return verb
