@@ -144,7 +144,7 @@ WORDS["docs/use/objects.md"] = {
 WORDS["docs/use/handlers.md"] = {
   before = function(reader, block)
     if block.text:find("ended by SIGTERM", 1, true) then
-      reader.programs[1].process:kill("TERM")
+      reader.programs[#reader.programs].process:kill("TERM")
     end
   end,
 }
