@@ -1,6 +1,5 @@
 --- The records of a node's handlers for `holt top`, its status, metrics and alerts.
 -- @module holt.monitor.handlers
-local json = require("holt.json")
 local metric = require("holt.metric")
 local records = require("holt.script.records")
 local show = require("holt.util.show")
@@ -59,10 +58,9 @@ end
 ---All records. The troubled ones come first, then those that have computed most.
 ---@param node holt.Node
 ---@return holt.HandlerFigures[]
-function M.all(node)
+local function ranked(node)
   local list, keys, is_troubled = records.list(node), {}, {}
   for _, record in ipairs(list) do
-    record.place = show.utf8(record.place)
     keys[record], is_troubled[record] = M.key(record), M.is_troubled(record)
   end
   table.sort(list, function(a, b)
@@ -73,7 +71,7 @@ function M.all(node)
     end
     return keys[a] < keys[b]
   end)
-  return json.array(list)
+  return list
 end
 
 ---The first records, for the status.
@@ -81,8 +79,8 @@ end
 ---@return holt.HandlerFigures[]
 ---@return integer count Of all records.
 function M.of(node)
-  local list = M.all(node)
-  return table.move(list, 1, math.min(#list, LISTED_MAX), 1, json.array()), #list
+  local list = ranked(node)
+  return table.move(list, 1, math.min(#list, LISTED_MAX), 1, {}), #list
 end
 
 ---Decide which records have series of their own. A decision holds for the life of a record, since a move would make a counter fall.
@@ -112,7 +110,7 @@ end
 ---@param name_of fun(record: holt.HandlerFigures): string The name that the visitor may see.
 ---@return table<string, table<string, number>>
 function M.rows(node, name_of)
-  local list, rows = M.all(node), {}
+  local list, rows = ranked(node), {}
   local has_series = admit(node, list)
   for _, record in ipairs(list) do
     local name, place = "(others)", ""

@@ -245,7 +245,7 @@ local function figures_of(record)
     backlog = backlog + count(source)
   end
   local last = record.last_error
-  return { kind = record.kind, name = record.name, place = record.places[scope.latest] or record.place, calls = calls,
+  return { kind = record.kind, name = record.name, place = show.utf8(record.places[scope.latest] or record.place), calls = calls,
     errors = record.errors, last_error = last and { message = last.message, age = core.now() - last.at }, seconds = seconds,
     bytes = bytes, running = running, oldest = oldest, backlog = backlog }
 end

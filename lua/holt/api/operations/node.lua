@@ -6,6 +6,7 @@ local digest = require("holt.script.digest")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local records = require("holt.script.records")
 local reload = require("holt.script.reload")
 local schema = require("holt.api.schema")
 
@@ -38,7 +39,7 @@ return {
     request = schema.object({ timeout = { type = "number" } }), answer = {},
     run = function(call)
       return { name = call.node.name, boot = call.node.boot, now = core.now(), tasks = core.task_count(), memory = core.memory().bytes,
-        handlers = require("holt.monitor.handlers").all(call.node) }
+        handlers = json.array(records.list(call.node)) }
     end,
   },
   node_clients = {
