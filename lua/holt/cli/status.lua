@@ -282,7 +282,7 @@ end
 
 local function run_for_all(values)
   values.timeout = values.timeout or asking.TIMEOUT
-  local list = asking.ask_all(values, { op = "status" })
+  local list, asked = asking.ask_all(values, { op = "status" })
   table.sort(list, function(a, b)
     return (a.name or "") < (b.name or "")
   end)
@@ -295,7 +295,7 @@ local function run_for_all(values)
     for _, status in ipairs(list) do
       term.print(node_line(status))
     end
-  else
+  elseif asked == 0 then
     term.say("none of your nodes was found running %s; --control PATH asks one that has its control socket elsewhere", asking.where(values))
   end
   return #list > 0 and 0 or 1

@@ -2,6 +2,7 @@
 -- No code of the script runs here, and no payload or key is shown.
 -- @module holt.script.stacks
 local core = require("holt.core")
+local options = require("holt.util.options")
 local show = require("holt.util.show")
 
 local M = {}
@@ -74,6 +75,9 @@ local function target_of(frames, entry)
     for index = 1, frame.what == "C" and 2 or frame.nparams do
       local name, value = debug.getlocal(frame.coroutine, frame.level, index)
       local is_naming = NAMING[name] or frame.name == "emit" or frame.name == "call"
+      if name == "self" and type(value) == "table" and not object_text(value) then
+        value = rawget(value, "map") -- A watch is named by its map.
+      end
       if not object and object_text(value) then
         object = value
       elseif is_naming and type(value) == "string" then
@@ -174,7 +178,7 @@ function M.wait(frames, sources)
   if frame.func == core.sleep then
     return ("holt.sleep(%g)"):format(tonumber((select(2, debug.getlocal(frame.coroutine, frame.level, 1)))) or 0)
   end
-  local public = key_of(package.loaded.holt, frame.func)
+  local public = key_of(options.api, frame.func)
   if public then
     return "holt." .. public
   end

@@ -402,6 +402,7 @@ end
 ---@param values table
 ---@param request table
 ---@return any[] answers
+---@return integer asked
 function M.ask_all(values, request)
   local list, tasks = {}, {}
   local running, problem = M.running(nil, values)
@@ -422,7 +423,7 @@ function M.ask_all(values, request)
   for _, task in ipairs(tasks) do
     task:join()
   end
-  return list
+  return list, #running
 end
 
 ---Ask the chosen node, and return the answer; or print the failure and return nil and the exit code.
