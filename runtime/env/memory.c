@@ -97,6 +97,6 @@ long holt_memory_swap_delay(long delay_ms) {
 void holt_memory_trim(void) {
   if (mi_collect != NULL) mi_collect(true);
 #ifdef __GLIBC__
-  if (mi_collect == NULL) malloc_trim(0);
+  malloc_trim(0);
 #endif
 }
