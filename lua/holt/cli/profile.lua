@@ -1,12 +1,12 @@
 --- holt profile: where a running node's Lua spends its time, or what holds its memory.
 local asking = require("holt.cli.lib.ask")
-local defaults = require("holt.util.defaults").profile
 local json = require("holt.json")
 local sizes = require("holt.util.sizes")
 local stacks = require("holt.profile.stacks")
 local term = require("holt.cli.lib.term")
 
-local SECONDS_MAX = 86400
+local SECONDS, SECONDS_MAX = 5, 86400
+local ROWS = 20
 
 local verb = {
   name = "profile",
@@ -18,10 +18,10 @@ local verb = {
     { "holt profile n1 --memory", "the variables that hold the most" },
   },
   flags = asking.operator_flags(
-    { "seconds", value = "SECONDS", kind = "seconds", help = ("how long to sample (%d)"):format(defaults.seconds) },
+    { "seconds", value = "SECONDS", kind = "seconds", help = ("how long to sample (%d)"):format(SECONDS) },
     { "output", "o", value = "FILE", help = "write folded stacks into this file" },
     { "memory", help = "show what holds Lua's heap" },
-    { "limit", value = "N", kind = "integer", min = 1, help = ("show at most this many rows (%d)"):format(defaults.limit) },
+    { "limit", value = "N", kind = "integer", min = 1, help = ("show at most this many rows (%d)"):format(ROWS) },
     { "json", help = "print the profile as JSON" }),
   arguments = { min = 0, max = 1, names = "NODE" },
 }
@@ -43,7 +43,7 @@ local function ask(client, values, request)
 end
 
 local function measure(client, values)
-  local run = ask(client, values, { action = "start", seconds = values.seconds }).run
+  local run = ask(client, values, { action = "start", seconds = values.seconds or SECONDS }).run
   local result
   repeat
     result = ask(client, values, { action = "read", run = run }).result
@@ -65,7 +65,7 @@ local function write(path, mode, text)
 end
 
 local function first_rows(rows, values)
-  return table.move(rows, 1, math.min(#rows, values.limit or defaults.limit), 1, json.array())
+  return table.move(rows, 1, math.min(#rows, values.limit or ROWS), 1, json.array())
 end
 
 local function print_time(profile)
@@ -94,7 +94,7 @@ local function print_memory(profile)
 end
 
 local function check(values)
-  local seconds = values.seconds or defaults.seconds
+  local seconds = values.seconds or SECONDS
   if values.memory and (values.seconds or values.output) then
     term.stop(2, "profile: --seconds and --output are for a profile of time; leave them out with --memory")
   elseif seconds < 0.01 or seconds > SECONDS_MAX then

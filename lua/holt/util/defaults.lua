@@ -53,9 +53,6 @@ return {
   nats_feed = { window = 256 },
   bridge = { concurrency = 256, qos = 1 },
 
-  -- Profiles
-  profile = { seconds = 5, limit = 20 },
-
   -- Simulations
   sim = { seed = 1, seeds = 20, nodes = 3, every = 2 },
   rollout = { pause = 1 },

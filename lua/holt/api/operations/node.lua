@@ -1,7 +1,6 @@
 --- The operations on one node and its process. They have no route, so no token reaches them.
 -- @module holt.api.operations.node
 local core = require("holt.core")
-local defaults = require("holt.util.defaults")
 local digest = require("holt.script.digest")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -90,7 +89,7 @@ return {
       if request.action == "read" then
         return { run = request.run, result = runs.read(kind, request.run) }
       end
-      return { run = runs.start(kind, request.seconds or defaults.profile.seconds) }
+      return { run = runs.start(kind, request.seconds or 0) }
     end,
   },
   node_reload = {
