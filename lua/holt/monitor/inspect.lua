@@ -5,6 +5,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local peers_of = require("holt.monitor.peers")
 local tables = require("holt.util.tables")
@@ -56,10 +57,26 @@ local function leads_of(node, steps, id, is_wide)
   return leads
 end
 
+-- The names of the peers whose certificates forbid them to answer. Only its neighbours know a node's rules.
+---@param node holt.Node
+---@param leads table<string, integer|false> Other clients than these are left out.
+---@return table<string, true>
+local function denied_peers(node, leads)
+  local denied = {}
+  for _, peer in ipairs(core.node_peers(node)) do
+    local is_asked = not peer.client or leads[peer.name]
+    if is_asked and peer.encrypted and not core.node_peer_may_serve(node, peer.number, PREFIX .. peer.boot) then
+      denied[peer.name] = true
+    end
+  end
+  return denied
+end
+
 local function answer(node, request)
   if request.id then
     local steps = parse(request.id) and steps_of(node, STEPS_MAX, parse(request.id)) or {}
-    return { steps = steps, now = core.wall(), leads = leads_of(node, steps, request.id, request.is_wide) }
+    local leads = leads_of(node, steps, request.id, request.is_wide)
+    return { steps = steps, now = core.wall(), leads = leads, denied = denied_peers(node, leads) }
   end
   return jsonable.value(node.cluster_settings.has_cluster and core.cluster_status(node) or {})
 end
@@ -116,6 +133,20 @@ local function ordered(steps)
 end
 
 local UNTRACED = "keeps no steps; start it with --trace"
+local DENIED = ("may not answer: the certificate needs the rule 'serve %s*'"):format(PREFIX)
+local UNTRACED_OR_DENIED = ("%s, or check that the certificates on the way allow 'serve %s*'"):format(UNTRACED, PREFIX)
+
+---@param node holt.Node
+---@param name string Of a node that gave no steps.
+---@param err { code?: string, message: string }
+---@return string
+local function reason_of(node, name, err)
+  if err.code ~= "no_responder" then
+    return "did not answer: " .. err.message
+  end
+  local are_rules_known = not core.node_certificate(node) or lists.find_by(core.node_peers(node), "name", name)
+  return are_rules_known and UNTRACED or UNTRACED_OR_DENIED
+end
 
 ---The life of an event at all nodes that can be asked; without an id, the latest events at this node. Raises error tables.
 ---@param node holt.Node
@@ -138,7 +169,9 @@ function M.why(node, id, timeout)
       end
     end
   end
-  follow(leads_of(node, steps, id, true), node.backend.has_one_link) -- a client learns the graph from its member
+  local leads = leads_of(node, steps, id, true)
+  local denied = denied_peers(node, leads)
+  follow(leads, node.backend.has_one_link) -- a client learns the graph from its member
   for _, asking in ipairs(tasks) do
     local name, task = asking[1], asking[2]
     local ok, found = false, { message = "no link leads there" }
@@ -148,8 +181,16 @@ function M.why(node, id, timeout)
     if ok then
       table.move(found.steps, 1, #found.steps, #steps + 1, steps)
       follow(found.leads or {})
+      for peer in pairs(found.denied or {}) do
+        denied[peer] = true
+      end
     else
-      missing[#missing + 1] = { node = name, reason = found.code == "no_responder" and UNTRACED or "did not answer: " .. found.message }
+      missing[#missing + 1] = { node = name, reason = reason_of(node, name, found) }
+    end
+  end
+  for _, entry in ipairs(missing) do
+    if denied[entry.node] and entry.node ~= node.name then
+      entry.reason = DENIED
     end
   end
   return { steps = ordered(steps), missing = tables.sort_by(missing, "node") }

@@ -271,6 +271,13 @@ function core.node_peer_close(node, peer) end
 ---@return boolean
 function core.node_peer_reset(node, peer) end
 
+---False if the certificate of the peer forbids it to serve the subject.
+---@param node holt.Node
+---@param peer integer
+---@param subject string
+---@return boolean
+function core.node_peer_may_serve(node, peer, subject) end
+
 ---@param node table
 ---@param wants boolean
 function core.node_wants_acks(node, wants) end

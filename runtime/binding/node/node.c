@@ -519,6 +519,17 @@ static int l_peer_status(lua_State *L) {
   return 1;
 }
 
+/* peer_may_serve(node, number, subject) -> false if the peer's certificate forbids it, else true */
+static int l_peer_may_serve(lua_State *L) {
+  struct holt_peer *peer = find_peer(holt__check_node(L, 1), luaL_checkinteger(L, 2));
+  size_t len;
+  const char *subject = luaL_checklstring(L, 3, &len);
+  struct holt_link *link = peer != NULL ? holt_peer_link(peer) : NULL;
+  const struct holt_identity *identity = link != NULL ? holt_link_identity(link) : NULL;
+  lua_pushboolean(L, identity == NULL || holt_rules_allow(identity->rules, HOLT_MAY_SERVE, subject, len));
+  return 1;
+}
+
 static int l_peer_close(lua_State *L) {
   struct holt_peer *peer = find_peer(holt__check_node(L, 1), luaL_checkinteger(L, 2));
   if (peer != NULL) holt_peer_close(peer);
@@ -768,6 +779,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_is_open", l_is_open},
                                        {"node_peers", l_peers},
                                        {"node_peer_status", l_peer_status},
+                                       {"node_peer_may_serve", l_peer_may_serve},
                                        {"node_peer_close", l_peer_close},
                                        {"node_peer_reset", l_peer_reset},
                                        {"node_wants_acks", l_wants_acks},
