@@ -70,7 +70,8 @@ target_link_libraries(holt_base PUBLIC dl)
 target_compile_definitions(holt_binding PRIVATE HOLT_VERSION="${PROJECT_VERSION}")
 
 # --- Lua sources, carried inside the binary ----------------------------------------------------------------------
-file(GLOB_RECURSE LUA_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/lua/holt/*.lua)
+file(GLOB_RECURSE LUA_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/lua/holt/*.lua
+  ${CMAKE_SOURCE_DIR}/lua/holt/*.js ${CMAKE_SOURCE_DIR}/lua/holt/*.css ${CMAKE_SOURCE_DIR}/lua/holt/*.html)
 list(FILTER LUA_SOURCES EXCLUDE REGEX "/types/")
 add_custom_command(
   OUTPUT ${CMAKE_BINARY_DIR}/lua_sources.c

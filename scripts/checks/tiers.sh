@@ -14,7 +14,7 @@ slow=(
   'spec/compat/(api_upgrade|clients_upgrade|job_lists_upgrade|jobs_upgrade|journal_upgrade|mixed|upgrade|verbs|workflow_signals_upgrade|workflow_upgrade)_spec.lua'
   'spec/cli/(top|planted_problems)_spec.lua' 'spec/http/handler_metrics_spec.lua'
   'spec/compat/workflow_steps_upgrade_spec.lua'
-  'spec/http/(generated|libraries|monitor|nginx|run_timeline)_spec.lua'
+  'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'
   'spec/journal/journal_(authors|beside|cli|damage|disk|health|key|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"

@@ -129,7 +129,7 @@ end
 ---@param status table As the visitor may see it, with `workflows` apart from `queues`.
 ---@param seen table The caller keeps it between calls: when each counter last rose.
 ---@param rules holt.Rules Of the visitor.
----@return { level: "error"|"warning", code: string, message: string, explain?: string }[]
+---@return { level: "error"|"warning", code: string, message: string, explain?: string, count?: integer }[]
 return function(node, status, seen, rules)
   local list, told, now = {}, {}, core.now()
   local counts, last_places = {}, {} -- by code
@@ -144,7 +144,12 @@ return function(node, status, seen, rules)
       list[#list + 1] = { level = level, code = code, message = message, explain = WAY_OUT[code] or ADVICE[code] }
       last_places[code] = #list
     else
-      list[last_places[code]].message = ("%d more alerts of this kind; `holt status` and /metrics have them all"):format(omitted)
+      local rest = list[last_places[code]]
+      rest.message = ("%d more alerts of this kind; `holt status` and /metrics have them all"):format(omitted)
+      rest.count = omitted
+      if level == "error" then
+        rest.level = level
+      end
     end
   end
   local function has_risen(name, count)

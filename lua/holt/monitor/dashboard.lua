@@ -22,6 +22,7 @@ local BODY_MAX, BRIEF_MAX = 8000, 80 -- bytes of a text of one job, and of a bod
 local QUEUES_MAX, OLD = 20, 60 -- rows of the tables of jobs and of workflows; seconds from which a job counts as old
 local JOB_NUMBERS = { "priority", "attempts", "age", "delay", "at", "lease" }
 local JOB_TEXTS = { "state", "holder", "tenant", "key", "from", "error", "traceback" }
+local OBJECT_KINDS = { step = true, listener = true } -- The names of these handlers may quote any object.
 local LAG_EVERY = 0.5 -- seconds between two questions to the leader
 local COUNTS_EVERY = 1 -- seconds between two questions of a client about workflows
 local NO_STORE = { ["Cache-Control"] = "no-store" }
@@ -96,16 +97,18 @@ local function has_jobs(queue)
   return queue.ready + queue.leased + queue.delayed + queue.waiting > 0
 end
 
--- The queues that need attention come first, then those with old jobs, then those with any.
+-- The queues with failures come first, then those without a worker, those with old jobs, and those with any.
 local function queues_of(status)
   local all, list = status.queues, json.array()
   for _, queue in ipairs(all) do
     queue.lacks_worker = backlog.lacks_worker(queue)
   end
   table.sort(all, function(a, b)
-    local a_fails, b_fails = a.failing + a.dead > 0 or a.lacks_worker, b.failing + b.dead > 0 or b.lacks_worker
+    local a_fails, b_fails = a.failing + a.dead > 0, b.failing + b.dead > 0
     if a_fails ~= b_fails then
       return a_fails
+    elseif a.lacks_worker ~= b.lacks_worker then
+      return a.lacks_worker
     elseif (a.oldest >= OLD) ~= (b.oldest >= OLD) then
       return a.oldest >= OLD
     elseif has_jobs(a) ~= has_jobs(b) then
@@ -139,18 +142,33 @@ end
 ---@param all holt.ShownWorkflow[]
 ---@return { list: table[], count: integer }
 local function workflows_of(all)
-  local troubled, busy, idle = {}, {}, {}
+  local failing, late, busy, idle = {}, {}, {}, {}
   for _, workflow in ipairs(all) do
     local group = workflow.running + workflow.waiting > 0 and busy or idle
     local lacks_worker = workflow.jobs and backlog.lacks_worker(workflow.jobs)
-    if lacks_worker or workflows.lateness(workflow) or workflow.stuck + workflow.failing > 0 then
-      group = troubled
+    if workflow.stuck + workflow.failing > 0 then
+      group = failing
+    elseif lacks_worker or workflows.lateness(workflow) then
+      group = late
     end
     table.insert(group, { name = workflow.name, running = workflow.running,
       waiting = workflow.waiting, failing = workflow.failing, stuck = workflow.stuck,
       is_paused = workflow.jobs and workflow.jobs.is_paused, late = workflows.lateness(workflow) })
   end
-  return { list = table.move(lists.joined(lists.joined(troubled, busy), idle), 1, QUEUES_MAX, 1, json.array()), count = #all }
+  return { list = table.move(lists.joined(failing, late, busy, idle), 1, QUEUES_MAX, 1, json.array()), count = #all }
+end
+
+-- Like the tables of queues and workflows, that of handlers leaves out the objects that the visitor may not read.
+---@param handler table
+---@param rules holt.Rules
+---@return boolean
+local function is_visible(handler, rules)
+  if handler.kind == "job" or handler.kind == "watch" then
+    return rules:allow("read", handler.name)
+  elseif handler.kind == "workflow" then
+    return rules:allow("read", store.names(handler.name).jobs)
+  end
+  return not OBJECT_KINDS[handler.kind] or rules:allow_all("read")
 end
 
 local function state(node, kept, rules)
@@ -160,12 +178,16 @@ local function state(node, kept, rules)
     return rules:allow("read", store.names(workflow.name).jobs)
   end)
   status.peers, status.queues = distinct_peers(status), lists.filter(queues, function(queue) return rules:allow("read", queue.name) end)
+  local visible = lists.filter(status.handlers, function(handler) return is_visible(handler, rules) end)
+  local hidden_count = #status.handlers - #visible
+  local handlers = { list = table.move(visible, 1, ROWS_MAX, 1, json.array()), count = status.handler_count - hidden_count }
+  status.handlers = visible
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
     alerts = json.array(alerts(node, status, kept.seen, rules)), queues = queues_of(status), journals = status.journals,
-    groups = status.groups, workflows = workflows_of(status.workflows) })
+    groups = status.groups, workflows = workflows_of(status.workflows), handlers = handlers })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------

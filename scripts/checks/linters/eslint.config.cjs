@@ -1,9 +1,18 @@
 // scripts/check runs eslint with NODE_PATH, which names the packages of this folder in build/tools.
+const css = require("@eslint/css").default;
 const globals = require("globals");
 
+const files = ["**/*.{js,cjs,mjs}"];
+
 module.exports = [
-  require("@eslint/js").configs.recommended,
-  { languageOptions: { ecmaVersion: 2022 }, rules: { "eqeqeq": ["error", "smart"], "no-var": "error" } },
-  { ignores: ["lua/**"], languageOptions: { globals: globals.node } },
-  { files: ["lua/**"], languageOptions: { globals: globals.browser } },
+  { files, ...require("@eslint/js").configs.recommended },
+  { files, languageOptions: { ecmaVersion: 2022 }, rules: { "eqeqeq": ["error", "smart"], "no-var": "error" } },
+  { files, ignores: ["lua/**"], languageOptions: { globals: globals.node } },
+  { files: ["lua/**/*.js"], languageOptions: { globals: globals.browser, sourceType: "script" } },
+  {
+    files: ["**/*.css"],
+    language: "css/css",
+    plugins: { css },
+    rules: { ...css.configs.recommended.rules, "css/no-important": "off" },
+  },
 ];

@@ -1,36 +1,8 @@
---- The dashboard's JavaScript. It builds elements and text nodes, and never parses markup, so users' text stays text.
--- @module holt.monitor.script
-return [==[
-"use strict";
+// Polls the node, and shows its state, objects and jobs.
+/* global $, counted, duration, make, marked, row, short, show, sizeText, span, table, timeText */
+/* global showAlerts, showHandlers, showWorkflows */
 const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, FLOW_S = 10, DRAWN_MAX = 60;
-const SVG = new Set(["svg", "polyline", "path", "rect", "line", "circle", "text", "title"]);
-const $ = id => document.getElementById(id);
-const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 }).format;
-const counted = (count, word) => `${count} ${word}${count === 1 ? "" : "s"}`;
 const by = field => (a, b) => String(a[field]).localeCompare(b[field], "en", { numeric: true });
-
-function make(tag, attributes, ...children) {
-  const element = SVG.has(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
-  element.append(...children);
-  return element;
-}
-
-// Only what has changed is replaced, so that focus, selections and clicks survive.
-function update(parent, children) {
-  children.forEach((child, i) => {
-    const old = parent.childNodes[i], fresh = child instanceof Node ? child : new Text(child);
-    if (!old) parent.append(fresh);
-    else if (old.cloneNode().isEqualNode(fresh.cloneNode())) update(old, [...fresh.childNodes]);
-    else old.replaceWith(fresh);
-  });
-  while (parent.childNodes.length > children.length) parent.lastChild.remove();
-}
-
-const show = (id, ...children) => update($(id), children);
-const marked = (level, text) => make("span", { class: level }, text);
-const row = (tag, cells) => make("tr", {}, ...cells.map(cell => make(tag, {}, cell ?? "–")));
-const table = (id, head, rows) => show(id, row("th", rows.length ? head : ["None."]), ...rows.map(cells => row("td", cells)));
 
 // A query that is a string goes as it is, since it may carry bytes that are no text.
 async function get(path, query = {}) {
@@ -95,13 +67,6 @@ function showGraph(state, leader) {
   show("graph", ...lines, ...nodes, make("text", { x: 60, y: 275 }, more ? `and ${more} more` : ""));
 }
 
-function span(seconds) {
-  const [size, unit] = [[86400, "d"], [3600, "h"], [60, "min"]].find(([size]) => seconds >= 2 * size) ?? [1, "s"];
-  return `${Math.round(seconds / size)} ${unit}`;
-}
-
-const duration = seconds => seconds < 2 ? `${Math.round(seconds * 1000)} ms` : span(seconds);
-const timeText = seconds => new Date(seconds * 1000).toLocaleString("sv");
 let flows = [];
 
 // The rate and the mean times of a queue, since the oldest state that is kept.
@@ -134,26 +99,17 @@ function showJournals(journals) {
     journal.received, `${journal.holders_in_step} of ${journal.holders}`, journal.damaged > 0 ? marked("warning", journal.damaged) : 0]));
 }
 
-function sizeText(bytes) {
-  const power = [4, 3, 2].find(each => bytes >= 1024 ** each) ?? 1;
-  return `${(bytes / 1024 ** power).toFixed(1)} ${"KMGT"[power - 1]}iB`;
-}
-
 function showState(state) {
   const members = (state.members ?? []).sort(by("name")), cluster = state.cluster;
   const isClient = cluster?.role === "client", isMember = cluster && !isClient;
   const leader = cluster?.quorum ? members.find(member => member.leader && member.linked)?.name : undefined;
-  const level = state.alerts.some(alert => alert.level === "error") ? "error" : state.alerts.length ? "warning" : "good";
   document.title = `${state.name} · holt`;
   show("name", state.name);
-  show("verdict", marked(level, level === "good" ? "All is well" : counted(state.alerts.length, "alert")));
   show("summary", (isClient ? (cluster.via ? `client of ${cluster.via} · ` : "client, not served · ") : "")
     + (cluster?.name ? `cluster ${cluster.name} · ` : "")
     + (cluster ? `${leader ? "leader " + leader : "no leader"} · term ${cluster.term} · ` : "")
     + (isMember ? `state ${sizeText(cluster.state_bytes)} of ${sizeText(cluster.max_state_bytes)} · ` : "")
     + `holt ${state.version}`);
-  show("alerts", ...state.alerts.map(alert => make("section", { class: alert.level }, make("p", {}, make("b", {}, alert.message)),
-    make("p", { class: "dim" }, `${alert.code}: ${alert.explain ?? "an error of the script"}`))));
   for (const part of document.querySelectorAll(".of-cluster")) part.hidden = !cluster;
   for (const part of document.querySelectorAll(".of-member")) part.hidden = !isMember;
   table("members", ["member", "role", "link", "lag"], members.map(member => [
@@ -168,6 +124,8 @@ function showState(state) {
   table("groups", ["group", "patterns"], state.groups.map(group => [group.name, group.patterns.join(", ")]));
   table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
     link.to, link.up ? marked("good", "up") : marked("error", "down"), link.buffered, link.dropped]));
+  showAlerts(state.alerts);
+  showHandlers(state.handlers);
   showWorkflows(state.workflows);
   showQueues(state);
   showJournals(state.journals);
@@ -276,4 +234,3 @@ document.addEventListener("input", refreshObjects);
 repeat(refreshState, STATE_MS);
 repeat(refreshObjects, OBJECTS_MS);
 repeat(refreshJob, OBJECTS_MS);
-]==]

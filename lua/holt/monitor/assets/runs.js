@@ -1,13 +1,12 @@
---- The part of the dashboard's JavaScript that shows workflows, their runs and the timeline of one run. It follows holt.monitor.script.
--- The fragment of the page's address names the open run, so a run has a link, and the browser's history leads back from a child.
--- @module holt.monitor.script_runs
-return [==[
+// Workflows, their runs and the timeline of one run.
+// The fragment of the page's address names the open run, so a run has a link, and the browser's history leads back from a child.
+/* global $, OBJECTS_MS, duration, get, make, marked, repeat, row, show, span, table, timeText */
+/* exported showWorkflows */
 const LEVELS = { done: "good", failed: "error", stuck: "error", canceled: "dim" };
 const CUTS_SHARE = 50, CUT_WIDTH = 14, LABEL_WIDTH = 9; // in percent of the axis
 const FOLD_FROM = 6, UNFOLDED_MAX = 5;
 const stateMark = state => marked(LEVELS[state] ?? "", state);
 const runLink = (link, text) => make("a", { href: "#" + link }, text);
-const sum = numbers => numbers.reduce((a, b) => a + b, 0);
 let workflowName, runCursor, unfolded = new Set();
 
 function showWorkflows({ list, count }) {
@@ -160,4 +159,3 @@ $("timeline").addEventListener("click", ({ target: { dataset: { fold } } }) => {
 addEventListener("hashchange", openRun);
 openRun();
 repeat(refreshRun, OBJECTS_MS);
-]==]

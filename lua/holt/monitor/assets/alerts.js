@@ -1,0 +1,48 @@
+// The alerts. Those of one code fold into one line, and the gravest come first.
+/* global $, counted, make, marked, show */
+/* exported showAlerts */
+
+/**
+ * @typedef {object} Alert
+ * @property {"error" | "warning"} level
+ * @property {string} code
+ * @property {string} message
+ * @property {string} [explain]
+ * @property {number} [count] The number of omitted alerts that this one stands for.
+ */
+
+// These warnings tell of work that waits or of trouble ahead. They follow the warnings of something that has failed.
+const MILD_CODES = new Set(["no_worker", "late_runs", "handler_backlog", "near_quota", "small_member", "expired", "site_expiry"]);
+
+/** @param {Alert} alert */
+function severity(alert) {
+  if (alert.level === "error") return 2;
+  return MILD_CODES.has(alert.code) ? 0 : 1;
+}
+
+/** @param {Alert[]} alerts */
+const alertCount = alerts => alerts.reduce((total, alert) => total + (alert.count ?? 1), 0);
+
+/**
+ * @param {Alert[]} alerts Of one code.
+ * @param {boolean} isOpen
+ */
+function alertCard([first, ...others], isOpen) {
+  const title = make("b", {}, first.message);
+  const advice = make("p", { class: "dim" }, `${first.code}: ${first.explain ?? "an error of the script"}`);
+  if (others.length === 0) return make("section", { class: first.level }, make("p", {}, title), advice);
+  const details = make("details", { "data-code": first.code },
+    make("summary", {}, title, ` (and ${alertCount(others)} more of this kind)`),
+    make("ul", { class: "scrolls" }, ...others.map(alert => make("li", {}, alert.message))));
+  details.toggleAttribute("open", isOpen);
+  return make("section", { class: first.level }, details, advice);
+}
+
+/** @param {Alert[]} alerts */
+function showAlerts(alerts) {
+  const sorted = [...alerts].sort((a, b) => severity(b) - severity(a));
+  const codes = [...new Set(sorted.map(alert => alert.code))];
+  const openCodes = [...$("alerts").querySelectorAll("details[open]")].map(details => details.getAttribute("data-code"));
+  show("alerts", ...codes.map(code => alertCard(sorted.filter(alert => alert.code === code), openCodes.includes(code))));
+  show("verdict", sorted.length ? marked(sorted[0].level, counted(alertCount(sorted), "alert")) : marked("good", "All is well"));
+}
