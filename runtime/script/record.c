@@ -8,9 +8,9 @@
 #include "base/mem.h"
 #include "script/script_impl.h"
 
-#define EXACT_CALLS 256   /* The first calls of a handler are all measured. */
-#define QUICK_NS    50000 /* A handler whose calls take less on average is sampled. */
-#define GAP_BITS    6     /* Samples are 1 to 64 calls apart. */
+#define EXACT_CALLS 256     /* The first calls of a handler are all measured. */
+#define FREQUENT_NS 4000000 /* A handler whose calls follow each other more closely is sampled. */
+#define GAP_BITS    6       /* Samples are 1 to 64 calls apart. */
 
 struct holt_record *holt_record_new(lua_Integer id) {
   struct holt_record *record = holt_alloc(sizeof *record);
@@ -69,9 +69,11 @@ static HOLT_NOINLINE void sample(struct holt_script *script, struct holt_record_
   call->weight = (unsigned)(record->calls - record->last_sample);
   record->last_sample = record->calls;
   record->next_sample = record->calls + 1;
-  if (record->calls >= EXACT_CALLS && record->busy_ns / record->calls < QUICK_NS)
-    record->next_sample += (record->calls * record->calls * 0x9e3779b97f4a7c15ULL) >> (64 - GAP_BITS);
   measure(script, call);
+  uint64_t interval_ns = (script->meter.since_ns - record->sampled_ns) / call->weight;
+  record->sampled_ns = script->meter.since_ns;
+  if (record->calls >= EXACT_CALLS && interval_ns < FREQUENT_NS)
+    record->next_sample += (record->calls * record->calls * 0x9e3779b97f4a7c15ULL) >> (64 - GAP_BITS);
 }
 
 bool holt_record_enter(struct holt_script *script, struct holt_record *record) {

@@ -1,7 +1,7 @@
 /* record.h - the counters of one handler, and its calls under way. lua/holt/script/records.lua names them.
  *
  * Every call is counted. Time and allocation are measured while its task runs, without the calls inside it.
- * Of a quick handler only a sample of the calls is measured, and each stands for those that were skipped. */
+ * Of a busy handler only a sample of the calls is measured, and each stands for those that were skipped. */
 #ifndef HOLT_SCRIPT_RECORD_H
 #define HOLT_SCRIPT_RECORD_H
 
@@ -15,6 +15,7 @@ struct holt_record {
   unsigned running; /* Calls under way. */
   uint64_t calls;
   uint64_t next_sample, last_sample; /* Values of `calls`. */
+  uint64_t sampled_ns;               /* The time of the last sample. */
   uint64_t busy_ns, bytes;
   size_t backlog;          /* Events or requests that wait, as counted for the next reading. */
   struct holt_list parked; /* The calls that have waited, the oldest first. */
@@ -64,5 +65,14 @@ uint64_t holt_record_oldest_ms(const struct holt_script *script, const struct ho
 void holt__record_switch(struct holt_script *script, struct holt_task *task);
 void holt__record_park(struct holt_task *task);
 void holt__record_end(struct holt_task *task);
+
+/* The usual end of a task that has never parked: one call, not measured. False: use holt__record_end. */
+static inline bool holt__record_end_quickly(struct holt_record_stack *stack) {
+  const struct holt_record_call *call = &stack->calls[0];
+  if (stack->depth != 1 || call->weight != 0 || call->record->refs == 0) return false;
+  call->record->running--;
+  stack->depth = 0;
+  return true;
+}
 
 #endif /* HOLT_SCRIPT_RECORD_H */

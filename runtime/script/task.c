@@ -33,7 +33,7 @@ static void begin(struct holt_task *task) {
 
 /* From within the coroutine: the task has ended, and the job's next task takes its place. */
 static void renew(struct holt_task *task) {
-  holt__record_end(task);
+  if (!holt__record_end_quickly(&task->records)) holt__record_end(task);
   holt__watch_leave(task->script, task->outer);
   holt_list_remove(&task->live);
   begin(task);

@@ -8,8 +8,17 @@ local test = require("holt.test")
 local HEAD = "holt = require 'holt' node = holt.node { cluster = { members = 1 } } function bad() error('a bug', 0) end\n"
 local LIST = "require('holt.script.records').list(node)"
 
-local function start(code)
-  return test.start { name = "a", flags = { "--data", test.folder() }, file = test.write("main.lua", HEAD .. code) }
+local function start(code, event_count)
+  local node = test.start { name = "a", flags = { "--data", test.folder() }, file = test.write("main.lua", HEAD .. code .. "\nis_set_up = true") }
+  node:wait_for "is_set_up"
+  if code:find("node:on(", 1, true) then -- A node does not hear its own events.
+    local sender = test.start { name = "b", connect = { node } }
+    node:eval "node:serve('ping', os.time)"
+    sender:wait_for "node:call('ping')"
+    sender:eval(("for _ = 1, %d do assert(node:emit('a')) end"):format(event_count or 1))
+    return node, sender
+  end
+  return node
 end
 
 local function of_kind(node, kind)
@@ -24,7 +33,7 @@ end
 
 -- For each kind of resource: the kinds of its records, each with code in which such a handler raises an error.
 local HANDLERS = {
-  handler = { event = "node:on('a', bad) node:emit('a')" },
+  handler = { event = "node:on('a', bad)" },
   service = { service = "node:serve('a', bad) node:call('a')" },
   listener = { listener = "m = node:map('m') m:on('insert', bad) m:set('k', 1)" },
   subscriber = { listener = "e = node:emitter('e') e:subscribe('a', bad) e:publish('a')" },
@@ -39,7 +48,7 @@ local HANDLERS = {
   ["journal handler"] = { journal = "j = node:journal('j', { codec = 'json' }) j:on('A', bad, { cursor = 'c' }) j:emit('A', {})" },
   route = { route = "w = node:http { listen = '127.0.0.1:0' } w:get('/a', bad) holt.http.request('http://' .. w.address .. '/a')" },
   server = { connection = "s = holt.net.listen('127.0.0.1:0', bad) c = holt.net.connect(s.address)" },
-  udp = { datagram = "s = holt.udp.listen('127.0.0.1:0', bad) s:send('x', s.address)" },
+  udp = { datagram = "s = holt.net.udp.listen('127.0.0.1:0', bad) s:send('x', s.address)" },
   timer = { timer = "holt.after(0, bad)" },
   task = { task = "holt.go(bad)" },
   hook = { hook = "holt.on_stop(bad)" },
@@ -94,7 +103,7 @@ end)
 
 describe("a record #slow", function()
   it("has the calls under way and the backlog", function()
-    local node = start [[
+    local node = start([[
       local function hang() holt.sleep(1000) end
       local queue, journal = node:queue("q"), node:journal("j", { codec = "json" })
       node:on("a", hang)
@@ -103,11 +112,10 @@ describe("a record #slow", function()
       queue:work(hang)
       journal:on("A", hang)
       for _ = 1, 5 do
-        node:emit("a")
         holt.go(node.call, node, "b")
         queue:put(1)
         journal:emit("A", {})
-      end]]
+      end]], 5)
     for _, kind in ipairs { "service", "event", "job", "journal" } do
       assert.equal(1, await(node, kind, "backlog", 4).running)
     end
@@ -115,9 +123,7 @@ describe("a record #slow", function()
   end)
 
   it("estimates the bytes of a quick handler from a sample", function()
-    local node = start [[
-      node:on("a", function() return ("x"):rep(1000) end)
-      for _ = 1, 5000 do node:emit("a") end]]
+    local node = start("node:on('a', function() return ('x'):rep(1000) end)", 5000)
     local record = await(node, "event", "calls", 5000)
     assert.near(5000 * 1000, record.bytes, 500000)
     assert.is_true(record.seconds > 0)
@@ -144,13 +150,13 @@ describe("a record #slow", function()
   end)
 
   it("follows its handler through a reload, and goes with it", function()
-    local node = start "node:on('a', function() end) node:on('gone', bad) node:emit('a')"
+    local node, sender = start "node:on('a', function() end) node:on('gone', bad)"
     await(node, "event", "calls", 1)
     test.write("main.lua", HEAD .. "\n\nnode:on('a', function() end)")
     node:holt("reload"):wait()
     test.write("main.lua", HEAD .. "\nnode:on('a', function() end) node:on('refused', bad) bad()")
     node:holt("reload"):wait()
-    node:eval "node:emit('a')"
+    sender:emit "a"
     assert.matches("main.lua:4$", await(node, "event", "calls", 2).place)
     test.wait_until("one record is left", function() return #of_kind(node, "event") == 1 end)
   end)
@@ -178,8 +184,7 @@ end)
 describe("a log line of a handler #slow", function()
   local WORK = [[
     local function say() holt.log.warn("hello") end
-    node:on("a.*", function() holt.go(say) end)
-    node:emit("a.b")
+    node:on("*", function() holt.go(say) end)
     node:queue("q"):work(say)
     node:queue("q"):put(1, { id = "j1", tenant = 'a "b"\n' })
     node:workflow("w", function(w) w:step("s", say) end):start("r1", nil, { tenant = "acme" })]]
@@ -190,7 +195,7 @@ describe("a log line of a handler #slow", function()
 
   it("names its work behind the text", function()
     local node = start(WORK)
-    await_text(node, "hello [subject=a.b event=")
+    await_text(node, "hello [subject=a event=")
     await_text(node, [=[hello [queue=q job=j1 tenant="a \"b\"\n"]]=])
     await_text(node, "hello [workflow=w run=r1 step=s tenant=acme]")
   end)

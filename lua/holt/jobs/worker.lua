@@ -598,14 +598,14 @@ local WORKER = scope.kind({
 })
 
 -- The jobs that are ready. A client would have to ask for them, so it counts none.
----@param queue holt.Queue
+---@param name string Of the queue.
+---@param node holt.Node
 ---@return integer
-local function backlog_of(queue)
-  local node = queue.node
-  if queue.closed or not node.backend.holds_state(node) then
+local function backlog_of(name, node)
+  if not node:is_open() or not node.backend.holds_state(node) then
     return 0
   end
-  local figures = core.queue_summary(node, queue.name)
+  local figures = core.queue_summary(node, name)
   return figures and figures.ready or 0
 end
 
@@ -621,7 +621,9 @@ function M.new(queue, settings, f, lease, lease_after)
     limit_changed = core.gate(), report_failure = settings.report_failure }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
   self.counters, self.workflow = self.record.counters, settings.workflow
-  records.add_backlog(self.record, queue, backlog_of)
+  if self.record.name ~= records.OTHERS then -- Names are never collected, and that record has any number of them.
+    records.add_backlog(self.record, queue.name, backlog_of)
+  end
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end

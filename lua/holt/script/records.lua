@@ -35,7 +35,7 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field counters? userdata
 ---@field errors integer
 ---@field last_error? { message: string, at: number }
----@field backlogs table<any, fun(source: any): integer>
+---@field backlogs table<any, fun(source: any, node: any): integer>
 
 ---@class holt.HandlerFigures
 ---@field kind string
@@ -56,6 +56,9 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field by_name table<string, holt.HandlerRecord[]> By kind and name.
 ---@field counts table<string, integer> By place.
 ---@field pruned_for? holt.Scope
+
+---The name of the records that are shared beyond the limits.
+M.OTHERS = OTHERS
 
 ---In place of a record, for holt's own handlers.
 M.NONE = {} --[[@as holt.HandlerRecord]]
@@ -225,10 +228,10 @@ function M.count_reported(err, node)
   M.count_error(by_id[id] or register(node, "task", OTHERS, NOWHERE, scope.process), err)
 end
 
----Add `count(source)` to the backlog of a record, as long as `source` lives. `count` must not wait.
+---Add `count(source, node)` to the backlog of a record, as long as `source` lives. `count` must not wait.
 ---@param record holt.HandlerRecord
 ---@param source any
----@param count fun(source: any): integer
+---@param count fun(source: any, node: any): integer
 function M.add_backlog(record, source, count)
   if record ~= M.NONE then
     record.backlogs[source] = count
@@ -242,7 +245,7 @@ end
 local function figures_of(record)
   local calls, running, seconds, bytes, oldest, backlog = core.record_read(record.counters)
   for source, count in pairs(record.backlogs) do
-    backlog = backlog + count(source)
+    backlog = backlog + count(source, record.node)
   end
   local last = record.last_error
   return { kind = record.kind, name = record.name, place = show.utf8(record.places[scope.latest] or record.place), calls = calls,
