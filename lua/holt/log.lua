@@ -1,7 +1,7 @@
 --- Talk for people, on stderr; stdout is for data.
 -- @module holt.log
 local core = require("holt.core")
-local log_context = require("holt.script.log_context")
+local log_fields = require("holt.util.log_fields")
 local options = require("holt.util.options")
 
 local M = {}
@@ -18,7 +18,7 @@ local function writer(level)
     if not ok then
       error("holt.log." .. level .. ": " .. tostring(text), 2)
     end
-    core.log(level, text, log_context.fields())
+    core.log(level, text, log_fields.get())
   end
 end
 

@@ -8,9 +8,9 @@
 #include "base/mem.h"
 #include "script/script_impl.h"
 
-#define EXACT_CALLS 256     /* The first calls of a handler are all measured. */
-#define FREQUENT_NS 4000000 /* A handler whose calls follow each other more closely is sampled. */
-#define GAP_BITS    6       /* Samples are 1 to 64 calls apart. */
+#define EXACT_SLICES 256     /* The first slices of a handler are all measured. */
+#define FREQUENT_NS  4000000 /* A handler whose slices follow each other more closely is sampled. */
+#define GAP_BITS     6       /* Samples are 1 to 64 slices apart. */
 
 struct holt_record *holt_record_new(lua_Integer id) {
   struct holt_record *record = holt_alloc(sizeof *record);
@@ -56,24 +56,32 @@ static HOLT_NOINLINE void measure(struct holt_script *script, struct holt_record
   meter->since_bytes = bytes;
 }
 
-void holt__record_switch(struct holt_script *script, struct holt_task *task) {
-  struct holt_record_call *call = NULL;
-  if (task != NULL && task->records.depth > 0) call = &task->records.calls[task->records.depth - 1];
-  if (call != NULL && call->weight == 0) call = NULL;
-  if (call != script->meter.call) measure(script, call);
-}
-
 /* The gaps come from a hash, so they follow no period of the input and take nothing from the env's chance. */
 static HOLT_NOINLINE void sample(struct holt_script *script, struct holt_record_call *call) {
   struct holt_record *record = call->record;
-  call->weight = (unsigned)(record->calls - record->last_sample);
-  record->last_sample = record->calls;
-  record->next_sample = record->calls + 1;
+  call->weight = (unsigned)(record->slices - record->last_sample);
+  record->last_sample = record->slices;
+  record->next_sample = record->slices + 1;
   measure(script, call);
   uint64_t interval_ns = (script->meter.since_ns - record->sampled_ns) / call->weight;
   record->sampled_ns = script->meter.since_ns;
-  if (record->calls >= EXACT_CALLS && interval_ns < FREQUENT_NS)
-    record->next_sample += (record->calls * record->calls * 0x9e3779b97f4a7c15ULL) >> (64 - GAP_BITS);
+  if (record->slices >= EXACT_SLICES && interval_ns < FREQUENT_NS)
+    record->next_sample += (record->slices * record->slices * 0x9e3779b97f4a7c15ULL) >> (64 - GAP_BITS);
+}
+
+static HOLT_INLINE void begin_slice(struct holt_script *script, struct holt_record_call *call) {
+  call->weight = 0;
+  if (++call->record->slices >= call->record->next_sample)
+    sample(script, call);
+  else if (script->meter.call != NULL)
+    measure(script, NULL);
+}
+
+void holt__record_switch(struct holt_script *script, struct holt_task *task) {
+  if (task != NULL && task->records.depth > 0)
+    begin_slice(script, &task->records.calls[task->records.depth - 1]);
+  else if (script->meter.call != NULL)
+    measure(script, NULL);
 }
 
 bool holt_record_enter(struct holt_script *script, struct holt_record *record) {
@@ -81,13 +89,10 @@ bool holt_record_enter(struct holt_script *script, struct holt_record *record) {
   if (record == NULL || task == NULL || task->records.depth == HOLT_RECORD_DEPTH) return false;
   struct holt_record_call *call = &task->records.calls[task->records.depth++];
   call->record = record;
-  call->weight = 0;
   call->has_parked = false;
   record->running++;
-  if (++record->calls >= record->next_sample)
-    sample(script, call);
-  else if (script->meter.call != NULL)
-    measure(script, NULL);
+  record->calls++;
+  begin_slice(script, call);
   return true;
 }
 

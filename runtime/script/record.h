@@ -1,7 +1,7 @@
 /* record.h - the counters of one handler, and its calls under way. lua/holt/script/records.lua names them.
  *
  * Every call is counted. Time and allocation are measured while its task runs, without the calls inside it.
- * Of a busy handler only a sample of the calls is measured, and each stands for those that were skipped. */
+ * Of a busy handler only a sample of the slices is measured, and each stands for those that were skipped. */
 #ifndef HOLT_SCRIPT_RECORD_H
 #define HOLT_SCRIPT_RECORD_H
 
@@ -14,7 +14,8 @@ struct holt_record {
   unsigned refs;    /* It is freed when it has no references and no call under way. */
   unsigned running; /* Calls under way. */
   uint64_t calls;
-  uint64_t next_sample, last_sample; /* Values of `calls`. */
+  uint64_t slices;                   /* A slice is a part of a call that runs without a wait. */
+  uint64_t next_sample, last_sample; /* Values of `slices`. */
   uint64_t sampled_ns;               /* The time of the last sample. */
   uint64_t busy_ns, bytes;
   size_t backlog;          /* Events or requests that wait, as counted for the next reading. */
@@ -23,7 +24,7 @@ struct holt_record {
 
 struct holt_record_call {
   struct holt_record *record;
-  unsigned weight; /* The number of calls that it is measured for; 0: it is not measured. */
+  unsigned weight; /* The number of slices that its present one stands for; 0: it is not measured. */
   bool has_parked; /* Only then are the following fields valid. */
   uint64_t parked_ms;
   struct holt_list of_record;

@@ -9,7 +9,8 @@ local HEAD = "holt = require 'holt' node = holt.node { cluster = { members = 1 }
 local LIST = "require('holt.script.records').list(node)"
 
 local function start(code, event_count)
-  local node = test.start { name = "a", flags = { "--data", test.folder() }, file = test.write("main.lua", HEAD .. code .. "\nis_set_up = true") }
+  local node = test.start { name = "a", flags = { "--data", test.folder() },
+    file = test.write("main.lua", HEAD .. code .. "\nis_set_up = true") }
   node:wait_for "is_set_up"
   if code:find("node:on(", 1, true) then -- A node does not hear its own events.
     local sender = test.start { name = "b", connect = { node } }
@@ -143,7 +144,9 @@ describe("a record #slow", function()
 
   it("is shared by the names beyond the limits", function()
     local node = start [[
-      node:workflow("w", function(w) for i = 1, 100 do w:step("s" .. i, function() end) end end):start("r")]]
+      node:workflow("w", function(w)
+        for i = 1, 100 do w:step("s" .. i, function() end) end
+      end):start("r")]]
     assert.equal("(others)", await(node, "step", "calls", 100 - 64).name)
     node:eval "for i = 1, 600 do node:on('a', load('', '=file' .. i)) end"
     assert.equal(501, #node:eval(LIST))

@@ -2,6 +2,7 @@
 -- They are worked out when a line is written, so a handler that writes none pays nothing.
 -- @module holt.script.log_context
 local core = require("holt.core")
+local log_fields = require("holt.util.log_fields")
 local records = require("holt.script.records")
 
 local M = {}
@@ -51,5 +52,7 @@ function M.capture()
   end
   return list[1] and list
 end
+
+log_fields.get = M.fields
 
 return M

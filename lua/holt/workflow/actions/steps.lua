@@ -131,9 +131,12 @@ local function attempt(f, run, call, record)
   local worker, name = run.worker, call.name
   local handler = run.workflow.step_records[name] or handler_of(run.workflow, call)
   worker.step = name
-  workers.restart_timeout(worker, (call.step_options or NONE).timeout)
+  local timeout = (call.step_options or NONE).timeout
+  if timeout or worker.pool.timeout then
+    workers.restart_timeout(worker, timeout)
+  end
   local has_returned, outcome, why = core.record_xpcall(handler.counters, catch, f, run, call, record)
-  local overdue = workers.stop_timeout(worker)
+  local overdue = worker.timeout and workers.stop_timeout(worker)
   if overdue and (not has_returned or outcome == "failed") then
     run.job.failed_record = handler
     return "raised", errors.new("timeout", ("%s: %s"):format(replays.words(call), overdue))
