@@ -33,12 +33,12 @@ end
 
 function verb.run(values)
   values.timeout = values.timeout or asking.TIMEOUT
-  local list = launched.list(values)
+  local list, running = launched.list(values)
   if values.json then
     term.print(assert(json.encode(json.array(list))))
-  elseif #list == 0 then
+  elseif running == 0 then
     term.say("none of your nodes was found running %s", asking.where(values))
-  else
+  elseif #list > 0 then
     term.print(("%-16s %8s  %-10s %9s %8s  %s"):format("NODE", "PID", "SINCE", "MEMORY", "RESTARTS", "TOPOLOGY"))
     for _, node in ipairs(list) do
       local memory = node.memory and ("%.1f MiB"):format(node.memory / 1048576) or "?"

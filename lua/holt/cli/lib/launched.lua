@@ -54,10 +54,12 @@ end
 
 ---The nodes that run here, by name.
 ---@param values table Flags: sockets, topology, timeout.
----@return holt.Launched[]
+---@return holt.Launched[] answered
+---@return integer running Also counts the nodes that gave no answer.
 function M.list(values)
   local list = {}
-  for _, answer in ipairs(asking.ask_all(values, { op = "eval", code = QUESTION })) do
+  local answers, running = asking.ask_all(values, { op = "eval", code = QUESTION })
+  for _, answer in ipairs(answers) do
     local found = answer[1]
     local up = math.tointeger(tonumber(found.up))
     local is_child = up and tonumber(stat(found.pid)[2]) == up -- else it was started by a node of `holt up`
@@ -77,7 +79,7 @@ function M.list(values)
   table.sort(list, function(a, b)
     return a.name < b.name or (a.name == b.name and a.pid < b.pid)
   end)
-  return list
+  return list, running
 end
 
 --- Pid files ----------------------------------------------------------------------------------------------------------
