@@ -5,6 +5,7 @@
 #include "binding/outside/outside.h"
 #include "binding/script/task.h"
 #include "binding/sources.h"
+#include "env/memory.h"
 
 static char core_key; /* place of the core table in the registry */
 
@@ -39,6 +40,13 @@ void holt_binding_open(lua_State *L) {
   lua_rawsetp(L, LUA_REGISTRYINDEX, &core_key);
 }
 
+/* A source is read once, and the kernel maps many of its neighbours along with it. The texts lie in a row. */
+static void release_sources(void) {
+  const struct holt_lua_source *last = holt_lua_sources;
+  while (last[1].module != NULL) last++;
+  holt_memory_release_constants(holt_lua_sources[0].text, last->text + last->len);
+}
+
 /* searcher(name) -> loader, path | message */
 static int l_search(lua_State *L) {
   const char *name = luaL_checkstring(L, 1);
@@ -46,6 +54,7 @@ static int l_search(lua_State *L) {
     if (strcmp(source->module, name) != 0) continue;
     lua_pushfstring(L, "@%s", source->path);
     if (luaL_loadbuffer(L, source->text, source->len, lua_tostring(L, -1)) != LUA_OK) return lua_error(L);
+    release_sources();
     lua_pushstring(L, source->path);
     return 2;
   }

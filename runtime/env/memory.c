@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -92,6 +93,13 @@ long holt_memory_swap_delay(long delay_ms) {
   long before_ms = mi_option_get(MI_PURGE_DELAY);
   mi_option_set(MI_PURGE_DELAY, delay_ms);
   return before_ms;
+}
+
+void holt_memory_release_constants(const char *begin, const char *end) {
+  size_t page = (size_t)sysconf(_SC_PAGESIZE);
+  begin += (page - (uintptr_t)begin % page) % page;
+  end -= (uintptr_t)end % page;
+  if (begin < end) madvise((void *)begin, (size_t)(end - begin), MADV_DONTNEED);
 }
 
 void holt_memory_trim(void) {

@@ -22,4 +22,8 @@ void holt_memory_trim(void);
  * the delay only when it next uses a nearby page, and a trim does not reach such pages. */
 long holt_memory_swap_delay(long delay_ms);
 
+/* Take the whole pages of this range out of the resident set. It must lie in the program's read-only data,
+ * which the kernel maps again from the file when it is next read. */
+void holt_memory_release_constants(const char *begin, const char *end);
+
 #endif /* HOLT_ENV_MEMORY_H */
