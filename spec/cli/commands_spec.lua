@@ -125,6 +125,13 @@ describe("the command line", function()
     end
   end)
 
+  it("runs an idle node without the modules that it does not use #slow", function()
+    local node = nodes.start { name = "idle" }
+    for _, name in ipairs { "journal.group", "objects.object", "profile.runs", "script.task_list", "topology" } do
+      assert.is_true(node:eval(("package.loaded['holt.%s'] == nil"):format(name)), name)
+    end
+  end)
+
   describe("up", function()
     local TOPOLOGY = [[
       local shape = require("holt.topology")

@@ -16,7 +16,6 @@ local secret = require("holt.util.secret")
 local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
 local text = require("holt.util.text")
-local topology = require("holt.topology")
 local under_test = require("holt.node.under_test")
 
 local verb = {
@@ -130,6 +129,7 @@ function verb.layers(values)
   elseif not values.topology then
     return flags, {}
   end
+  local topology = require("holt.topology")
   local file = must(topology.load(values.topology))
   must(values.name, "--topology needs --name too: which node of the file is to run?")
   return flags, must(topology.settings(file, values.name))

@@ -52,6 +52,7 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field is_waiting? boolean Taking it away cancels its task.
 ---@field lock? holt.Lock During a turn.
 ---@field entry? holt.Entry Under way.
+---@field member? holt.GroupMember
 
 ---One member's part in a group.
 ---@class holt.GroupMember
@@ -355,6 +356,7 @@ function M.serve(handler, handle, report)
   ---@type holt.GroupMember
   local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
     position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge, patience = PATIENCE }
+  handler.member = self
   while not handler.is_off do
     local ok, raised = pcall(take_turn, self)
     handler.lock = nil

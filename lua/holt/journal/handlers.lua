@@ -7,7 +7,6 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local group = require("holt.journal.group")
 local lists = require("holt.util.lists")
 local log_context = require("holt.script.log_context")
 local offices = require("holt.cluster.office")
@@ -54,6 +53,15 @@ local function as_error(raised, traceback)
   return errors.new("script_error", tostring(raised), { cause = cause, traceback = traceback })
 end
 
+-- Groups bring locks and shared objects with them, so only a node that has one loads them.
+local function groups()
+  return require("holt.journal.group")
+end
+
+local function has_lost_lock(handler)
+  return handler.group ~= nil and groups().is_lost(handler)
+end
+
 local function call(handler, entry)
   local ok, err = core.record_xpcall(handler.record.counters, function(raised)
     return as_error(raised, debug.traceback(nil, 2))
@@ -71,7 +79,7 @@ local function handle(log, handler, entry)
   for attempt = 1, math.huge do
     local ok, err = call(handler, entry)
     ok = ok or acks.is_repeated(entry)
-    if ok or handler.is_off or group.is_lost(handler) then
+    if ok or handler.is_off or has_lost_lock(handler) then
       return ok
     end
     handler.failure = err
@@ -85,7 +93,7 @@ local function handle(log, handler, entry)
       return false
     end
     pause(handler, pauses:next_delay())
-    if group.is_lost(handler) then
+    if has_lost_lock(handler) then
       return false
     end
   end
@@ -156,7 +164,7 @@ local function run(log, handler)
   handler.current = core.current()
   local _ <close> = log_context.provide(log_fields, handler)
   if handler.group then
-    scope.as_work(group.serve, handler, handle, M.report)
+    scope.as_work(groups().serve, handler, handle, M.report)
   else
     scope.as_work(handle_all, log, handler)
   end
@@ -238,12 +246,18 @@ local HANDLER = scope.kind({
 })
 
 -- The entries behind the one that is being handled, of any name. A handler that waits for entries has none.
+-- A member of a group learns only in its turn which new entries are left, so until then they count as one.
 local function backlog_of(handler)
-  if not handler.entry then
+  if handler.is_off or not (handler.entry or handler.member) then
     return 0
   end
   local first, following = core.journal_bounds(handler.log[1])
-  return first and math.max(0, following - handler.busy_at - 1) or 0
+  if not first then
+    return 0
+  elseif handler.entry then
+    return math.max(0, following - handler.busy_at - 1)
+  end
+  return following > math.max(first, handler.member.position) and 1 or 0
 end
 
 ---Add a handler; misuse is told at the line of the script.
@@ -259,7 +273,7 @@ function M.add(log, method, name, f, given)
   given = options.check(what, given, RULES)
   reader.check_key(given.key, what)
   if given.group then
-    group.check(log, given, what)
+    groups().check(log, given, what)
   end
   local is_kept = given.cursor or given.group
   local known, full = log.codecs:find(name)
