@@ -62,6 +62,20 @@ describe("the records of handlers", function()
     assert.same({ "secret of a job" }, lists.matches(limited, "secret of a %a+"))
   end)
 
+  it("hide the path of a route from a visitor without the right #slow", function()
+    local node = start([[node:http { listen = "127.0.0.1:0" }:post("/hook/secret", function() end)]])
+    assert.matches("/hook/secret", node:eval("everything()"))
+    assert.not_matches("secret", node:eval("everything('deny read >')"))
+  end)
+
+  it("hide the error of a queue that shares its record with others #slow", function()
+    local node = start([[
+      for i = 1, 65 do node:queue("q" .. i):work(function() error("secret") end) end
+      node:queue("q65"):put(1)]])
+    node:wait_for("everything():find('secret')")
+    assert.not_matches("secret", node:eval([[everything('deny read q65\nallow read >')]]))
+  end)
+
   for code, case in pairs({
     failing_handler = { 3, [[node:serve("a", function() assert(is_mended) end) holt.every(10, function() node:call("a") end)]] },
     hung_handler = { 6, [[holt.after(0, function() repeat holt.sleep(5) until is_mended end)]] },

@@ -1,6 +1,7 @@
 --- Which error texts a visitor of the monitor sees. They may quote entries and the bodies of jobs; names and counts are shown to all.
 -- @module holt.monitor.privacy
 local core = require("holt.core")
+local records = require("holt.script.records")
 
 local M = {}
 
@@ -8,6 +9,7 @@ local M = {}
 M.ALL, M.NOTHING = assert(core.rules_read("")), assert(core.rules_read("deny read >"))
 
 local HIDDEN = "(this error is shown only to a token with more rights)"
+local PRIVATE_NAMES = { step = true, route = true, connection = true }
 
 ---The error of a queue needs the right to read that queue, any other error the right to read every object.
 ---@param rules holt.Rules
@@ -19,12 +21,12 @@ function M.error_text(rules, text, queue)
   return text and (is_shown and text or HIDDEN)
 end
 
----The name of a step may quote a run's input, so it needs the right to read every object.
+---The name of a step may quote a run's input, and the path of a webhook may be its secret. These need the right to read every object.
 ---@param rules holt.Rules
 ---@param record holt.HandlerFigures
 ---@return string
 function M.handler_name(rules, record)
-  if record.kind == "step" and not rules:allow_all("read") then
+  if PRIVATE_NAMES[record.kind] and not rules:allow_all("read") then
     return "(hidden)"
   end
   return record.name
@@ -46,7 +48,8 @@ function M.status(node, rules)
   end
   for _, record in ipairs(status.handlers) do
     if record.last_error then
-      local queue = record.kind == "job" and record.name or nil
+      local is_of_one_queue = record.kind == "job" and record.name ~= records.OTHERS
+      local queue = is_of_one_queue and record.name or nil
       record.last_error.message = M.error_text(rules, record.last_error.message, queue)
     end
     record.name = M.handler_name(rules, record)

@@ -60,6 +60,9 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---The name of the records that are shared beyond the limits.
 M.OTHERS = OTHERS
 
+---The name of a record that several handlers share.
+M.OTHERS = OTHERS
+
 ---In place of a record, for holt's own handlers.
 M.NONE = {} --[[@as holt.HandlerRecord]]
 
@@ -243,14 +246,15 @@ end
 ---@param record holt.HandlerRecord
 ---@return holt.HandlerFigures
 local function figures_of(record)
-  local calls, running, seconds, bytes, oldest, backlog = core.record_read(record.counters)
-  for source, count in pairs(record.backlogs) do
+  local backlog = 0
+  for source, count in pairs(record.backlogs) do -- This comes first, since a watch notices here that its call has ended.
     backlog = backlog + count(source, record.node)
   end
+  local calls, running, seconds, bytes, oldest, queued = core.record_read(record.counters)
   local last = record.last_error
   return { kind = record.kind, name = record.name, place = show.utf8(record.places[scope.latest] or record.place), calls = calls,
     errors = record.errors, last_error = last and { message = last.message, age = core.now() - last.at }, seconds = seconds,
-    bytes = bytes, running = running, oldest = oldest, backlog = backlog }
+    bytes = bytes, running = running, oldest = oldest, backlog = backlog + queued }
 end
 
 ---The handlers of a node, then those of its process, each in the order of their registration. It does not wait.
