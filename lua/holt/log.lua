@@ -18,7 +18,7 @@ local function writer(level)
     if not ok then
       error("holt.log." .. level .. ": " .. tostring(text), 2)
     end
-    core.log(level, text, log_fields.get())
+    core.log(level, text, true, log_fields.get())
   end
 end
 

@@ -164,12 +164,19 @@ static size_t colour_length(const char *text, size_t len) {
   return at < len && text[at] == 'm' ? at + 1 : 0;
 }
 
+/* Whether `at` begins with U+202A to U+202E or U+2066 to U+2069, which reorder the text behind them. */
+static bool is_direction_control(const uint8_t *at, size_t len) {
+  if (len < 3 || at[0] != 0xe2) return false;
+  if (at[1] == 0x80) return at[2] >= 0xaa && at[2] <= 0xae;
+  return at[1] == 0x81 && at[2] >= 0xa6 && at[2] <= 0xa9;
+}
+
 /* A message may quote what another node has sent, and a terminal obeys control characters: in their place it
- * gets question marks. U+0080 to U+009F are such characters, too. Colours stay. */
-static void disarm(char *text, size_t len) {
+ * gets question marks. U+0080 to U+009F are such characters, too. */
+static void disarm(char *text, size_t len, bool keeps_colours) {
   for (size_t i = 0; i < len; i++) {
     uint8_t byte = (uint8_t)text[i];
-    size_t colour = colour_length(text + i, len - i);
+    size_t colour = keeps_colours ? colour_length(text + i, len - i) : 0;
     if (colour > 0) {
       i += colour - 1;
       continue;
@@ -177,15 +184,17 @@ static void disarm(char *text, size_t len) {
     bool is_layout = byte == '\n' || byte == '\t';
     if ((byte < ' ' && !is_layout) || byte == 0x7f) text[i] = '?';
     if (byte == 0xc2 && i + 1 < len && ((uint8_t)text[i + 1] & 0xe0) == 0x80) text[i] = text[i + 1] = '?';
+    if (is_direction_control((const uint8_t *)text + i, len - i)) memset(text + i, '?', 3);
   }
 }
 
-static void write_text(enum holt_log_level level, const char *time, const char *text, size_t len) {
+static void write_text(enum holt_log_level level, const char *time, const char *text, size_t len,
+                       bool keeps_colours) {
   char line[HOLT_LOG_BYTES + 128];
   size_t at = (size_t)sprintf(line, "%s%sholt: %s: ", time, *time == '\0' ? "" : " ",
                               level == HOLT_LOG_WARN ? "warning" : words[level]);
   memcpy(line + at, text, len);
-  disarm(line + at, len);
+  disarm(line + at, len, keeps_colours);
   line[at + len] = '\n';
   fwrite(line, 1, at + len + 1, stderr);
 }
@@ -222,10 +231,11 @@ void holt_log_with(enum holt_log_level level, const char *text, size_t len,
     return;
   }
   write_time(time);
+  bool is_from_script = fields != NULL; /* Only a script colours its lines; holt's own quote others' texts. */
   if (is_json)
     write_json(level, time, kept, len, written);
   else
-    write_text(level, time, kept, len);
+    write_text(level, time, kept, len, is_from_script);
 }
 
 void holt_log(enum holt_log_level level, const char *format, ...) {

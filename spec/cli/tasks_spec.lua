@@ -121,8 +121,8 @@ describe("holt tasks", function()
   end)
 
   it("prints names as text #slow", function()
-    start([[holt.go(load("holt.sleep(900)", "=a\27[31m\n\u{9b}\255"))]])
-    assert.matches("at a\\27[31m\\10\\155", text(), 1, true)
+    start([[holt.go(load("holt.sleep(900)", "=a\27[31m\n\u{9b}\u{202e}\255"))]])
+    assert.matches("at a\\27[31m\\10\\155\\u{202e}", text(), 1, true)
     assert.equal(1, #list().groups)
   end)
 

@@ -1,6 +1,7 @@
 --- holt tasks: what each task of a node's process waits for, and where.
 local asking = require("holt.cli.lib.ask")
 local json = require("holt.json")
+local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
 
 local verb = {
@@ -27,7 +28,8 @@ local function put(format, ...)
   local function escape(character)
     return ("\\%d"):format(character:byte(-1))
   end
-  term.print((format:format(...):gsub("%c", escape):gsub("\194[\128-\159]", escape)))
+  local line = format:format(...):gsub("%c", escape):gsub("\194[\128-\159]", escape)
+  term.print(show.line(line))
 end
 
 ---@param count integer

@@ -13,7 +13,7 @@ local OUTSIDE = "0;(runtime)\t[C]:0" -- A task was running, but none of its Lua 
 ---@param name string
 ---@return string
 function M.printable(name)
-  return show.harmless((name:gsub("[\0-\31]", function(c) return ("\\%d"):format(c:byte()) end)))
+  return show.line((name:gsub("[\0-\31]", function(c) return ("\\%d"):format(c:byte()) end)))
 end
 
 -- Lua names a function after the variable through which it was called, so only its place identifies it.
@@ -63,7 +63,7 @@ local function fold(samples_by_frames)
     for i, row in ipairs(frames) do
       names[i] = ("%s (%s)"):format(row.name, row.place)
     end
-    local text = M.printable(table.concat(names, ";")):gsub("\xE2\x80[\xA8\xA9]", "?") -- These end a line in JavaScript.
+    local text = M.printable(table.concat(names, ";"))
     counts[text] = (counts[text] or 0) + samples
   end
   for i, text in ipairs(lists.keys(counts)) do

@@ -11,19 +11,21 @@
 
 /* --- log and errors ------------------------------------------------------------------------------- */
 
-/* log(level, text, name, value, …): a field whose value is nil is left out */
+/* log(level, text[, is_from_script, name, value, ...]) */
 static int l_log(lua_State *L) {
   int level = holt_log_level_from_word(luaL_checkstring(L, 1));
   luaL_argcheck(L, level >= 0, 1, "not a log level: trace, debug, info, warn, error");
   size_t len;
   const char *text = luaL_checklstring(L, 2, &len);
+  bool is_from_script = lua_toboolean(L, 3);
   struct holt_log_field fields[HOLT_LOG_FIELDS];
   size_t count = 0;
-  for (int at = 3; at < lua_gettop(L) && count < HOLT_LOG_FIELDS; at += 2) {
+  for (int at = 4; at < lua_gettop(L) && count < HOLT_LOG_FIELDS; at += 2) {
     if (!lua_isstring(L, at + 1)) continue;
     fields[count++] = (struct holt_log_field){luaL_checkstring(L, at), lua_tostring(L, at + 1)};
   }
-  holt_log_with((enum holt_log_level)level, text, len, fields, count);
+  holt_log_with((enum holt_log_level)level, text, len, is_from_script ? fields : NULL,
+                is_from_script ? count : 0);
   return 0;
 }
 

@@ -57,7 +57,7 @@ static void a_line_of_text_has_nothing_that_a_terminal_obeys(void **state) {
                              "ü\xc2\xa0\xc2 \x1b[1;32mgreen\x1b[0m \x1b[2";
   assert_string_equal(line_of(text, sizeof text - 1),
                       "2025-12-18T04:17:53.123Z holt: warning: a\tb\n?[2J?????ü\xc2\xa0\xc2 "
-                      "\x1b[1;32mgreen\x1b[0m ?[2\n");
+                      "?[1;32mgreen?[0m ?[2\n");
 }
 
 static void a_line_that_is_too_long_is_cut_between_characters_and_says_so(void **state) {
