@@ -164,6 +164,26 @@ describe("a record #slow", function()
     test.wait_until("one record is left", function() return #of_kind(node, "event") == 1 end)
   end)
 
+  it("counts each round of a loop over a stored watch, and none after a break #slow", function()
+    local node = start [[
+      m = node:map("m")
+      w = m:watch()
+      holt.go(function()
+        for change in w do
+          repeat holt.sleep(0.01) until may_go_on
+          if change.key == "last" then break end
+        end
+        has_left = true
+        holt.sleep(1000)
+      end)
+      m:set("first", 1)]]
+    await(node, "watch", "running", 1)
+    node:eval "may_go_on = m:set('last', 1)"
+    node:wait_for "has_left"
+    local record = of_kind(node, "watch")[1]
+    assert.same({ 2, 0 }, { record.calls, record.running })
+  end)
+
   it("has the age of its oldest call, at a simulated client", function()
     local script = test.write("node.lua", [[
       holt = require "holt"
@@ -203,6 +223,19 @@ describe("a log line of a handler #slow", function()
     await_text(node, "hello [workflow=w run=r1 step=s tenant=acme]")
   end)
 
+  it("keeps the script's colours, and none from an error or a job's id", function()
+    local node = start [[
+      node:queue("q"):work(function(body)
+        holt.log.warn("\27[31mred\27[0m")
+        error(body, 0)
+      end)
+      node:queue("q"):put("\27[8mbody", { id = "\27[8mid", tenant = "a\u{202e}b" })]]
+    await_text(node, "[8mbody")
+    assert.matches("\27[31mred", node:output("stderr"), 1, true)
+    assert.not_matches("\27[8m", node:output("stderr"), 1, true)
+    assert.not_matches("\u{202e}", node:output("stderr"), 1, true)
+  end)
+
   it("has further fields in JSON", function()
     local node = start("holt.log.format('json')" .. WORK)
     await_text(node, [["level":"warn","message":"hello","queue":"q","job":"j1","tenant":"a \"b\"\n"}]])
@@ -225,6 +258,23 @@ describe("settle #slow", function()
       assert.equal(10, node:eval "count")
     end)
   end
+
+  it("sees a backlog at a journal group that awaits its turn", function()
+    local node = start(SLOW .. JOURNAL .. "lock = assert(node:lock('holt.group.j/g/A')) j:on('A', slow, { group = 'g' }) add()")
+    assert.equal(0, await(node, "journal", "backlog", 1).calls)
+  end)
+
+  it("returns beside work that never ends", function()
+    local node = start "q = node:queue('q') q:work(function() holt.sleep(0.3) q:put(1) end) q:put(1)"
+    node:settle(8)
+  end)
+
+  it("waits for the handlers of its own node in a script that makes two", function()
+    local node = start(SLOW .. "q = node:queue('q') q:work(slow) node = holt.node { name = 'other' }")
+    node:eval "for i = 1, 10 do q:put(i) end"
+    node:settle()
+    assert.equal(10, node:eval "count")
+  end)
 
   it("returns beside a job that is held and a timer that never rests", function()
     local node = start [[

@@ -15,12 +15,12 @@ local M = {}
 local CANCEL_AGAIN = 1 -- seconds
 
 ---@class holt.Node
----@field record? holt.HandlerRecord
 ---@field package offices table<holt.Office, true> Those that are open.
 
 ---@class holt.Office
 ---@field node holt.Node
 ---@field f function
+---@field record? holt.HandlerRecord
 ---@field is_closed? boolean
 ---@field task? holt.Task While the node leads.
 ---@field current? lightuserdata While `f` runs.

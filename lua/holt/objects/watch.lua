@@ -17,6 +17,7 @@ local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = 
 ---@class holt.Watch
 ---@field record? holt.HandlerRecord
 ---@field looping_task? lightuserdata It is in a round of the loop.
+---@field looping_thread? thread The coroutine of that loop.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
@@ -148,11 +149,31 @@ end
 local function end_round(self)
   if self.looping_task then
     core.record_leave(self.record.counters, self.looping_task)
-    self.looping_task = nil
+    self.looping_task, self.looping_thread = nil, nil
   end
 end
 
+-- A loop over a watch in a variable tells nobody of a `break`. While it runs, it holds the watch in a hidden local.
+local function is_looping(self)
+  local thread, level = self.looping_thread, 0
+  while debug.getinfo(thread, level, "") do
+    for index = 1, math.maxinteger do
+      local name, value = debug.getlocal(thread, level, index)
+      if not name then
+        break
+      elseif name == "(for state)" and rawequal(value, self) then
+        return true
+      end
+    end
+    level = level + 1
+  end
+  return false
+end
+
 local function backlog_of(self)
+  if self.looping_task and not is_looping(self) then
+    end_round(self)
+  end
   return self.is_over and 0 or #self.waiting - self.at + 1
 end
 
@@ -170,11 +191,12 @@ end
 
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
 ---@return holt.Change|nil
-function Watch:__call(_, control)
+function Watch:__call(...)
+  local is_loop, control = select("#", ...) == 2, select(2, ...)
   if control == loop.FIRST then
     loop.enter(self, self)
   end
-  if control ~= nil and not self.record then
+  if is_loop and not self.record then
     self.record = record_of(self)
   end
   end_round(self)
@@ -199,8 +221,8 @@ function Watch:__call(_, control)
   elseif not self.is_listing and following.revision > change.revision then
     self.revision = change.revision
   end
-  if control ~= nil and core.record_enter(self.record.counters) then
-    self.looping_task = core.current()
+  if is_loop and core.record_enter(self.record.counters) then
+    self.looping_task, self.looping_thread = core.current(), coroutine.running()
   end
   return change
 end

@@ -247,8 +247,8 @@ end
 ---@private
 ---@return holt.HandlerFigures[]
 function Node:handler_records()
-  local code = "local found = package.loaded['holt.script.records'] return found and found.list(node)"
-  local list = self:request({ op = "eval", code = code }, waiting.scaled(2))
+  local code = "package.loaded['holt.script.records'] and require('holt.script.records').list(node) or {}"
+  local list = self:request(at_own_node(self, code), waiting.scaled(2))
   return list and list[1] or {}
 end
 

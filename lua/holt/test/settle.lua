@@ -1,6 +1,7 @@
 --- Whether the nodes of a spec are at rest: every event was handled, every link is up, each cluster agrees and serves its clients.
 -- Nodes that were killed or paused, and links that were cut, are not waited for.
 -- @module holt.test.settle
+local core = require("holt.core")
 local links = require("holt.test.links")
 local lists = require("holt.util.lists")
 local progress = require("holt.test.progress")
@@ -174,7 +175,7 @@ end
 ---Look at all nodes once.
 ---@param places holt.test.Place[]
 ---@param part? "links"|"start" Only whether links are up; or that, and whether clusters agree.
----@param seen holt.test.Progress
+---@param seen? holt.test.Progress Without it, the records of handlers are not read.
 ---@return string|nil problem The first thing that is not at rest.
 ---@return string moved Another text whenever events have moved.
 local function look(places, part, seen)
@@ -192,7 +193,7 @@ local function look(places, part, seen)
   end
   local problem = links_problem(places, statuses, has_cut) or part ~= "links" and cluster_problem(statuses, has_cut)
     or clients_problem(places, statuses, has_cut, not part) or not part and work_problem(statuses, has_cut) or nil
-  if not part then
+  if seen then
     local at_work = handlers_problem(places, statuses, seen)
     problem = problem or at_work
   end
@@ -205,8 +206,12 @@ end
 ---@param part? "links"|"start" Of being at rest; default all.
 function M.wait(places, timeout, part)
   local problem, moved, before
-  local seen = {}
+  local seen = not part and {} or nil
+  local work_deadline = core.now() + (timeout or waiting.timeout) / 2 -- A script may make jobs or entries for ever.
   waiting.until_true(function()
+    if core.now() > work_deadline then
+      seen = nil
+    end
     before = moved
     problem, moved = look(places(), part, seen)
     return not problem and (part or moved == before) -- two looks: an event may pass between nodes that were looked at and others
