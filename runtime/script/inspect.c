@@ -11,11 +11,19 @@ struct holt_task *holt_task_next(struct holt_script *script, const struct holt_t
   return next != &script->live ? HOLT_CONTAINER(next, struct holt_task, live) : NULL;
 }
 
+/* For how long the running Lua has held the loop; 0 until the watchdog has seen it. */
+static uint64_t held_ms(const struct holt_script *script) {
+  uint64_t since_ns = script->watch.since_ns;
+  if (since_ns == 0 || script->watch.runs != script->watch.seen_runs) return 0;
+  return (holt_env_clock_ns(script->env) - since_ns) / 1000000;
+}
+
 uint64_t holt_task_age_ms(const struct holt_task *task) {
   uint64_t since_ms = task->began_ms;
   if (task->records.depth > 0) {
     const struct holt_record_call *call = &task->records.calls[task->records.depth - 1];
-    if (call->has_parked) since_ms = call->parked_ms;
+    if (!call->has_parked) return held_ms(task->script);
+    since_ms = call->parked_ms;
   }
   return holt_env_now_ms(task->script->env) - since_ms;
 }

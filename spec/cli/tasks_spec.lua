@@ -79,6 +79,18 @@ describe("holt tasks", function()
     node:kill()
   end)
 
+  it("gives a call that has never waited its own age #slow", function()
+    start([[
+      local records = require "holt.script.records"
+      local function spin() while true do end end
+      function hang() holt.sleep(2) records.call(records.of(nil, "watch", "m", spin), spin) end]])
+    node:eval("holt.after(0, hang)")
+    node:wait_output("has held the loop")
+    local answer = list()
+    assert.near(answer.held, answer.groups[1].oldest, 1.5)
+    node:kill()
+  end)
+
   it("answers while the top level has never waited #slow", function()
     local script = test.folder() .. "/spin.lua"
     assert(assert(io.open(script, "w")):write(HEAD, "while true do end")):close()

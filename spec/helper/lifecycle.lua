@@ -147,7 +147,7 @@ M.ROWS = {
       holt.go(function() for change in changes do work(change.key) end end)]],
     give = 'node:map("pieces"):set(n, true)', outlives_node = true,
     cells = cells { sigterm = BACKGROUND,
-      close = { "old", "- or old", "new" }, reload = { "cut:old", "new", "new", idle = { "old or old new", "new" } } },
+      close = { "old", "- or old", "new" }, reload = { "old", "new", "new", idle = { "old or old new", "new" } } },
   },
   ["journal handler"] = {
     open = JOURNAL .. 'log:on("Piece", work, { cursor = "pieces" })',

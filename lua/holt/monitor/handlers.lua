@@ -39,6 +39,8 @@ end
 function M.is_failing(record)
   if not record.last_error then
     return false
+  elseif record.has_ended then
+    return true
   end
   return record.errors >= FAILURES_MIN and record.last_error.age < RECENT
 end
@@ -151,7 +153,9 @@ function M.alert(add, list, seen, now)
   local before, trends = seen.backlogs or {}, {}
   for _, record in ipairs(list) do
     local title = ("The %s handler '%s' at %s"):format(record.kind, record.name, record.place)
-    if M.is_failing(record) then
+    if record.has_ended then
+      add("warning", "failing_handler", "%s has ended, and handles no more changes; its error: %s", title, record.last_error.message)
+    elseif M.is_failing(record) then
       add("warning", "failing_handler", "%s has failed in %d of %d calls; the last error: %s", title, record.errors, record.calls,
         record.last_error.message)
     end
@@ -173,7 +177,7 @@ end
 ---@param record holt.HandlerFigures
 ---@return string
 function M.line(record)
-  local parts = {}
+  local parts = { record.has_ended and "ended by an error" or nil }
   if record.running > 0 then
     parts[#parts + 1] = ("%d running, the oldest for %.0f s"):format(record.running, record.oldest)
   end

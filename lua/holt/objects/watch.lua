@@ -6,8 +6,8 @@ local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local watch_loop = require("holt.objects.watch_loop")
 
 local M = {}
 
@@ -15,9 +15,9 @@ local CATCH_UP = 1 -- seconds
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
 ---@class holt.Watch
----@field record? holt.HandlerRecord
----@field looping_task? lightuserdata It is in a round of the loop.
----@field looping_thread? thread The coroutine of that loop.
+---@field loops table<thread, holt.WatchLoop>
+---@field began? integer It returns the changes after this revision.
+---@field unfetched integer The wanted changes after `next`, up to the revision `counted_upto`.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
@@ -37,6 +37,9 @@ local function add(self, type, key_bytes, old, new, revision)
   local key = value_of(self, key_bytes, true)
   if type ~= "clear" and not is_wanted(self, key) then
     return
+  end
+  if revision <= self.counted_upto then
+    self.unfetched = self.unfetched - 1
   end
   if self.known and type == "clear" then
     self.known = {}
@@ -77,6 +80,7 @@ end
 -- The requested changes are not retained: list the present entries, and report how they differ from the changes already returned.
 local function list_again(self)
   local present, entries, upto = {}, list_entries(self)
+  self.counted_upto = 0
   if not self.known then
     self.waiting[#self.waiting + 1] = { type = "reset", revision = upto }
   end
@@ -145,69 +149,38 @@ local function take(self, list, upto)
   return #self.waiting > 0
 end
 
--- In the record of a watch, a call is one round of its loop.
-local function end_round(self)
-  if self.looping_task then
-    core.record_leave(self.record.counters, self.looping_task)
-    self.looping_task, self.looping_thread = nil, nil
-  end
-end
-
--- A loop over a watch in a variable tells nobody of a `break`. While it runs, it holds the watch in a hidden local.
-local function is_looping(self)
-  local thread, level = self.looping_thread, 0
-  while debug.getinfo(thread, level, "") do
-    for index = 1, math.maxinteger do
-      local name, value = debug.getlocal(thread, level, index)
-      if not name then
-        break
-      elseif name == "(for state)" and rawequal(value, self) then
-        return true
-      end
-    end
-    level = level + 1
-  end
-  return false
-end
-
-local function backlog_of(self)
-  if self.looping_task and not is_looping(self) then
-    end_round(self)
-  end
-  return self.is_over and 0 or #self.waiting - self.at + 1
-end
-
--- The record is named after the line of the script that takes the changes.
-local function record_of(self)
-  local caller = debug.getinfo(3, "flS")
-  if not caller or caller.currentline < 0 or options.is_own(caller.func) then
-    return records.NONE
-  end
-  local place = ("%s:%d"):format(caller.short_src, caller.currentline)
-  local record = records.of(self.map.node, "watch", self.map.name, place)
-  records.add_backlog(record, self, backlog_of)
-  return record
-end
-
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
 ---@return holt.Change|nil
-function Watch:__call(...)
-  local is_loop, control = select("#", ...) == 2, select(2, ...)
+function Watch:__call(_, control)
   if control == loop.FIRST then
     loop.enter(self, self)
   end
-  if is_loop and not self.record then
-    self.record = record_of(self)
+  local own = self.loops[coroutine.running()]
+  if own then
+    own:end_round()
   end
-  end_round(self)
+  if control == nil or control == loop.FIRST then -- A loop over a variable begins with nil.
+    local is_loop = debug.getinfo(1, "n").name == "for iterator"
+    own = is_loop and watch_loop.begin(self, debug.getinfo(2, "flS")) or nil
+    if own then
+      own:await_formers()
+    end
+  end
   scope.await_active()
   local deadline = self.timeout and core.now() + self.timeout or math.huge
+  if own and own.is_ending then
+    own:stop_if_finished()
+  end
   while self.at > #self.waiting do
+    local _ <close> = own
     self.waiting, self.at, self.revision, self.is_listing = {}, 1, self.next, false
     if self.is_over or self.map.closed then
       return nil
     end
-    self.map.watches:advance(self, math.max(0, deadline - core.now()))
+    self.map.watches:advance(self, own and own.is_ending and watch_loop.LOOK or math.max(0, deadline - core.now()))
+    if own and own.is_ending then
+      own:stop_if_finished()
+    end
     if core.now() >= deadline and self.at > #self.waiting then
       self.revision = self.next
       return nil
@@ -221,15 +194,17 @@ function Watch:__call(...)
   elseif not self.is_listing and following.revision > change.revision then
     self.revision = change.revision
   end
-  if is_loop and core.record_enter(self.record.counters) then
-    self.looping_task, self.looping_thread = core.current(), coroutine.running()
+  if own then
+    own:begin_round(change)
   end
   return change
 end
 
 -- A watch is a subscription of the node until it is closed or collected.
 local function let_go(self)
-  end_round(self)
+  for _, each in pairs(self.loops) do
+    each:end_round()
+  end
   if self.is_counted then
     self.is_counted = false
     core.subscriptions_add(self.map.node, -1)
@@ -279,8 +254,11 @@ function M.new(map, opts)
     known = opts.resync and not opts.since and {} or nil,
     waiting = {},
     at = 1,
+    counted_upto = 0,
+    unfetched = 0,
     gate = core.gate(),
   }, Watch)
+  watch_loop.register(self)
   core.subscriptions_add(map.node, 1)
   self.is_counted = true
   scope.add(WATCH, self, map.node)
@@ -292,6 +270,7 @@ function M.new(map, opts)
   else
     self.next = select(2, must(core.object_past(map[1])))
   end
+  self.began = self.next
   self.revision = opts.since or (opts.resync and 0) or self.next
   return self, nil, loop.FIRST -- leaving the loop closes the watch
 end

@@ -193,6 +193,16 @@ local function await(self, seconds)
   end
 end
 
+---As core.object_past, but nothing if that would wait.
+---@param since integer
+---@param prefix? string
+---@return any ...
+function Index:peek(since, prefix)
+  if core.object_size(self.box, true) then
+    return core.object_past(self.box, since, prefix)
+  end
+end
+
 ---Give a watch its next changes, or wait at most `seconds` for them.
 ---@param watch table
 ---@param seconds number

@@ -35,6 +35,8 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field counters? userdata
 ---@field errors integer
 ---@field last_error? { message: string, at: number }
+---@field ends_by_error? boolean It is a loop in a background task, which nothing starts again.
+---@field has_ended? boolean
 ---@field backlogs table<any, fun(source: any, node: any): integer>
 
 ---@class holt.HandlerFigures
@@ -49,6 +51,7 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field running integer Calls under way.
 ---@field oldest number The age of the oldest of these, in seconds.
 ---@field backlog integer
+---@field has_ended? boolean An error has ended its loop.
 
 ---The records of one node, or of the process.
 ---@class holt.RecordSet
@@ -60,14 +63,12 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---The name of the records that are shared beyond the limits.
 M.OTHERS = OTHERS
 
----The name of a record that several handlers share.
-M.OTHERS = OTHERS
-
 ---In place of a record, for holt's own handlers.
 M.NONE = {} --[[@as holt.HandlerRecord]]
 
 local sets = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.RecordSet> By node, or `scope.process`.
 local by_id = setmetatable({}, { __mode = "v" }) ---@type table<integer, holt.HandlerRecord>
+local blamed = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.HandlerRecord> By error.
 local last_id = 0
 
 --- Finding a record ----------------------------------------------------------------------------------------------------
@@ -223,12 +224,21 @@ function M.count_error(record, err)
   end
 end
 
+---If this error is reported, it counts for this record, though it was raised between its calls.
+---@param record holt.HandlerRecord
+---@param err table
+function M.blame(record, err)
+  blamed[err] = record
+end
+
 ---Count an error that the runtime reports, for the call that it has ended.
 ---@param err any
 ---@param node? holt.Node
 function M.count_reported(err, node)
   local _, id = core.record_ids()
-  M.count_error(by_id[id] or register(node, "task", OTHERS, NOWHERE, scope.process), err)
+  local record = blamed[err] or by_id[id] or register(node, "task", OTHERS, NOWHERE, scope.process)
+  record.has_ended = record.ends_by_error
+  M.count_error(record, err)
 end
 
 ---Add `count(source, node)` to the backlog of a record, as long as `source` lives. `count` must not wait.
@@ -254,7 +264,7 @@ local function figures_of(record)
   local last = record.last_error
   return { kind = record.kind, name = record.name, place = show.utf8(record.places[scope.latest] or record.place), calls = calls,
     errors = record.errors, last_error = last and { message = last.message, age = core.now() - last.at }, seconds = seconds,
-    bytes = bytes, running = running, oldest = oldest, backlog = backlog + queued }
+    bytes = bytes, running = running, oldest = oldest, backlog = backlog + queued, has_ended = record.has_ended }
 end
 
 ---The handlers of a node, then those of its process, each in the order of their registration. It does not wait.

@@ -205,7 +205,8 @@ function M.lines(screen, rows, order, width)
   for i, row in ipairs(rows) do
     add(handlers.is_troubled(row) and "yellow" or "plain", line_of(screen, columns, i + 1))
     if row.last_error then
-      add("dim", ("  error %s ago: %s"):format(jobs.span(row.last_error.age), show.line(row.last_error.message)))
+      local what = row.has_ended and "ended by an error" or "error"
+      add("dim", ("  %s %s ago: %s"):format(what, jobs.span(row.last_error.age), show.line(row.last_error.message)))
     end
   end
   return lines

@@ -83,6 +83,8 @@ function History:after(since)
   return list, self.copy.revision
 end
 
+History.peek = History.after -- For the backlog of a watch.
+
 ---@param watch table
 ---@return boolean has_changes
 function History:give(watch)

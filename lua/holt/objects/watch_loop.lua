@@ -1,0 +1,264 @@
+--- One `for` loop over a watch: its rounds, which are the calls of its record, and its end at a reload.
+--
+-- A reload spares a background task until its loop has reached the revision at which the new script's watch begins. The new loop waits
+-- for that, so the changes stay in order. A loop over a watch in `holt.stash` only ends its round.
+-- @module holt.objects.watch_loop
+local backlog = require("holt.objects.watch_backlog")
+local core = require("holt.core")
+local options = require("holt.util.options")
+local records = require("holt.script.records")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+M.LOOK = 0.01 -- seconds between two checks during a reload
+local CANCEL_WAIT = 0.5 -- seconds in which a reload cancels a task that has no other work under way
+local COUNT_PERIOD = 1 -- seconds between two counts of the backlog at a client
+local WEAK_KEYS = { __mode = "k" }
+
+---@class holt.WatchLoop
+---@field watch table
+---@field record holt.HandlerRecord
+---@field thread thread
+---@field task? lightuserdata
+---@field run? holt.Scope Only of a loop in a background task.
+---@field cancel? fun() Cancels that task.
+---@field change? holt.Change That of the round under way.
+---@field is_recorded? boolean The round is a call of the record.
+---@field is_counting? boolean A count of the backlog is planned or under way.
+---@field is_ending? boolean A reload waits for it.
+---@field is_stashed? boolean
+---@field last? integer The revision with which it ends.
+local Loop = {}
+Loop.__index = Loop
+
+---The watches and the ending loops of a node that have the same map and prefix.
+---@alias holt.WatchFamily { watches: table<table, holt.Scope>, ending: table<holt.WatchLoop, true> }
+
+local families = setmetatable({}, { __mode = "v" }) ---@type table<string, holt.WatchFamily>
+
+-- An iterator does not learn of a `break`, so this looks for the loop on its stack.
+---@param self holt.WatchLoop
+---@return boolean
+local function is_running(self)
+  local level = 0
+  while coroutine.status(self.thread) ~= "dead" and debug.getinfo(self.thread, level, "") do
+    for i = 1, math.maxinteger do
+      local name, value = debug.getlocal(self.thread, level, i)
+      if not name then
+        break
+      elseif name == "(for state)" and rawequal(value, self.watch) then
+        return true
+      end
+    end
+    level = level + 1
+  end
+  return false
+end
+
+--- Rounds --------------------------------------------------------------------------------------------------------------
+
+local function backlog_of(watch)
+  local has_loop = false
+  for _, each in pairs(watch.loops) do
+    if is_running(each) then
+      has_loop = true
+    else
+      each:end_round()
+    end
+  end
+  if watch.is_over or not has_loop then
+    return 0
+  end
+  return backlog.of(watch)
+end
+
+-- A client asks its member for the backlog while the loop is too slow to fetch changes itself.
+---@param self holt.WatchLoop
+local function keep_counting(self)
+  local watch = self.watch
+  while self.change and not watch.map.closed and is_running(self) do
+    local fetched_upto = watch.next
+    core.sleep(COUNT_PERIOD)
+    if self.change and watch.next == fetched_upto then
+      backlog.ask(watch)
+    end
+  end
+  self.is_counting = false
+end
+
+---@param change holt.Change
+function Loop:begin_round(change)
+  self.change, self.is_recorded = change, core.record_enter(self.record.counters) ~= nil
+  if self.is_recorded and not (self.is_counting or self.watch.map.watches.peek) then
+    self.is_counting = true
+    core.go_quiet(keep_counting, self)
+  end
+end
+
+function Loop:end_round()
+  if self.is_recorded then
+    core.record_leave(self.record.counters, self.task)
+  end
+  self.change, self.is_recorded = nil, false
+end
+
+-- An error of the watch itself, such as `compacted`, also belongs to the record.
+function Loop:__close(err)
+  if type(err) == "table" then
+    records.blame(self.record, err)
+  end
+end
+
+--- Reload --------------------------------------------------------------------------------------------------------------
+
+---@param self holt.WatchLoop
+local function release(self)
+  self.is_ending, self.watch.family.ending[self] = false, nil
+end
+
+-- Where the new watch of the same line begins, or else the latest of the family. Without a new watch it is the present revision.
+---@param self holt.WatchLoop
+---@return integer|nil revision nil: it is not known yet.
+local function find_last(self)
+  local latest, of_line
+  for watch, run in pairs(self.watch.family.watches) do
+    if run.number > self.run.number and run.state ~= "closed" then
+      if not watch.began then
+        return nil
+      end
+      latest = math.max(latest or 0, watch.began)
+      if watch.place == self.watch.place then
+        of_line = math.max(of_line or 0, watch.began)
+      end
+    end
+  end
+  if latest then
+    return of_line or latest
+  end
+  local list, present = core.object_past(self.watch.map[1])
+  return list and present --[[@as integer]] or nil
+end
+
+---@param self holt.WatchLoop
+---@return boolean
+local function has_finished(self)
+  local watch = self.watch
+  if self.is_stashed or watch.is_over or watch.map.closed then
+    return true
+  end
+  self.last = self.last or find_last(self)
+  local change = watch.waiting[watch.at]
+  return self.last ~= nil and (change and change.revision or watch.next + 1) > self.last
+end
+
+---Between the rounds of a loop that is ending: if nothing is left to do, the reload cancels the task here.
+function Loop:stop_if_finished()
+  if not self.last then
+    core.sleep(0) -- The new script's tasks open their watches.
+  end
+  if has_finished(self) then
+    release(self)
+    core.sleep(CANCEL_WAIT)
+  end
+end
+
+---@param self holt.WatchLoop
+local function give_up(self)
+  local watch = self.watch
+  local title = ("drain_timeout is over, and the former script's watch of map '%s' at %s is canceled"):format(watch.map.name, watch.place)
+  if not self.is_stashed then
+    local text = "%s; changes that it has not handled: %s; raise --drain-timeout, or keep the watch in holt.stash"
+    local under_way, known = self.change and 1 or 0, backlog.of(watch)
+    core.go_quiet(function()
+      local ok, count = pcall(function() return backlog.upto(watch, self.last or find_last(self)) end)
+      count = ok and count
+      core.log("warn", text:format(title, count and count + under_way or "about " .. known + under_way))
+    end)
+  elseif self.change then
+    table.insert(watch.waiting, watch.at, self.change)
+    core.log("warn", title .. "; the new loop gets its change again")
+  end
+end
+
+local LOOP = scope.kind({
+  name = "watch",
+  drain = function(self, reason)
+    if reason == "reload" and is_running(self) then
+      self.is_ending, self.is_stashed = true, scope.is_stashed(self.watch)
+      self.watch.family.ending[self] = true
+      self.watch.gate:open()
+    end
+  end,
+  work = function(self, visit)
+    if self.is_ending and not is_running(self) then
+      release(self)
+    end
+    return self.is_ending and visit(self.task, "the watch at %s", self.watch.place)
+  end,
+  overdue = function(self)
+    if self.is_ending then
+      give_up(self)
+      release(self)
+      self.cancel()
+    end
+  end,
+  close = release,
+})
+
+---Wait until the loops of former runs have finished.
+function Loop:await_formers()
+  local function has_former()
+    for other in pairs(self.watch.family.ending) do
+      if other.run.number < self.run.number then
+        return true
+      end
+    end
+    return false
+  end
+  while self.run and has_former() do
+    core.sleep(M.LOOK)
+  end
+end
+
+--- Beginning -----------------------------------------------------------------------------------------------------------
+
+---Register a new watch, before it asks where it begins.
+---@param watch table
+function M.register(watch)
+  local key = ("%s\0%s\0%s"):format(watch.map.node.boot, watch.map.name, watch.prefix or "")
+  local family = families[key] or { watches = setmetatable({}, WEAK_KEYS), ending = {} }
+  families[key], family.watches[watch] = family, scope.current()
+  watch.family, watch.loops = family, setmetatable({}, WEAK_KEYS)
+end
+
+---The running coroutine begins a loop.
+---@param watch table
+---@param caller? debuginfo The function with the loop. The record is named after its line.
+---@return holt.WatchLoop|nil loop nil in holt's own code.
+function M.begin(watch, caller)
+  if not caller or caller.currentline < 0 or options.is_own(caller.func) then
+    return nil
+  end
+  local thread, context = coroutine.running(), scope.context()
+  local left = watch.loops[thread]
+  if left then
+    release(left)
+    scope.remove(left)
+  end
+  watch.place = ("%s:%d"):format(caller.short_src, caller.currentline)
+  local record = records.of(watch.map.node, "watch", watch.map.name, watch.place)
+  local self = setmetatable({ watch = watch, record = record, thread = thread, task = core.current() }, Loop)
+  records.add_backlog(record, watch, backlog_of)
+  watch.loops[thread] = self
+  local run = context and context.role == "task" and context.scope
+  if run and (run.state == "preparing" or run.state == "active") then
+    self.run, self.cancel = run, core.canceler()
+    scope.add(LOOP, self, watch.map.node)
+    scope.await_active()
+    record.ends_by_error, record.has_ended = true, nil
+  end
+  return self
+end
+
+return M
