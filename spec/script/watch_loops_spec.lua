@@ -90,3 +90,24 @@ describe("a watch that an error has ended #slow", function()
     test.wait_until("it runs again", function() return not ended() end)
   end)
 end)
+
+describe("a reader that follows a journal without a cursor #slow", function()
+  local script = [[
+    local holt = require "holt"
+    local node = holt.node { cluster = { members = 1 } }
+    log, sum = node:journal("j", { codec = "json" }), sum or 0
+    holt.go(function()
+      for entry in log:read { follow = true, filter = "A" } do holt.sleep(1) sum = sum + entry.payload end
+    end)]]
+
+  test.sim("passes its backlog on at a reload", { script = test.write("follow.lua", script), nodes = 1, seeds = 2 }, function(s)
+    s:ready()
+    s:eval("n1", "for i = 1, 10 do assert(log:emit('A', i)) end")
+    for _ = 1, 2 do
+      s:run(2.5)
+      assert(s:reload("n1"))
+    end
+    s:run(15)
+    assert.equal(55, s:eval("n1", "sum"))
+  end)
+end)

@@ -433,6 +433,23 @@ local function read_filter(self, filter)
   end
 end
 
+local function is_in_background()
+  local context = scope.context()
+  return context ~= nil and context.role ~= "work"
+end
+
+-- A reader that follows from "now" without a cursor goes on where its predecessor in the former run of the script stands.
+local FOLLOWER = scope.kind({
+  name = "watch",
+  start = function(self)
+    local entry = table.remove(scope.formers(self))
+    local former = entry and entry.resource
+    if former and not former.is_closed and not self.at then
+      self.position = math.min(self.position, former.at or former.position)
+    end
+  end,
+})
+
 ---Make a reader. Misuse is told at the line of the script; what cannot be found raises its error table.
 ---@param log holt.Log
 ---@param given table|nil
@@ -482,6 +499,8 @@ function M.new(log, given, what)
   if not self.follow then
     local _, next_one = core.journal_bounds(log[1])
     self.limit = next_one
+  elseif from == "now" and not self.cursor and is_in_background() then
+    scope.add(FOLLOWER, self, log.node, ("%s\0%s"):format(log.name, self.key or ""))
   end
   return self
 end
