@@ -15,7 +15,7 @@ local function drop(log, id, timeout)
   return places.new(log, id):drop({ fence = lock.fence, timeout = timeout })
 end
 
----@param log holt.Log
+---@param log table
 ---@param name string
 ---@param given table
 ---@return boolean|nil was_there

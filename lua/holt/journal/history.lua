@@ -104,7 +104,7 @@ local function find_misread(box, position, misreading, may_yield)
     elseif may_yield then
       core.sleep(0)
     end
-    position = after --[[@as integer]]
+    position = assert(math.tointeger(after))
   end
 end
 

@@ -159,6 +159,7 @@ end
 ---@field f fun(reason: "stop"|"reload")
 ---@field task? holt.Task Once it runs.
 ---@field current? lightuserdata While it runs.
+---@field record holt.HandlerRecord
 
 local HOOK = scope.kind({
   name = "hook",

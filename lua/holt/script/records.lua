@@ -60,11 +60,14 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field counts table<string, integer> By place.
 ---@field pruned_for? holt.Scope
 
+---@class holt.Node
+---@field package error_count? integer The errors of all its handlers.
+
 ---The name of the records that are shared beyond the limits.
 M.OTHERS = OTHERS
 
 ---In place of a record, for holt's own handlers.
-M.NONE = {} --[[@as holt.HandlerRecord]]
+M.NONE = {} --[[@as any]]
 
 local sets = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.RecordSet> By node, or `scope.process`.
 local by_id = setmetatable({}, { __mode = "v" }) ---@type table<integer, holt.HandlerRecord>

@@ -183,7 +183,7 @@ function M.wait(frames, sources)
     return "holt." .. public
   end
   local object, subject = target_of(frames, entry)
-  local text = caller and frame.name
+  local text = caller and frame.name ---@type string?
   if text == "for iterator" then
     text = "the next item of a loop"
   end

@@ -42,7 +42,7 @@ function M.add_rates(reading, previous)
   for _, row in ipairs(reading.handlers) do
     local old = before[handlers.key(row)] or row -- A reload may move a record to another place, with its counters.
     if old.calls > row.calls then
-      old = { calls = 0, seconds = 0 }
+      old = { calls = 0, seconds = 0 } --[[@as table]]
     end
     row.load, row.rate = 0, 0
     if is_comparable then
