@@ -61,7 +61,7 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field pruned_for? holt.Scope
 
 ---@class holt.Node
----@field package error_count? integer The errors of all its handlers.
+---@field error_count? integer The errors of all its handlers.
 
 ---The name of the records that are shared beyond the limits.
 M.OTHERS = OTHERS
