@@ -58,6 +58,8 @@ void holt__inspect_held(struct holt_script *script, lua_State *running, uint64_t
   if (held_ns < HELD_MIN_NS) return;
   struct held held = {.running = running, .ns = held_ns};
   struct holt_err err = {0};
-  if (holt_lua_call(script, tell_held, &held, &err) != 0)
-    holt_log(HOLT_LOG_DEBUG, "listing the tasks failed: %s", err.message);
+  script->watch.is_asking = true;
+  int rc = holt_lua_call(script, tell_held, &held, &err);
+  script->watch.is_asking = false;
+  if (rc != 0) holt_log(HOLT_LOG_DEBUG, "listing the tasks failed: %s", err.message);
 }

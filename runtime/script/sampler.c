@@ -85,7 +85,7 @@ void holt__sampler_hook(lua_State *L, lua_Debug *event) {
   script->watch.running = NULL; /* The tick must not see a hook that is half set. */
   if (lua_gethook(L) == holt__sampler_hook) lua_sethook(L, NULL, 0, 0);
   if (script->sampler.due_ns != 0) holt__sampler_take(script, L);
-  script->watch.running = running;
+  if (running != NULL) holt__watch_leave(script, running); /* The tick may have stopped meanwhile. */
 }
 
 /* Another hook stays in place. Then the sample is taken by that hook, or when the coroutine stops running. */

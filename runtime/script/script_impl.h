@@ -30,6 +30,7 @@ struct holt_task {
   bool has_parked;
   bool has_failed; /* the body raised; its failure value is the result */
   bool is_kept;
+  bool was_reset;  /* `co` is not used again */
   bool is_overdue; /* its deadline has raised an error */
   struct holt_record_stack records;
 };

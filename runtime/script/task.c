@@ -6,7 +6,8 @@
  * - A body that returns at once may be followed by the job's `next` task, within the same step.
  * - A body that raises ends with a failure value; the coroutine is as good as new, for the body runs in a
  * pcall.
- * - Out of memory outside that pcall: the coroutine is reset, `ended` gets the plain message. */
+ * - An error outside that pcall (memory, a hook): `ended` gets the plain message, the coroutine is dropped.
+ */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -138,7 +139,8 @@ static void destroy(struct holt_task *task) {
 
 static void give_back(struct holt_task *task) {
   struct holt_script *script = task->script;
-  if (script->is_closing || script->pool_count >= POOL_MAX) {
+  bool has_room = !script->is_closing && script->pool_count < POOL_MAX;
+  if (task->was_reset || !has_room) {
     destroy(task);
     return;
   }
@@ -171,8 +173,10 @@ static void end(struct holt_task *task, bool ok, int count) {
   if (!task->is_kept) give_back(task);
 }
 
+/* If the error came from a hook, Lua never calls a hook of this coroutine again, not even the watchdog's. */
 static void reset(struct holt_task *task) {
   struct holt_script *script = task->script;
+  task->was_reset = true;
   script->no_block++; /* closing its variables cannot wait */
   lua_resetthread(task->co);
   script->no_block--;

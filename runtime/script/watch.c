@@ -68,6 +68,13 @@ static void arm(struct holt__watch *watch, lua_State *L) {
   lua_sethook(L, on_hook, LUA_MASKCOUNT | LUA_MASKLINE | for_sample, 1);
 }
 
+/* A run counts from when it is first seen. */
+static void notice_run(struct holt_script *script) {
+  struct holt__watch *watch = &script->watch;
+  if (watch->runs != watch->seen_runs) watch->since_ns = holt_env_clock_ns(script->env);
+  watch->seen_runs = watch->runs;
+}
+
 static void on_tick(void *arg) {
   struct holt_script *script = arg;
   struct holt__watch *watch = &script->watch;
@@ -75,8 +82,7 @@ static void on_tick(void *arg) {
   if (script->sampler.is_on && !holt__sampler_tick(script)) return;
   bool has_turned = watch->turns != watch->seen_turns;
   watch->seen_turns = watch->turns;
-  if (watch->runs != watch->seen_runs) watch->since_ns = holt_env_clock_ns(script->env);
-  watch->seen_runs = watch->runs;
+  notice_run(script);
   if (has_turned) return;
   if (L == NULL && script->sampler.is_on) return;
   if (L == NULL || is_armed(watch, L))
@@ -299,6 +305,7 @@ void holt__watch_look(struct holt_script *script, lua_State *L) {
     watch->running = running;
     return;
   }
+  notice_run(script); /* The coroutine may have waited since it was armed. */
   uint64_t held_ns = holt_env_clock_ns(script->env) - watch->since_ns;
   bool is_alive = true;
   if (may_turn(script)) {

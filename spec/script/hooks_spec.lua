@@ -92,6 +92,53 @@ describe("debug.sethook", function()
     ]]))
   end)
 
+  it("works in the handlers after one whose hook raised at every return #slow", function()
+    assert.equal("1 1 1", run([[
+      local holt = require "holt"
+      local node = holt.node {}
+      node:serve("fail", function() debug.sethook(error, "r") end)
+      node:serve("count", function()
+        local calls = 0
+        debug.sethook(function() calls = calls + 1 end, "c")
+        debug.sethook()
+        return calls
+      end)
+      assert(not node:call "fail")
+      print(("seen: %d %d %d"):format(node:call "count", node:call "count", node:call "count"))
+      holt.exit(0)
+    ]]))
+  end)
+
+  it("does not make a wait count as holding the loop #slow", function()
+    assert.equal("true", run([[
+      local holt, core = require "holt", require "holt.core"
+      local held = 0
+      core.on_held(function(seconds) held = seconds end)
+      holt.sleep(0.1)
+      debug.sethook(function() end, "", 1e9)
+      os.execute("sleep 0.3")
+      holt.sleep(1)
+      local began = holt.now()
+      held = 0
+      for _ = 1, 200000 do end
+      holt.sleep(0)
+      print("seen: " .. tostring(held < holt.now() - began + 0.5))
+    ]]))
+  end)
+
+  it("does not see the Lua that lists the tasks while the loop is held #slow", function()
+    local path = test.write("held.lua", [[
+      local holt, core = require "holt", require "holt.core"
+      local has_listed, has_seen = false, false
+      local function list() has_listed = true end
+      core.on_held(list)
+      debug.sethook(function() has_seen = has_seen or debug.getinfo(2, "f").func == list end, "c")
+      holt.go(function() repeat until has_listed end):join()
+      print("seen: " .. tostring(has_seen))
+    ]])
+    assert.equal("false", output_of(test.program { "lua5.4", path, env = { LUA_PATH = package.path, LUA_CPATH = package.cpath } }))
+  end)
+
   it("keeps a hook that was set before holt was loaded #slow", function()
     local path = test.write("early.lua", [[
       local function hook() end
