@@ -237,6 +237,7 @@ void holt_events_free(struct holt_events *events) {
   holt__unsent_settle(events);
   holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
   holt__flush_close(events);
+  holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
   holt__deliveries_free(events);
   holt__backlog_free(events);
   holt__subs_free(&events->subs);

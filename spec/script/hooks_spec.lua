@@ -1,5 +1,7 @@
 local test = require("holt.test")
 
+local PLAIN_LUA = { LUA_PATH = package.path, LUA_CPATH = package.cpath, LD_PRELOAD = os.getenv("LD_PRELOAD") }
+
 local function output_of(program)
   assert.equal(0, program:wait(), program:output())
   return program:output():match("seen: ([^\n]*)")
@@ -136,7 +138,7 @@ describe("debug.sethook", function()
       holt.go(function() repeat until has_listed end):join()
       print("seen: " .. tostring(has_seen))
     ]])
-    assert.equal("false", output_of(test.program { "lua5.4", path, env = { LUA_PATH = package.path, LUA_CPATH = package.cpath } }))
+    assert.equal("false", output_of(test.program { "lua5.4", path, env = PLAIN_LUA }))
   end)
 
   it("keeps a hook that was set before holt was loaded #slow", function()
@@ -146,6 +148,6 @@ describe("debug.sethook", function()
       local _, found = require("holt").go(debug.gethook):join()
       print("seen: " .. tostring(found == hook))
     ]])
-    assert.equal("true", output_of(test.program { "lua5.4", path, env = { LUA_PATH = package.path, LUA_CPATH = package.cpath } }))
+    assert.equal("true", output_of(test.program { "lua5.4", path, env = PLAIN_LUA }))
   end)
 end)
