@@ -35,7 +35,7 @@ end
 local function shell(redirections, ...)
   local command = ("cd %s; %s journal %s %s; echo \"exit $?\""):format(quoted { nodes.folder() }, quoted { nodes.executable },
     quoted { ... }, redirections)
-  local pipe <close> = assert(io.popen("timeout 60 sh -c " .. quoted { command } .. " 2>&1"))
+  local pipe <close> = assert(io.popen("unset LD_PRELOAD; timeout 60 sh -c " .. quoted { command } .. " 2>&1"))
   local text = pipe:read("a")
   return text, tonumber(text:match("exit (%d+)\n$"))
 end

@@ -52,6 +52,10 @@ local function cover(spec)
 end
 
 describe("holt test --coverage #slow", function()
+  if os.getenv("LD_PRELOAD") then
+    return pending("holt test cannot load a module that has a sanitizer")
+  end
+
   it("counts the lines of a node that is reloaded and killed, in a report that genhtml reads", function()
     local files, output = cover([[it("a", function()
       local a = test.run "node.lua"
