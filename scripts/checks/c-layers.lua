@@ -23,7 +23,8 @@ local PREFIXES = { lua_ = "Lua", luaL_ = "Lua", uv_ = "libuv" } -- of libraries 
 ---@return string folder
 ---@return string code Without comments; each line keeps its number.
 local function parse(source)
-  return source.path:match("^runtime/([^/]+)/"), (source.text:gsub("/%*.-%*/", function(comment)
+  local folder = source.path:match("^runtime/modules/([^/]+)/") or source.path:match("^runtime/([^/]+)/")
+  return folder, (source.text:gsub("/%*.-%*/", function(comment)
     return (comment:gsub("[^\n]+", ""))
   end))
 end
@@ -136,7 +137,7 @@ return function(rows, sources, complain)
     is_library[word] = true
   end
   for _, row in ipairs(rows) do
-    local folder, words = row[1]:match("%w+"), {}
+    local folder, words = row[1]:match("(%w+)/`"), {}
     for word in row[3]:gsub("C library", ""):gmatch("[%w%-]+") do
       words[word] = true
       if not named[word] and not is_library[word] then
@@ -174,7 +175,7 @@ return function(rows, sources, complain)
   end
 
   for _, row in ipairs(rows) do
-    local folder = row[1]:match("%w+")
+    local folder = row[1]:match("(%w+)/`")
     for word in row[3]:gmatch("[%w%-]+") do
       if named[folder][word] and not used[folder][word] then
         complain("docs/ARCHITECTURE.md: the row of %s/ names %s, which it does not use", folder, word)

@@ -32,7 +32,7 @@ function(holt_part file)
   install(FILES ${PARTS}/${file}.missing DESTINATION ${part_DESTINATION})
 endfunction()
 
-# holt_module(FOLDER PATH USES libraries... ...): runtime/FOLDER as the Lua module holt/PATH.so, which lua/holt/util/native.lua
+# holt_module(FOLDER PATH USES libraries... ...): runtime/modules/FOLDER as the Lua module holt/PATH.so, which lua/holt/util/native.lua
 # loads. The other arguments are those of holt_part.
 function(holt_module folder path)
   cmake_parse_arguments(PARSE_ARGV 2 module "" "OPTION;NEEDS;DEBIAN" "TARGETS;USES")
@@ -43,8 +43,9 @@ function(holt_module folder path)
   if(NOT is_built)
     return()
   endif()
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
+  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/modules/${folder}/*.c)
   add_library(holt_${folder}_so MODULE ${sources})
+  target_include_directories(holt_${folder}_so PRIVATE ${CMAKE_SOURCE_DIR}/runtime/modules)
   target_link_libraries(holt_${folder}_so PRIVATE holt_lua_headers ${module_USES} ${module_TARGETS})
   set_target_properties(holt_${folder}_so PROPERTIES PREFIX "" OUTPUT_NAME ${name} C_VISIBILITY_PRESET hidden
                         LIBRARY_OUTPUT_DIRECTORY ${PARTS}/${below})

@@ -54,7 +54,7 @@ local CONSTANTS = {
   { "authors: each start of a holder is a new author", "runtime/dag/dag.c", "[.]chains_max" },
   { "branches of an author that forks", "runtime/dag/dag.c", "[.]branches_max" },
   { "damaged entries under repair", "runtime/journal", "HOLT__DAMAGES_MAX" },
-  { "headers of a request", "runtime/http", "FIELDS_MAX" },
+  { "headers of a request", "runtime/modules/http", "FIELDS_MAX" },
   { "steps of events kept for `holt why`", "runtime/events", "HOLT_TRACE_STEPS" },
   { "path of a control socket", "runtime/admin", "HOLT_CONTROL_PATH_MAX" },
   { "request on the control socket", "runtime/admin", "HOLT_CONTROL_LINE_MAX" },

@@ -1,4 +1,4 @@
---- The connection of a NATS client: it outlasts the sessions of runtime/nats, and one task drives it while it is needed.
+--- The connection of a NATS client: it outlasts the sessions of runtime/modules/nats, and one task drives it while it is needed.
 --
 --   down ──it is needed, the back-off is over──> connecting ──login──> up ──close──> closed
 --     └─────────<── refused, silent, or broken ──────┴─────────────────┘

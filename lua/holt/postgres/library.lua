@@ -11,7 +11,7 @@ local libpq, sockets, poller ---@type any, any, any
 local gates = {} ---@type table<integer, holt.Gate> Of the connections that a task waits for, by number.
 local waiting, is_driven = 0, false
 
----The module of runtime/postgres. Raises at the script's line if it is missing.
+---The module of runtime/modules/postgres. Raises at the script's line if it is missing.
 ---@return any
 function M.libpq()
   libpq = libpq or native("holt.postgres.libpq", "holt.postgres(…)", options.script_level())

@@ -1,4 +1,4 @@
---- Within a node: holt.http.curl on the simulated network and on lines to stand-ins. See runtime/curl/transfers.c for its methods.
+--- Within a node: holt.http.curl on the simulated network and on lines to stand-ins. See runtime/modules/curl/transfers.c for its methods.
 --
 -- - A task for each transfer connects, sends the request and reads the response. Each request has a connection of its own.
 -- - It follows the redirects that libcurl follows. It speaks no TLS, also for https, and uses no proxy.

@@ -1,4 +1,4 @@
---- Within a node: holt.mqtt.handle on a line to a stand-in. See runtime/mqtt/handle.c for its methods.
+--- Within a node: holt.mqtt.handle on a line to a stand-in. See runtime/modules/mqtt/handle.c for its methods.
 -- As there, packets and acknowledgements wait until `write`.
 -- @module holt.test.sim.inside.mqtt
 local lines = require("holt.test.sim.inside.lines")

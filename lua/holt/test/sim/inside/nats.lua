@@ -1,4 +1,4 @@
---- Within a node: holt.nats.line on a line to a stand-in. See runtime/nats/line.c for its methods.
+--- Within a node: holt.nats.line on a line to a stand-in. See runtime/modules/nats/line.c for its methods.
 -- @module holt.test.sim.inside.nats
 local lines = require("holt.test.sim.inside.lines")
 local urls = require("holt.connector.url")

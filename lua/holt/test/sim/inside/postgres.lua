@@ -1,4 +1,4 @@
---- Within a node: holt.postgres.libpq on lines to a stand-in. See runtime/postgres/libpq.c for its functions.
+--- Within a node: holt.postgres.libpq on lines to a stand-in. See runtime/modules/postgres/libpq.c for its functions.
 -- The real libpq still reads URLs.
 -- @module holt.test.sim.inside.postgres
 local lines = require("holt.test.sim.inside.lines")

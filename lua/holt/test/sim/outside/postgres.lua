@@ -1,5 +1,5 @@
 --- A stand-in for PostgreSQL. It knows transactions, savepoints and LISTEN; the function of the spec gets every other statement.
--- It answers in the parts that `conn:next` of runtime/postgres/libpq.c gives.
+-- It answers in the parts that `conn:next` of runtime/modules/postgres/libpq.c gives.
 -- @module holt.test.sim.outside.postgres
 local core = require("holt.core")
 local json = require("holt.json")
