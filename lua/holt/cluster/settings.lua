@@ -77,6 +77,13 @@ function M.merge(settings)
   settings.cluster = merged
 end
 
+---A client does not listen.
+---@param settings table Merged.
+---@return boolean
+function M.may_listen(settings)
+  return not (settings.cluster and settings.cluster.client)
+end
+
 ---What the C side takes.
 ---@param settings table
 ---@return table|nil

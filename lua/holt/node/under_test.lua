@@ -1,5 +1,6 @@
 --- What differs for a node that a spec has started. The test kit says so through the variables HOLT_TEST_*.
 -- @module holt.node.under_test
+local cluster_settings = require("holt.cluster.settings")
 local core = require("holt.core")
 local paths = require("holt.util.paths")
 
@@ -56,7 +57,7 @@ end
 ---@param script table The options of the script.
 function M.decline_address(settings, origins, script)
   local is_offered = origins.listen == "flags" and os.getenv("HOLT_TEST_LISTEN")
-  if is_offered and settings.cluster and settings.cluster.client then
+  if is_offered and not cluster_settings.may_listen(settings) then
     for _, name in ipairs({ "listen", "advertise" }) do
       settings[name], origins[name] = script[name], script[name] and "script"
     end
