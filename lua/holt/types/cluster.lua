@@ -48,6 +48,7 @@ local Node = {}
 
 ---At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each dialled address. An
 ---address that was given up (`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
+---Outside a cluster, a time-out names each address without a link, and why.
 ---@param options? holt.Timeout Default time-out: 30.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, closed
