@@ -1,32 +1,63 @@
-// Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md; holt for Python has the same names
-// and behaviour.
-//
-// Client sends requests, and repeats them at the next member. Queue puts jobs and waits for results. Worker runs a handler, while its
-// Keeper holds the leases in a thread, so that a handler may compute. That thread runs this file. Workflow starts and steers runs.
-// Times are seconds.
-import { randomUUID } from "node:crypto";
+// The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
+import { inspect } from "node:util";
+import { types } from "node:util";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
-import { hostname } from "node:os";
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { urlToHttpOptions } from "node:url";
-import { inspect } from "node:util";
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { hostname } from "node:os";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import threads from "node:worker_threads";
 
-const PATIENCE = 2; // a member that is silent for so long is left; it doubles with each round through the members
-const POLL = 1; // a long poll for jobs; a stop waits for its answer, which may hold leases
-const TICK = 0.05; // between two looks at the leases
-const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
-const WATCH_WAIT = 5;
-const WATCH_MAX = 10000;
-const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
-const ECHO = 0.5; // a signal that comes again so soon is the same one, sent to the process and to its group
-const BATCH_MAX = 1000;
-const BATCH_BYTES = 512 * 1024;
-const DEPTH_MAX = 100;
+// --- src/decode.mjs
+// Values on their way from holt. Where an answer has a twin, NAME_exact, the field NAME gets the value that it stands for.
 
-const now = () => performance.now() / 1000;
+// These fields hold the user's values, in which a name that ends in _exact means nothing.
+const USER_FIELDS = new Set(["body", "input", "key", "payload", "result", "value", "values"]);
+/** @type {Record<string, number | undefined>} */
+const NOT_FINITE = { nan: NaN, inf: Infinity, "-inf": -Infinity };
+
+/** @param {any} form @returns {any} */
+function fromExact(form) {
+  if (typeof form !== "object" || form === null) return form;
+  if (Array.isArray(form)) return form.map(fromExact);
+  if ("$bytes" in form) return Buffer.from(form.$bytes, "base64");
+  if ("$integer" in form) return BigInt(form.$integer);
+  if ("$float" in form) return NOT_FINITE[form.$float] ?? Number(form.$float);
+  /** @type {[unknown, unknown][]} */
+  const pairs = fromExact(form.$pairs ?? Object.entries(form));
+  return pairs.every(([key]) => typeof key === "string") ? Object.fromEntries(pairs) : new Map(pairs);
+}
+
+/** @param {any} part Of an answer. */
+function applyTwins(part) {
+  if (typeof part !== "object" || part === null) return;
+  for (const name of Object.keys(part)) {
+    if (name.endsWith("_exact")) part[name.slice(0, -"_exact".length)] = fromExact(part[name]);
+    else if (!USER_FIELDS.has(name)) applyTwins(part[name]);
+  }
+}
+
+/** The integers of a counter have no twin, so their digits are read from the text. @param {any} answer @param {string} text */
+function restoreIntegers(answer, text) {
+  for (const name in answer) {
+    if (!Number.isInteger(answer[name]) || Number.isSafeInteger(answer[name])) continue;
+    const digits = text.match(`"${name}":(-?\\d+)[,}]`)?.[1];
+    if (digits) answer[name] = BigInt(digits);
+  }
+}
+
+/** @param {string} text @param {any} answer The parsed text, which is changed in place. @returns {any} */
+function decodeAnswer(text, answer = JSON.parse(text)) {
+  restoreIntegers(answer, text);
+  if (text.includes('_exact"')) applyTwins(answer);
+  return answer;
+}
+
+// --- src/errors.mjs
+// The error of all calls, and how failures of HTTP become one.
 
 export class HoltError extends Error {
   /**
@@ -51,42 +82,6 @@ function checkOptions(options, names) {
   if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
 }
 
-/** Whether a value has only texts, finite numbers, plain objects and their like. @param {any} value @returns {boolean} */
-function isPlain(value, depth = 0) {
-  if (typeof value === "number") return Number.isFinite(value);
-  if (typeof value !== "object" || value === null) return !value?.toJSON;
-  if (depth > DEPTH_MAX || value.toJSON) return false;
-  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
-  return true;
-}
-
-/** @param {string} _ @param {unknown} value */
-function refuseLossy(_, value) {
-  if (typeof value === "number" ? !Number.isFinite(value) : value instanceof Map || value instanceof Set) {
-    throw new HoltError("invalid", `JSON cannot say ${inspect(value)}; use finite numbers, plain objects and arrays`);
-  }
-  return value;
-}
-
-/** JSON text. It throws for the values that JSON.stringify would change in silence. A replacer is slow. @param {unknown} value */
-const encode = (value) => JSON.stringify(value, isPlain(value) ? undefined : refuseLossy);
-
-// --- Requests --------------------------------------------------------------------------------------------------------
-
-/** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
-/** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
-
-/** @param {string} url @param {string} [ca] @returns {Member} */
-function memberAt(url, ca) {
-  url = url.trim().replace(/\/+$/, "");
-  if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
-  const root = urlToHttpOptions(new URL(`${url}/v1`));
-  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
-  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
-}
-
 /** @param {number} status @param {any} answer */
 function refusal(status, answer) {
   let { code, error: message = `the answer, with status ${status}, is not one of holt's API` } = answer ?? {};
@@ -109,124 +104,318 @@ function breakdown({ code = "", message }, isSent) {
 const isTransient = (error) => error instanceof HoltError
   && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
 
-/** @type {WeakMap<object, string>} The text of an answer with jobs. It passes between threads faster than its objects. */
-const textOfJobs = new WeakMap();
+// --- src/encode.mjs
+// Values on their way to holt. What JSON would change goes into the twin of its field, NAME_exact, or is refused.
 
+const DEPTH_MAX = 200; // This ends a cycle. The member has a lower limit of its own.
+const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
+
+/** @param {unknown} value @param {string} advice */
+const unfit = (value, advice) => new HoltError("invalid", `holt cannot carry ${inspect(value, { depth: 0 }).slice(0, 200)}; ${advice}`);
+
+/** @param {number} number */
+const isPlainNumber = (number) => Math.abs(number) <= Number.MAX_SAFE_INTEGER && !Object.is(number, -0);
+
+/** The fast path: whether JSON.stringify is sure to say a value exactly. @param {any} value @returns {boolean} */
+function isPlain(value, depth = 0) {
+  if (typeof value === "string" || typeof value === "boolean") return true;
+  if (typeof value === "number") return isPlainNumber(value);
+  if (value == null) return true;
+  if (typeof value !== "object") return false;
+  if (depth > DEPTH_MAX || value.toJSON) return false;
+  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  return true;
+}
+
+/** @param {bigint} integer */
+function digitsOf(integer) {
+  if (BigInt.asIntN(64, integer) !== integer) throw unfit(integer, "an integer has 64 bits with its sign, so send it as a text");
+  return String(integer);
+}
+
+/** @param {number} number */
+function floatText(number) {
+  if (Number.isNaN(number)) return "nan";
+  if (!Number.isFinite(number)) return number > 0 ? "inf" : "-inf";
+  return number === 0 ? "-0.0" : number.toExponential();
+}
+
+/** What is equal for two keys that are one key in Lua. @param {unknown} key */
+function identityOf(key) {
+  if (typeof key === "string" || types.isUint8Array(key)) return Buffer.from(key).toString("latin1");
+  return typeof key === "number" && Number.isInteger(key) ? BigInt(key) : key;
+}
+
+/** @param {Map<unknown, unknown>} map */
+function checkKeys(map) {
+  const keys = new Set(Array.from(map.keys(), identityOf));
+  if (keys.size < map.size) throw unfit(map, "two of its keys are the same number or the same bytes");
+  if ([null, undefined, NaN].some((key) => keys.has(key))) throw unfit(map, "a key cannot be null, undefined or NaN");
+}
+
+/** The fields of an object, without the methods of an instance. @param {object} object */
+function entriesOf(object) {
+  const entries = Object.entries(object).filter(([, item]) => item !== undefined);
+  if (Object.getPrototypeOf(object) === Object.prototype) return entries;
+  const isOrdinary = Object.prototype.toString.call(object) === "[object Object]";
+  const hidesContent = entries.length === 0 || [ArrayBuffer.isView, types.isNativeError].some((is) => is(object));
+  if (!isOrdinary && hidesContent) throw unfit(object, "convert it to an array, a plain object, a Map or a Buffer");
+  return entries.filter(([, item]) => typeof item !== "function");
+}
+
+/** @param {any} value @param {number} depth @returns {unknown} */
+function exactForm(value, depth) {
+  if (value == null) return null;
+  if (typeof value === "string" || typeof value === "boolean") return value;
+  if (typeof value === "number") return isPlainNumber(value) ? value : { $float: floatText(value) };
+  if (typeof value === "bigint") return { $integer: digitsOf(value) };
+  if (typeof value !== "object") throw unfit(value, "send only data");
+  if (depth > DEPTH_MAX) throw unfit(value, "it contains itself, or is nested too deeply");
+  if (types.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
+  if (types.isDate(value) && Number.isNaN(value.getTime())) throw unfit(value, "send a valid date, or null");
+
+  const formOf = (/** @type {unknown} */ item) => exactForm(item, depth + 1);
+  const converted = typeof value.toJSON === "function" ? value.toJSON() : value;
+  if (converted !== value) return formOf(converted);
+  if (types.isBoxedPrimitive(value)) return formOf(value.valueOf());
+  if (Array.isArray(value)) return value.map(formOf);
+  if (types.isMap(value)) {
+    checkKeys(value);
+    return value.size > 0 ? { $pairs: formOf([...value]) } : {};
+  }
+  const pairs = entriesOf(value).map(([name, item]) => /** @type {const} */ ([name, formOf(item)]));
+  return pairs.some(([name]) => name.startsWith("$")) ? { $pairs: pairs } : Object.fromEntries(pairs);
+}
+
+/** JSON.stringify escapes a surrogate only if it stands alone, which UTF-8 cannot say. @param {unknown} form */
+function stringify(form) {
+  const text = JSON.stringify(form);
+  if (text.includes("\\ud") && text.replaceAll("\\\\", "").includes("\\ud")) throw unfit(form, "a text has half of a surrogate pair");
+  return text;
+}
+
+/** JSON text, and whether it belongs into the twin. @param {unknown} value */
+function encodeValue(value) {
+  if (isPlain(value)) return { text: stringify(value), needsTwin: false };
+  const text = stringify(exactForm(value, 0));
+  return { text, needsTwin: text.includes('{"$') };
+}
+
+/** @param {string} name @param {unknown} value @returns {string} */
+function encodeField(name, value) {
+  const label = JSON.stringify(name);
+  if (typeof value === "bigint") return `${label}:${digitsOf(value)}`;
+  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
+  const hasTwin = FIELDS_WITH_TWINS.has(name) || types.isUint8Array(value);
+  if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
+  const { text, needsTwin } = encodeValue(value);
+  if (!needsTwin) return `${label}:${text}`;
+  if (!hasTwin) throw unfit(value, `\`${name}\` takes only what JSON can say`);
+  return `${JSON.stringify(`${name}_exact`)}:${text}`;
+}
+
+/** The body of a request. A twin that the caller gives wins over its field. @param {Record<string, unknown>} fields */
+function encodeFields(fields) {
+  if (isPlain(fields)) return stringify(fields);
+  const given = entriesOf(fields).filter(([name]) => fields[`${name}_exact`] == null);
+  return `{${given.map(([name, value]) => encodeField(name, value))}}`;
+}
+
+/** @param {unknown} value */
+function percentEncode(value) {
+  if (types.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
+  if (/\p{Surrogate}/u.test(String(value))) throw unfit(value, "it has half of a surrogate pair");
+  return encodeURIComponent(String(value));
+}
+
+/** The query of a request. @param {Record<string, unknown>} fields */
+function encodeQuery(fields) {
+  const given = Object.entries(fields).filter(([, value]) => value != null);
+  return given.map((pair) => pair.map(percentEncode).join("=")).join("&");
+}
+
+// --- src/time.mjs
+// The clock, and the durations that several files share, in seconds.
+const SILENCE = 2; // A member that is silent for so long is left. It doubles with each round through the members.
+const POLL = 1; // The long poll for jobs is short, because a stop waits for its answer, which may hold leases.
+const WAIT_MAX = 20; // The API takes no longer `wait` or `timeout`.
+const TICK = 0.05; // The pause between two looks at the leases.
+
+const now = () => performance.now() / 1000;
+
+// --- src/exchange.mjs
+// One request at one member. Its time-out measures silence: each piece that leaves or arrives starts it again.
+
+const PIECE_BYTES = 64 * 1024;
+const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a body that was written, so it gets the time of such a link.
+const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
+
+/** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
+/** @typedef {{ answer: any, text: string, began: number }} Reply `began` is the time of its first byte. */
 /**
- * @param {Member} member
- * @param {{ method: string, path: string, headers: Record<string, string>, body?: string }} request
- * @param {number} seconds
- * @returns {Promise<any>}
+ * @typedef {object} Outgoing
+ * @property {string} method
+ * @property {string} path
+ * @property {Record<string, string>} headers
+ * @property {string} [body]
+ * @property {(reply: Reply) => void} [onLate] It gets an answer that comes after the time-out.
  */
-function exchange({ url, root, transport, agent }, { method, path, headers, body }, seconds) {
-  return new Promise((resolve, reject) => {
-    let isSent = false;
-    const { hostname: host, port, auth } = root;
-    const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
-    const request = transport.request({ host, port, auth, path: target, method, headers, agent }, (response) => {
-      let text = "";
-      response.setEncoding("utf8").on("data", (piece) => (text += piece)).on("error", fail).on("end", () => {
-        let answer;
-        try {
-          answer = JSON.parse(text);
-        } catch { /* refused below */ }
-        if (answer?.jobs) textOfJobs.set(answer, text);
-        if (response.statusCode === 200 && answer) resolve(answer);
-        else reject(refusal(response.statusCode ?? 0, answer));
-      });
-    });
-    const fail = (/** @type {Error} */ error) => reject(breakdown(error, isSent));
-    // After a long computation the timer is due, but the answer may be there: the loop reads first.
-    const timer = setTimeout(() => setImmediate(() => request.destroy(new Error("timed out"))), seconds * 1000);
-    request.on("socket", (socket) => {
-      if (request.reusedSocket) isSent = true;
-      else socket.once(transport === https ? "secureConnect" : "connect", () => (isSent = true));
-    });
-    request.on("error", fail).on("close", () => clearTimeout(timer)).end(body);
+
+/** @param {string} url @param {string} [ca] @returns {Member} */
+function memberAt(url, ca) {
+  url = url.trim().replace(/\/+$/, "");
+  if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
+  const root = urlToHttpOptions(new URL(`${url}/v1`));
+  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
+  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
+}
+
+/** @param {http.ClientRequest} request @param {Buffer} bytes @param {() => void} onProgress */
+function upload(request, bytes, onProgress) {
+  request.write(bytes.subarray(0, PIECE_BYTES), (error) => {
+    if (error) return;
+    onProgress();
+    if (bytes.length > PIECE_BYTES) upload(request, bytes.subarray(PIECE_BYTES), onProgress);
+    else request.end();
   });
 }
 
-/**
- * @typedef {object} ClientOptions
- * @property {string} [token] Default: HOLT_TOKEN.
- * @property {string} [ca] The PEM file of the authority. Default: HOLT_CA.
- * @property {number} [timeout] It limits each request. Default: 30.
- */
+/** @param {string} text @returns {any} Undefined if the text is not JSON. */
+function tryParse(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
 
-/** The members of one cluster. It connects when it is first used. */
-export class Client {
+/**
+ * @param {Member} member
+ * @param {Outgoing} outgoing
+ * @param {{ silence: number, wait: number, stall: number }} limits A member that has the request gets `wait` seconds besides `silence`.
+ *   A transfer that has begun gets up to `stall` seconds besides.
+ * @returns {Promise<Reply>}
+ */
+function exchange({ url, root, transport, agent }, { method, path, headers, body = "", onLate }, { silence, wait, stall }) {
+  return new Promise((resolve, reject) => {
+    const { hostname: host, port, auth } = root;
+    const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
+    const request = transport.request({ host, port, auth, path: target, method, headers, agent });
+    const size = Buffer.byteLength(body);
+    let isSent = false;
+    let isLate = false;
+    let due = now() + silence;
+    let timer = lookAfter(silence);
+
+    /** After a long computation the timer is due, but the answer may be there: the loop reads first. @param {number} seconds */
+    function lookAfter(seconds) {
+      return setTimeout(() => setImmediate(look), Math.min(seconds, silence) * 1000);
+    }
+
+    function look() {
+      if (request.destroyed) return;
+      if (now() >= due) {
+        const error = new Error("timed out");
+        fail(error);
+        const mayComeLate = onLate && isSent;
+        if (isLate || !mayComeLate) return void request.destroy(error);
+        isLate = true;
+        due = now() + LATE_WAIT;
+      }
+      timer = lookAfter(due - now());
+    }
+
+    /** @param {Error} error */
+    function fail(error) {
+      reject(breakdown(error, isSent));
+    }
+
+    function onSent() {
+      isSent = true;
+      due = now() + silence + wait + Math.min(stall, size / SLOW_LINK);
+    }
+
+    /** @param {http.IncomingMessage} response */
+    function onResponse(response) {
+      const began = now();
+      let text = "";
+      due = began + silence + stall;
+      response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
+        text += piece;
+        due = now() + silence + stall;
+      }).on("end", () => {
+        const answer = tryParse(text);
+        if (response.statusCode !== 200 || !answer) reject(refusal(response.statusCode ?? 0, answer));
+        else if (isLate) onLate?.({ answer, text, began });
+        else resolve({ answer, text, began });
+        if (!request.writableEnded) request.destroy(); // The member has refused the body before its end.
+      });
+    }
+
+    request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
+    request.on("socket", (socket) => {
+      if (request.reusedSocket || socket.bytesRead > 0) onSent();
+      else socket.once(transport === https ? "secureConnect" : "connect", onSent);
+    });
+    if (size <= PIECE_BYTES) request.end(body);
+    else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);
+  });
+}
+
+// --- src/members.mjs
+// The members of one cluster. A request goes from member to member until one answers.
+
+/** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
+/** @typedef {{ urls: string[], token?: string, ca?: string, timeout: number }} Access */
+
+/** @param {string} queue */
+const pathOf = (queue) => `/queues/${encodeURIComponent(queue)}`;
+
+class Members {
   #members;
   #current = 0;
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
 
-  /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
-  constructor(urls = [], options = {}) {
-    checkOptions(options, ["token", "ca", "timeout"]);
-    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30 } = options;
-    if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
-    if (token) this.#headers.Authorization = `Bearer ${token.trim()}`;
-    this.#members = (Array.isArray(urls) ? urls : String(urls).split(",")).map((url) => memberAt(url, ca));
-    this.timeout = timeout;
-    /** The arguments for the same client in another thread. @type {() => [string[], ClientOptions]} */
-    this._arguments = () => [this.#members.map((member) => member.url), { token, ca, timeout }];
-  }
-
-  /** @param {string} name @param {never} [options] */
-  queue(name, options) {
-    if (options !== undefined) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
-    return new Queue(this, name);
-  }
-
-  /** @param {string} name @param {never} [options] */
-  workflow(name, options) {
-    if (options !== undefined) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
-    return new Workflow(this, name);
-  }
-
-  /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
-  async workflows() {
-    return (await this.request("GET", "/workflows")).workflows;
+  /** @param {Access} access */
+  constructor(access) {
+    if (access.token) this.#headers.Authorization = `Bearer ${access.token.trim()}`;
+    this.#members = access.urls.map((url) => memberAt(url, access.ca));
+    this.access = access;
   }
 
   /**
-   * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
-   * @param {string} method
-   * @param {string} path
-   * @param {Record<string, any> | string} fields They may be JSON text.
-   * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
-   *   `patience` seconds, besides the `wait` or `timeout` among the fields. `goesOn` is asked before each repeat.
-   * @returns {Promise<any>}
+   * @param {Omit<Outgoing, "headers">} outgoing
+   * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn }} options `wait` is the time that the operation may take.
+   * @returns {Promise<Reply>}
    */
-  async request(method, path, fields = {}, { once = true, patience = PATIENCE, goesOn = () => true } = {}) {
-    const given = typeof fields === "string" ? {} : fields;
-    const wait = (given.wait ?? 0) + (given.timeout ?? 0);
+  send({ method, path, body, onLate }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
     const headers = { ...this.#headers };
-    let body;
-    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : JSON.stringify(fields);
-    else if (Object.keys(given).length > 0) path += `?${new URLSearchParams(Object.entries(given).filter(([, value]) => value != null))}`;
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = randomUUID();
-      headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.timeout + wait)))));
+      headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    const request = { method, path, headers, body };
-    return this.#insist((member, seconds) => exchange(member, request, seconds), wait, patience, goesOn);
+    return this.#insist({ method, path, headers, body, onLate }, wait, silence, goesOn);
   }
 
-  /** Close the connections. Idle ones do not keep the process alive. */
   close() {
     for (const member of this.#members) member.agent.destroy();
   }
 
-  /** @param {(member: Member, seconds: number) => Promise<any>} ask @param {number} wait @param {number} patience @param {GoesOn} goesOn */
-  async #insist(ask, wait, patience, goesOn) {
-    const [deadline, count] = [now() + wait + this.timeout, this.#members.length];
+  /** @param {Outgoing} outgoing @param {number} wait @param {number} silence @param {GoesOn} goesOn */
+  async #insist(outgoing, wait, silence, goesOn) {
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#members.length];
+    const stall = this.access.timeout / count;
     /** @type {Map<number, HoltError>} */
     const errors = new Map();
     for (let tries = 1, mayHaveRun = false; ; tries++) {
       const index = this.#current;
       try {
-        return await ask(this.#members[index], Math.max(TICK, Math.min(wait + patience, deadline - now())));
+        const left = Math.max(TICK, deadline - now());
+        const limits = { silence: Math.max(TICK, Math.min(silence, left, this.access.timeout)), wait: Math.min(wait, left), stall };
+        return await exchange(this.#members[index], outgoing, limits);
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
         errors.set(index, error);
@@ -240,15 +429,18 @@ export class Client {
         if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
       }
       if (tries % count === 0) {
-        patience *= 2;
+        silence *= 2;
         await sleep(Math.min(1, TICK * tries) * (500 + 500 * Math.random()));
       }
     }
   }
 }
 
-/** @param {string | string[]} [urls] @param {ClientOptions} [options] */
-export const connect = (urls, options) => new Client(urls, options);
+// --- src/batches.mjs
+// Calls that come together share a request.
+
+const BATCH_MAX = 1000;
+const BATCH_BYTES = 512 * 1024;
 
 /**
  * @typedef {{ item: any, size: number, resolve: (answer: any) => void, reject: (error: unknown) => void }} Call
@@ -296,7 +488,682 @@ class Batches {
   }
 }
 
-// --- Queues ----------------------------------------------------------------------------------------------------------
+// --- src/messages.mjs
+// What a worker and the thread of its keeper tell each other.
+
+/**
+ * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean }} Step An operation on a lease.
+ *   `fields` is JSON text without its braces.
+ * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
+ *   error?: string, idempotency_key?: string }} Reserved
+ * @typedef {{ access: Access, queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
+ *   name: string, signals: boolean }} Settings
+ * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
+ *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
+ * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
+ */
+
+/** @param {string} verb @param {unknown} why @returns {Step} */
+function failure(verb, why) {
+  return { verb, fields: `"error":${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\0", " ")).toString())}` };
+}
+
+/** @type {Step} */
+const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
+
+// --- src/job.mjs
+// A job, and the outcome that its handler chooses.
+
+/**
+ * What a handler gets.
+ * @template [Body=any]
+ */
+export class Job {
+  /** @type {Step | undefined} */
+  _outcome;
+  _isCanceled = false;
+  /** @type {AbortController | undefined} Few handlers ask for it, and it is costly. */
+  #controller;
+
+  /** @param {Reserved} fields */
+  constructor(fields) {
+    this.id = fields.id;
+    this.idempotencyKey = fields.idempotency_key ?? fields.id;
+    /** @type {Body} */
+    this.body = fields.body;
+    this.key = fields.key;
+    this.tenant = fields.tenant;
+    this.attempts = fields.attempts;
+    this.fence = fields.fence;
+    this.error = fields.error;
+  }
+
+  /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
+  get signal() {
+    return (this.#controller ??= new AbortController()).signal;
+  }
+
+  /** @param {string} why */
+  _cancel(why) {
+    this._isCanceled = true;
+    (this.#controller ??= new AbortController()).abort(new HoltError("canceled", why));
+  }
+
+  /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
+  snooze(seconds) {
+    if (typeof seconds !== "number" || !(seconds >= 0 && seconds <= 365 * 86400)) {
+      throw new HoltError("invalid", `snooze takes seconds from 0 to a year, not '${seconds}'`);
+    }
+    this._outcome = { verb: "snooze", fields: `"seconds":${seconds}` };
+  }
+
+  /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
+  fail(why) {
+    this._outcome = failure("fail", why);
+  }
+}
+
+// --- src/keeper-source.mjs
+const KEEPER_SOURCE = `"use strict";
+const { setTimeout: sleep } = require("node:timers/promises");
+const threads = require("node:worker_threads");
+const { setImmediate: nextTurn } = require("node:timers/promises");
+const { inspect } = require("node:util");
+const { randomUUID } = require("node:crypto");
+const { readFileSync } = require("node:fs");
+const http = require("node:http");
+const https = require("node:https");
+const { urlToHttpOptions } = require("node:url");
+class HoltError extends Error {
+  constructor(code, message, status = 0) {
+    super(message);
+    this.name = "HoltError";
+    this.code = code;
+    this.status = status;
+  }
+}
+function checkOptions(options, names) {
+  if (typeof options !== "object" || options === null) {
+    throw new HoltError("invalid", \`the options are an object, not \${inspect(options)}; there are: \${names.join(", ")}\`);
+  }
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown) throw new HoltError("invalid", \`there is no option '\${unknown}'; there are: \${names.join(", ")}\`);
+}
+function refusal(status, answer) {
+  let { code, error: message = \`the answer, with status \${status}, is not one of holt's API\` } = answer ?? {};
+  if (status === 401) message += "; check the \`token\` of connect(), or HOLT_TOKEN";
+  else if (status === 413 && !code) [code, message] = ["too_large", \`\${message}; send less, or raise the member's max_body_bytes\`];
+  else if (status < 500 && ![408, 429].includes(status) && !code) {
+    [code, message] = ["invalid", \`\${message}; check the URL, and that the member runs with --api\`];
+  }
+  return new HoltError(code ?? "unreachable", message, status);
+}
+function breakdown({ code = "", message }, isSent) {
+  if (isSent) return new HoltError("unknown", message);
+  if (/CERT|SIGNATURE/.test(code)) return new HoltError("tls", \`\${message}; give connect() the authority's file as \\\`ca\\\`, or set HOLT_CA\`);
+  return new HoltError("unreachable", \`\${message || code}; check the URL, and that the member runs with --http and --api\`);
+}
+const isTransient = (error) => error instanceof HoltError
+  && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
+const BATCH_MAX = 1000;
+const BATCH_BYTES = 512 * 1024;
+class Batches {
+  #waiting = new Map();
+  add(key, item, size, send) {
+    return new Promise((resolve, reject) => {
+      const [call, waiting] = [{ item, size, resolve, reject }, this.#waiting.get(key)];
+      if (waiting) waiting.push(call);
+      else this.#drain(key, [call], send);
+    });
+  }
+  async #drain(key, waiting, send) {
+    this.#waiting.set(key, waiting);
+    for (await nextTurn(); waiting.length > 0; await nextTurn()) {
+      let [count, size] = [1, waiting[0].size];
+      while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
+      await this.#send(waiting.splice(0, count), send);
+    }
+    this.#waiting.delete(key);
+  }
+  async #send(calls, send) {
+    try {
+      const answers = await send(calls.map((call) => call.item));
+      calls.forEach((call, i) => call.resolve(answers[i]));
+    } catch (error) {
+      if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
+        await this.#send(calls.slice(0, calls.length >> 1), send); // nothing has changed: find the call that is at fault
+        await this.#send(calls.slice(calls.length >> 1), send);
+      } else {
+        for (const call of calls) call.reject(error);
+      }
+    }
+  }
+}
+const SILENCE = 2; // A member that is silent for so long is left. It doubles with each round through the members.
+const POLL = 1; // The long poll for jobs is short, because a stop waits for its answer, which may hold leases.
+const WAIT_MAX = 20; // The API takes no longer \`wait\` or \`timeout\`.
+const TICK = 0.05; // The pause between two looks at the leases.
+const now = () => performance.now() / 1000;
+const PIECE_BYTES = 64 * 1024;
+const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a body that was written, so it gets the time of such a link.
+const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
+function memberAt(url, ca) {
+  url = url.trim().replace(/\\/+$/, "");
+  if (!/^https?:\\/\\/[^/]/.test(url)) throw new HoltError("invalid", \`'\${url}' is not the URL of a member; write it as http://127.0.0.1:8080\`);
+  const root = urlToHttpOptions(new URL(\`\${url}/v1\`));
+  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
+  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
+}
+function upload(request, bytes, onProgress) {
+  request.write(bytes.subarray(0, PIECE_BYTES), (error) => {
+    if (error) return;
+    onProgress();
+    if (bytes.length > PIECE_BYTES) upload(request, bytes.subarray(PIECE_BYTES), onProgress);
+    else request.end();
+  });
+}
+function tryParse(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+function exchange({ url, root, transport, agent }, { method, path, headers, body = "", onLate }, { silence, wait, stall }) {
+  return new Promise((resolve, reject) => {
+    const { hostname: host, port, auth } = root;
+    const target = /^[\\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(\`\${url}/v1\${path}\`)).path;
+    const request = transport.request({ host, port, auth, path: target, method, headers, agent });
+    const size = Buffer.byteLength(body);
+    let isSent = false;
+    let isLate = false;
+    let due = now() + silence;
+    let timer = lookAfter(silence);
+    function lookAfter(seconds) {
+      return setTimeout(() => setImmediate(look), Math.min(seconds, silence) * 1000);
+    }
+    function look() {
+      if (request.destroyed) return;
+      if (now() >= due) {
+        const error = new Error("timed out");
+        fail(error);
+        const mayComeLate = onLate && isSent;
+        if (isLate || !mayComeLate) return void request.destroy(error);
+        isLate = true;
+        due = now() + LATE_WAIT;
+      }
+      timer = lookAfter(due - now());
+    }
+    function fail(error) {
+      reject(breakdown(error, isSent));
+    }
+    function onSent() {
+      isSent = true;
+      due = now() + silence + wait + Math.min(stall, size / SLOW_LINK);
+    }
+    function onResponse(response) {
+      const began = now();
+      let text = "";
+      due = began + silence + stall;
+      response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
+        text += piece;
+        due = now() + silence + stall;
+      }).on("end", () => {
+        const answer = tryParse(text);
+        if (response.statusCode !== 200 || !answer) reject(refusal(response.statusCode ?? 0, answer));
+        else if (isLate) onLate?.({ answer, text, began });
+        else resolve({ answer, text, began });
+        if (!request.writableEnded) request.destroy(); // The member has refused the body before its end.
+      });
+    }
+    request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
+    request.on("socket", (socket) => {
+      if (request.reusedSocket || socket.bytesRead > 0) onSent();
+      else socket.once(transport === https ? "secureConnect" : "connect", onSent);
+    });
+    if (size <= PIECE_BYTES) request.end(body);
+    else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);
+  });
+}
+const pathOf = (queue) => \`/queues/\${encodeURIComponent(queue)}\`;
+class Members {
+  #members;
+  #current = 0;
+  #headers = { "Content-Type": "application/json" };
+  constructor(access) {
+    if (access.token) this.#headers.Authorization = \`Bearer \${access.token.trim()}\`;
+    this.#members = access.urls.map((url) => memberAt(url, access.ca));
+    this.access = access;
+  }
+  send({ method, path, body, onLate }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
+    const headers = { ...this.#headers };
+    if (once && method !== "GET") {
+      headers["Idempotency-Key"] = randomUUID();
+      headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
+    }
+    return this.#insist({ method, path, headers, body, onLate }, wait, silence, goesOn);
+  }
+  close() {
+    for (const member of this.#members) member.agent.destroy();
+  }
+  async #insist(outgoing, wait, silence, goesOn) {
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#members.length];
+    const stall = this.access.timeout / count;
+    const errors = new Map();
+    for (let tries = 1, mayHaveRun = false; ; tries++) {
+      const index = this.#current;
+      try {
+        const left = Math.max(TICK, deadline - now());
+        const limits = { silence: Math.max(TICK, Math.min(silence, left, this.access.timeout)), wait: Math.min(wait, left), stall };
+        return await exchange(this.#members[index], outgoing, limits);
+      } catch (error) {
+        if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
+        errors.set(index, error);
+        mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+        if (this.#current === index) this.#current = (index + 1) % count;
+        const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
+        const reasons = [...errors].map(([i, each]) => \`\${this.#members[i].url}: \${each.message}\`).join("; ");
+        const failed = mayHaveRun
+          ? new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`)
+          : new HoltError(error.code, \`no member has taken the request (\${reasons})\`);
+        if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
+      }
+      if (tries % count === 0) {
+        silence *= 2;
+        await sleep(Math.min(1, TICK * tries) * (500 + 500 * Math.random()));
+      }
+    }
+  }
+}
+function failure(verb, why) {
+  return { verb, fields: \`"error":\${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\\0", " ")).toString())}\` };
+}
+const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
+const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
+const WATCH_WAIT = 5;
+const WATCH_MAX = 10000;
+const LEAVING = 10; // the most that a stop waits for the cluster, after \`drain\`
+const needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
+class Keeper {
+  #settings;
+  #port;
+  #members;
+  #batches = new Batches();
+  #held = new Map();
+  #revoked = new Map();
+  #inTransit = new Set();
+  #watchAt = 0; // the earliest time of the next poll for cancels
+  #running = 0; // handlers
+  #reporting = 0; // outcomes that the cluster has not confirmed
+  #cutAt = Infinity; // the end of \`drain\`, once the worker stops
+  #isTaking = true;
+  #isCutOff = false; // a warning has said that no member answers
+  #wake = () => {};
+  #error;
+  constructor(settings, port) {
+    this.#settings = settings;
+    this.#port = port.on("message", (message) => this.#receive(message));
+    this.#members = new Members(settings.access);
+  }
+  async run() {
+    this.#take();
+    while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
+      for (const lease of this.#held.values()) this.#tend(lease);
+      for (const lease of this.#inTransit) if (needsRenewal(lease, now())) this.#renew(lease, now());
+      if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
+      await sleep(TICK * 1000);
+    }
+    if (this.#reporting > 0) {
+      this.#tell({ warning: \`the cluster has not confirmed the end of \${this.#reporting} jobs; they come again when their leases end\` });
+    }
+    this.#tell({ end: { error: this.#error && [this.#error.code, this.#error.message, this.#error.status] } });
+  }
+  #tell(message) {
+    this.#port.postMessage(message);
+  }
+  #receive({ begun = "", ended = "[]", stop }) {
+    const timed = this.#held.get(begun);
+    if (timed?.timeout) timed.due = now() + timed.timeout;
+    if (stop) this.#stop();
+    for (const [text, outcome] of JSON.parse(ended)) {
+      const lease = this.#held.get(text);
+      this.#running--;
+      if (lease) this.#end(lease, outcome);
+      else this.#letGo(text);
+    }
+    this.#wake();
+  }
+  #stop() {
+    this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
+  }
+  async #take() {
+    const { queue, workers, visibility, name } = this.#settings;
+    while (this.#cutAt === Infinity) {
+      const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
+      if (count <= 0) {
+        await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
+        continue;
+      }
+      try {
+        const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
+        const outgoing = { method: "POST", path: \`\${pathOf(queue)}/reserve\`, body, onLate: this.#giveBack };
+        const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
+        this.#isCutOff = false;
+        if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
+        else await sleep(10); // a member that stops or reloads ends each poll at once
+      } catch (error) {
+        if (!(error instanceof HoltError)) throw error;
+        if (this.#cutAt < Infinity) break;
+        this.#tell({ warning: \`no job is taken: \${error.message}\` });
+        if (isTransient(error) || error.code === "codec") continue; // one job's body
+        this.#error = error;
+        this.#stop();
+      }
+    }
+    this.#isTaking = false;
+  }
+  #goesOn = (error, haveAllFailed) => {
+    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: \`the worker keeps trying: \${error.message}\` });
+    this.#isCutOff ||= haveAllFailed;
+    return this.#cutAt === Infinity;
+  };
+  #giveBack = (reply) => this.#admit(reply, false);
+  #admit({ answer, text: reserved, began: renewed }, isWanted) {
+    const { jobs, visibility, keeps_results: hasResult } = answer;
+    const timeout = this.#settings.timeout ?? answer.timeout;
+    for (const { lease: text, id } of jobs) {
+      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false, hasResult };
+      this.#held.set(text, lease);
+      if (!isWanted) this.#end(lease, GIVE_BACK);
+    }
+    if (!isWanted) return;
+    this.#running += jobs.length;
+    this.#tell({ reserved, hasResult, isTimed: timeout !== undefined });
+  }
+  #tend(lease) {
+    const time = now();
+    if (time >= this.#cutAt) {
+      this.#cancel(lease, GIVE_BACK, "is given back, because the worker stops");
+    } else if (time >= lease.due) {
+      const why = \`did not end within \${lease.timeout} s (option 'timeout')\`;
+      this.#cancel(lease, failure("nack", \`it \${why}\`), why);
+    } else if (time >= lease.renewed + lease.visibility) {
+      this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job");
+    } else if (needsRenewal(lease, time)) {
+      this.#renew(lease, time);
+    } else if (time >= Math.max(this.#watchAt, lease.began + WATCH_PAUSE)) {
+      this.#watch();
+    }
+  }
+  async #watch() {
+    this.#watchAt = Infinity;
+    const path = \`\${pathOf(this.#settings.queue)}/watch\`;
+    const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
+    let pause = WATCH_PAUSE;
+    try {
+      const outgoing = { method: "POST", path, body: JSON.stringify(fields) };
+      const { answer } = await this.#members.send(outgoing, { wait: WATCH_WAIT, goesOn: () => false });
+      for (const text of answer.lost) this.#revoke(text);
+    } catch (error) {
+      if (!isTransient(error)) pause = WATCH_WAIT; // An older member lacks the route. The next renewal finds the cancel.
+    }
+    this.#watchAt = now() + pause;
+  }
+  #revoke(text) {
+    const lease = this.#held.get(text);
+    if (!lease || now() >= lease.renewed + lease.visibility) return;
+    this.#revoked.set(text, lease);
+    this.#cancel(lease, undefined, "was canceled while it ran");
+  }
+  async #letGo(text) {
+    const lease = this.#revoked.get(text);
+    if (!lease) return;
+    this.#revoked.delete(text);
+    this.#reporting++;
+    await this.#submit(lease, GIVE_BACK).catch(() => {}); // The key is also free when the lease expires.
+    this.#reporting--;
+    this.#wake();
+  }
+  async #renew(lease, asked) {
+    lease.isRenewing = true;
+    const holds = await this.#submit(lease, { verb: "extend", fields: \`"visibility":\${lease.visibility}\` }).catch(() => undefined);
+    lease.isRenewing = false;
+    if (holds) lease.renewed = asked;
+    if (holds !== false) return;
+    this.#inTransit.delete(lease);
+    this.#revoke(lease.text);
+  }
+  #cancel(lease, outcome, why) {
+    if (!this.#held.has(lease.text)) return;
+    this.#tell({ canceled: lease.text, warning: \`job \${lease.id} \${why}\` });
+    this.#end(lease, outcome);
+  }
+  #end(lease, outcome) {
+    this.#held.delete(lease.text);
+    if (outcome) this.#report(lease, outcome);
+  }
+  async #report(lease, outcome) {
+    this.#reporting++;
+    if (outcome.verb === "ack") this.#inTransit.add(lease);
+    try {
+      const holds = await this.#submit(lease, outcome);
+      this.#inTransit.delete(lease);
+      if (!holds) this.#tell({ warning: \`job \${lease.id} may run again: its lease had ended before the \${outcome.verb}\` });
+    } catch (error) {
+      if (!(error instanceof HoltError)) throw error;
+      this.#inTransit.delete(lease);
+      if (isTransient(error)) this.#report(lease, outcome);
+      else if ([400, 413].includes(error.status) && outcome.result) {
+        const refused = failure("fail", \`its result was refused: \${error.message}\`);
+        this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
+      } else this.#tell({ warning: \`job \${lease.id} may run again: \${error.message}\` });
+    }
+    this.#reporting--;
+    this.#wake();
+  }
+  #submit({ text, visibility }, { verb, fields = "", result, needsTwin }) {
+    const suffix = needsTwin ? "_exact" : "";
+    return this.#batches.add(verb + suffix + fields, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
+      const leases = items.map((item) => item.text);
+      const results = items.some((item) => item.result) && \`"results\${suffix}":[\${items.map((item) => item.result ?? "null")}]\`;
+      const body = \`{\${[\`"leases":\${JSON.stringify(leases)}\`, fields, results].filter(Boolean)}}\`;
+      const outgoing = { method: "POST", path: \`\${pathOf(this.#settings.queue)}/\${verb}\`, body };
+      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4) }).catch((error) => {
+        if (error.code !== "fenced") throw error;
+        return { answer: { lost: leases } };
+      });
+      const lost = new Set(answer.lost);
+      return leases.map((each) => !lost.has(each));
+    });
+  }
+}
+if (threads.parentPort) new Keeper(threads.workerData, threads.parentPort).run();
+`;
+
+// --- src/signals.mjs
+// SIGTERM and SIGINT stop the workers. The program's own listeners run once, and see the process as it is without holt.
+//
+// - Without such a listener, the process exits when the workers have stopped.
+// - An exit hook removes itself and sends the signal again. That signal is held back until the workers have stopped.
+// - A later signal is not caught.
+
+const SIGNALS = /** @type {const} */ (["SIGTERM", "SIGINT"]);
+const ECHO = 0.5; // A signal that comes again so soon is the same one, sent to the process and to its group.
+
+/** @typedef {{ close(): Promise<void> }} Closable */
+
+/**
+ * Copies of the library in one process share this. Each would otherwise take the other for the program, and leave the exit to it.
+ * @type {{ workers: Set<Closable>, listener: (signal: NodeJS.Signals) => void }}
+ */
+const signalState = (/** @type {any} */ (globalThis)[Symbol.for("holt.signals")] ??= { workers: new Set(), listener: onSignal });
+
+function stopListening() {
+  for (const signal of SIGNALS) process.off(signal, signalState.listener);
+}
+
+/** For a moment, catch the signal whenever nothing else does. @param {NodeJS.Signals} signal @param {() => void} onEcho */
+function catchEcho(signal, onEcho) {
+  const guard = () => {
+    if (process.listenerCount(signal) === 0) process.on(signal, onEcho);
+  };
+  const release = () => process.off("removeListener", guard).off(signal, onEcho);
+  process.on("removeListener", guard);
+  guard();
+  setTimeout(() => setImmediate(release), ECHO * 1000).unref(); // The loop first reads a signal that is pending.
+  return release;
+}
+
+/** @param {NodeJS.Signals} signal */
+function onSignal(signal) {
+  stopListening();
+  const isAlone = process.listenerCount(signal) === 0;
+  const stopped = Promise.all([...signalState.workers].map((worker) => worker.close()));
+  const release = catchEcho(signal, async () => {
+    if (isAlone) return;
+    await stopped;
+    release();
+    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
+  });
+  if (isAlone) stopped.then(() => setImmediate(() => process.exit()));
+}
+
+/** @param {Closable} worker @returns {() => void} Call it when the worker has stopped. */
+function stopAtSignals(worker) {
+  const { workers, listener } = signalState;
+  workers.add(worker);
+  for (const signal of SIGNALS) {
+    if (!process.listeners(signal).includes(listener)) process.prependListener(signal, listener);
+  }
+  return () => {
+    workers.delete(worker);
+    if (workers.size === 0) stopListening();
+  };
+}
+
+// --- src/worker.mjs
+// The side of a worker that runs in the program's thread.
+
+/** Also one that a compiler has rewritten for an older JavaScript. @param {any} value */
+function isGenerator(value) {
+  if (typeof value?.next !== "function") return false;
+  return types.isGeneratorObject(value) || typeof value.throw === "function";
+}
+
+/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
+export class Worker {
+  #handler;
+  #queue;
+  #thread;
+  #ended;
+  #isStopping = false;
+  /** @type {Map<string, Job>} By lease. */
+  #jobs = new Map();
+  /** @type {[string, Step][]} */
+  #outcomes = [];
+
+  /** @param {(job: Job) => unknown} handler @param {Settings} settings */
+  constructor(handler, settings) {
+    this.#handler = handler;
+    this.#queue = settings.queue;
+    this.#thread = new threads.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
+    const leaveSignals = settings.signals ? stopAtSignals(this) : undefined;
+    this.#ended = new Promise((resolve, reject) => {
+      this.#thread.on("error", reject).on("message", (/** @type {FromKeeper} */ message) => {
+        if (message.end?.error) reject(new HoltError(...message.end.error));
+        else if (message.end) resolve(undefined);
+        else this.#receive(message);
+      });
+    }).finally(() => {
+      leaveSignals?.();
+      return this.#thread.terminate();
+    });
+  }
+
+  /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
+  async close() {
+    this.#isStopping = true;
+    this.#tell({ stop: true });
+    await this.#ended.catch(() => {});
+  }
+
+  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+  async wait() {
+    await this.#ended;
+  }
+
+  /** @param {ToKeeper} message */
+  #tell(message) {
+    this.#thread.postMessage(message);
+  }
+
+  /** @param {...unknown} words */
+  #warn(...words) {
+    console.error("holt: queue '%s':", this.#queue, ...words);
+  }
+
+  /** @param {FromKeeper} message */
+  #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
+    if (warning) this.#warn(warning);
+    if (reserved) this.#begin(decodeAnswer(reserved).jobs, hasResult, isTimed);
+    this.#jobs.get(canceled)?._cancel(warning);
+  }
+
+  /**
+   * After a handler that has computed the loop turns, so that outcomes leave and signals arrive.
+   * @param {Reserved[]} list @param {boolean} hasResult @param {boolean} isTimed
+   */
+  async #begin(list, hasResult, isTimed) {
+    const jobs = list.map((fields) => new Job(fields));
+    list.forEach(({ lease }, i) => this.#jobs.set(lease, jobs[i]));
+    let turned = now();
+    for (const [i, { lease }] of list.entries()) {
+      if (isTimed || now() > turned + TICK) {
+        await nextTurn();
+        await nextTurn(); // the first may come before the loop has read anything
+        turned = now();
+      }
+      if (isTimed) this.#tell({ begun: lease });
+      this.#run(lease, jobs[i], hasResult);
+    }
+  }
+
+  /** @param {string} lease @param {Job} job @param {boolean} hasResult */
+  async #run(lease, job, hasResult) {
+    const outcome = this.#isStopping || job._isCanceled ? GIVE_BACK : await this.#call(job, hasResult);
+    this.#jobs.delete(lease);
+    if (this.#outcomes.push([lease, outcome]) === 1) {
+      process.nextTick(() => this.#tell({ ended: JSON.stringify(this.#outcomes.splice(0)) }));
+    }
+  }
+
+  /** @param {Job} job @param {boolean} hasResult @returns {Promise<Step>} */
+  async #call(job, hasResult) {
+    let result;
+    try {
+      result = await this.#handler.call(undefined, job);
+    } catch (error) {
+      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
+      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
+    }
+    if (job._outcome) return job._outcome;
+    if (result == null) return { verb: "ack" };
+    try {
+      if (isGenerator(result)) {
+        const why = "its handler has returned a generator, which nothing runs; use a function or an async function";
+        this.#warn(`job ${job.id} has failed: ${why}`);
+        return failure("fail", why);
+      }
+      const { text, needsTwin } = encodeValue(result);
+      return { verb: "ack", result: text, needsTwin };
+    } catch (error) {
+      return hasResult ? failure("fail", `its result is no JSON value: ${error}`) : { verb: "ack" };
+    }
+  }
+}
+
+// --- src/queue.mjs
+// Puts jobs, waits for their results, and starts workers.
 
 /**
  * @typedef {{ id?: string, key?: string, tenant?: string, priority?: number, delay?: number, at?: number }} PutOptions
@@ -307,10 +1174,8 @@ class Batches {
  * @property {number} [visibility] It replaces the queue's option.
  * @property {number} [timeout] It replaces the queue's option.
  * @property {string} [name] It shows as a job's holder.
+ * @property {boolean} [signals] False leaves SIGTERM and SIGINT to the program, which calls `close` itself.
  */
-
-/** @param {string} queue */
-const pathOf = (queue) => `/queues/${encodeURIComponent(queue)}`;
 
 export class Queue {
   #batches = new Batches();
@@ -328,7 +1193,7 @@ export class Queue {
    */
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
-    const text = encode({ ...options, body });
+    const text = encodeFields({ ...options, body });
     return this.#batches.add("put", text, Buffer.byteLength(text), this.#put);
   }
 
@@ -362,15 +1227,21 @@ export class Queue {
    */
   work(handler, options = {}) {
     if (typeof handler !== "function") throw new HoltError("invalid", "the handler is a function of a job; the options come after it");
-    checkOptions(options, ["workers", "drain", "visibility", "timeout", "name"]);
-    const { workers = 1, drain = 5, visibility, timeout, name = `${hostname().slice(0, 48)}:${process.pid}` } = options;
+    checkOptions(options, ["workers", "drain", "visibility", "timeout", "name", "signals"]);
+    const { workers = 1, drain = 5, signals = true, visibility, timeout, name = `${hostname().slice(0, 48)}:${process.pid}` } = options;
     if (!Number.isInteger(workers) || workers < 1) throw new HoltError("invalid", `\`workers\` is a whole number above 0, not ${workers}`);
     if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
-    return new Worker(handler, { client: this.client._arguments(), queue: this.name, workers, drain, visibility, timeout, name });
+    if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
+    const { access } = this.client._members;
+    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals });
   }
 
   /** @type {Send} */
-  #put = async (jobs) => (await this.client.request("POST", `${pathOf(this.name)}/jobs`, `{"jobs":[${jobs}]}`)).ids;
+  #put = async (jobs) => {
+    const outgoing = { method: "POST", path: `${pathOf(this.name)}/jobs`, body: `{"jobs":[${jobs}]}` };
+    const { text, answer } = await this.client._members.send(outgoing, { once: true });
+    return decodeAnswer(text, answer).ids;
+  };
 
   /** @type {Send} */
   #results = async (items) => {
@@ -385,7 +1256,8 @@ export class Queue {
   };
 }
 
-// --- Workflows -------------------------------------------------------------------------------------------------------
+// --- src/workflow.mjs
+// Starts, reads and steers runs.
 
 /**
  * @typedef {"running" | "waiting" | "stuck" | "done" | "failed" | "canceled"} RunState
@@ -474,7 +1346,8 @@ export class Workflow {
     checkOptions(options, ["wait"]);
     const [wait, run] = [options.wait ?? 0, `run '${id}' of workflow '${this.name}'`];
     for (const deadline = now() + wait; ;) {
-      const found = await this.#ask("GET", "result", { run: id, wait: Number(Math.max(0, Math.min(POLL, deadline - now())).toFixed(3)) });
+      const seconds = Math.max(0, Math.min(WAIT_MAX, deadline - now()));
+      const found = await this.#ask("GET", "result", { run: id, wait: Math.ceil(seconds * 1000) / 1000 });
       if (found.state === "done") return found.result ?? null;
       if (WITHOUT_RESULT[found.state]) throw new HoltError(found.state, `${run} ${WITHOUT_RESULT[found.state]}: ${found.error}`);
       if (!(now() < deadline)) {
@@ -538,432 +1411,91 @@ export class Workflow {
    */
   #ask(method, verb, fields) {
     const path = `/workflows/${encodeURIComponent(this.name)}/${verb}`;
-    return this.client.request(method, path, method === "GET" ? fields : encode(fields), { once: ["runs", "signal"].includes(verb) });
+    return this.client.request(method, path, fields, { once: ["runs", "signal"].includes(verb) });
   }
 }
 
-// --- Workers ---------------------------------------------------------------------------------------------------------
+// --- src/client.mjs
+// What `connect` returns.
+
+/** How long a sound member may work on a request in silence. @param {string} path @param {Record<string, any>} fields */
+function durationOf(path, fields) {
+  if (path.includes("?")) fields = { ...Object.fromEntries(new URLSearchParams(path.split("?")[1])), ...fields };
+  const waitsForOthers = path.startsWith("/calls/") || fields.holders > 0; // Only the member knows its time-out for these.
+  const seconds = Number(fields.wait ?? 0) + Number(fields.timeout ?? (waitsForOthers ? WAIT_MAX : 0));
+  return seconds > 0 ? seconds : 0;
+}
 
 /**
- * @typedef {{ verb: string, fields?: string, result?: string }} Step An operation on a lease. `fields` is JSON text without its braces.
- * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
- *   error?: string, idempotency_key?: string }} Reserved
- * @typedef {{ client: [string[], ClientOptions], queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
- *   name: string }} Settings
- * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
- *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
- * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
+ * @typedef {object} ClientOptions
+ * @property {string} [token] Default: HOLT_TOKEN.
+ * @property {string} [ca] The PEM file of the authority. Default: HOLT_CA.
+ * @property {number} [timeout] How long a request is tried while no member answers. Default: 30.
  */
 
-/** @param {string} verb @param {unknown} why @returns {Step} */
-function failure(verb, why) {
-  return { verb, fields: `"error":${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\0", " ")).toString())}` };
-}
-
-/** @type {Step} */
-const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
-
-/** What a handler gets. */
-export class Job {
-  /** @type {Step | undefined} */
-  _outcome;
-  _isCanceled = false;
-  /** @type {AbortController | undefined} Few handlers ask for it, and it is costly. */
-  #controller;
-
-  /** @param {Reserved} fields */
-  constructor(fields) {
-    this.id = fields.id;
-    this.idempotencyKey = fields.idempotency_key ?? fields.id;
-    this.body = fields.body;
-    this.key = fields.key;
-    this.tenant = fields.tenant;
-    this.attempts = fields.attempts;
-    this.fence = fields.fence;
-    this.error = fields.error;
+/** The members of one cluster. It connects when it is first used. */
+export class Client {
+  /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
+  constructor(urls = [], options = {}) {
+    checkOptions(options, ["token", "ca", "timeout"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30 } = options;
+    if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
+    this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
   }
 
-  /** It aborts when the job has been taken from the handler, whose outcome then means nothing. */
-  get signal() {
-    return (this.#controller ??= new AbortController()).signal;
+  get timeout() {
+    return this._members.access.timeout;
   }
 
-  /** @param {string} why */
-  _cancel(why) {
-    this._isCanceled = true;
-    (this.#controller ??= new AbortController()).abort(new HoltError("canceled", why));
+  set timeout(seconds) {
+    this._members.access.timeout = seconds;
   }
 
-  /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
-  snooze(seconds) {
-    if (typeof seconds !== "number" || !(seconds >= 0 && seconds <= 365 * 86400)) {
-      throw new HoltError("invalid", `snooze takes seconds from 0 to a year, not '${seconds}'`);
-    }
-    this._outcome = { verb: "snooze", fields: `"seconds":${seconds}` };
+  /** @param {string} name @param {never} [options] */
+  queue(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
+    return new Queue(this, name);
   }
 
-  /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
-  fail(why) {
-    this._outcome = failure("fail", why);
-  }
-}
-
-/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
-export class Worker {
-  #handler;
-  #queue;
-  #thread;
-  #ended;
-  #isStopping = false;
-  /** @type {Map<string, Job>} By lease. */
-  #jobs = new Map();
-  /** @type {[string, Step][]} */
-  #outcomes = [];
-
-  /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-  constructor(handler, settings) {
-    this.#handler = handler;
-    this.#queue = settings.queue;
-    this.#thread = new threads.Worker(new URL(import.meta.url), { workerData: { holtKeeper: settings }, execArgv: [] });
-    this.#ended = new Promise((resolve, reject) => {
-      this.#thread.on("error", reject).on("message", (/** @type {FromKeeper} */ message) => {
-        if (message.end?.error) reject(new HoltError(...message.end.error));
-        else if (message.end) resolve(undefined);
-        else this.#receive(message);
-      });
-    }).finally(() => {
-      workers.delete(this);
-      return this.#thread.terminate();
-    });
-    enlist(this);
+  /** @param {string} name @param {never} [options] */
+  workflow(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
+    return new Workflow(this, name);
   }
 
-  /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
-  async close() {
-    this.#isStopping = true;
-    this.#tell({ stop: true });
-    await this.#ended.catch(() => {});
-  }
-
-  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
-  async wait() {
-    await this.#ended;
-  }
-
-  /** @param {ToKeeper} message */
-  #tell(message) {
-    this.#thread.postMessage(message);
-  }
-
-  /** @param {...unknown} words */
-  #warn(...words) {
-    console.error("holt: queue '%s':", this.#queue, ...words);
-  }
-
-  /** @param {FromKeeper} message */
-  #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
-    if (warning) this.#warn(warning);
-    if (reserved) this.#begin(JSON.parse(reserved).jobs, hasResult, isTimed);
-    this.#jobs.get(canceled)?._cancel(warning);
+  /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+  async workflows() {
+    return (await this.request("GET", "/workflows")).workflows;
   }
 
   /**
-   * After a handler that has computed the loop turns, so that outcomes leave and signals arrive.
-   * @param {Reserved[]} list @param {boolean} hasResult @param {boolean} isTimed
+   * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
+   * @param {string} method
+   * @param {string} path
+   * @param {Record<string, any> | string} fields They may be JSON text.
+   * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+   *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
+   * @returns {Promise<any>}
    */
-  async #begin(list, hasResult, isTimed) {
-    const jobs = list.map((fields) => new Job(fields));
-    list.forEach(({ lease }, i) => this.#jobs.set(lease, jobs[i]));
-    let turned = now();
-    for (const [i, { lease }] of list.entries()) {
-      if (isTimed || now() > turned + TICK) {
-        await nextTurn();
-        await nextTurn(); // the first may come before the loop has read anything
-        turned = now();
-      }
-      if (isTimed) this.#tell({ begun: lease });
-      this.#run(lease, jobs[i], hasResult);
-    }
+  async request(method, path, fields = {}, { once = true, patience: silence, goesOn } = {}) {
+    const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
+    const wait = durationOf(path, given);
+    let body;
+    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
+    else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
+    const { text, answer } = await this._members.send({ method, path, body }, { once, wait, silence, goesOn });
+    return decodeAnswer(text, answer);
   }
 
-  /** @param {string} lease @param {Job} job @param {boolean} hasResult */
-  async #run(lease, job, hasResult) {
-    const outcome = this.#isStopping || job._isCanceled ? GIVE_BACK : await this.#call(job, hasResult);
-    this.#jobs.delete(lease);
-    if (this.#outcomes.push([lease, outcome]) === 1) {
-      process.nextTick(() => this.#tell({ ended: JSON.stringify(this.#outcomes.splice(0)) }));
-    }
-  }
-
-  /** @param {Job} job @param {boolean} hasResult @returns {Promise<Step>} */
-  async #call(job, hasResult) {
-    let result;
-    try {
-      result = await this.#handler.call(undefined, job);
-    } catch (error) {
-      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
-      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
-    }
-    try {
-      return job._outcome ?? { verb: "ack", result: result != null ? encode(result) : undefined };
-    } catch (error) {
-      return hasResult ? failure("fail", `its result is no JSON value: ${error}`) : { verb: "ack" };
-    }
+  /** Close the connections. Idle ones do not keep the process alive. */
+  close() {
+    this._members.close();
   }
 }
 
-/**
- * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
- *   isRenewing: boolean, hasResult?: boolean }} Lease
- */
+/** @param {string | string[]} [urls] @param {ClientOptions} [options] */
+export const connect = (urls, options) => new Client(urls, options);
 
-/** Reserves jobs for the idle handlers, renews their leases, and reports outcomes. A lease is `#held` until its outcome is decided. */
-class Keeper {
-  #settings;
-  #port;
-  #client;
-  #batches = new Batches();
-  /** @type {Map<string, Lease>} */
-  #held = new Map();
-  /** @type {Map<string, Lease>} Of canceled jobs whose handlers still run. */
-  #revoked = new Map();
-  #watchAt = 0; // the earliest time of the next poll for cancels
-  #running = 0; // handlers
-  #reporting = 0; // outcomes that the cluster has not confirmed
-  #cutAt = Infinity; // the end of `drain`, once the worker stops
-  #isTaking = true;
-  #isCutOff = false; // a warning has said that no member answers
-  #wake = () => {};
-  /** @type {HoltError | undefined} */
-  #error;
-
-  /** @param {Settings} settings @param {threads.MessagePort} port */
-  constructor(settings, port) {
-    this.#settings = settings;
-    this.#port = port.on("message", (message) => this.#receive(message));
-    this.#client = new Client(...settings.client);
-  }
-
-  async run() {
-    this.#take();
-    while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
-      for (const lease of this.#held.values()) this.#tend(lease);
-      if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
-      await sleep(TICK * 1000);
-    }
-    if (this.#reporting > 0) {
-      this.#tell({ warning: `the cluster has not confirmed the end of ${this.#reporting} jobs; they come again when their leases end` });
-    }
-    this.#tell({ end: { error: this.#error && [this.#error.code, this.#error.message, this.#error.status] } });
-  }
-
-  /** @param {FromKeeper} message */
-  #tell(message) {
-    this.#port.postMessage(message);
-  }
-
-  /** @param {ToKeeper} message */
-  #receive({ begun = "", ended = "[]", stop }) {
-    const timed = this.#held.get(begun);
-    if (timed?.timeout) timed.due = now() + timed.timeout;
-    if (stop) this.#stop();
-    for (const [text, outcome] of JSON.parse(ended)) {
-      const lease = this.#held.get(text);
-      this.#running--;
-      if (lease) this.#end(lease, outcome);
-      else this.#letGo(text);
-    }
-    this.#wake();
-  }
-
-  #stop() {
-    this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
-  }
-
-  async #take() {
-    const { queue, workers, visibility, name } = this.#settings;
-    while (this.#cutAt === Infinity) {
-      const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
-      if (count <= 0) {
-        await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
-        continue;
-      }
-      try {
-        const fields = { count, wait: POLL, visibility, worker: name };
-        const answer = await this.#client.request("POST", `${pathOf(queue)}/reserve`, fields, { once: false, goesOn: this.#goesOn });
-        this.#isCutOff = false;
-        if (answer.jobs.length > 0) this.#admit(answer);
-        else await sleep(10); // a member that stops or reloads ends each poll at once
-      } catch (error) {
-        if (!(error instanceof HoltError)) throw error;
-        if (this.#cutAt < Infinity) break;
-        this.#tell({ warning: `no job is taken: ${error.message}` });
-        if (isTransient(error) || error.code === "codec") continue; // one job's body
-        this.#error = error;
-        this.#stop();
-      }
-    }
-    this.#isTaking = false;
-  }
-
-  /** @type {GoesOn} */
-  #goesOn = (error, haveAllFailed) => {
-    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: `the worker keeps trying: ${error.message}` });
-    this.#isCutOff ||= haveAllFailed;
-    return this.#cutAt === Infinity;
-  };
-
-  /** @param {{ jobs: Reserved[], visibility: number, timeout?: number, keeps_results?: boolean }} answer */
-  #admit(answer) {
-    const { jobs, visibility, keeps_results: hasResult } = answer;
-    const [renewed, isStopping] = [now(), this.#cutAt < Infinity];
-    const timeout = this.#settings.timeout ?? answer.timeout;
-    for (const { lease: text, id } of jobs) {
-      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false, hasResult };
-      this.#held.set(text, lease);
-      if (isStopping) this.#end(lease, GIVE_BACK);
-    }
-    if (isStopping) return;
-    this.#running += jobs.length;
-    this.#tell({ reserved: textOfJobs.get(answer), hasResult, isTimed: timeout !== undefined });
-  }
-
-  /** @param {Lease} lease */
-  #tend(lease) {
-    const time = now();
-    if (time >= this.#cutAt) {
-      this.#cancel(lease, GIVE_BACK, "is given back, because the worker stops");
-    } else if (time >= lease.due) {
-      const why = `did not end within ${lease.timeout} s (option 'timeout')`;
-      this.#cancel(lease, failure("nack", `it ${why}`), why);
-    } else if (time >= lease.renewed + lease.visibility) {
-      this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job");
-    } else if (time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing) {
-      this.#renew(lease, time);
-    } else if (time >= Math.max(this.#watchAt, lease.began + WATCH_PAUSE)) {
-      this.#watch();
-    }
-  }
-
-  /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
-  async #watch() {
-    this.#watchAt = Infinity;
-    const path = `${pathOf(this.#settings.queue)}/watch`;
-    const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
-    let pause = WATCH_PAUSE;
-    try {
-      const { lost } = await this.#client.request("POST", path, fields, { once: false, goesOn: () => false });
-      for (const text of lost) this.#revoke(text);
-    } catch (error) {
-      if (!isTransient(error)) pause = WATCH_WAIT; // An older member lacks the route. The next renewal finds the cancel.
-    }
-    this.#watchAt = now() + pause;
-  }
-
-  /** The cluster has ended the lease. If its time is over too, `#tend` deals with it. @param {string} text */
-  #revoke(text) {
-    const lease = this.#held.get(text);
-    if (!lease || now() >= lease.renewed + lease.visibility) return;
-    this.#revoked.set(text, lease);
-    this.#cancel(lease, undefined, "was canceled while it ran");
-  }
-
-  /** A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key. @param {string} text */
-  async #letGo(text) {
-    const lease = this.#revoked.get(text);
-    if (!lease) return;
-    this.#revoked.delete(text);
-    this.#reporting++;
-    await this.#submit(lease, GIVE_BACK).catch(() => {}); // The key is also free when the lease expires.
-    this.#reporting--;
-    this.#wake();
-  }
-
-  /** @param {Lease} lease @param {number} asked */
-  async #renew(lease, asked) {
-    lease.isRenewing = true;
-    const holds = await this.#submit(lease, { verb: "extend", fields: `"visibility":${lease.visibility}` }).catch(() => undefined);
-    lease.isRenewing = false;
-    if (holds) lease.renewed = asked;
-    else if (holds === false) this.#revoke(lease.text);
-  }
-
-  /** @param {Lease} lease @param {Step | undefined} outcome @param {string} why */
-  #cancel(lease, outcome, why) {
-    if (!this.#held.has(lease.text)) return;
-    this.#tell({ canceled: lease.text, warning: `job ${lease.id} ${why}` });
-    this.#end(lease, outcome);
-  }
-
-  /** @param {Lease} lease @param {Step | undefined} outcome */
-  #end(lease, outcome) {
-    this.#held.delete(lease.text);
-    if (outcome) this.#report(lease, outcome);
-  }
-
-  /** @param {Lease} lease @param {Step} outcome */
-  async #report(lease, outcome) {
-    this.#reporting++;
-    try {
-      const holds = await this.#submit(lease, outcome);
-      if (!holds) this.#tell({ warning: `job ${lease.id} may run again: its lease had ended before the ${outcome.verb}` });
-    } catch (error) {
-      if (!(error instanceof HoltError)) throw error;
-      if (isTransient(error)) this.#report(lease, outcome);
-      else if ([400, 413].includes(error.status) && outcome.result) {
-        const refused = failure("fail", `its result was refused: ${error.message}`);
-        this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
-      } else this.#tell({ warning: `job ${lease.id} may run again: ${error.message}` });
-    }
-    this.#reporting--;
-    this.#wake();
-  }
-
-  /**
-   * The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key.
-   * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
-   */
-  #submit({ text, visibility }, { verb, fields = "", result }) {
-    return this.#batches.add(verb + fields, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
-      const leases = items.map((item) => item.text);
-      const results = items.some((item) => item.result) && `"results":[${items.map((item) => item.result ?? "null")}]`;
-      const body = `{${[`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean)}}`;
-      const options = { once: false, patience: Math.min(PATIENCE, visibility / 4) };
-      const answer = await this.#client.request("POST", `${pathOf(this.#settings.queue)}/${verb}`, body, options).catch((error) => {
-        if (error.code !== "fenced") throw error;
-        return { lost: leases };
-      });
-      const lost = new Set(answer.lost);
-      return leases.map((each) => !lost.has(each));
-    });
-  }
-}
-
-// --- The end of the process ------------------------------------------------------------------------------------------
-
-/** @type {NodeJS.Signals[]} */
-const SIGNALS = ["SIGTERM", "SIGINT"];
-/** @type {Set<Worker>} */
-const workers = new Set();
-
-/** @param {Worker} worker */
-function enlist(worker) {
-  workers.add(worker);
-  for (const signal of SIGNALS) process.off(signal, onSignal).prependListener(signal, onSignal);
-}
-
-/**
- * Stop all workers, and then exit, unless the program listens to the signal itself. A second signal does not wait.
- * @param {string} signal
- */
-async function onSignal(signal) {
-  for (const each of SIGNALS) process.off(each, onSignal);
-  const isAlone = process.listenerCount(signal) === 0;
-  const ignore = () => {};
-  process.on(signal, ignore);
-  setTimeout(() => process.off(signal, ignore), ECHO * 1000).unref();
-  await Promise.all([...workers].map((worker) => worker.close()));
-  if (isAlone) setImmediate(() => process.exit());
-}
-
-if (threads.parentPort && threads.workerData?.holtKeeper) new Keeper(threads.workerData.holtKeeper, threads.parentPort).run();
+// --- src/index.mjs
+// Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
+// After a change in this folder, run scripts/node-library.mjs, which writes holt.mjs and holt.d.mts.

@@ -1,0 +1,322 @@
+// The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
+export class HoltError extends Error {
+    /**
+     * @param {string} code One of holt's error codes, or "failed" for a job or run.
+     * @param {string} message
+     * @param {number} status That of HTTP, or 0 if no member has refused the request.
+     */
+    constructor(code: string, message: string, status?: number);
+    code: string;
+    status: number;
+}
+/**
+ * What a handler gets.
+ * @template [Body=any]
+ */
+export class Job<Body = any> {
+    /** @param {Reserved} fields */
+    constructor(fields: Reserved);
+    id: string;
+    idempotencyKey: string;
+    /** @type {Body} */
+    body: Body;
+    key: string | undefined;
+    tenant: string | undefined;
+    attempts: number;
+    fence: number;
+    error: string | undefined;
+    /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
+    get signal(): AbortSignal;
+    /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
+    snooze(seconds: number): void;
+    /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
+    fail(why: unknown): void;
+}
+/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
+export class Worker {
+    /** @param {(job: Job) => unknown} handler @param {Settings} settings */
+    constructor(handler: (job: Job) => unknown, settings: Settings);
+    /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
+    close(): Promise<void>;
+    /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+    wait(): Promise<void>;
+}
+export class Queue {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
+     * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+     */
+    put(body: unknown, options?: PutOptions): Promise<string>;
+    /**
+     * What the job's handler has returned. Throws "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found".
+     * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
+     */
+    result(id: string, options?: {
+        wait?: number;
+    }): Promise<any>;
+    /**
+     * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
+     * @param {(job: Job) => unknown} handler @param {WorkOptions} options
+     */
+    work(handler: (job: Job) => unknown, options?: WorkOptions): Worker;
+}
+/** The runs of a workflow, whose function is written in Lua. A call for an unknown run throws "not_found", except `get`. */
+export class Workflow {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Start a run. False: a run with this id is open or kept.
+     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id">} [options] @returns {Promise<boolean>}
+     */
+    start(id: string, input?: unknown, options?: Omit<PutOptions, "id">): Promise<boolean>;
+    /**
+     * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
+     * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+     */
+    signal(id: string, name: string, value?: unknown, options?: {
+        signal_id?: string;
+    }): Promise<boolean>;
+    /**
+     * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
+     * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+     */
+    cancel(id: string, options?: {
+        reason?: string;
+        force?: boolean;
+    }): Promise<boolean>;
+    /**
+     * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
+     * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
+     */
+    retry(id?: string, options?: {
+        skip?: string;
+    }): Promise<number>;
+    /**
+     * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
+     * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+     */
+    retryAll(options?: {
+        tenant?: string;
+        state?: "stuck" | "failing";
+        skip?: string;
+    }): Promise<number>;
+    /**
+     * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
+     * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+     */
+    cancelAll(options?: {
+        tenant?: string;
+        state?: string;
+        reason?: string;
+        force?: boolean;
+    }): Promise<number>;
+    /**
+     * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
+     * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+     */
+    result(id: string, options?: {
+        wait?: number;
+    }): Promise<any>;
+    /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
+    get(id: string): Promise<Run | null>;
+    /**
+     * The first 100 or `count` open runs, or those of one state and tenant.
+     * @param {{ state?: RunState | "failing", tenant?: string, count?: number }} [options] @returns {Promise<RunSummary[]>}
+     */
+    runs(options?: {
+        state?: RunState | "failing";
+        tenant?: string;
+        count?: number;
+    }): Promise<RunSummary[]>;
+    /**
+     * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
+     * @param {{ state?: RunState | "failing", tenant?: string, after?: string, count?: number }} [options]
+     * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
+     */
+    page(options?: {
+        state?: RunState | "failing";
+        tenant?: string;
+        after?: string;
+        count?: number;
+    }): Promise<{
+        runs: RunSummary[];
+        has_more: boolean;
+        cursor?: string;
+    }>;
+}
+/** The members of one cluster. It connects when it is first used. */
+export class Client {
+    /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
+    constructor(urls?: string | string[], options?: ClientOptions);
+    set timeout(seconds: number);
+    get timeout(): number;
+    /** @param {string} name @param {never} [options] */
+    queue(name: string, options?: never): Queue;
+    /** @param {string} name @param {never} [options] */
+    workflow(name: string, options?: never): Workflow;
+    /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+    workflows(): Promise<RunCounts[]>;
+    /**
+     * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
+     * @param {string} method
+     * @param {string} path
+     * @param {Record<string, any> | string} fields They may be JSON text.
+     * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+     *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
+     * @returns {Promise<any>}
+     */
+    request(method: string, path: string, fields?: Record<string, any> | string, { once, patience: silence, goesOn }?: {
+        once?: boolean;
+        patience?: number;
+        goesOn?: GoesOn;
+    }): Promise<any>;
+    /** Close the connections. Idle ones do not keep the process alive. */
+    close(): void;
+}
+export function connect(urls?: string | string[], options?: ClientOptions): Client;
+export type Reserved = {
+    lease: string;
+    id: string;
+    body: any;
+    key?: string;
+    tenant?: string;
+    attempts: number;
+    fence: number;
+    error?: string;
+    idempotency_key?: string;
+};
+export type Settings = {
+    access: Access;
+    queue: string;
+    workers: number;
+    drain: number;
+    visibility?: number;
+    timeout?: number;
+    name: string;
+    signals: boolean;
+};
+export type GoesOn = (error: HoltError, haveAllFailed: boolean) => boolean;
+export type Access = {
+    urls: string[];
+    token?: string;
+    ca?: string;
+    timeout: number;
+};
+export type PutOptions = {
+    id?: string;
+    key?: string;
+    tenant?: string;
+    priority?: number;
+    delay?: number;
+    at?: number;
+};
+export type WorkOptions = {
+    /**
+     * Handlers at a time. Default: 1.
+     */
+    workers?: number | undefined;
+    /**
+     * The seconds that a stop gives them. Default: 5.
+     */
+    drain?: number | undefined;
+    /**
+     * It replaces the queue's option.
+     */
+    visibility?: number | undefined;
+    /**
+     * It replaces the queue's option.
+     */
+    timeout?: number | undefined;
+    /**
+     * It shows as a job's holder.
+     */
+    name?: string | undefined;
+    /**
+     * False leaves SIGTERM and SIGINT to the program, which calls `close` itself.
+     */
+    signals?: boolean | undefined;
+};
+export type RunState = "running" | "waiting" | "stuck" | "done" | "failed" | "canceled";
+export type RunCounts = {
+    name: string;
+    running: number;
+    waiting: number;
+    stuck: number;
+    failing: number;
+};
+export type RunSummary = {
+    id: string;
+    state: RunState;
+    tenant?: string;
+    started: number;
+    ended?: number;
+    error?: string;
+};
+export type RunStep = {
+    name: string;
+    kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "undo";
+    began: number;
+    ended?: number;
+    value?: any;
+    counts?: {
+        begun: number;
+        done: number;
+        failed: number;
+        total?: number;
+    };
+    error?: string;
+    due?: number;
+    signals?: string[];
+    signal?: string;
+    target?: string;
+    id?: string;
+};
+export type Run = RunSummary & {
+    workflow: string;
+    version?: number;
+    input?: any;
+    result?: any;
+    attempts?: number;
+    is_canceled?: boolean;
+    held_by?: {
+        kind: string;
+        text: string;
+        tenant?: string;
+        step?: string;
+        target?: string;
+        id?: string;
+    };
+    key?: string;
+    priority?: number;
+    is_trimmed?: boolean;
+    parent?: {
+        workflow: string;
+        id: string;
+    };
+    inbox: {
+        name: string;
+        value?: any;
+        at: number;
+    }[];
+    steps: RunStep[];
+};
+export type ClientOptions = {
+    /**
+     * Default: HOLT_TOKEN.
+     */
+    token?: string | undefined;
+    /**
+     * The PEM file of the authority. Default: HOLT_CA.
+     */
+    ca?: string | undefined;
+    /**
+     * How long a request is tried while no member answers. Default: 30.
+     */
+    timeout?: number | undefined;
+};

@@ -1,0 +1,89 @@
+// What `connect` returns.
+import { decodeAnswer } from "./decode.mjs";
+import { encodeFields, encodeQuery } from "./encode.mjs";
+import { checkOptions, HoltError } from "./errors.mjs";
+import { tryParse } from "./exchange.mjs";
+import { Members } from "./members.mjs";
+import { Queue } from "./queue.mjs";
+import { WAIT_MAX } from "./time.mjs";
+import { Workflow } from "./workflow.mjs";
+/** @import { GoesOn } from "./members.mjs" */
+/** @import { RunCounts } from "./workflow.mjs" */
+
+/** How long a sound member may work on a request in silence. @param {string} path @param {Record<string, any>} fields */
+function durationOf(path, fields) {
+  if (path.includes("?")) fields = { ...Object.fromEntries(new URLSearchParams(path.split("?")[1])), ...fields };
+  const waitsForOthers = path.startsWith("/calls/") || fields.holders > 0; // Only the member knows its time-out for these.
+  const seconds = Number(fields.wait ?? 0) + Number(fields.timeout ?? (waitsForOthers ? WAIT_MAX : 0));
+  return seconds > 0 ? seconds : 0;
+}
+
+/**
+ * @typedef {object} ClientOptions
+ * @property {string} [token] Default: HOLT_TOKEN.
+ * @property {string} [ca] The PEM file of the authority. Default: HOLT_CA.
+ * @property {number} [timeout] How long a request is tried while no member answers. Default: 30.
+ */
+
+/** The members of one cluster. It connects when it is first used. */
+export class Client {
+  /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
+  constructor(urls = [], options = {}) {
+    checkOptions(options, ["token", "ca", "timeout"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30 } = options;
+    if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
+    this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
+  }
+
+  get timeout() {
+    return this._members.access.timeout;
+  }
+
+  set timeout(seconds) {
+    this._members.access.timeout = seconds;
+  }
+
+  /** @param {string} name @param {never} [options] */
+  queue(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
+    return new Queue(this, name);
+  }
+
+  /** @param {string} name @param {never} [options] */
+  workflow(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
+    return new Workflow(this, name);
+  }
+
+  /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+  async workflows() {
+    return (await this.request("GET", "/workflows")).workflows;
+  }
+
+  /**
+   * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
+   * @param {string} method
+   * @param {string} path
+   * @param {Record<string, any> | string} fields They may be JSON text.
+   * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+   *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
+   * @returns {Promise<any>}
+   */
+  async request(method, path, fields = {}, { once = true, patience: silence, goesOn } = {}) {
+    const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
+    const wait = durationOf(path, given);
+    let body;
+    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
+    else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
+    const { text, answer } = await this._members.send({ method, path, body }, { once, wait, silence, goesOn });
+    return decodeAnswer(text, answer);
+  }
+
+  /** Close the connections. Idle ones do not keep the process alive. */
+  close() {
+    this._members.close();
+  }
+}
+
+/** @param {string | string[]} [urls] @param {ClientOptions} [options] */
+export const connect = (urls, options) => new Client(urls, options);

@@ -1,0 +1,8 @@
+// Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
+// After a change in this folder, run scripts/node-library.mjs, which writes holt.mjs and holt.d.mts.
+export { Client, connect } from "./client.mjs";
+export { HoltError } from "./errors.mjs";
+export { Job } from "./job.mjs";
+export { Queue } from "./queue.mjs";
+export { Worker } from "./worker.mjs";
+export { Workflow } from "./workflow.mjs";

@@ -1,0 +1,53 @@
+// A job, and the outcome that its handler chooses.
+import { HoltError } from "./errors.mjs";
+import { failure } from "./messages.mjs";
+/** @import { Reserved, Step } from "./messages.mjs" */
+
+/**
+ * What a handler gets.
+ * @template [Body=any]
+ */
+export class Job {
+  /** @type {Step | undefined} */
+  _outcome;
+  _isCanceled = false;
+  /** @type {AbortController | undefined} Few handlers ask for it, and it is costly. */
+  #controller;
+
+  /** @param {Reserved} fields */
+  constructor(fields) {
+    this.id = fields.id;
+    this.idempotencyKey = fields.idempotency_key ?? fields.id;
+    /** @type {Body} */
+    this.body = fields.body;
+    this.key = fields.key;
+    this.tenant = fields.tenant;
+    this.attempts = fields.attempts;
+    this.fence = fields.fence;
+    this.error = fields.error;
+  }
+
+  /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
+  get signal() {
+    return (this.#controller ??= new AbortController()).signal;
+  }
+
+  /** @param {string} why */
+  _cancel(why) {
+    this._isCanceled = true;
+    (this.#controller ??= new AbortController()).abort(new HoltError("canceled", why));
+  }
+
+  /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
+  snooze(seconds) {
+    if (typeof seconds !== "number" || !(seconds >= 0 && seconds <= 365 * 86400)) {
+      throw new HoltError("invalid", `snooze takes seconds from 0 to a year, not '${seconds}'`);
+    }
+    this._outcome = { verb: "snooze", fields: `"seconds":${seconds}` };
+  }
+
+  /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
+  fail(why) {
+    this._outcome = failure("fail", why);
+  }
+}

@@ -1,0 +1,261 @@
+// The side of a worker that runs in a thread of its own, so that leases are renewed while a handler computes.
+import { setTimeout as sleep } from "node:timers/promises";
+import threads from "node:worker_threads";
+import { BATCH_MAX, Batches } from "./batches.mjs";
+import { HoltError, isTransient } from "./errors.mjs";
+import { Members, pathOf } from "./members.mjs";
+import { failure, GIVE_BACK } from "./messages.mjs";
+import { now, POLL, SILENCE, TICK } from "./time.mjs";
+/** @import { Reply } from "./exchange.mjs" */
+/** @import { GoesOn } from "./members.mjs" */
+/** @import { FromKeeper, Settings, Step, ToKeeper } from "./messages.mjs" */
+
+const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
+const WATCH_WAIT = 5;
+const WATCH_MAX = 10000;
+const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
+
+/**
+ * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
+ *   isRenewing: boolean, hasResult?: boolean }} Lease
+ */
+
+/** @param {Lease} lease @param {number} time */
+const needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
+
+/** Reserves jobs for the idle handlers, renews their leases, and reports outcomes. A lease is `#held` until its outcome is decided. */
+class Keeper {
+  #settings;
+  #port;
+  #members;
+  #batches = new Batches();
+  /** @type {Map<string, Lease>} */
+  #held = new Map();
+  /** @type {Map<string, Lease>} Of canceled jobs whose handlers still run. */
+  #revoked = new Map();
+  /** @type {Set<Lease>} Of jobs or acks that are on their way, which on a slow link may outlast a lease. */
+  #inTransit = new Set();
+  #watchAt = 0; // the earliest time of the next poll for cancels
+  #running = 0; // handlers
+  #reporting = 0; // outcomes that the cluster has not confirmed
+  #cutAt = Infinity; // the end of `drain`, once the worker stops
+  #isTaking = true;
+  #isCutOff = false; // a warning has said that no member answers
+  #wake = () => {};
+  /** @type {HoltError | undefined} */
+  #error;
+
+  /** @param {Settings} settings @param {threads.MessagePort} port */
+  constructor(settings, port) {
+    this.#settings = settings;
+    this.#port = port.on("message", (message) => this.#receive(message));
+    this.#members = new Members(settings.access);
+  }
+
+  async run() {
+    this.#take();
+    while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
+      for (const lease of this.#held.values()) this.#tend(lease);
+      for (const lease of this.#inTransit) if (needsRenewal(lease, now())) this.#renew(lease, now());
+      if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
+      await sleep(TICK * 1000);
+    }
+    if (this.#reporting > 0) {
+      this.#tell({ warning: `the cluster has not confirmed the end of ${this.#reporting} jobs; they come again when their leases end` });
+    }
+    this.#tell({ end: { error: this.#error && [this.#error.code, this.#error.message, this.#error.status] } });
+  }
+
+  /** @param {FromKeeper} message */
+  #tell(message) {
+    this.#port.postMessage(message);
+  }
+
+  /** @param {ToKeeper} message */
+  #receive({ begun = "", ended = "[]", stop }) {
+    const timed = this.#held.get(begun);
+    if (timed?.timeout) timed.due = now() + timed.timeout;
+    if (stop) this.#stop();
+    for (const [text, outcome] of JSON.parse(ended)) {
+      const lease = this.#held.get(text);
+      this.#running--;
+      if (lease) this.#end(lease, outcome);
+      else this.#letGo(text);
+    }
+    this.#wake();
+  }
+
+  #stop() {
+    this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
+  }
+
+  async #take() {
+    const { queue, workers, visibility, name } = this.#settings;
+    while (this.#cutAt === Infinity) {
+      const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
+      if (count <= 0) {
+        await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
+        continue;
+      }
+      try {
+        const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
+        const outgoing = { method: "POST", path: `${pathOf(queue)}/reserve`, body, onLate: this.#giveBack };
+        const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
+        this.#isCutOff = false;
+        if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
+        else await sleep(10); // a member that stops or reloads ends each poll at once
+      } catch (error) {
+        if (!(error instanceof HoltError)) throw error;
+        if (this.#cutAt < Infinity) break;
+        this.#tell({ warning: `no job is taken: ${error.message}` });
+        if (isTransient(error) || error.code === "codec") continue; // one job's body
+        this.#error = error;
+        this.#stop();
+      }
+    }
+    this.#isTaking = false;
+  }
+
+  /** @type {GoesOn} */
+  #goesOn = (error, haveAllFailed) => {
+    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: `the worker keeps trying: ${error.message}` });
+    this.#isCutOff ||= haveAllFailed;
+    return this.#cutAt === Infinity;
+  };
+
+  /** The jobs of a reserve that has timed out must not spend an attempt. @param {Reply} reply */
+  #giveBack = (reply) => this.#admit(reply, false);
+
+  /** The text of the answer passes between threads faster than its objects. @param {Reply} reply @param {boolean} isWanted */
+  #admit({ answer, text: reserved, began: renewed }, isWanted) {
+    const { jobs, visibility, keeps_results: hasResult } = answer;
+    const timeout = this.#settings.timeout ?? answer.timeout;
+    for (const { lease: text, id } of jobs) {
+      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false, hasResult };
+      this.#held.set(text, lease);
+      if (!isWanted) this.#end(lease, GIVE_BACK);
+    }
+    if (!isWanted) return;
+    this.#running += jobs.length;
+    this.#tell({ reserved, hasResult, isTimed: timeout !== undefined });
+  }
+
+  /** @param {Lease} lease */
+  #tend(lease) {
+    const time = now();
+    if (time >= this.#cutAt) {
+      this.#cancel(lease, GIVE_BACK, "is given back, because the worker stops");
+    } else if (time >= lease.due) {
+      const why = `did not end within ${lease.timeout} s (option 'timeout')`;
+      this.#cancel(lease, failure("nack", `it ${why}`), why);
+    } else if (time >= lease.renewed + lease.visibility) {
+      this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job");
+    } else if (needsRenewal(lease, time)) {
+      this.#renew(lease, time);
+    } else if (time >= Math.max(this.#watchAt, lease.began + WATCH_PAUSE)) {
+      this.#watch();
+    }
+  }
+
+  /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
+  async #watch() {
+    this.#watchAt = Infinity;
+    const path = `${pathOf(this.#settings.queue)}/watch`;
+    const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
+    let pause = WATCH_PAUSE;
+    try {
+      const outgoing = { method: "POST", path, body: JSON.stringify(fields) };
+      const { answer } = await this.#members.send(outgoing, { wait: WATCH_WAIT, goesOn: () => false });
+      for (const text of answer.lost) this.#revoke(text);
+    } catch (error) {
+      if (!isTransient(error)) pause = WATCH_WAIT; // An older member lacks the route. The next renewal finds the cancel.
+    }
+    this.#watchAt = now() + pause;
+  }
+
+  /** The cluster has ended the lease. If its time is over too, `#tend` deals with it. @param {string} text */
+  #revoke(text) {
+    const lease = this.#held.get(text);
+    if (!lease || now() >= lease.renewed + lease.visibility) return;
+    this.#revoked.set(text, lease);
+    this.#cancel(lease, undefined, "was canceled while it ran");
+  }
+
+  /** A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key. @param {string} text */
+  async #letGo(text) {
+    const lease = this.#revoked.get(text);
+    if (!lease) return;
+    this.#revoked.delete(text);
+    this.#reporting++;
+    await this.#submit(lease, GIVE_BACK).catch(() => {}); // The key is also free when the lease expires.
+    this.#reporting--;
+    this.#wake();
+  }
+
+  /** @param {Lease} lease @param {number} asked */
+  async #renew(lease, asked) {
+    lease.isRenewing = true;
+    const holds = await this.#submit(lease, { verb: "extend", fields: `"visibility":${lease.visibility}` }).catch(() => undefined);
+    lease.isRenewing = false;
+    if (holds) lease.renewed = asked;
+    if (holds !== false) return;
+    this.#inTransit.delete(lease);
+    this.#revoke(lease.text);
+  }
+
+  /** @param {Lease} lease @param {Step | undefined} outcome @param {string} why */
+  #cancel(lease, outcome, why) {
+    if (!this.#held.has(lease.text)) return;
+    this.#tell({ canceled: lease.text, warning: `job ${lease.id} ${why}` });
+    this.#end(lease, outcome);
+  }
+
+  /** @param {Lease} lease @param {Step | undefined} outcome */
+  #end(lease, outcome) {
+    this.#held.delete(lease.text);
+    if (outcome) this.#report(lease, outcome);
+  }
+
+  /** @param {Lease} lease @param {Step} outcome */
+  async #report(lease, outcome) {
+    this.#reporting++;
+    if (outcome.verb === "ack") this.#inTransit.add(lease);
+    try {
+      const holds = await this.#submit(lease, outcome);
+      this.#inTransit.delete(lease);
+      if (!holds) this.#tell({ warning: `job ${lease.id} may run again: its lease had ended before the ${outcome.verb}` });
+    } catch (error) {
+      if (!(error instanceof HoltError)) throw error;
+      this.#inTransit.delete(lease);
+      if (isTransient(error)) this.#report(lease, outcome);
+      else if ([400, 413].includes(error.status) && outcome.result) {
+        const refused = failure("fail", `its result was refused: ${error.message}`);
+        this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
+      } else this.#tell({ warning: `job ${lease.id} may run again: ${error.message}` });
+    }
+    this.#reporting--;
+    this.#wake();
+  }
+
+  /**
+   * The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key.
+   * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
+   */
+  #submit({ text, visibility }, { verb, fields = "", result, needsTwin }) {
+    const suffix = needsTwin ? "_exact" : "";
+    return this.#batches.add(verb + suffix + fields, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
+      const leases = items.map((item) => item.text);
+      const results = items.some((item) => item.result) && `"results${suffix}":[${items.map((item) => item.result ?? "null")}]`;
+      const body = `{${[`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean)}}`;
+      const outgoing = { method: "POST", path: `${pathOf(this.#settings.queue)}/${verb}`, body };
+      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4) }).catch((error) => {
+        if (error.code !== "fenced") throw error;
+        return { answer: { lost: leases } };
+      });
+      const lost = new Set(answer.lost);
+      return leases.map((each) => !lost.has(each));
+    });
+  }
+}
+
+if (threads.parentPort) new Keeper(threads.workerData, threads.parentPort).run();

@@ -1,0 +1,22 @@
+// What a worker and the thread of its keeper tell each other.
+/** @import { Access } from "./members.mjs" */
+
+/**
+ * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean }} Step An operation on a lease.
+ *   `fields` is JSON text without its braces.
+ * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
+ *   error?: string, idempotency_key?: string }} Reserved
+ * @typedef {{ access: Access, queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
+ *   name: string, signals: boolean }} Settings
+ * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
+ *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
+ * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
+ */
+
+/** @param {string} verb @param {unknown} why @returns {Step} */
+export function failure(verb, why) {
+  return { verb, fields: `"error":${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\0", " ")).toString())}` };
+}
+
+/** @type {Step} */
+export const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };

@@ -1,0 +1,131 @@
+// The side of a worker that runs in the program's thread.
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { inspect, types } from "node:util";
+import threads from "node:worker_threads";
+import { decodeAnswer } from "./decode.mjs";
+import { encodeValue } from "./encode.mjs";
+import { HoltError } from "./errors.mjs";
+import { Job } from "./job.mjs";
+import { KEEPER_SOURCE } from "./keeper-source.mjs";
+import { failure, GIVE_BACK } from "./messages.mjs";
+import { stopAtSignals } from "./signals.mjs";
+import { now, TICK } from "./time.mjs";
+/** @import { FromKeeper, Reserved, Settings, Step, ToKeeper } from "./messages.mjs" */
+
+/** Also one that a compiler has rewritten for an older JavaScript. @param {any} value */
+function isGenerator(value) {
+  if (typeof value?.next !== "function") return false;
+  return types.isGeneratorObject(value) || typeof value.throw === "function";
+}
+
+/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
+export class Worker {
+  #handler;
+  #queue;
+  #thread;
+  #ended;
+  #isStopping = false;
+  /** @type {Map<string, Job>} By lease. */
+  #jobs = new Map();
+  /** @type {[string, Step][]} */
+  #outcomes = [];
+
+  /** @param {(job: Job) => unknown} handler @param {Settings} settings */
+  constructor(handler, settings) {
+    this.#handler = handler;
+    this.#queue = settings.queue;
+    this.#thread = new threads.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
+    const leaveSignals = settings.signals ? stopAtSignals(this) : undefined;
+    this.#ended = new Promise((resolve, reject) => {
+      this.#thread.on("error", reject).on("message", (/** @type {FromKeeper} */ message) => {
+        if (message.end?.error) reject(new HoltError(...message.end.error));
+        else if (message.end) resolve(undefined);
+        else this.#receive(message);
+      });
+    }).finally(() => {
+      leaveSignals?.();
+      return this.#thread.terminate();
+    });
+  }
+
+  /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
+  async close() {
+    this.#isStopping = true;
+    this.#tell({ stop: true });
+    await this.#ended.catch(() => {});
+  }
+
+  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+  async wait() {
+    await this.#ended;
+  }
+
+  /** @param {ToKeeper} message */
+  #tell(message) {
+    this.#thread.postMessage(message);
+  }
+
+  /** @param {...unknown} words */
+  #warn(...words) {
+    console.error("holt: queue '%s':", this.#queue, ...words);
+  }
+
+  /** @param {FromKeeper} message */
+  #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
+    if (warning) this.#warn(warning);
+    if (reserved) this.#begin(decodeAnswer(reserved).jobs, hasResult, isTimed);
+    this.#jobs.get(canceled)?._cancel(warning);
+  }
+
+  /**
+   * After a handler that has computed the loop turns, so that outcomes leave and signals arrive.
+   * @param {Reserved[]} list @param {boolean} hasResult @param {boolean} isTimed
+   */
+  async #begin(list, hasResult, isTimed) {
+    const jobs = list.map((fields) => new Job(fields));
+    list.forEach(({ lease }, i) => this.#jobs.set(lease, jobs[i]));
+    let turned = now();
+    for (const [i, { lease }] of list.entries()) {
+      if (isTimed || now() > turned + TICK) {
+        await nextTurn();
+        await nextTurn(); // the first may come before the loop has read anything
+        turned = now();
+      }
+      if (isTimed) this.#tell({ begun: lease });
+      this.#run(lease, jobs[i], hasResult);
+    }
+  }
+
+  /** @param {string} lease @param {Job} job @param {boolean} hasResult */
+  async #run(lease, job, hasResult) {
+    const outcome = this.#isStopping || job._isCanceled ? GIVE_BACK : await this.#call(job, hasResult);
+    this.#jobs.delete(lease);
+    if (this.#outcomes.push([lease, outcome]) === 1) {
+      process.nextTick(() => this.#tell({ ended: JSON.stringify(this.#outcomes.splice(0)) }));
+    }
+  }
+
+  /** @param {Job} job @param {boolean} hasResult @returns {Promise<Step>} */
+  async #call(job, hasResult) {
+    let result;
+    try {
+      result = await this.#handler.call(undefined, job);
+    } catch (error) {
+      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
+      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
+    }
+    if (job._outcome) return job._outcome;
+    if (result == null) return { verb: "ack" };
+    try {
+      if (isGenerator(result)) {
+        const why = "its handler has returned a generator, which nothing runs; use a function or an async function";
+        this.#warn(`job ${job.id} has failed: ${why}`);
+        return failure("fail", why);
+      }
+      const { text, needsTwin } = encodeValue(result);
+      return { verb: "ack", result: text, needsTwin };
+    } catch (error) {
+      return hasResult ? failure("fail", `its result is no JSON value: ${error}`) : { verb: "ack" };
+    }
+  }
+}
