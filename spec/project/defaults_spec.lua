@@ -175,7 +175,8 @@ describe("docs/reference", function()
   it("has the defaults of the libraries for Python and Node", function()
     local count = 0
     for option, value in read("docs/reference/languages.md"):gmatch("`(%l+)`%s%(default%s(%d+)%)") do
-      assert.equal(captured("examples/languages/python/holt/__init__.py", " " .. option .. ": %l+ = (%d+)"), number(value), option)
+      local module = ({ timeout = "_members.py", count = "_workflow.py" })[option] or "_queue.py"
+      assert.equal(captured("examples/languages/python/holt/" .. module, " " .. option .. ": %l+ = (%d+)"), number(value), option)
       local place = IN_NODE[option] or { "examples/languages/node/holt.mjs", "[{,] " .. option .. " = (%d+)" }
       assert.equal(captured(place[1], place[2]), number(value), option)
       count = count + 1

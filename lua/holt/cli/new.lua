@@ -8,8 +8,11 @@ local templates = require("holt.cli.lib.templates")
 local term = require("holt.cli.lib.term")
 
 -- The files of the example booking, by their paths in a project.
-local BOOKING = { "README.md", "booking.lua", "services.lua", "mock.lua", "render.py", "holt.py", "topology.lua", "spec/booking_spec.lua",
-  "spec/booking_sim_spec.lua" }
+local BOOKING = { "README.md", "booking.lua", "services.lua", "mock.lua", "render.py", "topology.lua", "spec/booking_spec.lua",
+  "spec/booking_sim_spec.lua",
+  "holt/__init__.py", "holt/_batches.py", "holt/_client.py", "holt/_errors.py", "holt/_handlers.py", "holt/_http.py", "holt/_io.py",
+  "holt/_job.py", "holt/_members.py", "holt/_queue.py", "holt/_signals.py", "holt/_threads.py", "holt/_values.py", "holt/_worker.py",
+  "holt/_workflow.py", "holt/py.typed" }
 
 local verb = {
   name = "new",
@@ -61,7 +64,7 @@ local function booking()
     term.stop(1, "the examples are not installed beside this program; install the whole package of holt, or leave out --from")
   end
   for i, path in ipairs(BOOKING) do
-    local file <close>, problem = io.open(examples .. "examples/booking/" .. path:match("[^/]+$"))
+    local file <close>, problem = io.open(examples .. "examples/booking/" .. path:gsub("^spec/", ""))
     if not file then
       return term.stop(1, "cannot read the example: %s; install holt again, or leave out --from", problem)
     end
@@ -97,7 +100,7 @@ function verb.run(values, arguments)
       term.stop(1, "%s exists already, and nothing was written; choose another folder", path)
     end
   end
-  local ok, problem = make_folders({ folder, folder .. "/spec" })
+  local ok, problem = make_folders({ folder, folder .. "/spec", values.from and folder .. "/holt" })
   if not ok then
     term.stop(1, "cannot make the folder %s: %s", folder, problem)
   end

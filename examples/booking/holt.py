@@ -1,1 +1,0 @@
-../languages/python/holt/__init__.py

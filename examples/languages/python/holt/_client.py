@@ -1,0 +1,47 @@
+"""The two kinds of client."""
+
+from typing import Self
+
+from ._io import ASYNCIO, BLOCKING, blocking
+from ._members import Members
+from ._queue import AsyncQueue, Queue
+from ._workflow import AsyncWorkflow, RunCounts, Workflow
+
+
+class AsyncClient(Members):
+    """The members of one cluster, for asyncio. It connects when it is first used, and belongs to no particular loop."""
+
+    _io = ASYNCIO
+    request = Members._request
+    close = Members._close
+
+    def queue(self, name: str) -> AsyncQueue:
+        return AsyncQueue(self, name)
+
+    def workflow(self, name: str) -> AsyncWorkflow:
+        return AsyncWorkflow(self, name)
+
+    async def workflows(self) -> list[RunCounts]:
+        """The open runs of each workflow that the token may read."""
+        return list((await self._request("GET", "/workflows"))["workflows"])
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class Client(Members):
+    """The members of one cluster. It connects when it is first used, and any thread may use it."""
+
+    _io = BLOCKING
+    request = blocking(Members._request)
+    close = blocking(Members._close)
+    workflows = blocking(AsyncClient.workflows)
+
+    def queue(self, name: str) -> Queue:
+        return Queue(self, name)
+
+    def workflow(self, name: str) -> Workflow:
+        return Workflow(self, name)

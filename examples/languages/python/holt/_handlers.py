@@ -1,0 +1,122 @@
+"""Runs a handler of any kind: it is called in a thread, and an awaitable that it returns becomes a task of an event loop."""
+
+import asyncio
+import inspect
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from queue import SimpleQueue
+from typing import Any
+
+from ._job import Job
+from ._threads import shared_loop, start
+
+Handler = Callable[[Job], Any]
+Done = Callable[[Any, BaseException | None], None]
+
+
+class Abandoned(Exception):
+    """The handler has no outcome, because its job was lost or its loop has ended."""
+
+
+def _is_pending(result: object) -> bool:
+    return inspect.isawaitable(result) or isinstance(result, Future)
+
+
+class Runner:
+    def __init__(self, handler: Handler, host: asyncio.Task[None] | None) -> None:
+        """`host` is a task of the program's loop, which is canceled when that loop ends. Without it, the library's loop is used."""
+        self._handler, self._host = handler, host
+        self._inbox: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
+        self._lock = threading.Lock()  # It guards the two counts.
+        self._thread_count = self._call_count = 0
+        self._loop: asyncio.AbstractEventLoop | None = None  # It is set at the first awaitable.
+        self._tasks: dict[Job, asyncio.Task[Any]] = {}
+
+    def submit(self, job: Job, done: Done) -> None:
+        """`done` gets the result or the error, in another thread."""
+        with self._lock:
+            self._call_count += 1
+        self._inbox.put((job, done))
+        if not self._loop and not (self._thread_count and inspect.iscoroutinefunction(self._handler)):
+            self.grow()
+
+    def grow(self) -> None:
+        """Add a thread if a call waits for one. Handlers that return awaitables seldom need it, so theirs are added only at a tick."""
+        if self._call_count > self._thread_count:
+            with suppress(RuntimeError):  # The system has no thread now. The next tick tries again.
+                start(self._serve)
+                with self._lock:
+                    self._thread_count += 1
+
+    def cancel(self, job: Job) -> None:
+        job.signal.set()
+        if task := self._tasks.get(job):
+            with suppress(RuntimeError):  # The loop is closed.
+                task.get_loop().call_soon_threadsafe(task.cancel)
+
+    def close(self) -> None:
+        for _ in range(self._thread_count):
+            self._inbox.put(None)
+
+    def _has_host_ended(self) -> bool:
+        if not self._host:
+            return False
+        return self._host.cancelling() > 0 or self._host.get_loop().is_closed()
+
+    def _serve(self) -> None:
+        while item := self._inbox.get():
+            finish = self._call(*item)
+            with self._lock:
+                self._call_count -= 1
+            finish()
+
+    def _call(self, job: Job, done: Done) -> Callable[[], None]:
+        if job.signal.is_set():
+            return partial(done, None, Abandoned())
+        try:
+            result = self._handler(job)
+        except BaseException as error:  # This includes sys.exit(), which would end only this thread.
+            return partial(done, None, error)
+        return partial(self._hand_over, job, result, done) if _is_pending(result) else partial(done, result, None)
+
+    def _hand_over(self, job: Job, pending: Any, done: Done) -> None:
+        try:
+            self._loop = self._host.get_loop() if self._host else shared_loop()
+            self._loop.call_soon_threadsafe(self._begin, job, pending, done)
+        except RuntimeError:  # The loop is closed.
+            self._abandon(pending, done)
+
+    def _begin(self, job: Job, pending: Any, done: Done) -> None:
+        task = self._tasks[job] = asyncio.create_task(self._await(job, pending))
+        task.add_done_callback(partial(self._ended, job, pending, done))
+        if job.signal.is_set() or self._has_host_ended():
+            task.cancel()
+
+    async def _await(self, job: Job, result: Any) -> tuple[Any, BaseException | None]:
+        try:
+            while _is_pending(result):
+                result = await (asyncio.wrap_future(result) if isinstance(result, Future) else result)
+        except BaseException as error:
+            if isinstance(error, asyncio.CancelledError) and self._has_host_ended():
+                raise
+            is_exit = isinstance(error, SystemExit) and job.signal.is_set()  # The exit after a stop may be raised in any task.
+            if self._host and (is_exit or isinstance(error, KeyboardInterrupt)):
+                raise
+            return None, error
+        return result, None
+
+    def _ended(self, job: Job, pending: Any, done: Done, task: asyncio.Task[Any]) -> None:
+        del self._tasks[job]
+        if task.cancelled() or task.exception():
+            self._abandon(pending, done)
+        else:
+            done(*task.result())
+
+    @staticmethod
+    def _abandon(pending: Any, done: Done) -> None:
+        if inspect.iscoroutine(pending):
+            pending.close()
+        done(None, Abandoned())

@@ -1,0 +1,49 @@
+"""A job, and the outcomes that it can have."""
+
+import threading
+from typing import Any, NamedTuple
+
+from ._errors import HoltError
+from ._values import encode
+
+
+class Step(NamedTuple):
+    """An operation on a lease. `fields` is JSON text without its braces, and `result` is JSON text."""
+
+    verb: str
+    fields: str = ""
+    result: str = "null"
+    result_field: str = "results"
+
+
+def failure(verb: str, why: object) -> Step:
+    return Step(verb, '"error":' + encode(str(why)[:4000].replace("\0", " ").encode(errors="replace").decode()))
+
+
+GIVE_BACK = Step("snooze", '"seconds":0')
+
+
+class Job:
+    """What a handler gets. `signal` is set when the job has been taken from the handler, whose outcome then means nothing."""
+
+    def __init__(self, fields: dict[str, Any]) -> None:
+        self.id: str = fields["id"]
+        self.body: Any = fields["body"]
+        self.key: str | None = fields.get("key")
+        self.tenant: str | None = fields.get("tenant")
+        self.attempts: int = fields["attempts"]
+        self.fence: int = fields["fence"]
+        self.idempotency_key: str = fields.get("idempotency_key", self.id)
+        self.error: str | None = fields.get("error")
+        self.signal = threading.Event()
+        self._outcome: Step | None = None
+
+    def snooze(self, seconds: float) -> None:
+        """When the handler has ended, the job waits so long and comes again. No attempt is spent."""
+        if not isinstance(seconds, (int, float)) or not 0 <= seconds <= 365 * 86400:
+            raise HoltError("invalid", f"snooze takes seconds from 0 to a year, not {seconds!r}")
+        self._outcome = Step("snooze", f'"seconds":{seconds}')
+
+    def fail(self, why: object) -> None:
+        """When the handler has ended, the job becomes a dead letter, whatever attempts it has left."""
+        self._outcome = failure("fail", why)

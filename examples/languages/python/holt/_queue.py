@@ -1,0 +1,89 @@
+"""Puts jobs, waits for their results, and starts workers."""
+
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from urllib.parse import quote
+
+from ._errors import HoltError
+from ._handlers import Handler
+from ._io import TICK, blocking, now
+from ._members import GoesOn, Members
+from ._values import encode, pack
+from ._worker import AsyncWorker, Options, Worker
+
+if TYPE_CHECKING:
+    from ._client import AsyncClient, Client  # noqa: F401
+
+_Client = TypeVar("_Client", bound=Members)
+
+
+class _Queue(Generic[_Client]):
+    def __init__(self, client: _Client, name: str) -> None:
+        self.client, self.name = client, name
+        self._path = "/queues/" + quote(name, safe="")
+
+    def _put(self, jobs: list[str], goes_on: GoesOn) -> list[Any]:
+        return list(self.client._post(self._path + "/jobs", '{"jobs":[' + ",".join(jobs) + "]}", once=True, goes_on=goes_on)["ids"])
+
+
+class AsyncQueue(_Queue["AsyncClient"]):
+    async def put(
+        self,
+        body: Any,
+        *,
+        id: str | None = None,
+        key: str | None = None,
+        tenant: str | None = None,
+        priority: int | None = None,
+        delay: float | None = None,
+        at: float | None = None,
+    ) -> str:
+        """Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again."""
+        fields = {"body": body, "id": id, "key": key, "tenant": tenant, "priority": priority, "delay": delay, "at": at}
+        text = encode(pack({name: value for name, value in fields.items() if value is not None}))
+        return str(await self.client._io.result(self.client._batches.add(self._path, text, len(text), self._put)))
+
+    async def result(self, id: str, *, wait: float = 0) -> Any:
+        """What the job's handler has returned. Raises "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found"."""
+        deadline = now() + wait
+        while True:
+            results = (await self.client._poll("POST", self._path + "/results", {"ids": [id]}, deadline))["results"]
+            if not results:  # the member stops or reloads
+                await self.client._io.sleep(TICK)
+                continue
+            found, job = results[0], f"job '{id}' of queue '{self.name}'"
+            if found["state"] == "done" and "error" in found:
+                raise HoltError("not_kept", f"{job} is done, but {found['error']}")
+            if found["state"] == "done":
+                return found.get("result")
+            if found["state"] == "failed":
+                raise HoltError("failed", f"{job} has failed: {found.get('error')}")
+            if found["state"] == "unknown":
+                why = "the queue keeps no results: it has no option `keep`"
+                if keep := found.get("keep"):
+                    why = f"none with this id has ended in the last {keep:.10g} s"
+                raise HoltError("not_found", f"there is no {job}, and {why}")
+            if now() >= deadline:
+                raise HoltError("timeout", f"{job} has not ended within {wait:g} s; give a longer `wait`, and check that a worker runs")
+
+    def work(
+        self, handler: Handler, *, workers: int = 1, drain: float = 5, visibility: float | None = None, timeout: float | None = None,
+        name: str | None = None, signals: bool = True,
+    ) -> AsyncWorker:
+        """Like Queue.work, but what the handler awaits runs on the calling loop. The worker stops with that loop."""
+        return AsyncWorker(self.client, self.name, handler, Options(workers, drain, visibility, timeout, name, signals))
+
+
+class Queue(_Queue["Client"]):
+    put = blocking(AsyncQueue.put)
+    result = blocking(AsyncQueue.result)
+
+    def work(
+        self, handler: Handler, *, workers: int = 1, drain: float = 5, visibility: float | None = None, timeout: float | None = None,
+        name: str | None = None, signals: bool = True,
+    ) -> Worker:
+        """Run `handler` for each job, `workers` at a time. It returns the job's result; if it raises, the job is tried again.
+
+        A stop gives handlers `drain` seconds. `visibility` and `timeout` replace the queue's options. `name` shows as a job's holder.
+        `signals=False` leaves SIGTERM and SIGINT to the program.
+        """
+        return Worker(self.client, self.name, handler, Options(workers, drain, visibility, timeout, name, signals))

@@ -1,0 +1,111 @@
+"""Values on their way to and from JSON. One that plain JSON would change travels in the twin of its field, NAME_exact."""
+
+import base64
+import json
+import math
+from collections.abc import Mapping
+from typing import Any
+
+from ._errors import HoltError
+
+_USER_FIELDS = {"body", "input", "key", "old", "payload", "result", "value", "values"}  # Inside these, NAME_exact is an ordinary name.
+
+encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+
+
+class RefusedValue(HoltError, TypeError, ValueError):
+    """Programs may also catch it as they catch the errors of json.dumps."""
+
+
+def _is_plain(value: object) -> bool:
+    """Whether plain JSON is exact. Raises ValueError for what holt cannot hold."""
+    if isinstance(value, str):
+        if not value.isascii():
+            value.encode()  # This refuses half of a surrogate pair.
+    elif isinstance(value, int):
+        if not -(2**63) <= value < 2**63:
+            raise ValueError("an integer has more than 64 bits; send it as a text")
+    elif isinstance(value, float):
+        return math.isfinite(value)
+    elif isinstance(value, dict):
+        return all([_is_plain(key) & _is_plain(item) & isinstance(key, str) for key, item in value.items()])
+    elif isinstance(value, list | tuple):
+        return all([_is_plain(item) for item in value])
+    elif isinstance(value, bytes | bytearray | memoryview):
+        return False
+    elif value is not None:
+        raise ValueError(f"it has an object of type {type(value).__name__}; convert that to a dict, list, text, bytes or number")
+    return True
+
+
+def _to_exact(value: object) -> object:
+    if isinstance(value, bytes | bytearray | memoryview):
+        return {"$bytes": base64.b64encode(bytes(value)).decode()}
+    if isinstance(value, float) and not math.isfinite(value):
+        return {"$float": repr(float(value))}
+    if isinstance(value, list | tuple):
+        return [_to_exact(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if all(isinstance(key, str) and not key.startswith("$") for key in value):
+        return {key: _to_exact(item) for key, item in value.items()}
+    if any(not isinstance(key, str | bytes | int | float) or key != key for key in value):
+        raise ValueError("a key must be a text, bytes, a boolean, or a number other than NaN")
+    if len({key.encode() if isinstance(key, str) else key for key in value}) < len(value):
+        raise ValueError("a dict has the same key as a text and as bytes; keep one")
+    return {"$pairs": [[_to_exact(key), _to_exact(item)] for key, item in value.items()]}
+
+
+def _from_exact(form: object) -> object:
+    match form:
+        case {"$bytes": str(text)}:
+            return base64.b64decode(text)
+        case {"$integer": str(text)}:
+            return int(text)
+        case {"$float": str(text)}:
+            return float(text)
+        case {"$pairs": list(forms)}:
+            pairs = [(_from_exact(key), _from_exact(item)) for key, item in forms]
+            value = {key: item for key, item in pairs if not isinstance(key, list | dict)}
+            if len(value) < len(pairs):
+                raise HoltError("codec", "a table has keys that a dict cannot hold: a table, or a boolean beside 0 or 1; use other keys")
+            return value
+        case dict():
+            return {key: _from_exact(item) for key, item in form.items()}
+        case list():
+            return [_from_exact(item) for item in form]
+    return form
+
+
+def pack_field(name: str, value: object) -> tuple[str, object]:
+    """The name and the form in which a field is sent."""
+    try:
+        return (name, value) if _is_plain(value) else (name + "_exact", _to_exact(value))
+    except ValueError as error:
+        raise RefusedValue("invalid", f"`{name}` cannot be sent: {error}") from None
+    except RecursionError:
+        raise RefusedValue("invalid", f"`{name}` cannot be sent: it contains itself, or is nested too deeply") from None
+
+
+def pack(fields: Mapping[str, Any]) -> dict[str, object]:
+    """The fields of a request. Each of its `jobs` has twins of its own."""
+    packed = dict(pack_field(name, value) for name, value in fields.items() if name != "jobs")
+    if "jobs" in fields:
+        jobs = fields["jobs"]
+        is_well_formed = isinstance(jobs, list | tuple) and all(isinstance(job, dict) for job in jobs)
+        packed["jobs"] = [pack(job) for job in jobs] if is_well_formed else jobs
+    return packed
+
+
+def unpack(answer: Any) -> Any:
+    """Give each field of an answer the value of its twin, in place."""
+    if isinstance(answer, list):
+        for item in answer:
+            unpack(item)
+    elif isinstance(answer, dict):
+        for name, item in list(answer.items()):
+            if name.endswith("_exact"):
+                answer[name.removesuffix("_exact")] = _from_exact(item)
+            elif isinstance(item, list | dict) and name not in _USER_FIELDS:
+                unpack(item)
+    return answer

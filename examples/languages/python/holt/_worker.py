@@ -1,0 +1,347 @@
+"""Reserves jobs, keeps their leases, and reports their outcomes. Threads do this, so a blocked event loop loses no lease."""
+
+import asyncio
+import logging
+import math
+import os
+import socket
+import threading
+import time
+from collections.abc import AsyncGenerator, Generator
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+from . import _signals
+from ._batches import BATCH_MAX, Batches
+from ._errors import HoltError, is_transient
+from ._handlers import Abandoned, Handler, Runner
+from ._io import ASYNCIO, BLOCKING, TICK, Io, now, run
+from ._job import GIVE_BACK, Job, Step, failure
+from ._members import SILENCE, Members
+from ._threads import start
+from ._values import encode, pack_field, unpack
+
+_POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
+_WATCH_PAUSE = 0.2  # A job that has run so long is watched for a cancel; also the least time between two such polls.
+_WATCH_WAIT = 5.0
+_WATCH_MAX = 10000
+_LEAVING = 10.0  # the most that a stop waits for the cluster, after `drain`
+
+_log = logging.getLogger("holt")
+
+
+class Options(NamedTuple):
+    workers: int
+    drain: float
+    visibility: float | None
+    timeout: float | None
+    name: str | None
+    signals: bool
+
+
+class _Lease:
+    def __init__(self, fields: dict[str, Any], visibility: float, timeout: float | None, has_result: bool) -> None:
+        self.text: str = fields["lease"]
+        self.job = Job(fields)
+        self.visibility, self.timeout, self.has_result = visibility, timeout, has_result
+        self.began = self.renewed = self.renew_at = now()
+        self.due = self.renewed + (timeout or math.inf)
+        self.is_renewing = False
+
+
+class Worker:
+    """One thread reserves jobs for idle handlers, one renews leases, and one watches them. A lease is `_held` until it has an outcome."""
+
+    def __init__(self, client: Members, queue: str, handler: Handler, options: Options, host: asyncio.Task[None] | None = None) -> None:
+        if not callable(handler):
+            raise HoltError("invalid", f"the handler is a function of a job, not {handler!r}")
+        if not isinstance(options.workers, int) or options.workers < 1:
+            raise HoltError("invalid", f"`workers` is a whole number above 0, not {options.workers!r}")
+        self._client, self._name, self._path = client, queue, "/queues/" + quote(queue, safe="")
+        self._workers, self._drain, self._timeout = options.workers, options.drain, options.timeout
+        self._pid = os.getpid()
+        name = options.name or f"{socket.gethostname()[:48]}:{self._pid}"
+        self._reserve = {"wait": _POLL, "visibility": options.visibility, "worker": name}
+        self._batches = Batches()
+        self._runner = Runner(handler, host)
+        self._changed = threading.Condition()  # guards the next five
+        self._held: set[_Lease] = set()
+        self._revoked: set[_Lease] = set()  # of canceled jobs whose handlers still run
+        self._running = 0  # handlers
+        self._reporting = 0  # outcomes that the cluster has not confirmed
+        self._cut_at = math.inf  # the end of `drain`, once the worker stops
+        self._is_taking = True
+        self._watch_at = 0.0  # the earliest time of the next poll for cancels
+        self._is_cut_off = False  # a warning has said that no member answers
+        self._ended = threading.Event()
+        self._error: Exception | None = None
+        _signals.enlist(self, options.signals)
+        start(self._take)
+        start(self._keep)
+
+    def close(self) -> None:
+        """Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt."""
+        if self._pid == os.getpid():  # A forked child has none of the threads.
+            self._stop()
+            self._ended.wait()
+            _signals.release()
+
+    def wait(self) -> None:
+        """Wait until the worker has stopped. Raises the error that has stopped it, such as a refused token."""
+        run(self._wait(BLOCKING))
+
+    async def _wait(self, io: Io) -> None:
+        """It wakes at each tick, because Python handles a signal that reaches another thread only when the main thread wakes."""
+        if self._pid != os.getpid():
+            raise HoltError("invalid", "this worker runs in the parent process; call work() after the fork")
+        while not self._ended.is_set() or _signals.is_repeat_due():
+            await io.sleep(TICK)
+        _signals.release()
+        if self._error:
+            raise self._error
+
+    def _stop(self) -> None:
+        with self._changed:
+            self._cut_at = min(self._cut_at, now() + self._drain)
+            self._changed.notify_all()
+
+    def _is_stopping(self) -> bool:
+        return self._cut_at < math.inf
+
+    def _warn(self, text: str, error: BaseException | None = None) -> None:
+        _log.warning("holt: queue '%s': %s", self._name, text, exc_info=error)
+
+    def _room(self) -> int:
+        return min(self._workers - self._running, 2 * self._workers - self._running - self._reporting, BATCH_MAX)
+
+    def _take(self) -> None:
+        while True:
+            with self._changed:
+                self._changed.wait_for(lambda: self._is_stopping() or self._room() > 0)
+                if self._is_stopping():
+                    self._is_taking = False
+                    return
+                fields = self._reserve | {"count": self._room()}
+            try:
+                asked = now()
+                answer = self._client._post(self._path + "/reserve", fields, goes_on=self._goes_on)
+                self._is_cut_off = False
+                if answer["jobs"]:
+                    self._admit(answer, min(now(), asked + _POLL))
+                else:
+                    time.sleep(0.01)  # a member that stops or reloads ends each poll at once
+            except Exception as error:
+                if self._is_stopping():
+                    continue
+                self._warn(f"no job is taken: {error}")
+                if not (isinstance(error, HoltError) and (is_transient(error) or error.code == "codec")):  # one job's body
+                    self._error = error
+                    self._stop()
+
+    def _goes_on(self, error: HoltError, have_all_failed: bool) -> bool:
+        if have_all_failed and not self._is_cut_off:
+            self._is_cut_off = True
+            self._warn(f"the worker keeps trying: {error}")
+        return not self._is_stopping()
+
+    def _admit(self, answer: dict[str, Any], leased: float) -> None:
+        """On a slow link, the time `leased` lies long before the end of the answer."""
+        with self._changed:
+            for fields in answer["jobs"]:
+                outcome = GIVE_BACK if self._is_stopping() else None
+                try:
+                    unpack(fields)
+                except HoltError as error:
+                    outcome = failure("fail", f"Python cannot read its body: {error}")
+                lease = _Lease(fields, answer["visibility"], self._timeout or answer.get("timeout"), "keeps_results" in answer)
+                lease.renew_at = leased + lease.visibility / 3
+                self._held.add(lease)
+                if outcome:
+                    self._end(lease, outcome)
+                else:
+                    self._running += 1
+                    self._runner.submit(lease.job, partial(self._finish, lease))
+            self._changed.notify_all()
+
+    def _finish(self, lease: _Lease, result: Any, error: BaseException | None) -> None:
+        outcome = self._judge(lease, result, error)
+        with self._changed:
+            if isinstance(error, Abandoned) and not lease.job.signal.is_set():  # The handler's loop has ended.
+                self._stop()
+            self._running -= 1
+            self._let_go(lease)
+            self._end(lease, outcome)
+            self._changed.notify_all()
+
+    def _judge(self, lease: _Lease, result: Any, error: BaseException | None) -> Step:
+        job = lease.job
+        if isinstance(error, Abandoned):
+            return GIVE_BACK
+        if error is not None:
+            if not job.signal.is_set():
+                self._warn(f"job {job.id} has failed", error)
+            return job._outcome or failure("nack", f"{type(error).__name__}: {error}")
+        if job._outcome:
+            return job._outcome
+        if isinstance(result, Generator | AsyncGenerator):
+            why = "the handler has returned a generator, whose code has not run; use `return` in place of `yield`"
+            self._warn(f"job {job.id} has failed: {why}")
+            return failure("fail", why)
+        try:
+            field, form = pack_field("results", result)
+            return Step("ack", result=encode(form), result_field=field)  # The queue may have got `keep` meanwhile.
+        except Exception as refusal:
+            return failure("fail", f"its result is no JSON value: {refusal}") if lease.has_result else Step("ack")
+
+    def _keep(self) -> None:
+        with self._changed:
+            while (self._is_taking or self._held or self._revoked or self._reporting) and now() < self._cut_at + _LEAVING:
+                self._runner.grow()
+                for lease in list(self._held):
+                    self._tend(lease)
+                if now() >= self._cut_at:
+                    for lease in list(self._revoked):
+                        self._let_go(lease)
+                self._changed.wait_for(lambda: self._held or self._is_stopping())
+                self._changed.wait_for(lambda: False, TICK)
+            if self._reporting:
+                self._warn(f"the cluster has not confirmed the end of {self._reporting} jobs; they come again when their leases end")
+        self._runner.close()
+        _signals.dismiss(self)
+        self._ended.set()
+
+    def _tend(self, lease: _Lease) -> None:
+        at = now()
+        if at >= self._cut_at:
+            self._cancel(lease, GIVE_BACK, "is given back, because the worker stops")
+        elif at >= lease.due:
+            why = f"did not end within {lease.timeout:g} s (option 'timeout')"
+            self._cancel(lease, failure("nack", "it " + why), why)
+        elif at >= lease.renewed + lease.visibility:
+            self._cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job")
+        elif at >= lease.renew_at and not lease.is_renewing:
+            lease.is_renewing = True
+            self._submit(lease, Step("extend", f'"visibility":{lease.visibility}')).add_done_callback(partial(self._renewed, lease, at))
+        elif at >= max(self._watch_at, lease.began + _WATCH_PAUSE):
+            self._watch_at = math.inf
+            with suppress(RuntimeError):  # Without a thread, renewals find the cancels.
+                start(partial(self._watch, {each.text: each for each in list(self._held)[:_WATCH_MAX]}))
+
+    def _watch(self, leases: dict[str, _Lease]) -> None:
+        """One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own."""
+        path, fields = self._path + "/watch", {"leases": list(leases), "wait": _WATCH_WAIT}
+        lost, pause = [], _WATCH_PAUSE
+        try:
+            lost = self._client._post(path, fields, goes_on=lambda *_: False)["lost"]
+        except HoltError as error:
+            if not is_transient(error):  # An older member lacks the route. The next renewal finds the cancel.
+                pause = _WATCH_WAIT
+        with self._changed:
+            self._watch_at = now() + pause
+            for text in lost:
+                self._revoke(leases[text])
+
+    def _revoke(self, lease: _Lease) -> None:
+        """The cluster has ended the lease. If its time is over too, `_tend` deals with it."""
+        if lease in self._held and now() < lease.renewed + lease.visibility:
+            self._revoked.add(lease)
+            self._cancel(lease, None, "was canceled while it ran")
+
+    def _let_go(self, lease: _Lease) -> None:
+        """A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key."""
+        if lease in self._revoked:
+            self._revoked.remove(lease)
+            self._report(lease, GIVE_BACK)
+
+    def _renewed(self, lease: _Lease, asked: float, answer: Future[Any]) -> None:
+        with self._changed:
+            lease.is_renewing = False
+            if answer.exception():
+                return
+            if answer.result():
+                lease.renewed, lease.renew_at = asked, asked + lease.visibility / 3
+            else:
+                self._revoke(lease)
+
+    def _cancel(self, lease: _Lease, outcome: Step | None, why: str) -> None:
+        if lease in self._held:
+            self._warn(f"job {lease.job.id} {why}")
+            self._runner.cancel(lease.job)
+            self._end(lease, outcome)
+
+    def _end(self, lease: _Lease, outcome: Step | None) -> None:
+        if lease in self._held:
+            self._held.remove(lease)
+            if outcome:
+                self._report(lease, outcome)
+
+    def _report(self, lease: _Lease, outcome: Step) -> None:
+        self._reporting += 1
+        self._submit(lease, outcome).add_done_callback(partial(self._reported, lease, outcome))
+
+    def _reported(self, lease: _Lease, outcome: Step, answer: Future[Any]) -> None:
+        error = answer.exception()
+        with self._changed:
+            if isinstance(error, HoltError) and is_transient(error) and not self._ended.is_set():
+                self._report(lease, outcome)
+            elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
+                refused = failure("fail", f"its result was refused: {error}")
+                self._report(lease, refused if lease.has_result else Step("ack", result="null"))
+            elif error or not (answer.result() or lease.job.signal.is_set()):
+                self._warn(f"job {lease.job.id} may run again: {error or 'its lease had ended before the ' + outcome.verb}")
+            self._reporting -= 1
+            self._changed.notify_all()
+
+    def _submit(self, lease: _Lease, step: Step) -> Future[Any]:
+        """The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key."""
+
+        def send(items: list[tuple[str, str]], _goes_on: object) -> list[bool]:
+            leases, results = [text for text, _ in items], [result for _, result in items]
+            fields = ['"leases":' + encode(leases), step.fields]
+            if any(result != "null" for result in results):
+                fields.append(f'"{step.result_field}":[' + ",".join(results) + "]")
+            path, body = f"{self._path}/{step.verb}", "{" + ",".join(filter(None, fields)) + "}"
+            silence = min(SILENCE, lease.visibility / 4)
+            try:
+                lost = set(self._client._post(path, body, silence=silence)["lost"])
+            except HoltError as error:
+                if error.code != "fenced":
+                    raise
+                lost = set(leases)
+            return [text not in lost for text in leases]
+
+        return self._batches.add(step.verb + step.fields + step.result_field, (lease.text, step.result), len(step.result), send)
+
+
+class AsyncWorker:
+    """A worker whose handlers are tasks of the loop that has started it."""
+
+    def __init__(self, client: Members, queue: str, handler: Handler, options: Options) -> None:
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise HoltError("invalid", "work() of an AsyncClient needs a running loop; call it in a coroutine, or use connect()") from None
+        host = loop.create_task(self._accompany())
+        try:
+            self._worker = Worker(client, queue, handler, options, host)
+        except BaseException:
+            host.cancel()
+            raise
+        host.add_done_callback(lambda _: self._worker._stop())
+
+    async def close(self) -> None:
+        """Like Worker.close."""
+        self._worker._stop()
+        await self._accompany()
+
+    async def wait(self) -> None:
+        """Like Worker.wait. Canceling the wait does not stop the worker."""
+        await self._worker._wait(ASYNCIO)
+
+    async def _accompany(self) -> None:
+        while not self._worker._ended.is_set():
+            await asyncio.sleep(TICK)
+        _signals.release()
