@@ -253,6 +253,7 @@ const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a bo
 const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
 
 /** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
+/** @typedef {{ leases: string[], visibility: number }} Arriving */
 /** @typedef {{ answer: any, text: string, began: number }} Reply `began` is the time of its first byte. */
 /**
  * @typedef {object} Outgoing
@@ -261,6 +262,8 @@ const LATE_WAIT = 60; // Seconds of further silence after which no late answer i
  * @property {Record<string, string>} headers
  * @property {string} [body]
  * @property {(reply: Reply) => void} [onLate] It gets an answer that comes after the time-out.
+ * @property {(arriving: Arriving) => (isWhole: boolean) => void} [onArriving] It gets the leases with which a long answer begins.
+ *   What it returns is called when the transfer has ended.
  */
 
 /** @param {string} url @param {string} [ca] @returns {Member} */
@@ -291,6 +294,20 @@ function tryParse(text) {
   }
 }
 
+/** @param {http.IncomingMessage} response @param {NonNullable<Outgoing["onArriving"]>} onArriving */
+function readPreface(response, onArriving) {
+  let head = "";
+  response.on("data", function read(piece) {
+    head += piece;
+    if (!piece.includes("}")) return;
+    response.off("data", read);
+    const found = /^\{"arriving":(\{[^}]*\})/.exec(head);
+    if (!found) return;
+    const onEnd = onArriving(JSON.parse(found[1]));
+    response.on("close", () => onEnd(response.complete));
+  });
+}
+
 /**
  * @param {Member} member
  * @param {Outgoing} outgoing
@@ -298,7 +315,8 @@ function tryParse(text) {
  *   A transfer that has begun gets up to `stall` seconds besides.
  * @returns {Promise<Reply>}
  */
-function exchange({ url, root, transport, agent }, { method, path, headers, body = "", onLate }, { silence, wait, stall }) {
+function exchange({ url, root, transport, agent }, outgoing, { silence, wait, stall }) {
+  const { method, path, headers, body = "", onLate, onArriving } = outgoing;
   return new Promise((resolve, reject) => {
     const { hostname: host, port, auth } = root;
     const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
@@ -342,6 +360,7 @@ function exchange({ url, root, transport, agent }, { method, path, headers, body
       const began = now();
       let text = "";
       due = began + silence + stall;
+      if (onArriving) readPreface(response, onArriving);
       response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
         text += piece;
         due = now() + silence + stall;
@@ -391,13 +410,13 @@ class Members {
    * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn }} options `wait` is the time that the operation may take.
    * @returns {Promise<Reply>}
    */
-  send({ method, path, body, onLate }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
+  send({ method, path, body, onLate, onArriving }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
     const headers = { ...this.#headers };
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = randomUUID();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    return this.#insist({ method, path, headers, body, onLate }, wait, silence, goesOn);
+    return this.#insist({ method, path, headers, body, onLate, onArriving }, wait, silence, goesOn);
   }
 
   close() {
@@ -669,7 +688,20 @@ function tryParse(text) {
     return undefined;
   }
 }
-function exchange({ url, root, transport, agent }, { method, path, headers, body = "", onLate }, { silence, wait, stall }) {
+function readPreface(response, onArriving) {
+  let head = "";
+  response.on("data", function read(piece) {
+    head += piece;
+    if (!piece.includes("}")) return;
+    response.off("data", read);
+    const found = /^\\{"arriving":(\\{[^}]*\\})/.exec(head);
+    if (!found) return;
+    const onEnd = onArriving(JSON.parse(found[1]));
+    response.on("close", () => onEnd(response.complete));
+  });
+}
+function exchange({ url, root, transport, agent }, outgoing, { silence, wait, stall }) {
+  const { method, path, headers, body = "", onLate, onArriving } = outgoing;
   return new Promise((resolve, reject) => {
     const { hostname: host, port, auth } = root;
     const target = /^[\\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(\`\${url}/v1\${path}\`)).path;
@@ -705,6 +737,7 @@ function exchange({ url, root, transport, agent }, { method, path, headers, body
       const began = now();
       let text = "";
       due = began + silence + stall;
+      if (onArriving) readPreface(response, onArriving);
       response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
         text += piece;
         due = now() + silence + stall;
@@ -735,13 +768,13 @@ class Members {
     this.#members = access.urls.map((url) => memberAt(url, access.ca));
     this.access = access;
   }
-  send({ method, path, body, onLate }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
+  send({ method, path, body, onLate, onArriving }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
     const headers = { ...this.#headers };
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = randomUUID();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    return this.#insist({ method, path, headers, body, onLate }, wait, silence, goesOn);
+    return this.#insist({ method, path, headers, body, onLate, onArriving }, wait, silence, goesOn);
   }
   close() {
     for (const member of this.#members) member.agent.destroy();
@@ -783,6 +816,9 @@ const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; 
 const WATCH_WAIT = 5;
 const WATCH_MAX = 10000;
 const LEAVING = 10; // the most that a stop waits for the cluster, after \`drain\`
+function newLease(text, visibility, began) {
+  return { text, id: text, visibility, timeout: undefined, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
+}
 const needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
 class Keeper {
   #settings;
@@ -791,7 +827,7 @@ class Keeper {
   #batches = new Batches();
   #held = new Map();
   #revoked = new Map();
-  #inTransit = new Set();
+  #inTransit = new Map();
   #watchAt = 0; // the earliest time of the next poll for cancels
   #running = 0; // handlers
   #reporting = 0; // outcomes that the cluster has not confirmed
@@ -809,8 +845,9 @@ class Keeper {
     this.#take();
     while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
       for (const lease of this.#held.values()) this.#tend(lease);
-      for (const lease of this.#inTransit) if (needsRenewal(lease, now())) this.#renew(lease, now());
+      for (const lease of this.#inTransit.values()) if (needsRenewal(lease, now())) this.#renew(lease, now());
       if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
+      if (now() >= this.#cutAt) for (const text of this.#inTransit.keys()) this.#abandon(text);
       await sleep(TICK * 1000);
     }
     if (this.#reporting > 0) {
@@ -846,7 +883,7 @@ class Keeper {
       }
       try {
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
-        const outgoing = { method: "POST", path: \`\${pathOf(queue)}/reserve\`, body, onLate: this.#giveBack };
+        const outgoing = { method: "POST", path: \`\${pathOf(queue)}/reserve\`, body, onLate: this.#giveBack, onArriving: this.#expect };
         const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
         this.#isCutOff = false;
         if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
@@ -867,12 +904,28 @@ class Keeper {
     this.#isCutOff ||= haveAllFailed;
     return this.#cutAt === Infinity;
   };
+  #expect = ({ leases, visibility }) => {
+    for (const text of leases) this.#inTransit.set(text, newLease(text, visibility, now()));
+    return (/** @type {boolean} */ isWhole) => {
+      if (!isWhole) leases.forEach((text) => this.#abandon(text));
+    };
+  };
+  #abandon(text) {
+    const lease = this.#inTransit.get(text);
+    if (lease?.id !== text) return;
+    this.#inTransit.delete(text);
+    this.#report(lease, GIVE_BACK);
+  }
   #giveBack = (reply) => this.#admit(reply, false);
-  #admit({ answer, text: reserved, began: renewed }, isWanted) {
+  #admit({ answer, text: reserved, began }, isWanted) {
     const { jobs, visibility, keeps_results: hasResult } = answer;
     const timeout = this.#settings.timeout ?? answer.timeout;
     for (const { lease: text, id } of jobs) {
-      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false, hasResult };
+      const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
+      lease.id = id;
+      lease.timeout = timeout;
+      lease.hasResult = hasResult;
+      this.#inTransit.delete(text);
       this.#held.set(text, lease);
       if (!isWanted) this.#end(lease, GIVE_BACK);
     }
@@ -930,7 +983,7 @@ class Keeper {
     lease.isRenewing = false;
     if (holds) lease.renewed = asked;
     if (holds !== false) return;
-    this.#inTransit.delete(lease);
+    this.#inTransit.delete(lease.text);
     this.#revoke(lease.text);
   }
   #cancel(lease, outcome, why) {
@@ -944,14 +997,14 @@ class Keeper {
   }
   async #report(lease, outcome) {
     this.#reporting++;
-    if (outcome.verb === "ack") this.#inTransit.add(lease);
+    if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
-      this.#inTransit.delete(lease);
+      this.#inTransit.delete(lease.text);
       if (!holds) this.#tell({ warning: \`job \${lease.id} may run again: its lease had ended before the \${outcome.verb}\` });
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
-      this.#inTransit.delete(lease);
+      this.#inTransit.delete(lease.text);
       if (isTransient(error)) this.#report(lease, outcome);
       else if ([400, 413].includes(error.status) && outcome.result) {
         const refused = failure("fail", \`its result was refused: \${error.message}\`);

@@ -31,6 +31,7 @@ local M = {}
 ---@field is_for_producers? boolean The right `produce` does in place of `rights`.
 ---@field uses_objects? boolean It reads or writes shared objects. This follows from `rights`.
 ---@field has_etag? boolean
+---@field preface? fun(answer: table): table Further fields, with which a long answer begins over HTTP.
 ---@field run fun(call: holt.api.Call, request: table): any Raises error tables. Of a stream: the checks before it begins.
 ---@field feed? fun(call: holt.api.Call, request: table, stream: holt.EventStream)
 

@@ -25,6 +25,7 @@ local tokens = require("holt.api.tokens")
 local wide = require("holt.util.wide")
 
 local BRACE = ("{"):byte()
+local PREFACE_BYTES = 16 * 1024 -- A longer answer may take long on a slow link.
 local KEY_MAX = 255
 local OUTDATED = errors.new("denied", "the token of this stream has changed, or is gone; connect again")
 local JSON = "application/json"
@@ -251,7 +252,11 @@ local function answer(door, route, request, connection)
   if operation.feed then
     return stream_of(door, operation, given, caller)(request)
   end
-  return Connection.JSON_TEXT, assert(jsonable.encode(result)), operation.has_etag and result.revision
+  local text = assert(jsonable.encode(result))
+  if operation.preface and #text > PREFACE_BYTES then
+    text = assert(jsonable.encode(operation.preface(result))):sub(1, -2) .. "," .. text:sub(2)
+  end
+  return Connection.JSON_TEXT, text, operation.has_etag and result.revision
 end
 
 ---@param ok boolean

@@ -11,6 +11,7 @@ const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a bo
 const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
 
 /** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
+/** @typedef {{ leases: string[], visibility: number }} Arriving */
 /** @typedef {{ answer: any, text: string, began: number }} Reply `began` is the time of its first byte. */
 /**
  * @typedef {object} Outgoing
@@ -19,6 +20,8 @@ const LATE_WAIT = 60; // Seconds of further silence after which no late answer i
  * @property {Record<string, string>} headers
  * @property {string} [body]
  * @property {(reply: Reply) => void} [onLate] It gets an answer that comes after the time-out.
+ * @property {(arriving: Arriving) => (isWhole: boolean) => void} [onArriving] It gets the leases with which a long answer begins.
+ *   What it returns is called when the transfer has ended.
  */
 
 /** @param {string} url @param {string} [ca] @returns {Member} */
@@ -49,6 +52,20 @@ export function tryParse(text) {
   }
 }
 
+/** @param {http.IncomingMessage} response @param {NonNullable<Outgoing["onArriving"]>} onArriving */
+function readPreface(response, onArriving) {
+  let head = "";
+  response.on("data", function read(piece) {
+    head += piece;
+    if (!piece.includes("}")) return;
+    response.off("data", read);
+    const found = /^\{"arriving":(\{[^}]*\})/.exec(head);
+    if (!found) return;
+    const onEnd = onArriving(JSON.parse(found[1]));
+    response.on("close", () => onEnd(response.complete));
+  });
+}
+
 /**
  * @param {Member} member
  * @param {Outgoing} outgoing
@@ -56,7 +73,8 @@ export function tryParse(text) {
  *   A transfer that has begun gets up to `stall` seconds besides.
  * @returns {Promise<Reply>}
  */
-export function exchange({ url, root, transport, agent }, { method, path, headers, body = "", onLate }, { silence, wait, stall }) {
+export function exchange({ url, root, transport, agent }, outgoing, { silence, wait, stall }) {
+  const { method, path, headers, body = "", onLate, onArriving } = outgoing;
   return new Promise((resolve, reject) => {
     const { hostname: host, port, auth } = root;
     const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
@@ -100,6 +118,7 @@ export function exchange({ url, root, transport, agent }, { method, path, header
       const began = now();
       let text = "";
       due = began + silence + stall;
+      if (onArriving) readPreface(response, onArriving);
       response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
         text += piece;
         due = now() + silence + stall;

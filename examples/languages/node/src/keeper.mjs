@@ -6,7 +6,7 @@ import { HoltError, isTransient } from "./errors.mjs";
 import { Members, pathOf } from "./members.mjs";
 import { failure, GIVE_BACK } from "./messages.mjs";
 import { now, POLL, SILENCE, TICK } from "./time.mjs";
-/** @import { Reply } from "./exchange.mjs" */
+/** @import { Arriving, Reply } from "./exchange.mjs" */
 /** @import { GoesOn } from "./members.mjs" */
 /** @import { FromKeeper, Settings, Step, ToKeeper } from "./messages.mjs" */
 
@@ -19,6 +19,11 @@ const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
  *   isRenewing: boolean, hasResult?: boolean }} Lease
  */
+
+/** The lease stands for the job's id until the job has arrived. @param {string} text @param {number} visibility @param {number} began */
+function newLease(text, visibility, began) {
+  return { text, id: text, visibility, timeout: undefined, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
+}
 
 /** @param {Lease} lease @param {number} time */
 const needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
@@ -33,8 +38,8 @@ class Keeper {
   #held = new Map();
   /** @type {Map<string, Lease>} Of canceled jobs whose handlers still run. */
   #revoked = new Map();
-  /** @type {Set<Lease>} Of jobs or acks that are on their way, which on a slow link may outlast a lease. */
-  #inTransit = new Set();
+  /** @type {Map<string, Lease>} Of jobs or acks that are on their way, which on a slow link may outlast a lease. */
+  #inTransit = new Map();
   #watchAt = 0; // the earliest time of the next poll for cancels
   #running = 0; // handlers
   #reporting = 0; // outcomes that the cluster has not confirmed
@@ -56,8 +61,9 @@ class Keeper {
     this.#take();
     while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
       for (const lease of this.#held.values()) this.#tend(lease);
-      for (const lease of this.#inTransit) if (needsRenewal(lease, now())) this.#renew(lease, now());
+      for (const lease of this.#inTransit.values()) if (needsRenewal(lease, now())) this.#renew(lease, now());
       if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
+      if (now() >= this.#cutAt) for (const text of this.#inTransit.keys()) this.#abandon(text);
       await sleep(TICK * 1000);
     }
     if (this.#reporting > 0) {
@@ -99,7 +105,7 @@ class Keeper {
       }
       try {
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
-        const outgoing = { method: "POST", path: `${pathOf(queue)}/reserve`, body, onLate: this.#giveBack };
+        const outgoing = { method: "POST", path: `${pathOf(queue)}/reserve`, body, onLate: this.#giveBack, onArriving: this.#expect };
         const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
         this.#isCutOff = false;
         if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
@@ -123,15 +129,35 @@ class Keeper {
     return this.#cutAt === Infinity;
   };
 
+  /** Renew the leases of jobs that are still arriving. If the link breaks or the worker stops, give them back. @param {Arriving} arriving */
+  #expect = ({ leases, visibility }) => {
+    for (const text of leases) this.#inTransit.set(text, newLease(text, visibility, now()));
+    return (/** @type {boolean} */ isWhole) => {
+      if (!isWhole) leases.forEach((text) => this.#abandon(text));
+    };
+  };
+
+  /** Give a job back if it is still arriving. @param {string} text */
+  #abandon(text) {
+    const lease = this.#inTransit.get(text);
+    if (lease?.id !== text) return;
+    this.#inTransit.delete(text);
+    this.#report(lease, GIVE_BACK);
+  }
+
   /** The jobs of a reserve that has timed out must not spend an attempt. @param {Reply} reply */
   #giveBack = (reply) => this.#admit(reply, false);
 
   /** The text of the answer passes between threads faster than its objects. @param {Reply} reply @param {boolean} isWanted */
-  #admit({ answer, text: reserved, began: renewed }, isWanted) {
+  #admit({ answer, text: reserved, began }, isWanted) {
     const { jobs, visibility, keeps_results: hasResult } = answer;
     const timeout = this.#settings.timeout ?? answer.timeout;
     for (const { lease: text, id } of jobs) {
-      const lease = { text, id, visibility, timeout, began: renewed, renewed, due: Infinity, isRenewing: false, hasResult };
+      const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
+      lease.id = id;
+      lease.timeout = timeout;
+      lease.hasResult = hasResult;
+      this.#inTransit.delete(text);
       this.#held.set(text, lease);
       if (!isWanted) this.#end(lease, GIVE_BACK);
     }
@@ -199,7 +225,7 @@ class Keeper {
     lease.isRenewing = false;
     if (holds) lease.renewed = asked;
     if (holds !== false) return;
-    this.#inTransit.delete(lease);
+    this.#inTransit.delete(lease.text);
     this.#revoke(lease.text);
   }
 
@@ -219,14 +245,14 @@ class Keeper {
   /** @param {Lease} lease @param {Step} outcome */
   async #report(lease, outcome) {
     this.#reporting++;
-    if (outcome.verb === "ack") this.#inTransit.add(lease);
+    if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
-      this.#inTransit.delete(lease);
+      this.#inTransit.delete(lease.text);
       if (!holds) this.#tell({ warning: `job ${lease.id} may run again: its lease had ended before the ${outcome.verb}` });
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
-      this.#inTransit.delete(lease);
+      this.#inTransit.delete(lease.text);
       if (isTransient(error)) this.#report(lease, outcome);
       else if ([400, 413].includes(error.status) && outcome.result) {
         const refused = failure("fail", `its result was refused: ${error.message}`);

@@ -30,13 +30,13 @@ export class Members {
    * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn }} options `wait` is the time that the operation may take.
    * @returns {Promise<Reply>}
    */
-  send({ method, path, body, onLate }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
+  send({ method, path, body, onLate, onArriving }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
     const headers = { ...this.#headers };
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = randomUUID();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    return this.#insist({ method, path, headers, body, onLate }, wait, silence, goesOn);
+    return this.#insist({ method, path, headers, body, onLate, onArriving }, wait, silence, goesOn);
   }
 
   close() {

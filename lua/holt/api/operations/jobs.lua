@@ -99,6 +99,16 @@ local function reserve(call, request)
   return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
 end
 
+---@param answer table Of a reserve.
+---@return table preface
+local function announce_leases(answer)
+  local leases = {}
+  for i, job in ipairs(answer.jobs) do
+    leases[i] = job.lease
+  end
+  return { arriving = { leases = leases, visibility = answer.visibility } }
+end
+
 ---@param job holt.Job
 ---@param has_stopped boolean The worker is done with the job. If it was canceled, this frees its key.
 ---@return boolean
@@ -204,8 +214,12 @@ return {
     }, "lease", "id", "body", "attempts", "fence")),
     visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
     timeout = { type = "number", description = "The queue's option: the seconds after which a worker should nack its job." },
+    arriving = schema.object({
+      leases = schema.list("An answer above 16 KiB begins with its leases, to extend while the jobs arrive.", schema.text("")),
+      visibility = { type = "number", description = "The seconds of the leases." },
+    }, "leases", "visibility"),
     keeps_results = schema.boolean("True if the result of any of these jobs is wanted.") }, "jobs"),
-    run = reserve,
+    run = reserve, preface = announce_leases,
   },
   job_ack = {
     route = "POST /v1/queues/{name}/ack", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,

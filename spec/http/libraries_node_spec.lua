@@ -1,0 +1,35 @@
+-- Bad links, and what is special to JavaScript, in the library for Node. Each job has one attempt, so a lost lease fails its row.
+local test = require("holt.test")
+
+local TIMEOUT = 60 + require("holt.test.waiting").timeout
+local MEMBER = [[
+  node = require("holt").node { cluster = { members = 1 } }
+  node:http { listen = "127.0.0.1:%d", api = true }
+]]
+local ROWS = {
+  { "slow", "keeps a lease that is shorter than the transfer of its job, and of its result" },
+  { "broken", "gives a job back whose transfer breaks" },
+  { "late", "gives a job back that arrives after the time-out" },
+  { "fields", "has exact counters and keys" },
+  { "random", "carries random values to a handler and back" },
+  { "copies", "exits at SIGTERM beside a second copy of itself" },
+}
+
+describe("the library for Node", function()
+  local programs = {}
+
+  setup(function() -- The rows mostly wait, so they run side by side.
+    local port = test.free_port()
+    local nodes = test.up { script = test.write("member.lua", MEMBER:format(port)), nodes = { { name = "n1" } } }
+    for i, row in ipairs(ROWS) do
+      nodes.n1:eval(("assert(node:queue(%q):configure { keep = 600, attempts = 1 })"):format(row[1]))
+      programs[i] = test.program { "node", "spec/http/libraries/node_rows.mjs", row[1], env = { HOLT_URL = "http://127.0.0.1:" .. port } }
+    end
+  end)
+
+  for i, row in ipairs(ROWS) do
+    it(row[2], function()
+      assert.equal(0, (programs[i]:wait(TIMEOUT)), programs[i]:output())
+    end)
+  end
+end)
