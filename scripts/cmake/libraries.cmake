@@ -34,8 +34,10 @@ if(HOLT_SANITIZE OR HOLT_SANITIZE_THREADS OR CMAKE_BUILD_TYPE STREQUAL "Debug")
   add_compile_definitions(HOLT_PLAIN_BLOCKS) # and shall see every block come and go
 endif()
 # The executable carries Lua inside where its archive is there: calls into it then need no jump table.
-find_library(LUA_ARCHIVE NAMES liblua5.4.a liblua-5.4.a HINTS ${LUA_LIBRARY_DIRS})
-if(LUA_ARCHIVE)
+# Only the archive beside the library that pkg-config names belongs to the headers.
+list(GET LUA_LINK_LIBRARIES 0 lua_library)
+cmake_path(REPLACE_EXTENSION lua_library LAST_ONLY .a OUTPUT_VARIABLE LUA_ARCHIVE)
+if(EXISTS ${LUA_ARCHIVE})
   set(LUA_INSIDE -Wl,--whole-archive ${LUA_ARCHIVE} -Wl,--no-whole-archive)
 else()
   set(LUA_INSIDE PkgConfig::LUA)

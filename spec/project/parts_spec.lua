@@ -46,6 +46,20 @@ describe("a build without the optional libraries", function()
     assert.is_true(shell('tar -xJOf spec/formats/1.tar.xz ./journal/data.mdb | cmp - "$1/old/journal/data.mdb"', folder).ok)
   end)
 
+  it("takes Lua's library from the installation that has the headers", function()
+    local lua = nodes.folder() .. "/lua"
+    assert.is_true(shell([[
+      mkdir -p "$1"/{include,lib/pkgconfig} && ln -s "$(cc -print-file-name=liblua5.4.so)" "$1/lib/liblua.so"
+      printf '%s\n' "Name: Lua" "Description: Lua" "Version: 5.4.8" "Libs: -L$1/lib -llua" "Cflags: -I$1/include" \
+        >"$1/lib/pkgconfig/lua5.4.pc"]], lua).ok)
+    local folder, result = configure("-DHOLT_SCHEMAS=OFF", "-DCMAKE_PREFIX_PATH=" .. lua)
+    assert.is_true(result.ok, result.stderr)
+    local commands = shell('ninja -C "$1" -t commands holt', folder).stdout
+    assert.is_truthy(commands:find(lua .. "/include", 1, true))
+    assert.is_truthy(commands:find(lua .. "/lib/liblua.so", 1, true))
+    assert.is_nil(commands:find("liblua5.4", 1, true))
+  end)
+
   it("stops if a part is asked for", function()
     local _, result = configure("-DHOLT_SCHEMAS=OFF", "-DHOLT_OLD_JOURNALS=ON")
     assert.is_false(result.ok)
