@@ -116,6 +116,19 @@ if(HOLT_NATS)
 endif()
 holt_module(nats nats/line OPTION HOLT_NATS TARGETS PkgConfig::NATS NEEDS libnats DEBIAN libnats-dev
             USES holt_base PkgConfig::TLS PkgConfig::CRYPTO -Wl,-z,nodelete) # its threads may outlive the Lua state
+if(TARGET holt_nats_so) # later versions of libnats expect these calls from an adapter for event loops
+  include(CheckSymbolExists)
+  block()
+    set(CMAKE_REQUIRED_LIBRARIES PkgConfig::NATS)
+    set(CMAKE_REQUIRED_QUIET ON)
+    set(CMAKE_TRY_COMPILE_TARGET_TYPE STATIC_LIBRARY)
+    foreach(call natsConnection_ProcessCloseEvent natsConnection_ProcessDetachedEvent)
+      unset(HAS_${call} CACHE) # libnats may have been upgraded
+      check_symbol_exists(${call} nats/nats.h HAS_${call})
+      target_compile_definitions(holt_nats_so PRIVATE $<$<BOOL:${HAS_${call}}>:HAS_${call}>)
+    endforeach()
+  endblock()
+endif()
 
 if(HOLT_HTTP)
   pkg_check_modules(CURL IMPORTED_TARGET libcurl>=7.87)

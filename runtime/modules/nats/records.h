@@ -40,6 +40,10 @@ static inline void holt__nats_write_text(struct holt_writer *w, struct holt_buf 
   at[4 + text.len] = 0;
 }
 
+static inline void holt__nats_write_string(struct holt_writer *out, const char *text) {
+  holt__nats_write_text(out, holt_buf_text(text != NULL ? text : ""));
+}
+
 /* Both ends are ours, so reading checks no bounds. Each of these moves `*at` behind what it has read. */
 static inline uint32_t holt__nats_read_number(const uint8_t **at) {
   *at += 4;

@@ -12,7 +12,8 @@
  *   responder.
  * - The connection breaks: libnats closes it, the thread tells DOWN and ends.
  * - The loop closes the session: it shuts the socket down, which breaks the connection wherever a thread
- *   waits. Before the login it has no socket, and the thread ends when libnats returns.
+ *   waits. It has the socket from the TLS handshake or the login on. Before that, the time-out ends the
+ * thread.
  * - The process exits: all sessions are cut, and have a moment to end before OpenSSL frees its state.
  *
  * All these threads, and those that libnats starts from them, have every signal blocked. */
@@ -32,19 +33,12 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "nats/compat.h"
 #include "nats/library.h"
 #include "nats/tls.h"
 
 enum { IN_BYTES = 256 * 1024, STUCK_MAX = 8, EXIT_WAIT_MS = 200 };
 #define FLUSH_TIMEOUT_MS INT32_MAX /* the loop decides when a server is silent */
-
-/* Later versions of libnats leave it to the adapter to close the socket. */
-/* NOLINTNEXTLINE(readability-redundant-declaration) */
-void natsConnection_ProcessCloseEvent(natsSock *socket) __attribute__((weak));
-
-/* Queues a call of the error handler. libnats exports it, and declares it in no installed header. */
-void natsAsyncCb_PostErrHandler(natsConnection *connection, natsSubscription *subscription, natsStatus status,
-                                char *text);
 
 struct holt_nats_session {
   struct holt_list node; /* in `running`, until its thread ends */
@@ -55,7 +49,7 @@ struct holt_nats_session {
 
   pthread_mutex_t lock; /* of the next group; never held across a call of libnats */
   pthread_cond_t flush_changed;
-  int socket; /* a duplicate, so libnats may close its own at any time; -1 before the login */
+  int socket; /* a duplicate, so libnats may close its own at any time; -1 until on_socket() */
   struct holt_writer in, out;
   bool is_up, is_cut, is_room_wanted;
   enum { FLUSH_NONE, FLUSH_WANTED, FLUSH_BUSY, FLUSH_DONE, FLUSH_NEVER } flush;
@@ -65,6 +59,7 @@ struct holt_nats_session {
   natsSubscription *inbox;
   natsSock library_socket;
   bool is_released; /* libnats has stopped polling library_socket */
+  bool is_detached;
   struct holt__nats_subscriptions subscriptions;
   struct holt_writer commands, arrived;
   uint32_t published; /* wraps around */
@@ -126,16 +121,23 @@ static void end_flush(struct holt_nats_session *s) {
 /* --- What libnats calls ----------------------------------------------------------------------------------
  */
 
+/* From here on, cut() interrupts whatever waits for this socket. */
+static void on_socket(void *arg, int socket) {
+  struct holt_nats_session *s = arg;
+  (void)fcntl(socket, F_SETFD, FD_CLOEXEC);
+  pthread_mutex_lock(&s->lock);
+  if (s->socket >= 0) close(s->socket);
+  s->socket = fcntl(socket, F_DUPFD_CLOEXEC, 3);
+  if (s->is_cut) (void)shutdown(socket, SHUT_RDWR);
+  pthread_mutex_unlock(&s->lock);
+}
+
 static natsStatus on_attach(void **data, void *loop, natsConnection *connection, natsSock socket) {
   struct holt_nats_session *s = loop;
   (void)connection;
   *data = s;
   s->library_socket = socket;
-  (void)fcntl(socket, F_SETFD, FD_CLOEXEC);
-  pthread_mutex_lock(&s->lock);
-  s->socket = fcntl(socket, F_DUPFD_CLOEXEC, 3);
-  if (s->is_cut) (void)shutdown(socket, SHUT_RDWR);
-  pthread_mutex_unlock(&s->lock);
+  on_socket(s, socket);
   return s->socket >= 0 ? NATS_OK : NATS_SYS_ERROR;
 }
 
@@ -152,7 +154,7 @@ static natsStatus on_write_wish(void *data, bool is_wanted) {
 }
 
 static natsStatus on_detach(void *data) {
-  (void)data;
+  ((struct holt_nats_session *)data)->is_detached = true;
   return NATS_OK;
 }
 
@@ -198,7 +200,7 @@ static void flush(struct holt_nats_session *s) {
     end_flush(s);
   } else {
     s->references++;
-    natsAsyncCb_PostErrHandler(s->connection, NULL, NATS_OK, NULL);
+    holt__nats_post_barrier(s->connection);
   }
 }
 
@@ -239,7 +241,7 @@ static natsStatus log_in(struct holt_nats_session *s) {
   if (status == NATS_OK) status = natsOptions_SetErrorHandler(options, on_error, s);
   if (status == NATS_OK) status = natsOptions_SetClosedCB(options, on_closed, s);
   if (status == NATS_OK) status = natsStatistics_Create(&s->subscriptions.statistics);
-  if (status == NATS_OK) status = holt__nats_connect(&s->connection, options, &s->settings);
+  if (status == NATS_OK) status = holt__nats_connect(&s->connection, options, &s->settings, on_socket, s);
   natsOptions_Destroy(options);
   if (status != NATS_OK) return status;
   s->references++; /* on_closed */
@@ -340,6 +342,8 @@ static void *run(void *arg) {
   natsStatus status = log_in(s);
   if (status == NATS_OK)
     serve(s);
+  else if (status == NATS_TIMEOUT)
+    holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, "no login in time", 0);
   else
     holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, nats_GetLastError(NULL), 0);
   pthread_mutex_lock(&s->lock);
@@ -348,8 +352,8 @@ static void *run(void *arg) {
   tell(s, &s->arrived);
   cut(s);
   natsConnection_Close(s->connection);
-  if (s->is_released && natsConnection_ProcessCloseEvent != NULL)
-    natsConnection_ProcessCloseEvent(&s->library_socket);
+  if (s->is_released) holt__nats_finish_close(s->library_socket);
+  if (s->is_detached) holt__nats_finish_detach(s->connection);
   holt__nats_subscriptions_close(&s->subscriptions);
   natsSubscription_Destroy(s->inbox);
   natsConnection_Destroy(s->connection);

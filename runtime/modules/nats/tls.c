@@ -8,6 +8,7 @@
  * - A step fails: the result is that of the first attempt, "the server does not speak TLS". */
 #include "nats/tls.h"
 
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -18,18 +19,54 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { INFO_BYTES = 32 * 1024, KNOWS_OFFERS = 0x030a00 /* a version of libnats */ };
+#define LACKS_OPTIONAL_TLS (NATS_VERSION_NUMBER < 0x030a00)
 
-struct offer {
-  int server, listener;
-  char info[INFO_BYTES];
+struct login {
+  const struct holt_nats_settings *settings; /* NULL outside holt__nats_connect() */
+  holt__nats_socket_cb socket_cb;
+  void *arg;
+  int replacement; /* the socket that takes the place of that of libnats, or -1 */
+  bool is_stalled;
 };
 
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+static _Thread_local struct login login;
 static _Thread_local SSL_CTX *context; /* the last one that this thread has made */
 
+static void set_timeout(int fd, int64_t timeout_ms) {
+  struct timeval limit = {.tv_sec = timeout_ms / 1000, .tv_usec = timeout_ms % 1000 * 1000};
+  (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+  (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+}
+
+/* RFC 6066 allows no address as the server's name. */
+static const char *name_to_send(void) {
+  const char *name = login.settings->texts[HOLT_NATS_SERVER_NAME];
+  struct in_addr address;
+  if (name == NULL || strchr(name, ':') != NULL) return NULL;
+  return inet_pton(AF_INET, name, &address) == 1 ? NULL : name;
+}
+
+/* libnats shakes hands on a blocking socket without a time-out. It sends no name, or the URL's address. */
+static void on_handshake(const SSL *ssl, int where, int result) {
+  if (login.settings == NULL) return;
+  int fd = SSL_get_fd(ssl);
+  if (where == SSL_CB_HANDSHAKE_START) {
+    if (login.replacement >= 0) (void)dup2(login.replacement, fd);
+    (void)SSL_set_tlsext_host_name((SSL *)ssl, name_to_send());
+    set_timeout(fd, login.settings->timeout_ms);
+    login.socket_cb(login.arg, fd);
+  } else if (where == SSL_CB_CONNECT_EXIT) {
+    login.is_stalled = result <= 0 && BIO_should_retry(SSL_get_rbio(ssl));
+    set_timeout(fd, 0);
+  }
+}
+
+/* If the server demands TLS unasked, libnats makes its context during the login. */
 static void on_new_context(void *made, void *data, CRYPTO_EX_DATA *all, int index, long number, void *arg) {
   (void)data, (void)all, (void)index, (void)number, (void)arg;
   context = made;
+  if (login.settings != NULL) SSL_CTX_set_info_callback(context, on_handshake);
 }
 
 static void watch_contexts(void) {
@@ -45,7 +82,6 @@ static natsStatus trust_only(natsOptions *options, const char *authority) {
 }
 
 natsStatus holt__nats_configure_tls(natsOptions *options, const struct holt_nats_settings *settings) {
-  static pthread_once_t once = PTHREAD_ONCE_INIT;
   const char *authority = settings->texts[HOLT_NATS_AUTHORITY], *keys = settings->texts[HOLT_NATS_KEYS];
   pthread_once(&once, watch_contexts);
   natsStatus status = natsOptions_SetSecure(options, settings->is_tls);
@@ -57,11 +93,14 @@ natsStatus holt__nats_configure_tls(natsOptions *options, const struct holt_nats
   return status;
 }
 
-static void set_timeout(int fd, int64_t timeout_ms) {
-  struct timeval limit = {.tv_sec = timeout_ms / 1000, .tv_usec = timeout_ms % 1000 * 1000};
-  (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-  (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-}
+#if LACKS_OPTIONAL_TLS
+
+enum { INFO_BYTES = 32 * 1024 };
+
+struct offer {
+  int server, listener;
+  char info[INFO_BYTES];
+};
 
 static bool dial(struct offer *offer, const struct holt_nats_settings *settings) {
   struct addrinfo hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM}, *found;
@@ -111,30 +150,33 @@ static void *pass_info(void *arg) {
   return NULL;
 }
 
-static void on_handshake(const SSL *ssl, int where, int result) {
-  const struct offer *offer = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
-  (void)result;
-  if (where == SSL_CB_HANDSHAKE_START) (void)dup2(offer->server, SSL_get_fd(ssl));
-}
-
-natsStatus holt__nats_connect(natsConnection **out, natsOptions *options,
-                              const struct holt_nats_settings *settings) {
-  natsStatus status = natsConnection_Connect(out, options);
-  if (status != NATS_SECURE_CONNECTION_WANTED || nats_GetVersionNumber() >= KNOWS_OFFERS || context == NULL)
-    return status;
+static natsStatus accept_offer(natsConnection **out, natsOptions *options) {
+  natsStatus status = NATS_SECURE_CONNECTION_WANTED;
   struct offer offer = {.server = -1, .listener = -1};
   pthread_t thread;
-  if (dial(&offer, settings) && read_info(&offer) && listen_for(&offer, options) &&
+  if (dial(&offer, login.settings) && read_info(&offer) && listen_for(&offer, options) &&
       pthread_create(&thread, NULL, pass_info, &offer) == 0) {
-    (void)SSL_CTX_set_app_data(context, &offer);
-    SSL_CTX_set_info_callback(context, on_handshake);
+    login.replacement = offer.server;
     status = natsConnection_Connect(out, options);
-    SSL_CTX_set_info_callback(context, NULL);
-    set_timeout(offer.server, 0);
     (void)shutdown(offer.listener, SHUT_RDWR);
     pthread_join(thread, NULL);
   }
   if (offer.server >= 0) close(offer.server);
   if (offer.listener >= 0) close(offer.listener);
   return status;
+}
+
+#endif /* LACKS_OPTIONAL_TLS */
+
+natsStatus holt__nats_connect(natsConnection **out, natsOptions *options,
+                              const struct holt_nats_settings *settings, holt__nats_socket_cb cb, void *arg) {
+  pthread_once(&once, watch_contexts);
+  login = (struct login){.settings = settings, .socket_cb = cb, .arg = arg, .replacement = -1};
+  if (context != NULL) SSL_CTX_set_info_callback(context, on_handshake);
+  natsStatus status = natsConnection_Connect(out, options);
+#if LACKS_OPTIONAL_TLS
+  if (status == NATS_SECURE_CONNECTION_WANTED && context != NULL) status = accept_offer(out, options);
+#endif
+  login.settings = NULL;
+  return status == NATS_SSL_ERROR && login.is_stalled ? NATS_TIMEOUT : status;
 }
