@@ -213,6 +213,50 @@ describe("a NATS client", function()
     end
   end)
 
+  describe("that pulls", function()
+    local NEXT = "$JS.API.CONSUMER.MSG.NEXT.S.a"
+    local server, witness
+
+    before_each(function()
+      server = nats.start("jetstream { store_dir: FOLDER }")
+      witness = server:witness()
+      assert.is_nil(witness:api("STREAM.CREATE.S", { name = "S", subjects = { "s" } }).error)
+      assert.is_nil(witness:api("CONSUMER.DURABLE.CREATE.S.a",
+        { stream_name = "S", config = { durable_name = "a", ack_policy = "explicit", ack_wait = 3600 * 1000000000 } }).error)
+    end)
+
+    local function store(count)
+      for _, payload in ipairs(numbers(1, count)) do
+        witness:request("s", payload)
+      end
+    end
+
+    it("gets every message of its batches in order, also of a request that has timed out", function()
+      local client, got = connect(server.url, { timeout = PATIENCE }), {}
+      assert(client:flush())
+      assert.equal("unknown", (code_of(client:request(NEXT, "3", { timeout = 0.01 }))))
+      assert(client:flush())
+      store(30)
+      for n = 1, 30 do
+        local payload, reply = assert(client:request(NEXT, '{"batch":10}'))
+        got[n] = payload
+        assert(reply:respond("+ACK"))
+        assert.equal("a", holt.json.decode((client:request("$JS.API.CONSUMER.INFO.S.a"))).name)
+      end
+      assert.same(numbers(1, 30), got)
+    end)
+
+    it("reports a batch beyond its buffer once, and counts what no request has taken", function()
+      local client, told = connect(server.url, { timeout = PATIENCE, buffer_bytes = 100, name = "small puller" })
+      store(10)
+      assert.equal("1", (client:request(NEXT, "10")))
+      wait("the batch", function() return client:status().dropped == 8 and told[1] end)
+      assert.same({ 1, "buffer_full" }, { #told, told[1].code })
+      assert(client:close())
+      assert.equal(9, client:status().dropped)
+    end)
+  end)
+
   it("confirms the permitted messages among forbidden ones, and no forbidden one", function()
     local server = nats.start('authorization { users = [ { user: u, password: p, permissions: { publish: { deny: "no.>" } } } ] }')
     local client, tasks = connect(("nats://u:p@127.0.0.1:%d"):format(server.port), { timeout = PATIENCE }), {}
@@ -360,6 +404,39 @@ describe("a NATS client's login", function()
     server:kill()
     server:restart()
     assert.equal("again", wait("a reply", function() return client:request("echo", "again") end))
+  end)
+end)
+
+describe("a TLS handshake of a NATS client", function()
+  -- Returns the client, and the server's end of a connection on which the server is silent after its INFO.
+  local function stall(scheme, options)
+    local listener <close> = holt.net.listen("127.0.0.1:0")
+    local client = connect(scheme .. "://127.0.0.1:" .. listener.address:match("%d+$"), options)
+    local subscription <close> = client:subscribe("a", print) -- luacheck: ignore 211
+    local peer = assert(listener:accept(PATIENCE))
+    assert(peer:write('INFO {"proto":1,"headers":true,"max_payload":65536,"tls_required":true}\r\n'))
+    local length = (">xxxI2"):unpack(assert(peer:read_exactly(5, { timeout = PATIENCE })))
+    local hello = assert(peer:read_exactly(length, { timeout = PATIENCE }))
+    opened[#opened + 1] = peer
+    return client, peer, hello
+  end
+
+  it("has the server's name, and never an address", function()
+    assert.matches("broker.example", select(3, stall("tls", { tls = { name = "broker.example" }, timeout = PATIENCE })), 1, true)
+    assert.not_matches("127.0.0.1", select(3, stall("tls", { timeout = PATIENCE })), 1, true)
+  end)
+
+  for _, scheme in ipairs({ "tls", "nats" }) do
+    it("ends when the client closes, with " .. scheme .. "://", function()
+      local client, peer = stall(scheme, { timeout = 3600 })
+      client:close()
+      assert(peer:read_all({ timeout = PATIENCE }))
+    end)
+  end
+
+  it("ends after the time-out, though no task waits for it", function()
+    local _, peer = stall("tls", { timeout = 3 })
+    assert(peer:read_all({ timeout = PATIENCE }))
   end)
 end)
 

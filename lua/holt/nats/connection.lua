@@ -14,6 +14,7 @@ local defer = require("holt.util.defer")
 local dialer = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local native = require("holt.util.native")
+local pulls = require("holt.nats.pulls")
 local stats = require("holt.connector.stats")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -65,6 +66,8 @@ local MAY_BE_SUBSCRIPTION = { limit = true, too_large = true, invalid = true } -
 ---@field latest? holt.NatsInlet The fullest of those that got messages at the last look.
 ---@field inbox string Replies come to this, with a number behind it.
 ---@field requests table<string, holt.NatsPending> By the subject of the reply.
+---@field pulls holt.NatsPulls
+---@field is_dropping_pulls? boolean
 ---@field serial integer Of requests and inlets.
 ---@field for_login holt.WaitQueue
 ---@field for_room holt.WaitQueue
@@ -84,7 +87,7 @@ function M.new(settings)
     config = settings, stats = row, dialer = dialer.new(row), line = line, poller = assert(core.poller(descriptor)),
     state = "down", server = 1, due = 0, has_suspects = false, inlets_max = math.huge, given_before = 0, max_bytes = 64 * 1024 * 1024,
     queued = 0, given = 0, confirmed = 0, bytes = 0, pings = 0, pinged_at = 0, silence = 0, looked_at = 0,
-    has_changes = false, inlets = {}, inlet_count = 0, requests = {}, serial = 0,
+    has_changes = false, inlets = {}, inlet_count = 0, requests = {}, serial = 0, pulls = pulls.new(),
     inbox = ("%s.%016x%016x."):format(settings.inbox, core.random(), core.random()),
     for_login = wait_queue.new(), for_room = wait_queue.new(), for_pong = wait_queue.new(),
     clients = setmetatable({}, { __mode = "k" }), is_driven = false, is_awake = false,
@@ -228,20 +231,21 @@ function on.refused(self, code, text, ordinal)
   self:tell("error", err)
 end
 
--- A message of a pull consumer has the subject under which it is stored. Its reply subject names the stream and the consumer.
 ---@param self holt.NatsConnection
----@param reply string
----@return holt.NatsPending|nil oldest Of the requests to that consumer.
-local function find_pull(self, reply)
-  local names = reply:match("^%$JS%.ACK%.[^.]+%.[^.]+%.([^.]+%.[^.]+)" .. ("%.%d+"):rep(5)) -- after a domain and an account
-    or reply:match("^%$JS%.ACK%.([^.]+%.[^.]+)")
-  local oldest ---@type holt.NatsPending|nil
-  for _, pending in pairs(names and self.requests or {}) do
-    if pending.subject:match("%.([^.]+%.[^.]+)$") == names and not (oldest and oldest.number < pending.number) then
-      oldest = pending
-    end
+---@param consumer string
+---@param pulled holt.NatsMessage
+local function hold(self, consumer, pulled)
+  local was_full = self.is_dropping_pulls
+  self.is_dropping_pulls = self.pulls.bytes >= self.config.buffer_bytes
+  if not self.is_dropping_pulls then
+    self.pulls:hold(consumer, pulled)
+    return
   end
-  return oldest
+  self.stats.dropped = self.stats.dropped + 1
+  if not was_full then
+    self:tell("error", self:error("buffer_full", "%d pulled messages wait for requests, and further ones of '%s' are dropped; " ..
+      "ask for smaller batches, or raise buffer_bytes", self.pulls.count, consumer))
+  end
 end
 
 ---@param self holt.NatsConnection
@@ -250,7 +254,14 @@ end
 ---@param body string
 ---@param headers? table
 local function take_reply(self, subject, reply, body, headers)
-  local pending, status = self.requests[subject] or reply and find_pull(self, reply), headers and body == "" and headers.Status
+  local pending, status = self.requests[subject], headers and body == "" and headers.Status
+  local consumer = reply and pulls.consumer_of(reply)
+  if consumer and not pending then
+    pending = pulls.find_request(self.requests, consumer)
+    if not pending then
+      hold(self, consumer, { subject = subject, payload = body, reply = reply, headers = headers })
+    end
+  end
   if not pending or status == "100" then -- a heartbeat
     return
   end
@@ -661,7 +672,8 @@ end
 ---@return integer count Of those messages.
 function Connection:close()
   local left, was_up = self.queued - self.confirmed, self.state == "up"
-  self.state, self.stats.dropped = "closed", self.stats.dropped + left
+  self.state, self.stats.dropped = "closed", self.stats.dropped + left + self.pulls.count
+  self.pulls = pulls.new()
   self.line:cut()
   if was_up then
     end_session(self, "the client was closed")

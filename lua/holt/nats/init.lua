@@ -113,6 +113,10 @@ function Client:request(subject, payload, opts)
   elseif line.inbox_refusal then
     return fail(self, line.inbox_refusal)
   end
+  local pulled = line.pulls:take(subject)
+  if pulled then
+    return pulled.payload, setmetatable(pulled, self.message_class)
+  end
   local request = line:ask(subject, payload, table.unpack(fields))
   local _ <close> = defer(function() line:forget(request.key) end)
   request.gate:wait(math.max(0, deadline - core.now()))

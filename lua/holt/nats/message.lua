@@ -7,6 +7,19 @@ local M = {}
 
 local FIELDS_MAX = 1000
 
+M.OVERHEAD = 128 -- bytes that a waiting message, or one of its headers, counts besides its texts
+
+---What the headers of a waiting message count in a buffer.
+---@param headers table<string, string|string[]>
+---@return integer
+function M.header_bytes(headers)
+  local size = 0
+  for name, values in pairs(headers) do
+    size = size + M.OVERHEAD + #name + #(type(values) == "table" and table.concat(values, " ") or values)
+  end
+  return size
+end
+
 ---Headers as the connection takes them. Raises at the script's line.
 ---@param what string
 ---@param headers table<string, string|string[]>

@@ -18,7 +18,7 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
-local OVERHEAD = 128 -- bytes that a waiting message counts besides its texts
+local OVERHEAD = message.OVERHEAD
 local SUBSCRIPTIONS_MAX = 10000
 local SHIFT_AFTER = 10000 -- messages
 local DRAIN_WAIT = 1 -- seconds that the server has to confirm that it sends no more
@@ -131,9 +131,7 @@ end
 function Inlet:push(subject, reply, payload, headers)
   local subscription, size = self.subscription, OVERHEAD + #subject + #payload
   if headers then
-    for name, values in pairs(headers) do
-      size = size + OVERHEAD + #name + #(type(values) == "table" and table.concat(values, " ") or values)
-    end
+    size = size + message.header_bytes(headers)
   end
   if self.bytes >= subscription.buffer_bytes then
     count_dropped(self, 1)
