@@ -15,6 +15,7 @@
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local json = require("holt.json")
 local layout = require("holt.workflow.layout")
 local links = require("holt.workflow.branches.links")
 local show = require("holt.util.show")
@@ -167,6 +168,10 @@ end
 ---@return holt.Error? err codec, too_large
 function M.pack(...)
   local bytes, err = core.msgpack_encode(...)
+  if bytes and bytes:find("\x90", 1, true) then -- This byte may be an empty list, which would come back as an empty table.
+    json.keep_lists({ ... })
+    bytes, err = core.msgpack_encode(...)
+  end
   if bytes and #bytes > M.VALUE_MAX then
     return errors.fail("too_large", ("a value has %d bytes, and a workflow takes at most %d; store it elsewhere, and pass its key")
       :format(#bytes, M.VALUE_MAX))
