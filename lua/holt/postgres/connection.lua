@@ -8,6 +8,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
+local reset = require("holt.postgres.reset")
 local values = require("holt.postgres.values")
 
 local M = {}
@@ -35,6 +36,8 @@ M.ROLES = {
 ---@field deadline number
 ---@field room? number Bytes that further rows may take; nil: rows are dropped.
 ---@field rows table[] Of the last statement.
+---@field last_row? table Of any statement.
+---@field duplicate? string A name that two columns have.
 ---@field tag? string Of the last statement that has run: "INSERT 0 1".
 ---@field has_committed? boolean A COMMIT has run.
 ---@field has_worked? boolean A statement has run that does more than change the session.
@@ -53,14 +56,15 @@ M.ROLES = {
 ---@field dialer? holt.Dialer From the login on.
 ---@field address string
 ---@field wanted? holt.PostgresRole
----@field undo? string Behind a pooler: the statements that undo changes of the session.
+---@field has_pooler? boolean
+---@field is_direct? boolean It has a session of its own. A stand-in has neither that nor a pooler.
 ---@field loss? string Why it is lost.
 ---@field is_write_refused? boolean
 ---@field answer? holt.PostgresAnswer While it is busy.
 ---@field is_writing boolean
 ---@field is_spent boolean It takes no further statement.
 ---@field is_in_transaction boolean
----@field is_changed boolean A statement has changed the session.
+---@field session "clean"|"used"|"resetting"
 ---@field used_at number
 ---@field prepared? holt.PostgresPrepared
 local Connection = {}
@@ -74,7 +78,7 @@ local count = 0
 function M.new(conn, label)
   count = count + 1
   return setmetatable({ conn = conn, number = count, gate = core.gate(), label = label, used_at = core.now(), is_writing = false,
-    is_spent = false, is_in_transaction = false, is_changed = false }, Connection)
+    is_spent = false, is_in_transaction = false, session = "clean" }, Connection)
 end
 
 ---The server rolls an open transaction back.
@@ -101,7 +105,7 @@ function Connection:wrong_role()
     return nil
   end
   self.is_write_refused = nil
-  local standby = not self.undo and self.conn:parameter("in_hot_standby") -- reported from version 14 on, and not reliably by a pooler
+  local standby = not self.has_pooler and self.conn:parameter("in_hot_standby") -- reported from version 14 on, and not reliably by a pooler
   local is_read_only = standby == "on" or self.conn:parameter("default_transaction_read_only") == "on"
   if is_write_refused and (is_read_only or not standby) then
     return "the server is read-only"
@@ -124,8 +128,10 @@ end
 ---@param row table
 ---@param bytes integer
 ---@param types? table<string, integer>
-local function add_row(self, answer, row, bytes, types)
+---@param duplicate? string
+local function add_row(self, answer, row, bytes, types, duplicate)
   if types then
+    answer.duplicate = duplicate
     answer.rows, answer.decoders = {}, values.decoders(types)
   end
   answer.room = answer.room - bytes
@@ -140,7 +146,7 @@ local function add_row(self, answer, row, bytes, types)
       row[name], answer.problem = value, answer.problem or problem and ("column '%s': %s"):format(name, problem)
     end
   end
-  answer.rows[#answer.rows + 1] = row
+  answer.rows[#answer.rows + 1], answer.last_row = row, row
 end
 
 -- Wait for more of the answer. False: the server has had its time.
@@ -166,19 +172,24 @@ end
 local function gather(self, answer)
   local conn = self.conn
   while true do
-    local kind, first, second, third = conn:next()
+    local kind, first, second, third, fourth = conn:next()
     if kind == "wait" then
       if not receive(self, answer) then
         return "the server does not answer"
       end
     elseif kind == "row" and answer.room then
-      add_row(self, answer, first, second, third)
+      add_row(self, answer, first, second, third, fourth)
     elseif kind == "done" then
-      answer.tag, self.is_changed = first, self.is_changed or SESSION_TAGS[first] == true and not self.undo
+      answer.tag = first
       answer.has_committed, answer.has_worked = answer.has_committed or first == "COMMIT", answer.has_worked or not SESSION_TAGS[first]
       answer.rows = (second or not answer.rows[1]) and answer.rows or {}
     elseif kind == "end" then
-      self.is_in_transaction, answer.warning, self.is_changed = first, second, self.is_changed or third == true
+      self.is_in_transaction, answer.warning = first, second
+      if third and self.has_pooler then -- The pooler would give the changed encoding to each further session.
+        self.is_spent = true
+      elseif fourth == reset.CLEAN_TAG then
+        self.session = "clean"
+      end
       return nil
     elseif kind == "types" then
       answer.types = first
@@ -216,10 +227,11 @@ end
 ---@param room? number Bytes that its rows may take; nil: they are dropped.
 ---@param texts? (string|false)[] Its parameters. Without them the text may have several statements.
 ---@param is_binary? table<integer, true>
----@param name? string Under which it is prepared.
+---@param name? string Under which it is prepared. The reset follows such a statement in the same pipeline.
 ---@return holt.PostgresAnswer
 function Connection:run(sql, deadline, room, texts, is_binary, name)
-  self.is_writing = self.conn:send(sql, texts, is_binary, name)
+  self.session = "used"
+  self.is_writing = self.conn:send(sql, texts, is_binary, name, name and self.prepared.trailer)
   return finish(self, { deadline = deadline, room = room, rows = {}, cancels = CANCELS })
 end
 
@@ -227,9 +239,10 @@ end
 ---@param sql string
 ---@param deadline number
 ---@param name? string The server keeps it as a prepared statement.
+---@param trailer? string[] The names under which to prepare the statements of the reset, too.
 ---@return holt.PostgresAnswer
-function Connection:describe(sql, deadline, name)
-  self.is_writing = self.conn:describe(sql, name)
+function Connection:describe(sql, deadline, name, trailer)
+  self.is_writing = self.conn:describe(sql, name, trailer, reset.TRAILER)
   return finish(self, { deadline = deadline, rows = {}, cancels = CANCELS })
 end
 
@@ -237,10 +250,19 @@ end
 ---@param sql string
 ---@param deadline number
 ---@return boolean has_run
+---@return string? tag
 function Connection:try(sql, deadline)
   self.is_writing = self.conn:send(sql)
+  return self:await(deadline)
+end
+
+---Wait for such a statement, which is already sent.
+---@param deadline number
+---@return boolean has_run
+---@return string? tag
+function Connection:await(deadline)
   local answer = finish(self, { deadline = deadline, rows = {}, cancels = 0 })
-  return not (answer.lost or answer.failure or answer.stop or self.is_spent)
+  return not (answer.lost or answer.failure or answer.stop or self.is_spent), answer.tag
 end
 
 ---Cancel the statement of a task that has left, and close. Waits for GRACE at most.

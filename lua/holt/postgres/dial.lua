@@ -6,7 +6,6 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
-local pooler = require("holt.postgres.pooler")
 local settings = require("holt.connector.settings")
 
 local M = {}
@@ -104,7 +103,8 @@ local function identify(connection, deadline)
   end
   local answer = connection:run(IDENTIFY, deadline, math.huge)
   local row = not connection.is_spent and answer.rows[1]
-  connection.undo = row and row.pid ~= pid and pooler.undo_of(connection, deadline) or nil
+  connection.has_pooler = row and row.pid ~= pid
+  connection.is_direct, connection.session = not connection.has_pooler, "clean"
   local problem = connection.is_spent and (connection.loss or "the server does not answer")
     or wanted and (answer.failure and answer.failure.message or row and wanted(row.is_standby, row.is_read_only))
   return problem and errors.new(core.now() < deadline and "unreachable" or "timeout", ("%s: %s"):format(connection.label, problem)) or nil

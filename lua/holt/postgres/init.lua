@@ -9,7 +9,6 @@ local options = require("holt.util.options")
 local pools = require("holt.postgres.pool")
 local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
-local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
@@ -56,13 +55,16 @@ local function run(pool, call)
     if not connection then
       return nil, refusal
     end
-    local send = connection.undo and sql_text.changes_session(call.sql) and transaction.enclose or statement.run
+    local send = statement.run
+    if connection.has_pooler and transaction.must_enclose(call.sql) then
+      send = transaction.enclose
+    end
     local answer, err = send(pool, connection, call, true)
     if answer and connection.is_in_transaction then
       local text = "the statement left a transaction open, which is rolled back; use db:transaction"
       return nil, statement.error(connection, answer, "invalid", text)
     elseif answer and answer.tag and not answer.has_worked then
-      local other = answer.tag == "LISTEN" and "db:listen" or connection.undo and "db:transaction, or ALTER ROLE … SET"
+      local other = answer.tag == "LISTEN" and "db:listen" or connection.has_pooler and "db:transaction, or ALTER ROLE … SET"
         or "db:transaction, or options=-c… in the URL"
       return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use %s"):format(answer.tag, other))
     elseif call.is_sent or not (err and err.code == "connection_reset") then

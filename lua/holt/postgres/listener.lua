@@ -88,7 +88,7 @@ end
 ---@return holt.Error|nil
 local function subscribe(owner, connection, again)
   local timeout = owner.pool.timeout
-  if connection.undo then
+  if connection.has_pooler then
     local other, err = again()
     if not other then
       return err

@@ -2,7 +2,7 @@
 --
 -- - While tasks wait and the pool has room, one task opens connections, one after the other, with back-off.
 -- - A connection is checked before each use, so that a statement is not sent into one that the server has closed.
--- - A connection that comes back busy, spent or within a transaction is closed.
+-- - A connection that comes back busy, spent or within a transaction is closed. Any other is reset.
 -- - The server has another role than the client needs, such as a primary that has become read-only: the pool dials anew.
 -- @module holt.postgres.pool
 local core = require("holt.core")
@@ -10,6 +10,7 @@ local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
 local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
+local reset = require("holt.postgres.reset")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -36,6 +37,7 @@ local PING_TIMEOUT = 2
 ---@field problem? holt.Error Why the last attempt to connect failed.
 ---@field is_closed? boolean
 ---@field types table<string, holt.PostgresType[]> Of parameters, by statement.
+---@field duplicates table<string, true> The names of columns that it has warned of.
 ---@field types_count integer
 ---@field types_at number
 local Pool = {}
@@ -55,7 +57,7 @@ Lease.__index = Lease
 function M.new(target, stats, limits)
   return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
     max_bytes = limits.max_bytes, prepare = limits.prepare, connections = {}, count = 0, idle = {}, waiters = wait_queue.new(),
-    dialer = dialers.new(stats, true), types = {}, types_count = 0, types_at = core.now() }, Pool)
+    dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0, types_at = core.now() }, Pool)
 end
 
 ---@param code string
@@ -167,6 +169,8 @@ local function release(self)
   elseif not pool:check_role(connection) or connection.is_in_transaction or pool.is_closed then
     discard(pool, connection)
   else
+    repeat until not connection.conn:notification() -- libpq would keep what a LISTEN has received.
+    reset.start(connection)
     offer(pool, connection)
   end
 end
@@ -182,20 +186,22 @@ end
 ---@param deadline number
 ---@return boolean
 local function check(pool, connection, deadline)
-  if connection.is_spent or connection.is_changed and connection.undo then -- behind a pooler DISCARD ALL would reach any session
+  if connection.is_spent then
+    return false
+  elseif connection.session == "resetting" and not reset.finish(connection, math.min(deadline, core.now() + PING_TIMEOUT)) then
     connection.is_spent = true
+    if connection.loss then
+      pool:trim()
+    end
   elseif not connection.conn:is_quiet() then
     connection:lose("the server has closed it")
-  elseif connection.is_changed or core.now() - connection.used_at > TRUSTED then
-    if not connection:try(connection.is_changed and "DISCARD ALL" or "", math.min(deadline, core.now() + PING_TIMEOUT)) then
+  elseif core.now() - connection.used_at > TRUSTED then
+    if not connection:try("", math.min(deadline, core.now() + PING_TIMEOUT)) then
       connection.is_spent = true
       pool:trim() -- the other idle ones are older
     end
-    connection.prepared = not connection.is_changed and connection.prepared or nil
-    connection.is_changed = false
-    return pool:check_role(connection)
   end
-  return not connection.is_spent
+  return pool:check_role(connection)
 end
 
 ---Get a connection, in place of the one that it holds.

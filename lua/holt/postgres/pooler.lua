@@ -1,7 +1,7 @@
 --- A pooler in front of the server, such as PgBouncer. In transaction mode it lends a session of the server for one transaction, and
 -- then to any other client. So behind a pooler:
 --
--- - The text that ends a transaction also undoes what the transaction has changed in the session: a further text would come too late.
+-- - A transaction restores the session that it has borrowed: see holt.postgres.borrowed.
 -- - No statement is prepared.
 -- - A listener first finds out whether its connection keeps one session.
 -- @module holt.postgres.pooler
@@ -9,24 +9,8 @@ local core = require("holt.core")
 
 local M = {}
 
--- The settings that the pooler has made in the session, as statements.
-local SETTINGS = [[select pg_catalog.string_agg(pg_catalog.format(';SELECT pg_catalog.set_config(%L, %L, false)', name,
-    pg_catalog.current_setting(name)), '') as settings, pg_catalog.current_setting('role') as role
-  from pg_catalog.pg_settings where source = 'session' and name not like 'transaction%']]
--- DISCARD ALL cannot share a text with COMMIT.
-local UNDO = ";CLOSE ALL;SET SESSION AUTHORIZATION DEFAULT;RESET ALL;DEALLOCATE ALL;UNLISTEN *;DISCARD TEMP;"
-  .. 'SELECT pg_catalog.pg_advisory_unlock_all()%s;SET ROLE "%s"'
 local PID = "SELECT pg_catalog.pg_backend_pid() AS pid"
 local ROUNDS = 3 -- by chance a shared session passes one round
-
----After the login: the statements that bring a session back to its present state, to be appended to a text.
----@param connection holt.PostgresConnection
----@param deadline number
----@return string
-function M.undo_of(connection, deadline)
-  local row = connection:run(SETTINGS, deadline, math.huge).rows[1] or { role = "none" }
-  return UNDO:format(row.settings or "", (row.role:gsub('"', '""')))
-end
 
 ---Whether a connection keeps its session between statements: a notification from another connection reaches it while it is idle.
 ---@param connection holt.PostgresConnection It listens to nothing yet.

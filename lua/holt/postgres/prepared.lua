@@ -6,6 +6,7 @@
 --   Names are random, so that none can mean the statement of another client.
 -- @module holt.postgres.prepared
 local core = require("holt.core")
+local reset = require("holt.postgres.reset")
 
 local M = {}
 
@@ -16,6 +17,12 @@ local USES, COUNT_MAX, AGE_MAX = 5, 100, 5 -- uses before it is prepared; statem
 ---@field count integer
 ---@field since number
 ---@field has_names? boolean
+---@field trailer? string[] The names of the statements of the reset.
+
+---@return string
+local function new_name()
+  return ("holt_%016x"):format(core.random())
+end
 
 ---The name of a statement; nil if it is not prepared.
 ---@param connection holt.PostgresConnection
@@ -42,12 +49,19 @@ function M.name_of(connection, sql, deadline)
     own.statements[sql], own.count = uses + 1, own.count + (uses == 0 and 1 or 0)
     return nil
   end
-  local name = ("holt_%016x"):format(core.random())
-  local answer = connection:describe(sql, deadline, name)
+  local name, trailer = new_name(), nil
+  if not own.trailer then
+    trailer = {}
+    for i = 1, #reset.TRAILER do
+      trailer[i] = new_name()
+    end
+  end
+  local answer = connection:describe(sql, deadline, name, trailer)
   if answer.failure or answer.lost or answer.stop then
     return nil, answer
   end
   own.statements[sql], own.has_names = name, true
+  own.trailer = own.trailer or trailer
   return name
 end
 

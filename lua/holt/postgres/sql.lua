@@ -5,7 +5,12 @@ local M = {}
 local COMMITS_ALWAYS = { call = true, ["do"] = true, vacuum = true, analyze = true, analyse = true, cluster = true, reindex = true }
 local COMMITS_IF = { "^create index concurrently ", "^create unique index concurrently ", "^drop index concurrently ",
   "^alter table .* detach partition .* concurrently $", "^alter database .* tablespace ", "^drop database " }
-local SESSION_VERBS = { set = true, listen = true, prepare = true, declare = true }
+local SESSION_VERBS = { set = true, reset = true, listen = true, prepare = true, declare = true }
+local RESETS_ALL = { "^reset all $", "^discard all $" }
+local SETS = { "^update pg_settings ", "^update pg_catalog %. pg_settings ", table.unpack(RESETS_ALL) }
+local OBJECTS = { "^listen ", "^declare .* with hold for ", " pg_[try_]*advisory_lock[_shared]* %(", " pg_temp %. ",
+  "^create [%a ]-temp[orary]* table ", "^create [%a ]-temp[orary]* view ", "^create temp[orary]* sequence ", " into temp[orary]* " }
+local NAME = "[%a_\128-\255][%w_$\128-\255]*%.[%w_$.\128-\255]+" -- The name of a custom setting has a dot.
 local TRANSACTION_VERBS = { begin = true, start = true, commit = true, ["end"] = true, abort = true, rollback = true }
 
 -- The position behind the spaces and comments at `at`.
@@ -47,15 +52,31 @@ local function skip_quoted(text, at)
   return quote and (select(2, text:find(quote, at + #quote, true)) or #text) + 1
 end
 
+-- Whether a semicolon behind these tokens lies within the BEGIN ATOMIC … END of a function.
+---@param tokens string[]
+---@return boolean
+local function is_in_body(tokens)
+  if tokens[1] ~= "create" then
+    return false
+  end
+  local text = table.concat(tokens, " "):gsub("^create or replace", "create"):gsub("%b()", "")
+  local body = text:match("^create function .- begin atomic(.*)") or text:match("^create procedure .- begin atomic(.*)")
+  return body ~= nil and not (";" .. body):find("; end$")
+end
+
 -- Each statement as its tokens in lower case, with a space behind each. "?" stands for what is quoted.
 ---@param text string
+---@param keeps_names? boolean A quoted name stands for itself.
 ---@return string[]
-local function outline(text)
+local function outline(text, keeps_names)
   local statements, tokens, at = {}, {}, skip_blanks(text, 1)
   while at <= #text or tokens[1] do
     local behind = skip_quoted(text, at)
     local token = behind and "?" or text:match("^[%w_\128-\255][%w_$\128-\255]*", at) or text:match("^.", at) or ";"
-    if token ~= ";" then
+    if keeps_names and behind then
+      token = text:match('^"([^" ;()]+)"', at) or token
+    end
+    if token ~= ";" or at <= #text and is_in_body(tokens) then
       tokens[#tokens + 1] = token:lower()
     elseif tokens[1] then
       statements[#statements + 1], tokens = table.concat(tokens, " ") .. " ", {}
@@ -63,6 +84,35 @@ local function outline(text)
     at = skip_blanks(text, behind or at + #token)
   end
   return statements
+end
+
+---@param text string
+---@param patterns string[]
+---@param except? string A statement with this pattern does not count.
+---@return boolean
+local function has_statement(text, patterns, except)
+  for _, statement in ipairs(outline(text, true)) do
+    for _, pattern in ipairs(patterns) do
+      if statement:find(pattern) and not (except and statement:find(except)) then
+        return true
+      end
+    end
+  end
+  return false
+end
+
+-- A quick test that spares most texts the outline.
+---@param text string
+---@param ... string
+---@return boolean
+local function mentions(text, ...)
+  local lower = text:lower()
+  for _, word in ipairs({ ... }) do
+    if lower:find(word, 1, true) then
+      return true
+    end
+  end
+  return false
 end
 
 ---The first word of a text, in lower case.
@@ -94,18 +144,82 @@ end
 ---@param text string
 ---@return boolean
 function M.changes_session(text)
-  if not (text:find(";", 1, true) or SESSION_VERBS[M.verb(text)]) then
+  if not (text:find(";", 1, true) or SESSION_VERBS[M.verb(text)] or mentions(text, "set_config", "pg_settings", "discard")) then
     return false
   end
-  for _, statement in ipairs(outline(text)) do
-    local verb, second = statement:match("^(%a*) ?(%a*)")
+  for _, statement in ipairs(outline(text, true)) do
+    for at in statement:gmatch(" set_config ()%(") do
+      if not (statement:match("^%b()", at) or ""):find(", true %)$") then
+        return true
+      end
+    end
+    local verb, second = statement:gsub(" %. ", "."):match("^(%S*) (%S*)")
     local is_local = second == "local" or second == "transaction" or second == "constraints"
       or verb == "declare" and not statement:find(" with hold for ", 1, true)
     if SESSION_VERBS[verb] and not is_local then
       return true
     end
   end
-  return false
+  return has_statement(text, SETS)
+end
+
+---Whether the text may leave a cursor, a channel, a temporary object or an advisory lock in the session.
+---@param text string
+---@return boolean
+function M.leaves_objects(text)
+  return mentions(text, "listen", "hold", "temp", "advisory") and has_statement(text, OBJECTS, " on commit drop ")
+end
+
+---@param text string
+---@return boolean
+function M.prepares(text)
+  return mentions(text, "prepare") and has_statement(text, { "^prepare " })
+end
+
+---@param text string
+---@return boolean
+function M.resets_all(text)
+  return mentions(text, "reset", "discard") and has_statement(text, RESETS_ALL)
+end
+
+---@param names table<string, string>
+---@param value any
+---@param seen table<table, true>
+local function add_candidates(names, value, seen)
+  if type(value) == "string" then
+    for word in value:lower():gmatch("[%w_$.\128-\255]+") do
+      if word:find("^" .. NAME) and utf8.len(word) then
+        names[word] = "candidate"
+      end
+    end
+  elseif type(value) == "table" and not seen[value] then
+    seen[value] = true
+    for key, item in pairs(value) do
+      add_candidates(names, key, seen)
+      add_candidates(names, item, seen)
+    end
+  end
+end
+
+---The custom settings that a call names. Beside set_config, every word with a dot is a candidate.
+---@param text string
+---@param parameters table
+---@return table<string, "set"|"candidate">
+function M.custom_settings(text, parameters)
+  local names = {}
+  if mentions(text, "set_config") then
+    add_candidates(names, { text:gsub("pg_catalog%.", ""), parameters }, {})
+  end
+  if text:find(";", 1, true) or SESSION_VERBS[M.verb(text)] then
+    for _, statement in ipairs(outline(text, true)) do
+      local plain = statement:gsub(" %. ", "."):gsub("^reset ", "set "):gsub("^set local ", "set "):gsub("^set session ", "set ")
+      local name = plain:match("^set (" .. NAME .. ") ")
+      if name then
+        names[name] = "set"
+      end
+    end
+  end
+  return names
 end
 
 ---Whether a statement of the text begins or ends a transaction.

@@ -15,6 +15,7 @@ local M = {}
 local RULES = { timeout = { "seconds", min = 0.001 }, max_bytes = { "integer", min = 1 }, batch = { "integer", min = 1 } }
 local PARAMETERS_MAX, SENT_BYTES_MAX = 65535, 1000 * 1000 * 1000 -- the server's
 local TYPES_MAX, TYPES_AGE_MAX = 1000, 5 -- statements whose types a client remembers, and for how many seconds
+local DUPLICATES_MAX = 100 -- A client warns of so many names of columns.
 local IS_VALUE = { ["nil"] = true, boolean = true, number = true, string = true, table = true }
 local QUERY_CANCELED = "57014"
 local IS_PROCEDURE = { call = true, ["do"] = true }
@@ -206,6 +207,15 @@ local function encode(pool, connection, call)
   return texts, is_binary
 end
 
+---@param pool holt.PostgresPool
+---@param name string
+local function warn_of_duplicate(pool, name)
+  if not pool.duplicates[name] and tables.count(pool.duplicates) < DUPLICATES_MAX then
+    pool.duplicates[name] = true
+    core.log("warn", ("%s: two columns are named '%s', and a row has only the last; rename one with AS"):format(pool.target.label, name))
+  end
+end
+
 ---Run it on this connection. `call.is_sent` tells afterwards whether it has left the client.
 ---@param pool holt.PostgresPool
 ---@param connection holt.PostgresConnection
@@ -231,7 +241,7 @@ function M.run(pool, connection, call, may_commit)
   end
   local name, failed ---@type string?, holt.PostgresAnswer?
   -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
-  local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.undo)
+  local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.has_pooler)
   if may_prepare and texts[1] ~= nil and not IS_PROCEDURE[sql_text.verb(call.sql)] then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)
   end
@@ -250,6 +260,9 @@ function M.run(pool, connection, call, may_commit)
   elseif answer.warning then
     core.log("warn", ("%s warns: %s"):format(connection.label, answer.warning))
   end
+  if answer.duplicate then
+    warn_of_duplicate(pool, answer.duplicate)
+  end
   return answer
 end
 
@@ -264,7 +277,7 @@ function M.add_methods(class, word, run)
     if not answer then
       return nil, err
     end
-    return json.array(answer.rows)
+    return answer.rows[1] and json.array(answer.rows) or json.keep_lists(json.array())
   end
   function class:execute(sql, ...)
     local call = M.new(execute, self.pool, sql, ...)

@@ -5,9 +5,11 @@
 -- - The connection is lost: the server rolls back. During COMMIT the outcome is `unknown`.
 -- - The task is canceled: its lease closes the connection, and the server rolls back.
 -- @module holt.postgres.transaction
+local borrowed = require("holt.postgres.borrowed")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
+local reset = require("holt.postgres.reset")
 local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
 
@@ -18,6 +20,7 @@ local RULES = {
   read_only = { "boolean" },
   timeout = { "seconds" },
 }
+local ADVICE = "a transaction ends when its function returns: it commits, or rolls back after `return nil, err`"
 local ENDS = { commit = true, ["end"] = true, abort = true }
 
 ---@class holt.PostgresTx: holt.PostgresTransaction
@@ -25,7 +28,7 @@ local ENDS = { commit = true, ["end"] = true, abort = true }
 ---@field package connection? holt.PostgresConnection Until it has ended.
 ---@field package task? lightuserdata
 ---@field package failure? holt.Error Why it cannot commit.
----@field package undo? string Behind a pooler, once a statement has changed the session.
+---@field package borrowed? holt.PostgresBorrowed Behind a pooler.
 ---@field package limit? holt.PostgresLimit
 ---@field package cursors integer
 local Transaction = {}
@@ -84,24 +87,39 @@ local function send(self, call, is_commit)
   return statement.run(pool, connection, call, is_commit or false)
 end
 
+-- Behind a pooler: make sure that the end of the transaction can undo the statement.
+---@param self holt.PostgresTx
+---@param call holt.PostgresCall
+---@return holt.Error|nil
+local function guard(self, call)
+  if sql_text.resets_all(call.sql) then
+    return select(2, self.pool:fail("invalid", "behind a pooler this would erase the settings of other clients; RESET each by its name"))
+  end
+  local err = self.borrowed:note(call, function(sql, ...)
+    return send(self, { sql = sql, parameters = table.pack(...), timeout = call.timeout, deadline = call.deadline, max_bytes = math.huge })
+  end)
+  if (self.borrowed.is_changed or self.borrowed.has_objects) and sql_text.controls_transaction(call.sql) then
+    return select(2, self.pool:fail("invalid", "this statement would end the transaction; " .. ADVICE))
+  end
+  return err
+end
+
 ---@param self holt.PostgresTx
 ---@param call holt.PostgresCall
 ---@return holt.PostgresAnswer|nil
 ---@return holt.Error? err
 local function run(self, call)
-  local advice = "a transaction ends when its function returns: it commits, or rolls back after `return nil, err`"
   if ENDS[sql_text.verb(call.sql)] then
-    error(advice, options.script_level())
+    error(ADVICE, options.script_level())
   end
-  local undo = self.connection and self.connection.undo
-  self.undo = self.undo or undo and sql_text.changes_session(call.sql) and undo or nil
-  if self.undo and sql_text.controls_transaction(call.sql) then
-    self.failure = self.failure or select(2, self.pool:fail("invalid", "this statement would end the transaction; " .. advice))
+  local refusal = self.borrowed and guard(self, call)
+  if refusal then
+    self.failure = self.failure or refusal
     return nil, self.failure
   end
   local answer, err = send(self, call)
   if answer and self.connection and not self.connection.is_in_transaction then
-    err = statement.error(self.connection, answer, "invalid", "this statement has ended the transaction; " .. advice)
+    err = statement.error(self.connection, answer, "invalid", "this statement has ended the transaction; " .. ADVICE)
   end
   self.failure = err and (self.failure or err) -- behind a failure only a rollback to a savepoint succeeds
   return not err and answer or nil, err
@@ -145,10 +163,30 @@ function Transaction:__close()
   open[task] = next(open[task]) and open[task] or nil
 end
 
+---@param pool holt.PostgresPool
+---@param connection holt.PostgresConnection
+---@param sql string
+---@param limit holt.PostgresLimit|holt.PostgresCall
+---@return holt.PostgresTx|nil
+---@return holt.Error? err
+local function begin_on(pool, connection, sql, limit)
+  local call = { sql = connection.has_pooler and borrowed.READ .. sql or sql, parameters = { n = 0 }, timeout = limit.timeout,
+    deadline = limit.deadline, max_bytes = math.huge }
+  local answer, err = statement.run(pool, connection, call, false)
+  if not answer then
+    return nil, err
+  end
+  local self = setmetatable({ pool = pool, connection = connection, task = core.current(), cursors = 0 }, Transaction)
+  if connection.has_pooler then
+    self.borrowed = borrowed.new(assert(answer.last_row))
+  end
+  return self
+end
+
 ---@param lease holt.PostgresLease
 ---@param opts holt.PostgresTransactionOptions
 ---@param limit? holt.PostgresLimit
----@return holt.PostgresConnection|nil
+---@return holt.PostgresTx|nil
 ---@return holt.Error? err
 local function begin(lease, opts, limit)
   local sql = ("BEGIN%s%s"):format(opts.isolation and " ISOLATION LEVEL " .. opts.isolation or "", opts.read_only and " READ ONLY" or "")
@@ -159,11 +197,23 @@ local function begin(lease, opts, limit)
     if not connection then
       return nil, refusal
     end
-    local answer, err = statement.run(lease.pool, connection, call, false)
+    local self, err = begin_on(lease.pool, connection, sql, call)
     if lease.pool:check_role(connection) then
-      return answer and connection, err
+      return self, err
     end
   end
+end
+
+-- The text that ends the transaction and cleans its session.
+---@param self holt.PostgresTx
+---@param connection holt.PostgresConnection
+---@param verb "COMMIT"|"ROLLBACK"
+---@return string
+local function ending(self, connection, verb)
+  if self.borrowed and connection.is_in_transaction then
+    return verb .. self.borrowed:undo(verb)
+  end
+  return connection.is_direct and verb .. ";" .. reset.TEXT or verb
 end
 
 -- End it as the outcome of `f` demands.
@@ -176,11 +226,15 @@ local function finish(self, connection, has_returned, ...)
   local first, second = ...
   local is_refused = first == false or first == nil and second ~= nil
   if has_returned and not is_refused and not self.failure then
-    local answer, err = send(self, statement.new("db:transaction", self.pool, "COMMIT" .. (self.undo or "")), true)
+    local call = statement.new("db:transaction", self.pool, ending(self, connection, "COMMIT"))
+    call.max_bytes = nil
+    local answer, err = send(self, call, true)
     if err and (err --[[@as table]]).has_run and err.code ~= "unknown" then -- only the undo has failed
       connection.is_spent = true
     elseif not answer then
       return nil, err
+    elseif answer.tag == reset.CLEAN_TAG then
+      connection.session = "clean"
     end
     if first == nil then
       return true
@@ -189,7 +243,10 @@ local function finish(self, connection, has_returned, ...)
   end
   local is_canceled = not has_returned and type(first) == "table" and first.code == "canceled"
   if not (is_canceled or connection.is_spent or connection.answer) then -- otherwise the lease closes the connection
-    connection:try("ROLLBACK" .. (self.undo or ""), core.now() + self.pool.timeout)
+    local has_run, tag = connection:try(ending(self, connection, "ROLLBACK"), core.now() + self.pool.timeout)
+    if has_run and tag == reset.CLEAN_TAG then
+      connection.session = "clean"
+    end
   end
   if has_returned and is_refused then
     return ...
@@ -211,15 +268,23 @@ function M.run(pool, f, given)
   M.check_outside(pool)
   local limit = opts.timeout and { timeout = opts.timeout, deadline = core.now() + opts.timeout }
   local lease <close> = pool:lease()
-  local connection, err = begin(lease, opts, limit)
-  if not connection then
+  local begun, err = begin(lease, opts, limit)
+  if not begun then
     return nil, err
   end
   local task = core.current()
   open[task or M] = open[task or M] or {}
   open[task or M][pool] = true
-  local self <close> = setmetatable({ pool = pool, connection = connection, task = task, cursors = 0, limit = limit }, Transaction)
-  return finish(self, connection, pcall(f, self))
+  local self <close> = begun
+  self.limit = limit
+  return finish(self, assert(self.connection), pcall(f, self))
+end
+
+---Behind a pooler: whether a text outside a transaction needs `enclose`.
+---@param sql string
+---@return boolean
+function M.must_enclose(sql)
+  return sql_text.changes_session(sql) or sql_text.leaves_objects(sql)
 end
 
 ---Behind a pooler: run a text that changes the session as a transaction, whose end undoes the change.
@@ -230,13 +295,12 @@ end
 ---@return holt.Error? err
 function M.enclose(pool, connection, call)
   if sql_text.controls_transaction(call.sql) then
-    return pool:fail("invalid", "behind a pooler the settings of this text would reach other clients; use SET LOCAL, or db:transaction")
+    return pool:fail("invalid", "behind a pooler what this text leaves in the session would reach other clients; use db:transaction")
   end
-  local answer, err = statement.run(pool, connection, statement.new("db:execute", pool, { "BEGIN", timeout = call.timeout }), false)
-  if not answer then
+  local self, err = begin_on(pool, connection, "BEGIN", call)
+  if not self then
     return nil, err
   end
-  local self = setmetatable({ pool = pool, connection = connection, task = core.current() }, Transaction)
   return finish(self, connection, true, run(self, call))
 end
 

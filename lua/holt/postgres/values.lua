@@ -2,6 +2,7 @@
 -- @module holt.postgres.values
 local core = require("holt.core")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local library = require("holt.postgres.library")
 
 local M = {}
@@ -44,7 +45,7 @@ end
 
 ---@type holt.PostgresDecoder
 local function decode_json(text)
-  local value, err = json.decode(text)
+  local value, err = json_reader.decode(text, true)
   return value, err and err.message .. "; select it as ::text"
 end
 
@@ -102,7 +103,7 @@ function M.decode_array(text, decode)
       list[#list + 1], at = value, behind
     end
   until #lists == 1
-  return lists[1][1]
+  return json.keep_lists(lists[1][1])
 end
 
 for array, element in pairs(ELEMENTS) do

@@ -14,8 +14,9 @@ create table if not exists holt_entries (map text, key bytea not null, value byt
 local OF_KEYS = "map = $1 and digest = any(array(select sha256(k) from unnest($2::bytea[]) k))"
 -- The server ends the transaction of a leader that stalls or vanishes, so that the next leader gets the lock. Within a statement it is not
 -- idle, and only TCP notices.
-local LOCK = [[select id, step, answers, set_config('idle_in_transaction_session_timeout', '5s', true),
-  set_config('tcp_user_timeout', '5s', true), set_config('tcp_keepalives_idle', '2', true), set_config('tcp_keepalives_interval', '1', true)
+local LOCK = [[select id, step, answers, set_config('idle_in_transaction_session_timeout', '5s', true) as idle_timeout,
+  set_config('tcp_user_timeout', '5s', true) as user_timeout, set_config('tcp_keepalives_idle', '2', true) as keepalive,
+  set_config('tcp_keepalives_interval', '1', true)
   from holt_steps where map = $1 for update]]
 local ADD = "insert into holt_steps values ($1, 0, 0, '') on conflict do nothing"
 local KEEP = "update holt_steps set id = $2, step = $3, answers = $4 where map = $1"

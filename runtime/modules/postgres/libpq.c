@@ -123,12 +123,17 @@ static int l_ready(lua_State *L) {
 
 /* --- Connecting ----------------------------------------------------------------------------------------- */
 
+/* Whose results come next, when a statement has a trailer. */
+enum stage { NO_TRAILER, STATEMENT, COMMITTING, COMMITTED };
+
 struct connection {
   PGconn *conn;
   PGresult *result; /* being pushed */
   bool is_broken;
-  bool has_rows;     /* the present statement has given a row */
-  char warning[256]; /* the server's last one since the statement was sent */
+  bool has_rows; /* the present statement has given a row */
+  enum stage stage;
+  char trailer_tag[16]; /* of the trailer's last statement; empty after a failure */
+  char warning[256];    /* the server's last one since the statement was sent */
 };
 
 static struct connection *check_connection(lua_State *L) {
@@ -265,13 +270,24 @@ static int push_flush(lua_State *L, struct connection *c) {
   return 1;
 }
 
-/* conn:send(sql, values?, is_binary?, name?) -> as transfer. Without values the text may have several
- * statements. With a name the prepared statement runs in its place. */
+static bool send_trailer(PGconn *conn, struct words names) {
+  for (int i = 0; i < names.count; i++)
+    if (!PQsendQueryPrepared(conn, names.texts[i], 0, NULL, NULL, NULL, 0)) return false;
+  return PQpipelineSync(conn);
+}
+
+/* conn:send(sql, values?, is_binary?, name?, trailer?) -> as transfer. Without values the text may have
+ * several statements. With a name the prepared statement runs in its place. The trailer names prepared
+ * statements that follow in the same pipeline. One of them is COMMIT, and an error behind it is not the
+ * statement's. */
 static int l_send(lua_State *L) {
   struct connection *c = check_connection(L);
   const char *sql = luaL_checkstring(L, 2);
   const char *name = luaL_optstring(L, 5, NULL);
-  lua_settop(L, 5);
+  lua_settop(L, 6);
+  struct words trailer = lua_isnil(L, 6) ? (struct words){0} : push_words(L, 6);
+  c->stage = trailer.count > 0 ? STATEMENT : NO_TRAILER;
+  if (c->stage == STATEMENT && !PQenterPipelineMode(c->conn)) c->is_broken = true;
   int is_sent;
   if (lua_isnil(L, 3)) {
     is_sent = PQsendQuery(c->conn, sql);
@@ -290,18 +306,30 @@ static int l_send(lua_State *L) {
             : PQsendQueryParams(c->conn, sql, values.count, NULL, values.texts, values.sizes, formats, 0);
   }
   if (!is_sent || !PQsetSingleRowMode(c->conn)) c->is_broken = true;
+  if (c->stage == STATEMENT && !send_trailer(c->conn, trailer)) c->is_broken = true;
   c->warning[0] = '\0';
   return push_flush(L, c);
 }
 
-/* conn:describe(sql, name?) -> as transfer. Prepares it, and asks for the types of its parameters. */
+/* conn:describe(sql, name?, names?, texts?) -> as transfer. Prepares it, and asks for the types of its
+ * parameters. With names it prepares the texts, too. */
 static int l_describe(lua_State *L) {
   struct connection *c = check_connection(L);
   const char *sql = luaL_checkstring(L, 2);
   const char *name = luaL_optstring(L, 3, "");
-  if (!PQenterPipelineMode(c->conn) || !PQsendPrepare(c->conn, name, sql, 0, NULL) ||
-      !PQsendDescribePrepared(c->conn, name) || !PQpipelineSync(c->conn))
-    c->is_broken = true;
+  lua_settop(L, 5);
+  struct words names = {0};
+  struct words texts = {0};
+  if (!lua_isnil(L, 4)) {
+    names = push_words(L, 4);
+    texts = push_words(L, 5);
+    luaL_argcheck(L, names.count == texts.count, 5, "each name has one text");
+  }
+  c->stage = NO_TRAILER;
+  bool is_sent = PQenterPipelineMode(c->conn) && PQsendPrepare(c->conn, name, sql, 0, NULL);
+  for (int i = 0; is_sent && i < names.count; i++)
+    is_sent = PQsendPrepare(c->conn, names.texts[i], texts.texts[i], 0, NULL);
+  if (!is_sent || !PQsendDescribePrepared(c->conn, name) || !PQpipelineSync(c->conn)) c->is_broken = true;
   c->warning[0] = '\0';
   return push_flush(L, c);
 }
@@ -330,11 +358,16 @@ static int push_row(lua_State *L, struct connection *c) {
   if (c->has_rows) return 3;
   c->has_rows = true;
   lua_createtable(L, 0, count);
+  const char *duplicate = NULL;
   for (int i = 0; i < count; i++) {
+    const char *name = PQfname(c->result, i);
+    if (lua_getfield(L, -1, name) != LUA_TNIL) duplicate = name;
+    lua_pop(L, 1);
     lua_pushinteger(L, PQftype(c->result, i));
-    lua_setfield(L, -2, PQfname(c->result, i));
+    lua_setfield(L, -2, name);
   }
-  return 4;
+  lua_pushstring(L, duplicate);
+  return 5;
 }
 
 static int push_types(lua_State *L, const PGresult *result) {
@@ -379,7 +412,8 @@ static int push_end(lua_State *L, const struct connection *c) {
   lua_pushboolean(L, status != PQTRANS_IDLE);
   lua_pushstring(L, c->warning[0] != '\0' ? c->warning : NULL);
   lua_pushboolean(L, encoding != NULL && strcmp(encoding, "UTF8") != 0);
-  return 4;
+  lua_pushstring(L, c->stage == COMMITTED ? c->trailer_tag : NULL);
+  return 5;
 }
 
 static int push_result(lua_State *L, struct connection *c) {
@@ -391,7 +425,9 @@ static int push_result(lua_State *L, struct connection *c) {
   case PGRES_COMMAND_OK:
   case PGRES_TUPLES_OK:
   case PGRES_EMPTY_QUERY:
-    if (PQpipelineStatus(c->conn) != PQ_PIPELINE_OFF) return push_types(L, c->result);
+    if (c->stage == STATEMENT) c->stage = COMMITTING;
+    if (c->stage == NO_TRAILER && PQpipelineStatus(c->conn) != PQ_PIPELINE_OFF)
+      return push_types(L, c->result);
     lua_pushliteral(L, "done");
     lua_pushstring(L, PQcmdStatus(c->result));
     lua_pushboolean(L, had_rows);
@@ -411,19 +447,36 @@ static int push_result(lua_State *L, struct connection *c) {
   }
 }
 
+/* Returns whether the result belongs to the trailer, and says nothing about the statement. */
+static bool skip_trailer(struct connection *c) {
+  if (c->stage < COMMITTING) return false;
+  if (c->result == NULL)
+    return !c->is_broken && PQstatus(c->conn) == CONNECTION_OK &&
+           PQpipelineStatus(c->conn) != PQ_PIPELINE_OFF;
+  ExecStatusType status = PQresultStatus(c->result);
+  if (status == PGRES_PIPELINE_SYNC) return false;
+  if (status == PGRES_FATAL_ERROR && c->stage == COMMITTING) return false;
+  const char *tag = PQcmdStatus(c->result);
+  if (strcmp(tag, "COMMIT") == 0) c->stage = COMMITTED;
+  (void)snprintf(c->trailer_tag, sizeof c->trailer_tag, "%s", tag);
+  return true;
+}
+
 /* conn:next() -> the next part of the answer:
- *   "row", { name = text }, bytes, { name = type } with the first row of a statement
+ *   "row", { name = text }, bytes, { name = type } and a duplicate name? with the first row of a statement
  *   "done", tag, had_rows               a statement has run; an error may still undo it
  *   "types", { type, ... }              of the parameters; the last such list counts
  *   "error", fields
- *   "end", is_in_transaction, warning?, has_other_encoding   the server is ready for the next statement
+ *   "end", is_in_transaction, warning?, has_other_encoding, trailer_tag?   the server is ready
  *   "copy", is_to_client                COPY has begun
  *   "wait": transfer first | "more": call again | "lost": see conn:problem() */
 static int l_next(lua_State *L) {
   struct connection *c = check_connection(L);
-  clear_result(c);
-  if (PQisBusy(c->conn)) return push_word(L, c->is_broken ? "lost" : "wait");
-  c->result = PQgetResult(c->conn);
+  do {
+    clear_result(c);
+    if (PQisBusy(c->conn)) return push_word(L, c->is_broken ? "lost" : "wait");
+    c->result = PQgetResult(c->conn);
+  } while (skip_trailer(c));
   if (c->result != NULL) {
     int count = push_result(L, c);
     clear_result(c);

@@ -1,0 +1,92 @@
+--- The session that a pooler lends for one transaction. It has settings of others, so it is restored and not reset.
+--
+-- - The text that begins the transaction reads the role and the settings, and the text that commits it puts them back.
+-- - The server lists no custom settings, such as app.tenant. Each is read before the first statement that names it.
+-- @module holt.postgres.borrowed
+local sql_text = require("holt.postgres.sql")
+
+local M = {}
+
+local CHANGED = [[FROM pg_catalog.pg_settings WHERE source = 'session'
+  AND name NOT IN ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')]]
+local AS_STATEMENT = [[pg_catalog.format(';SELECT pg_catalog.set_config(%L, %L, false)', name, pg_catalog.current_setting(name, true))]]
+local READ_CUSTOM = "SELECT name, pg_catalog.current_setting(name, true) AS value FROM pg_catalog.unnest($1::text[]) name"
+-- SHOW takes no snapshot, so SET TRANSACTION may still follow. It fails for a name that was never set.
+local SHOW_CUSTOM = 'SAVEPOINT holt_show;SET LOCAL "%s" TO DEFAULT;ROLLBACK TO holt_show;RELEASE holt_show;SHOW "%s"'
+local CLEAR_SETTINGS = ";SET SESSION AUTHORIZATION DEFAULT;SELECT pg_catalog.set_config(name, NULL, false) " .. CHANGED
+local DROP_OBJECTS = ";CLOSE ALL;UNLISTEN *;DISCARD TEMP;SELECT pg_catalog.pg_advisory_unlock_all()"
+
+---Goes in front of BEGIN, as a transaction of its own, so that the script's transaction has no snapshot yet.
+M.READ = ([[BEGIN;SELECT (SELECT pg_catalog.string_agg(%s, '') %s) AS settings, (SELECT pg_catalog.string_agg(%s, '')
+  FROM (VALUES ('session_authorization'), ('role')) names (name)) AS role;COMMIT;]]):format(AS_STATEMENT, CHANGED, AS_STATEMENT)
+
+---@class holt.PostgresBorrowed
+---@field found { settings?: string, role: string } The statements that restore the session.
+---@field custom table<string, string> The former values of custom settings, by name.
+---@field changed table<string, true> The custom settings that may outlast the transaction.
+---@field is_changed? boolean A statement has named a change of the session.
+---@field has_objects? boolean
+---@field has_prepared? boolean
+local Borrowed = {}
+Borrowed.__index = Borrowed
+
+---@param found table The row of READ.
+---@return holt.PostgresBorrowed
+function M.new(found)
+  return setmetatable({ found = found, custom = {}, changed = {} }, Borrowed)
+end
+
+---Read what a statement is about to change.
+---@param call holt.PostgresCall
+---@param ask fun(sql: string, ...: any): holt.PostgresAnswer?, holt.Error?
+---@return holt.Error|nil
+function Borrowed:note(call, ask)
+  local is_lasting, unread = sql_text.changes_session(call.sql), {}
+  self.is_changed = self.is_changed or is_lasting
+  self.has_objects = self.has_objects or sql_text.leaves_objects(call.sql)
+  self.has_prepared = self.has_prepared or sql_text.prepares(call.sql)
+  for name, source in pairs(sql_text.custom_settings(call.sql, call.parameters)) do
+    if is_lasting then
+      self.changed[name] = true
+    end
+    if not self.custom[name] and source == "set" then
+      local answer, err = ask(SHOW_CUSTOM:format(name, name))
+      if not answer then
+        return err
+      end
+      self.custom[name] = select(2, next(answer.rows[1]))
+    elseif not self.custom[name] then
+      unread[#unread + 1] = name
+    end
+  end
+  if unread[1] then
+    local answer, err = ask(READ_CUSTOM, "{" .. table.concat(unread, ",") .. "}")
+    if not answer then
+      return err
+    end
+    for _, row in ipairs(answer.rows) do
+      self.custom[row.name] = row.value or ""
+    end
+  end
+end
+
+---The statements to append to COMMIT or ROLLBACK: a further text would reach another session.
+---@param verb "COMMIT"|"ROLLBACK" A rollback restores the settings by itself.
+---@return string
+function Borrowed:undo(verb)
+  local parts = { self.has_objects and DROP_OBJECTS or "", self.has_prepared and ";DEALLOCATE ALL" or "" }
+  if verb == "COMMIT" then
+    parts[#parts + 1] = CLEAR_SETTINGS .. (self.found.settings or "")
+    for name, value in pairs(self.custom) do
+      if self.changed[name] then
+        local quoted = "E'" .. value:gsub("['\\]", "%0%0") .. "'"
+        parts[#parts + 1] = (";SELECT pg_catalog.set_config('%s', %s, false) WHERE pg_catalog.current_setting('%s', true) <> %s")
+          :format(name, quoted, name, quoted)
+      end
+    end
+    parts[#parts + 1] = self.found.role
+  end
+  return table.concat(parts)
+end
+
+return M

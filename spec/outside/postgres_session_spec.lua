@@ -1,0 +1,133 @@
+-- What the next user of a session finds, without a pooler and behind one.
+local holt = require("holt")
+local postgres = require("spec.helper.postgres")
+local test = require("holt.test")
+
+local TIMEOUT = require("holt.test.waiting").timeout
+local USES = 9 -- A statement that runs so often is prepared.
+local SESSION = [[select pg_backend_pid() pid, nullif(current_setting('app.tenant', true), '') tenant, current_user, session_user,
+  current_setting('app.region', true) region, current_setting('work_mem') memory, to_regclass('pg_temp.scratch') scratch,
+  nullif(current_setting('transaction_log.timeout', true), '') timeout,
+  (select count(*) from pg_prepared_statements where from_sql) prepared, (select count(*) from pg_cursors) cursors,
+  (select count(*) from pg_listening_channels()) channels, (select count(*) from pg_locks where locktype = 'advisory') locks]]
+local CHANGES = { "select set_config('app.tenant', 'acme', false)", "set app.region = us", 'reset "app.region"', "set work_mem = '9MB'",
+  "set transaction_log.timeout = 5", "set role guarded", "set session authorization guarded", "create temp table scratch ()",
+  "select pg_advisory_lock(1)", "declare c cursor with hold for select 1", "listen c", "prepare p as select 1" }
+
+describe("a session of PostgreSQL", function()
+  local server
+
+  local function client(url)
+    return holt.postgres(url or server.url, { pool = 1, timeout = TIMEOUT })
+  end
+
+  setup(function()
+    server = postgres.start()
+    server:psql([[create function run(code text, divisor int) returns int language plpgsql as 'begin execute code; return 1 / divisor; end';
+      create role keeper superuser]])
+  end)
+  teardown(postgres.stop_all)
+  after_each(test.stop_all)
+
+  for _, change in ipairs(CHANGES) do
+    it("is as at the login after a function has run: " .. change, function()
+      local db <close> = client(server.url .. "&options=-capp.region%3Deu%20-cwork_mem%3D7MB%20-crole%3Dkeeper")
+      local fresh = assert(db:query(SESSION))
+      assert.same({ "eu", "7MB", "keeper" }, { fresh[1].region, fresh[1].memory, fresh[1].current_user })
+      for divisor = 0, 1 do
+        local function run(on) return on:execute("select run($1, $2)", change, divisor) end
+        for _, uses in ipairs { 0, USES } do
+          for _ = 1, uses do
+            assert(db:execute("select run($1, $2)", "select 1", 1))
+          end
+          assert.equal(divisor, run(db) or 0)
+          assert.same(fresh, db:query(SESSION))
+        end
+        assert.equal(divisor, db:transaction(run) or 0)
+        assert.same(fresh, db:query(SESSION))
+      end
+    end)
+  end
+
+  it("frees a lock without a next user, also after a cancellation", function()
+    local db <close> = client()
+    local function await_locks(count)
+      test.wait_until("locks", function() return server:psql("select count(*) from pg_locks where locktype = 'advisory'") == count end)
+    end
+    assert(db:execute("select pg_advisory_lock(1)"))
+    await_locks("0")
+    local sql = "select pg_advisory_lock(1), pg_sleep($1)"
+    for _ = 1, USES do
+      assert(db:execute(sql, 0))
+    end
+    local sleeper = holt.go(db.execute, db, sql, 3600)
+    await_locks("1")
+    db:close()
+    sleeper:join()
+    await_locks("0")
+  end)
+
+  it("keeps the client's prepared statements, and reports a failure of their commit", function()
+    local db <close> = client()
+    server:psql("create table late (n int unique initially deferred)")
+    local sql, n = "insert into late values ($1) returning n", 0
+    test.wait_until("it is prepared", function()
+      n = n + 1
+      assert.same({ { n = n } }, db:query(sql, n))
+      return db:query("select from pg_prepared_statements where statement like 'insert%'")[1]
+    end)
+    local _, err = db:query(sql, 1)
+    assert.same({ "exists" }, { err.code, err.has_run })
+    assert.equal(tostring(n), server:psql("select count(*) from late"))
+  end)
+
+  it("keeps the settings of others behind a pooler, and none of its own", function()
+    local url = server:bouncer("default_pool_size = 1").url
+    local db <close> = client(url)
+    assert(db:execute("select run($1, 1)", [[set app.region = 'e''\u'; set work_mem = '7MB'; set role keeper]]))
+    local found = assert(db:query(SESSION))
+    assert.equal([[e'\u]], found[1].region)
+    local function check(...)
+      local call = { ... }
+      assert(db:transaction(function(tx) return tx:execute(table.unpack(call)) end))
+      assert.same(found, db:query(SESSION), call[1])
+    end
+    for _, change in ipairs(CHANGES) do
+      check(change)
+      assert(db:execute(change .. "; select 1"))
+      assert.same(found, db:query(SESSION), change)
+    end
+    check("select set_config($1, $2, false)", "app.region", "us")
+    check("select run($1, 1)", "set work_mem = '9MB'; set role guarded")
+    check("set local app.other = 1; set transaction isolation level serializable")
+    check("set lock_timeout = 5000; create function one() returns int begin atomic select case when true then 1 end; end")
+    assert.equal("invalid", select(2, db:execute("reset all")).code)
+    assert.same(found, db:query(SESSION))
+  end)
+
+  it("gives empty lists that stay lists in a job, as a workflow's step does", function()
+    local db <close> = client()
+    local node <close> = holt.node { transport = "memory", cluster = { members = 1 } }
+    local jobs = node:queue("jobs")
+    local row = db:query([[select '{"a": []}'::jsonb a, '{}'::int[] b, '{}'::json c]])[1]
+    assert(jobs:put({ row.a, row.b, row.c, (db:query("select where false")) }))
+    assert.equal('[{"a":[]},[],{},[]]', holt.json.encode(jobs:reserve().body))
+    local flow = node:workflow("relay", function(w)
+      local value = w:step("read", function() return holt.json.decode("[[],{}]") end)
+      w:step("put", function() return jobs:put(value) end)
+    end)
+    assert(flow:start("r"))
+    assert.equal("[[],{}]", holt.json.encode(jobs:reserve({ wait = TIMEOUT }).body))
+  end)
+
+  it("warns once of two columns with one name", function()
+    local db <close> = client()
+    local log = stub(require("holt.core"), "log")
+    finally(function() log:revert() end)
+    for _ = 1, 2 do
+      assert.same({ { id = 2 } }, db:query("select 1 id, 2 id"))
+    end
+    assert.stub(log).called(1)
+    assert.matches("two columns are named 'id'", log.calls[1].vals[2])
+  end)
+end)
