@@ -10,6 +10,8 @@ from weakref import WeakSet
 
 from ._io import PIECE_BYTES, Io, T
 
+Preview = Callable[[bytearray], bool]
+
 _HEAD_BYTES_MAX = 64 * 1024
 _sockets: WeakSet[socket.socket] = WeakSet()
 
@@ -26,6 +28,7 @@ class Connection:
         self._tls: ssl.SSLObject | None = None
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._buffer = bytearray()
+        self._preview: Preview | None = None
 
     async def open(self, address: object, host: str, context: ssl.SSLContext | None, seconds: float) -> None:
         self._seconds = seconds
@@ -45,9 +48,9 @@ class Connection:
             return isinstance(error, BlockingIOError)
         return False
 
-    async def exchange(self, request: bytes, seconds: float) -> tuple[int, bytes]:
-        """The status and the body of the answer."""
-        self._seconds = seconds
+    async def exchange(self, request: bytes, seconds: float, preview: Preview | None = None) -> tuple[int, bytes]:
+        """The status and the body of the answer. `preview` sees the start of a body that is incomplete, until it returns True."""
+        self._seconds, self._preview = seconds, preview
         with suppress(BrokenPipeError, ConnectionResetError):  # A member refuses a large body before its end.
             if self._tls:
                 self._tls.write(request)
@@ -71,12 +74,13 @@ class Connection:
 
     async def _read_body(self, headers: dict[bytes, bytes]) -> bytes:
         if b"chunked" in headers.get(b"transfer-encoding", b""):
-            chunks = []
+            body = bytearray()
             while size := _number(rb"([0-9a-fA-F]{1,15}) *(;.*)?", await self._read_until(b"\r\n"), 16):
-                chunks.append((await self._read(size + 2))[:size])
+                body += (await self._read(size + 2))[:size]
+                self._show(body)
             while await self._read_until(b"\r\n"):
                 pass
-            return b"".join(chunks)
+            return bytes(body)
         if b"content-length" in headers:
             return await self._read(_number(rb"(\d{1,18})", headers[b"content-length"]))
         with suppress(ConnectionError, ssl.SSLEOFError):
@@ -98,7 +102,12 @@ class Connection:
         del self._buffer[:size]
         return data
 
+    def _show(self, start: bytearray) -> None:
+        if self._preview and self._preview(start):
+            self._preview = None
+
     async def _fill(self) -> None:
+        self._show(self._buffer)
         if self._tls:
             data = await self._pump(self._tls.read, PIECE_BYTES)
         else:

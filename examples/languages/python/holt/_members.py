@@ -15,7 +15,7 @@ from urllib.parse import SplitResult, parse_qsl, quote, urlencode, urlsplit
 
 from ._batches import Batches
 from ._errors import HoltError, is_transient, refusal
-from ._http import Connection, dial
+from ._http import Connection, Preview, dial
 from ._io import BLOCKING, TICK, Io, now, run
 from ._values import encode, pack, unpack
 
@@ -33,6 +33,7 @@ class _Request(NamedTuple):
     headers: dict[str, str]
     body: bytes
     wait: float  # How long a healthy member may be silent.
+    preview: Preview | None = None
 
 
 def _member(url: str) -> SplitResult:
@@ -114,9 +115,12 @@ class Members:
 
         return unpack(await self._insist(self._io, prepare, SILENCE, None))
 
-    def _post(self, path: str, fields: Fields, *, once: bool = False, silence: float = SILENCE, goes_on: GoesOn | None = None) -> Any:
+    def _post(
+        self, path: str, fields: Fields, *, once: bool = False, silence: float = SILENCE, goes_on: GoesOn | None = None,
+        preview: Preview | None = None,
+    ) -> Any:
         """A request from one of the library's threads. The caller unpacks the answer."""
-        request = self._prepare("POST", path, fields, once)
+        request = self._prepare("POST", path, fields, once)._replace(preview=preview)
         return run(self._insist(BLOCKING, lambda: request, silence, goes_on))
 
     async def _close(self) -> None:
@@ -160,10 +164,11 @@ class Members:
         host = member.netloc if member.netloc.isascii() else member.netloc.encode("idna").decode()
         lines = [f"{quote(request.method)} {target} HTTP/1.1", f"Host: {host}", "Accept-Encoding: identity"]
         lines += [f"{name}: {value}" for name, value in request.headers.items()]
+        head = "\r\n".join([*lines, "", ""]).encode()
         idle = self._idle.setdefault((io, member), deque())
         connection = self._reuse(idle) or await self._dial(io, member, silence)
         try:
-            status, text = await connection.exchange("\r\n".join([*lines, "", ""]).encode() + request.body, request.wait + silence)
+            status, text = await connection.exchange(head + request.body, request.wait + silence, request.preview)
         except BaseException as error:  # After a cancel, closing ends the long poll at the member too.
             connection.close()
             if not isinstance(error, OSError):

@@ -1,9 +1,11 @@
 """Reserves jobs, keeps their leases, and reports their outcomes. Threads do this, so a blocked event loop loses no lease."""
 
 import asyncio
+import json
 import logging
 import math
 import os
+import re
 import socket
 import threading
 import time
@@ -29,6 +31,7 @@ _WATCH_PAUSE = 0.2  # A job that has run so long is watched for a cancel; also t
 _WATCH_WAIT = 5.0
 _WATCH_MAX = 10000
 _LEAVING = 10.0  # the most that a stop waits for the cluster, after `drain`
+_ARRIVING = re.compile(rb'\{"arriving":(\{[^{}]*\})')  # A large answer begins with its leases.
 
 _log = logging.getLogger("holt")
 
@@ -42,14 +45,23 @@ class Options(NamedTuple):
     signals: bool
 
 
-class _Lease:
-    def __init__(self, fields: dict[str, Any], visibility: float, timeout: float | None, has_result: bool) -> None:
-        self.text: str = fields["lease"]
-        self.job = Job(fields)
-        self.visibility, self.timeout, self.has_result = visibility, timeout, has_result
-        self.began = self.renewed = self.renew_at = now()
-        self.due = self.renewed + (timeout or math.inf)
+class _Claim:
+    """What a renewal needs to know of a lease."""
+
+    def __init__(self, text: str, visibility: float) -> None:
+        self.text, self.visibility = text, visibility
+        self.renewed = now()
+        self.renew_at = self.renewed + visibility / 3
         self.is_renewing = False
+
+
+class _Lease(_Claim):
+    def __init__(self, fields: dict[str, Any], visibility: float, timeout: float | None, has_result: bool) -> None:
+        super().__init__(fields["lease"], visibility)
+        self.job = Job(fields)
+        self.timeout, self.has_result = timeout, has_result
+        self.began = self.renewed
+        self.due = self.renewed + (timeout or math.inf)
 
 
 class Worker:
@@ -67,11 +79,12 @@ class Worker:
         self._reserve = {"wait": _POLL, "visibility": options.visibility, "worker": name}
         self._batches = Batches()
         self._runner = Runner(handler, host)
-        self._changed = threading.Condition()  # guards the next five
+        self._changed = threading.Condition()  # guards the next six
+        self._arriving: list[_Claim] = []  # of jobs that are being downloaded
         self._held: set[_Lease] = set()
         self._revoked: set[_Lease] = set()  # of canceled jobs whose handlers still run
         self._running = 0  # handlers
-        self._reporting = 0  # outcomes that the cluster has not confirmed
+        self._reporting: set[_Lease] = set()  # whose outcomes the cluster has not confirmed
         self._cut_at = math.inf  # the end of `drain`, once the worker stops
         self._is_taking = True
         self._watch_at = 0.0  # the earliest time of the next poll for cancels
@@ -115,7 +128,7 @@ class Worker:
         _log.warning("holt: queue '%s': %s", self._name, text, exc_info=error)
 
     def _room(self) -> int:
-        return min(self._workers - self._running, 2 * self._workers - self._running - self._reporting, BATCH_MAX)
+        return min(self._workers - self._running, 2 * self._workers - self._running - len(self._reporting), BATCH_MAX)
 
     def _take(self) -> None:
         while True:
@@ -127,13 +140,14 @@ class Worker:
                 fields = self._reserve | {"count": self._room()}
             try:
                 asked = now()
-                answer = self._client._post(self._path + "/reserve", fields, goes_on=self._goes_on)
-                self._is_cut_off = False
+                answer = self._client._post(self._path + "/reserve", fields, goes_on=self._goes_on, preview=self._preview)
+                self._is_cut_off, self._arriving = False, []
                 if answer["jobs"]:
                     self._admit(answer, min(now(), asked + _POLL))
                 else:
                     time.sleep(0.01)  # a member that stops or reloads ends each poll at once
             except Exception as error:
+                self._arriving = []
                 if self._is_stopping():
                     continue
                 self._warn(f"no job is taken: {error}")
@@ -141,7 +155,17 @@ class Worker:
                     self._error = error
                     self._stop()
 
+    def _preview(self, beginning: bytearray) -> bool:
+        found = _ARRIVING.match(beginning)
+        if found:
+            arriving = json.loads(found[1])
+            with self._changed:
+                self._arriving = [_Claim(text, arriving["visibility"]) for text in arriving["leases"]]
+                self._changed.notify_all()
+        return found is not None
+
     def _goes_on(self, error: HoltError, have_all_failed: bool) -> bool:
+        self._arriving = []
         if have_all_failed and not self._is_cut_off:
             self._is_cut_off = True
             self._warn(f"the worker keeps trying: {error}")
@@ -200,15 +224,17 @@ class Worker:
         with self._changed:
             while (self._is_taking or self._held or self._revoked or self._reporting) and now() < self._cut_at + _LEAVING:
                 self._runner.grow()
+                for claim in [*self._arriving, *self._reporting]:
+                    self._renew(claim)
                 for lease in list(self._held):
                     self._tend(lease)
                 if now() >= self._cut_at:
                     for lease in list(self._revoked):
                         self._let_go(lease)
-                self._changed.wait_for(lambda: self._held or self._is_stopping())
+                self._changed.wait_for(lambda: self._held or self._arriving or self._reporting or self._is_stopping())
                 self._changed.wait_for(lambda: False, TICK)
             if self._reporting:
-                self._warn(f"the cluster has not confirmed the end of {self._reporting} jobs; they come again when their leases end")
+                self._warn(f"the cluster has not confirmed the end of {len(self._reporting)} jobs; they come again when their leases end")
         self._runner.close()
         _signals.dismiss(self)
         self._ended.set()
@@ -223,8 +249,7 @@ class Worker:
         elif at >= lease.renewed + lease.visibility:
             self._cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job")
         elif at >= lease.renew_at and not lease.is_renewing:
-            lease.is_renewing = True
-            self._submit(lease, Step("extend", f'"visibility":{lease.visibility}')).add_done_callback(partial(self._renewed, lease, at))
+            self._renew(lease)
         elif at >= max(self._watch_at, lease.began + _WATCH_PAUSE):
             self._watch_at = math.inf
             with suppress(RuntimeError):  # Without a thread, renewals find the cancels.
@@ -256,7 +281,13 @@ class Worker:
             self._revoked.remove(lease)
             self._report(lease, GIVE_BACK)
 
-    def _renewed(self, lease: _Lease, asked: float, answer: Future[Any]) -> None:
+    def _renew(self, lease: _Claim) -> None:
+        at = now()
+        if at >= lease.renew_at and not lease.is_renewing:
+            lease.is_renewing = True
+            self._submit(lease, Step("extend", f'"visibility":{lease.visibility}')).add_done_callback(partial(self._renewed, lease, at))
+
+    def _renewed(self, lease: _Claim, asked: float, answer: Future[Any]) -> None:
         with self._changed:
             lease.is_renewing = False
             if answer.exception():
@@ -264,7 +295,9 @@ class Worker:
             if answer.result():
                 lease.renewed, lease.renew_at = asked, asked + lease.visibility / 3
             else:
-                self._revoke(lease)
+                lease.renew_at = math.inf
+                if isinstance(lease, _Lease):
+                    self._revoke(lease)
 
     def _cancel(self, lease: _Lease, outcome: Step | None, why: str) -> None:
         if lease in self._held:
@@ -279,12 +312,13 @@ class Worker:
                 self._report(lease, outcome)
 
     def _report(self, lease: _Lease, outcome: Step) -> None:
-        self._reporting += 1
+        self._reporting.add(lease)
         self._submit(lease, outcome).add_done_callback(partial(self._reported, lease, outcome))
 
     def _reported(self, lease: _Lease, outcome: Step, answer: Future[Any]) -> None:
         error = answer.exception()
         with self._changed:
+            self._reporting.remove(lease)
             if isinstance(error, HoltError) and is_transient(error) and not self._ended.is_set():
                 self._report(lease, outcome)
             elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
@@ -292,10 +326,9 @@ class Worker:
                 self._report(lease, refused if lease.has_result else Step("ack", result="null"))
             elif error or not (answer.result() or lease.job.signal.is_set()):
                 self._warn(f"job {lease.job.id} may run again: {error or 'its lease had ended before the ' + outcome.verb}")
-            self._reporting -= 1
             self._changed.notify_all()
 
-    def _submit(self, lease: _Lease, step: Step) -> Future[Any]:
+    def _submit(self, lease: _Claim, step: Step) -> Future[Any]:
         """The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key."""
 
         def send(items: list[tuple[str, str]], _goes_on: object) -> list[bool]:

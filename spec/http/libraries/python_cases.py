@@ -1,0 +1,153 @@
+"""The cases of libraries_python_spec.lua: python_cases.py NAME. Each has a queue of its name, and exits with 0 if it holds."""
+import asyncio, os, random, signal, socket, sys, threading, time
+from contextlib import suppress
+from urllib.parse import urlsplit
+
+import holt
+from holt import _http, _io
+
+name = sys.argv[1]
+client, waiting = holt.connect(), holt.AsyncClient()
+queue, async_queue = client.queue(name), waiting.queue(name)
+
+
+def configure(**options):
+    client.request("PATCH", f"/queues/{name}/options", {"options": options})
+
+
+def state_of(id):
+    job = client.request("GET", f"/queues/{name}/job", {"job": id})
+    return job["state"], job["attempts"]
+
+
+async def crowd():
+    together = asyncio.Barrier(200)
+
+    async def handle(job):
+        await together.wait()
+        return threading.active_count()
+
+    ids = await asyncio.gather(*(waiting.queue(name).put(n) for n in range(200)))
+    worker = async_queue.work(handle, workers=200)
+    assert max(await asyncio.gather(*(async_queue.result(id, wait=600) for id in ids))) < 20
+    await worker.close()
+
+
+async def cancel():
+    id, began, ended = await async_queue.put(1), asyncio.Event(), asyncio.Event()
+    with suppress(TimeoutError):
+        await asyncio.wait_for(async_queue.result(id, wait=600), 0.1)
+
+    async def handle(job):
+        began.set()
+        try:
+            await asyncio.Future()
+        finally:
+            ended.set()
+
+    async_queue.work(handle)
+    await began.wait()
+    assert (await waiting.request("POST", f"/queues/{name}/cancel", {"job": id}))["body"] == 1
+    await ended.wait()
+
+
+def loop_ends():
+    async def main():
+        began = asyncio.Event()
+
+        async def handle(job):
+            began.set()
+            await asyncio.Future()
+
+        worker = async_queue.work(handle, drain=600)
+        await began.wait()
+        return worker
+
+    id = queue.put(1)
+    asyncio.run(asyncio.run(main()).wait())
+    assert state_of(id) == ("ready", 0)
+
+
+def earlier_handler():
+    events = []
+
+    def own(*_):
+        events.append("own handler")
+
+    def handle(job):
+        os.kill(os.getpid(), signal.SIGTERM)
+        time.sleep(0.1)
+        events.append("job")
+
+    signal.signal(signal.SIGTERM, own)
+    queue.work(handle).close()
+    assert signal.getsignal(signal.SIGTERM) is own
+    for _ in range(2):
+        queue.put(1)
+        queue.work(handle, drain=600).wait()
+    assert events == ["job", "own handler"] * 2
+
+
+def odd_keys():
+    queue.work(lambda job: job.body)
+    for pairs in ([[[1], "a"]], [[True, "a"], [1, "b"]]):
+        (id,) = client.request("POST", f"/queues/{name}/jobs", {"jobs": [{"body_exact": {"$pairs": pairs}}]})["ids"]
+        with suppress(holt.HoltError):
+            queue.result(id, wait=600)
+        assert state_of(id) == ("dead", 1)
+    assert queue.result(queue.put({7: b"\xff"}), wait=600) == {7: b"\xff"}
+
+
+async def slow_link():
+    async def carry(reader, writer):
+        with suppress(OSError):
+            while data := await reader.read(4000):
+                writer.write(data)
+                await asyncio.sleep(len(data) / 50000)
+        writer.close()
+
+    async def link(reader, writer):
+        far_reader, far_writer = await asyncio.open_connection("127.0.0.1", urlsplit(os.environ["HOLT_URL"]).port)
+        await asyncio.gather(carry(reader, far_writer), carry(far_reader, writer))
+
+    configure(visibility=4)
+    server, body = await asyncio.start_server(link, "127.0.0.1", 0), "x" * 230000
+    worker = holt.AsyncClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}").queue(name).work(lambda job: job.body)
+    assert await async_queue.result(queue.put(body), wait=600) == body
+    await worker.close()
+
+
+def fuzz():
+    chance = random.Random(1)
+
+    def read(answer):
+        class Pieces(_io.Io):
+            async def send(self, *_):
+                pass
+
+            async def receive(self, *_):
+                piece = answer[: chance.randint(1, 30)]
+                del answer[: len(piece)]
+                return piece
+
+        connection = _http.Connection(Pieces(), socket.AF_INET)
+        try:
+            return _io.run(connection.exchange(b"GET", 1))
+        finally:
+            connection.close()
+
+    for answer in 500 * [
+        b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\notter",
+        b"HTTP/1.1 200\r\nTransfer-Encoding: chunked\r\n\r\n2;a=b\r\not\r\n3\r\nter\r\n0\r\nA: b\r\n\r\n",
+        b"HTTP/1.0 200 OK\r\n\r\notter",
+    ]:
+        assert read(bytearray(answer)) == (200, b"otter")
+        broken, at = bytearray(answer), chance.randrange(len(answer))
+        broken[at : at + chance.randrange(4)] = chance.randbytes(chance.randrange(4))
+        with suppress(OSError):
+            read(broken)
+
+
+configure(keep=600, attempts=1, visibility=600)
+if coroutine := globals()[name]():
+    asyncio.run(coroutine)

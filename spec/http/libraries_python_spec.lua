@@ -1,0 +1,31 @@
+-- What only the library for Python has. The assertions are in spec/http/libraries/python_cases.py.
+local test = require("holt.test")
+
+local TIMEOUT = 3 * require("holt.test.waiting").timeout
+
+describe("the library for Python", function()
+  local url
+
+  lazy_setup(function()
+    local script = test.write("member.lua", [[
+      node = require("holt").node { cluster = { members = 1 } }
+      web = node:http { listen = "127.0.0.1:0", api = true }]])
+    url = test.up({ script = script, nodes = { { name = "m" } } }).m:wait_for("web and web.url")
+  end)
+
+  for _, row in ipairs {
+    { "crowd", "needs no thread for each waiting call or async handler" },
+    { "cancel", "goes on after a canceled call, and cancels the task of a canceled job" },
+    { "loop_ends", "gives jobs back when their loop ends" },
+    { "earlier_handler", "calls an earlier signal handler after the jobs, and restores it" },
+    { "odd_keys", "fails a job whose keys a dict cannot hold, and goes on" },
+    { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts" },
+    { "fuzz", "reads HTTP answers in any pieces, and survives broken ones" },
+  } do
+    it(row[2], function()
+      local program = test.program { "python3", "-B", "spec/http/libraries/python_cases.py", row[1],
+        env = { PYTHONPATH = "examples/languages/python", HOLT_URL = url, HOLT_TOKEN = false } }
+      assert.equal(0, (program:wait(TIMEOUT)), program:output())
+    end)
+  end
+end)
