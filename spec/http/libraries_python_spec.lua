@@ -4,13 +4,14 @@ local test = require("holt.test")
 local TIMEOUT = 3 * require("holt.test.waiting").timeout
 
 describe("the library for Python", function()
-  local url
+  local member, url
 
   lazy_setup(function()
     local script = test.write("member.lua", [[
       node = require("holt").node { cluster = { members = 1 } }
       web = node:http { listen = "127.0.0.1:0", api = true }]])
-    url = test.up({ script = script, nodes = { { name = "m" } } }).m:wait_for("web and web.url")
+    member = test.up({ script = script, nodes = { { name = "m" } } }).m
+    url = member:wait_for("web and web.url")
   end)
 
   for _, row in ipairs {
@@ -23,6 +24,7 @@ describe("the library for Python", function()
     { "fuzz", "reads HTTP answers in any pieces, and survives broken ones" },
   } do
     it(row[2], function()
+      member:eval(("assert(node:queue(%q):configure { keep = 600, attempts = 1, visibility = 600 })"):format(row[1]))
       local program = test.program { "python3", "-B", "spec/http/libraries/python_cases.py", row[1],
         env = { PYTHONPATH = "examples/languages/python", HOLT_URL = url, HOLT_TOKEN = false } }
       assert.equal(0, (program:wait(TIMEOUT)), program:output())

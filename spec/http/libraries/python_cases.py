@@ -148,6 +148,5 @@ def fuzz():
             read(broken)
 
 
-configure(keep=600, attempts=1, visibility=600)
 if coroutine := globals()[name]():
     asyncio.run(coroutine)
