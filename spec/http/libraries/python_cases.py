@@ -20,6 +20,13 @@ def state_of(id):
     return job["state"], job["attempts"]
 
 
+def code_of(call, *args, **options):
+    try:
+        call(*args, **options)
+    except holt.HoltError as error:
+        return error.code
+
+
 async def crowd():
     together = asyncio.Barrier(200)
 
@@ -90,11 +97,10 @@ def earlier_handler():
 
 def odd_keys():
     queue.work(lambda job: job.body)
-    for pairs in ([[[1], "a"]], [[True, "a"], [1, "b"]]):
+    for pairs in ([[False, "a"], [0, "b"]], [[True, "a"], [1, "b"]]):
         (id,) = client.request("POST", f"/queues/{name}/jobs", {"jobs": [{"body_exact": {"$pairs": pairs}}]})["ids"]
-        with suppress(holt.HoltError):
-            queue.result(id, wait=600)
-        assert state_of(id) == ("dead", 1)
+        assert code_of(queue.result, id, wait=600) == "failed"
+        assert code_of(state_of, id) == "codec"
     assert queue.result(queue.put({7: b"\xff"}), wait=600) == {7: b"\xff"}
 
 
