@@ -9,6 +9,7 @@ describe("the library for Python", function()
   lazy_setup(function()
     local script = test.write("member.lua", [[
       node = require("holt").node { cluster = { members = 1 } }
+      node:serve("late", function() require("holt").sleep(2) return true end)
       web = node:http { listen = "127.0.0.1:0", api = true }]])
     member = test.up({ script = script, nodes = { { name = "m" } } }).m
     url = member:wait_for("web and web.url")
@@ -19,6 +20,7 @@ describe("the library for Python", function()
     { "cancel", "goes on after a canceled call, and cancels the task of a canceled job" },
     { "loop_ends", "gives jobs back when their loop ends" },
     { "earlier_handler", "calls an earlier signal handler after the jobs, and restores it" },
+    { "late_call", "reports the time-out of a call, and does not repeat the call" },
     { "odd_keys", "fails a job whose keys a dict cannot hold, and goes on" },
     { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts" },
     { "fuzz", "reads HTTP answers in any pieces, and survives broken ones" },

@@ -95,6 +95,10 @@ def earlier_handler():
     assert events == ["job", "own handler"] * 2
 
 
+def late_call():
+    assert code_of(client.request, "POST", "/calls/late", {"timeout": 0.05}) == "timeout"
+
+
 def odd_keys():
     queue.work(lambda job: job.body)
     for pairs in ([[False, "a"], [0, "b"]], [[True, "a"], [1, "b"]]):
