@@ -5,11 +5,13 @@ local TIMEOUT = 60 + require("holt.test.waiting").timeout
 local MEMBER = [[
   node = require("holt").node { cluster = { members = 1 } }
   node:http { listen = "127.0.0.1:%d", api = true }
+  node:serve("never", function() require("holt").sleep(3600) end)
 ]]
 local ROWS = {
   { "slow", "keeps a lease that is shorter than the transfer of its job, and of its result" },
   { "broken", "gives a job back whose transfer breaks" },
   { "late", "gives a job back that arrives after the time-out" },
+  { "call", "does not repeat a call whose own time-out has ended" },
   { "fields", "has exact counters and keys" },
   { "random", "carries random values to a handler and back" },
   { "copies", "exits at SIGTERM beside a second copy of itself" },

@@ -48,6 +48,8 @@ const ROWS = {
     return echoThrough((piece) => piece.includes("200 OK") && ++answers === 1 && sleep(4000));
   },
 
+  call: () => assert.rejects(client.request("POST", "/calls/never", { timeout: 0.1 }), { code: "timeout", status: 504 }),
+
   async fields() {
     const [value, key] = [2n ** 62n + 1n, Buffer.from([255, 0])];
     await client.request("PUT", "/counters/wide", { value });
