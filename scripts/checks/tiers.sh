@@ -15,7 +15,7 @@ slow=(
   'spec/cli/(top|planted_problems)_spec.lua' 'spec/http/handler_metrics_spec.lua'
   'spec/compat/workflow_steps_upgrade_spec.lua'
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'
-  'spec/http/libraries_python_spec.lua'
+  'spec/http/libraries_(conformance|python)_spec.lua'
   'spec/journal/journal_(authors|beside|cli|damage|disk|health|key|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"

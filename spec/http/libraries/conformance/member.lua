@@ -1,0 +1,67 @@
+-- The member of the conformance spec. It offers each value in every way, and notes what arrives.
+-- luacheck: globals node web polls calls offer_values arrived
+local holt = require("holt")
+local values = dofile(arg[1])
+
+node = holt.node { cluster = { members = 1 } }
+assert(node:ready(600))
+web = node:http { listen = "127.0.0.1:0", api = true }
+polls, calls = {}, 0
+
+web:before(function(request)
+  polls[request.path] = (polls[request.path] or 0) + 1
+end)
+
+node:serve("slow", function()
+  calls = calls + 1
+  holt.sleep(3)
+  return "ready"
+end)
+
+local seen, offered = {}, {}
+
+local function note(name, way, value)
+  seen[name][way] = values.describe(value)
+end
+
+function offer_values()
+  local to_library, to_lua = node:queue("to_library", { keep = 600, attempts = 1 }), node:queue("to_lua", { keep = 600 })
+  for _, rows in ipairs { values.exact, values.refused } do
+    for name, row in pairs(rows) do
+      seen[name], offered[name] = {}, row.lua
+      node:serve("value." .. name, function(value)
+        note(name, "call", value)
+        return row.lua
+      end)
+    end
+  end
+  for name, row in pairs(values.exact) do
+    assert(to_library:put(row.lua, { id = name }))
+    assert(node:map("offered"):set(name, row.lua))
+  end
+  for name in pairs(values.refused) do
+    assert(to_library:put(0, { id = name }))
+    assert(node:map("offered"):set(name, 0))
+  end
+  to_lua:work(function(body, job)
+    note(job.id, "body", body)
+    return offered[job.id]
+  end)
+  node:on("told", function(name, value) note(name, "event", value) end)
+  node:workflow("values", function(w, input)
+    note(w.id, "input", input)
+    note(w.id, "signal", (select(2, w:wait("go"))))
+    return offered[w.id]
+  end)
+end
+
+function arrived(name)
+  local entry, outcome = node:map("written"):entry(name), assert(node:queue("to_library"):results { name })[1]
+  if entry then
+    note(name, "entry", entry.value)
+  end
+  if outcome.state == "done" then
+    note(name, "result", outcome.result)
+  end
+  return seen[name]
+end

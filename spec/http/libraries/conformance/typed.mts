@@ -1,0 +1,17 @@
+// tsc --strict accepts this program, and finds each marked mistake.
+import { connect, HoltError, type Job } from "holt";
+
+const client = connect(["http://127.0.0.1:8080"], { timeout: 5 });
+const queue = client.queue("mail");
+const id: string = await queue.put({ account: 1n }, { tenant: "acme" });
+const isNew: boolean = await client.workflow("order").start(id);
+const worker = queue.work(async (job: Job) => job.signal.aborted || job.attempts + 1, { workers: 2, signals: isNew });
+await queue.result(id, { wait: 1 }).catch((error) => error instanceof HoltError && error.code.length);
+await worker.close();
+
+// @ts-expect-error The option is misspelled.
+await queue.put(1, { tennant: "acme" });
+// @ts-expect-error A job has no such field.
+queue.work((job) => job.payload);
+// @ts-expect-error An id is a text.
+Math.abs(await queue.put(1));
