@@ -136,11 +136,13 @@ for _, library in ipairs { PYTHON, ASYNCIO, NODE } do
       prepare()
       local links = start { "node", "links.mjs" }
       local slow, silent = links:wait_output("slow (%S+)"), links:wait_output("silent (%S+)")
-      put("download", "('x'):rep(450000)")
+      put("download", "('x'):rep(600000)", { visibility = 5 })
+      put("answer", "600000", { visibility = 5 })
       member:eval("assert(node:workflow('idle'):start('run'))")
       rows = {
         call = start_row(library, "call", "slow"),
         download = start_row(library, "download", "download", slow),
+        answer = start_row(library, "answer", "answer", slow),
         upload = start_row(library, "upload", 250000, slow),
         silent = start_row(library, "put", "moved", silent .. "," .. url),
         run = start_row(library, "await_run", 5),
@@ -152,8 +154,12 @@ for _, library in ipairs { PYTHON, ASYNCIO, NODE } do
       assert.equal(1, member:eval("calls"))
     end)
 
-    it("runs a large job that comes over a slow link", function()
-      assert.equal(450000, report_of(rows.download))
+    it("runs a job whose download outlasts its first lease", function()
+      assert.equal(600000, report_of(rows.download))
+    end)
+
+    it("finishes a job whose result's upload outlasts its first lease", function()
+      assert.equal("not_kept", report_of(rows.answer)) -- The job is done; a queue keeps no result of this size.
     end)
 
     it("puts a large job over a slow link once", function()

@@ -67,7 +67,7 @@ for language, driver in pairs(DRIVERS) do
       local worker, awake = start("work", "outcomes", { workers = 4 }), test.folder() .. "/awake"
       local ids = call("put", "outcomes", { { body = { size = 1 }, tenant = "acme" }, { body = { snooze = awake }, id = "snoozer" },
         { body = { fail = "no such user" } }, { body = { raise = "no answer" } }, { body = { odd = true } },
-        { body = { size = 2 << 20 } }, { body = { size = 300000 } }, { body = { nan = true } } })
+        { body = { size = 2 << 20 } }, { body = { size = 300000 } }, { body = { wide = true } } })
       worker:wait_output(("began snoozer attempt 1.*"):rep(3))
       test.write("awake", "")
       for i, answer in ipairs(ids) do
@@ -353,11 +353,11 @@ for language, driver in pairs(DRIVERS) do
 end
 
 describe("the library for Node", function()
-  it("refuses a value that JSON would change, wherever it lies", function()
+  it("refuses a value that a node cannot hold, wherever it lies", function()
     local program = test.program { "node", "--input-type=module", "--eval", ([=[
       import { connect } from "./examples/languages/node/holt.mjs";
       const queue = connect("http://127.0.0.1:%d", { timeout: 0 }).queue("mail");
-      for (const body of [{ a: [1, NaN] }, [{ b: new Set() }], { toJSON: () => Infinity }, new (class { c = new Map(); })()]) {
+      for (const body of [{ a: [1, 2n ** 64n] }, [{ b: new Set() }], { toJSON: () => new Set() }, new (class { c = new Set(); })()]) {
         await queue.put(body).catch((error) => console.log(error.code));
       }]=]):format(test.free_port()) }
     assert.equal(0, (program:wait()))

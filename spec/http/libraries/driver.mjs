@@ -21,9 +21,9 @@ async function handle(job) {
   if (body.snooze && !existsSync(body.snooze)) job.snooze(0.01);
   if (body.fail) job.fail(body.fail);
   if (body.raise) throw new Error(`${body.raise}\0\ud800`);
-  if (body.nan) return [NaN];
+  if (body.wide) return [2n ** 64n];
   if (body.tells_key) return job.idempotencyKey;
-  return body.odd ? 1n : { attempts: job.attempts, tenant: job.tenant, text: "x".repeat(body.size ?? 0) };
+  return body.odd ? new Set() : { attempts: job.attempts, tenant: job.tenant, text: "x".repeat(body.size ?? 0) };
 }
 
 const attempt = (promise) => promise.then((value) => ({ value }), (error) => {

@@ -27,8 +27,8 @@ def handle(job):
         job.fail(body["fail"])
     if "raise" in body:
         raise ValueError(body["raise"] + "\0\ud800")
-    if "nan" in body:
-        return [float("nan")]
+    if "wide" in body:
+        return [2**64]
     if "tells_key" in body:
         return job.idempotency_key
     return handle.__code__ if "odd" in body else {"attempts": job.attempts, "tenant": job.tenant, "text": "x" * body.get("size", 0)}

@@ -81,6 +81,7 @@ const ROWS = {
   values,
   callables,
   download: (name) => work(name, (job) => job.body.length),
+  answer: (name) => work(name, (job) => "x".repeat(job.body)),
   upload: (size) => send(client.queue("upload").put("x".repeat(size))),
   call: (subject) => attempt(client.request("POST", `/calls/${subject}`, { value: 1 })),
   put: (name) => attempt(client.queue(name).put(1, { id: "job" })),

@@ -121,21 +121,19 @@ HANDLERS = {
 }
 
 
-async def callables(kinds):
-    report = {}
-    for kind in kinds:
-        await settled(client.queue(kind).work(HANDLERS[kind]))
-        report[kind] = await attempt(client.queue(kind).result, "job", wait=WAIT)
-    return report
-
-
-async def download(name):
-    await settled(client.queue(name).work(lambda job: len(job.body)))
+async def work(name, handler):
+    await settled(client.queue(name).work(handler))
     return await attempt(client.queue(name).result, "job", wait=WAIT)
 
 
+async def callables(kinds):
+    return {kind: await work(kind, HANDLERS[kind]) for kind in kinds}
+
+
 ROWS = {
-    "values": values, "callables": callables, "download": download,
+    "values": values, "callables": callables,
+    "download": lambda name: work(name, lambda job: len(job.body)),
+    "answer": lambda name: work(name, lambda job: "x" * job.body),
     "upload": lambda size: attempt(client.queue("upload").put, "x" * size, judge=lambda _: "sent"),
     "call": lambda subject: attempt(client.request, "POST", f"/calls/{subject}", {"value": 1}),
     "put": lambda name: attempt(client.queue(name).put, 1, id="job"),
