@@ -14,6 +14,7 @@ local RELEASED = files.read("scripts/checks/released"):match("%x+")
 local PYTHON = { name = "Python", program = "python3", ending = "py", class = "Client" }
 local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "AsyncClient" })
 local NODE = { name = "Node", program = "node", ending = "mjs" }
+local CLIENTS = { PYTHON, ASYNCIO, NODE }
 
 local member, url, folder
 
@@ -36,8 +37,9 @@ local function prepare()
   shell([[cp -r "$2"/* examples/languages/python/holt "$1"
     mkdir "$1/node_modules"
     cp -r examples/languages/node "$1/node_modules/holt"]], folder, DRIVERS)
-  member = test.up({ script = folder .. "/member.lua", nodes = { { name = "m" } }, options = { data = folder .. "/data" } },
-    { args = { folder .. "/values.lua" } }).m
+  local name = "m" .. folder:sub(-4)
+  member = test.up({ script = folder .. "/member.lua", nodes = { { name = name } }, options = { data = folder .. "/data" } },
+    { args = { folder .. "/values.lua" } })[name]
   url = member:wait_for("arrived and web.url")
 end
 
@@ -84,7 +86,7 @@ local function count(text, pattern)
   return select(2, text:gsub(pattern, ""))
 end
 
-for _, library in ipairs { PYTHON, ASYNCIO, NODE } do
+for _, library in ipairs(CLIENTS) do
   describe(library.name .. ": the value", function()
     local report
 
@@ -128,55 +130,68 @@ for _, library in ipairs { PYTHON, ASYNCIO, NODE } do
       assert.same(wanted, report_of(start_row(library, "callables", lists.keys(wanted))))
     end)
   end)
-
-  describe(library.name .. ": with slow answers, the client", function()
-    local rows
-
-    lazy_setup(function() -- These rows mostly wait, so they run side by side.
-      prepare()
-      local links = start { "node", "links.mjs" }
-      local slow, silent = links:wait_output("slow (%S+)"), links:wait_output("silent (%S+)")
-      put("download", "('x'):rep(600000)", { visibility = 5 })
-      put("answer", "600000", { visibility = 5 })
-      member:eval("assert(node:workflow('idle'):start('run'))")
-      rows = {
-        call = start_row(library, "call", "slow"),
-        download = start_row(library, "download", "download", slow),
-        answer = start_row(library, "answer", "answer", slow),
-        upload = start_row(library, "upload", 250000, slow),
-        silent = start_row(library, "put", "moved", silent .. "," .. url),
-        run = start_row(library, "await_run", 5),
-      }
-    end)
-
-    it("gets the answer of a call that takes three seconds", function()
-      assert.same({ values = { "ready" } }, report_of(rows.call))
-      assert.equal(1, member:eval("calls"))
-    end)
-
-    it("runs a job whose download outlasts its first lease", function()
-      assert.equal(600000, report_of(rows.download))
-    end)
-
-    it("finishes a job whose result's upload outlasts its first lease", function()
-      assert.equal("not_kept", report_of(rows.answer)) -- The job is done; a queue keeps no result of this size.
-    end)
-
-    it("puts a large job over a slow link once", function()
-      assert.equal("sent", report_of(rows.upload))
-      assert.equal(1, member:eval("node:queue('upload'):counts().ready"))
-    end)
-
-    it("leaves a member that is silent", function()
-      assert.equal("job", report_of(rows.silent))
-    end)
-
-    it("waits for a run with a long poll", function()
-      assert.equal("timeout", report_of(rows.run))
-      assert.is_true(member:eval("polls['/v1/workflows/idle/result']") <= 2) -- A poll may end just before the caller's deadline.
-    end)
-  end)
 end
+
+local function start_slow_rows(library)
+  prepare()
+  local links = start { "node", "links.mjs" }
+  local slow, silent = links:wait_output("slow (%S+)"), links:wait_output("silent (%S+)")
+  put("download", "('x'):rep(600000)", { visibility = 5 })
+  put("answer", "600000", { visibility = 5 })
+  member:eval("assert(node:workflow('idle'):start('run'))")
+  return {
+    member = member,
+    call = start_row(library, "call", "slow"),
+    download = start_row(library, "download", "download", slow),
+    answer = start_row(library, "answer", "answer", slow),
+    upload = start_row(library, "upload", 250000, slow),
+    silent = start_row(library, "put", "moved", silent .. "," .. url),
+    run = start_row(library, "await_run", 5),
+  }
+end
+
+describe("with slow answers,", function()
+  local started = {}
+
+  lazy_setup(function() -- These rows mostly wait, so they run side by side.
+    for _, library in ipairs(CLIENTS) do
+      started[library] = start_slow_rows(library)
+    end
+  end)
+
+  local function row(name, spec)
+    for _, library in ipairs(CLIENTS) do
+      it(library.name .. " " .. name, function() spec(started[library]) end)
+    end
+  end
+
+  row("gets the answer of a call that takes three seconds", function(rows)
+    assert.same({ values = { "ready" } }, report_of(rows.call))
+    assert.equal(1, rows.member:eval("calls"))
+  end)
+
+  row("runs a job whose download outlasts its first lease", function(rows)
+    assert.equal(600000, report_of(rows.download))
+  end)
+
+  row("finishes a job whose result's upload outlasts its first lease", function(rows)
+    assert.equal("not_kept", report_of(rows.answer)) -- The job is done; a queue keeps no result of this size.
+  end)
+
+  row("puts a large job over a slow link once", function(rows)
+    assert.equal("sent", report_of(rows.upload))
+    assert.equal(1, rows.member:eval("node:queue('upload'):counts().ready"))
+  end)
+
+  row("leaves a member that is silent", function(rows)
+    assert.equal("job", report_of(rows.silent))
+  end)
+
+  row("waits for a run with a long poll", function(rows)
+    assert.equal("timeout", report_of(rows.run))
+    assert.is_true(rows.member:eval("polls['/v1/workflows/idle/result']") <= 2) -- A poll may end just before the caller's deadline.
+  end)
+end)
 
 describe("a host:", function()
   local serial, queue = 0, nil
