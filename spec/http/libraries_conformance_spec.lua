@@ -39,7 +39,7 @@ local function prepare()
     cp -r examples/languages/node "$1/node_modules/holt"]], folder, DRIVERS)
   local name = "m" .. folder:sub(-4)
   member = test.up({ script = folder .. "/member.lua", nodes = { { name = name } }, options = { data = folder .. "/data" } },
-    { args = { folder .. "/values.lua" } })[name]
+    { args = { folder .. "/values.lua", name } })[name]
   url = member:wait_for("arrived and web.url")
 end
 

@@ -3,7 +3,7 @@
 local holt = require("holt")
 local values = dofile(arg[1])
 
-node = holt.node { cluster = { members = 1 } }
+node = holt.node { cluster = { members = 1, name = arg[2] } }
 assert(node:ready(600))
 web = node:http { listen = "127.0.0.1:0", api = true }
 polls, calls = {}, 0
