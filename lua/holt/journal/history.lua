@@ -92,7 +92,7 @@ end
 local function find_misread(box, position, misreading, may_yield)
   local _, limit = core.journal_bounds(box)
   while true do
-    local entries, after = core.journal_read(box, position, BATCH, nil, limit)
+    local entries, after = core.journal_read(box, position, BATCH, nil, limit --[[@as integer]])
     for _, entry in ipairs(entries or {}) do
       local text = misreading(entry.name, entry.payload)
       if text then
@@ -104,7 +104,7 @@ local function find_misread(box, position, misreading, may_yield)
     elseif may_yield then
       core.sleep(0)
     end
-    position = assert(math.tointeger(after))
+    position = after --[[@as integer]]
   end
 end
 

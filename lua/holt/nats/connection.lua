@@ -254,7 +254,8 @@ end
 ---@param body string
 ---@param headers? table
 local function take_reply(self, subject, reply, body, headers)
-  local pending, status = self.requests[subject], headers and body == "" and headers.Status
+  local pending = self.requests[subject] ---@type holt.NatsPending?
+  local status = headers and body == "" and headers.Status
   local consumer = reply and pulls.consumer_of(reply)
   if consumer and not pending then
     pending = pulls.find_request(self.requests, consumer)

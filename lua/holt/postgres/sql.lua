@@ -149,7 +149,7 @@ function M.changes_session(text)
   end
   for _, statement in ipairs(outline(text, true)) do
     for at in statement:gmatch(" set_config ()%(") do
-      if not (statement:match("^%b()", at) or ""):find(", true %)$") then
+      if not (statement:match("^%b()", at --[[@as integer]]) or ""):find(", true %)$") then
         return true
       end
     end
