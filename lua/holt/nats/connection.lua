@@ -235,10 +235,15 @@ end
 ---@param consumer string
 ---@param pulled holt.NatsMessage
 local function hold(self, consumer, pulled)
+  local subject = self.pulls:subject_of(consumer)
+  if not subject then
+    self.stats.dropped = self.stats.dropped + 1
+    return
+  end
   local was_full = self.is_dropping_pulls
   self.is_dropping_pulls = self.pulls.bytes >= self.config.buffer_bytes
   if not self.is_dropping_pulls then
-    self.pulls:hold(consumer, pulled)
+    self.pulls:hold(subject, pulled)
     return
   end
   self.stats.dropped = self.stats.dropped + 1
@@ -259,7 +264,9 @@ local function take_reply(self, subject, reply, body, headers)
   local consumer = reply and pulls.consumer_of(reply)
   if consumer and not pending then
     pending = pulls.find_request(self.requests, consumer)
-    if not pending then
+    if pending then
+      self.pulls:expect(pending.subject, consumer)
+    else
       hold(self, consumer, { subject = subject, payload = body, reply = reply, headers = headers })
     end
   end

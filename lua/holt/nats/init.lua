@@ -117,6 +117,7 @@ function Client:request(subject, payload, opts)
   if pulled then
     return pulled.payload, setmetatable(pulled, self.message_class)
   end
+  line.pulls:expect(subject)
   local request = line:ask(subject, payload, table.unpack(fields))
   local _ <close> = defer(function() line:forget(request.key) end)
   request.gate:wait(math.max(0, deadline - core.now()))
