@@ -81,6 +81,28 @@ describe("a session of PostgreSQL", function()
     assert.equal(tostring(n), server:psql("select count(*) from late"))
   end)
 
+  for what, fault in pairs { fails = "1 / 0", ["is canceled"] = "pg_cancel_backend(pg_backend_pid()), pg_sleep(3600)" } do
+    it("reports a commit whose reset " .. what .. ", and gives the next user a clean session", function()
+      server:psql(([[create table kept (n int); alter function pg_advisory_unlock_all rename to unlock_all;
+        create function pg_catalog.pg_advisory_unlock_all() returns void language plpgsql as
+        'begin if pg_advisory_unlock(0) then perform %s; end if; end']]):format(fault))
+      finally(function()
+        server:psql("drop table kept; drop function pg_advisory_unlock_all; alter function unlock_all rename to pg_advisory_unlock_all")
+      end)
+      local db <close> = client(server.url .. "&options=-cclient_min_messages%3Derror")
+      local sql = "insert into kept select run($1, 1)"
+      local function run(on) return on:execute(sql, "set app.tenant = acme; select pg_advisory_lock(0)") end
+      for _ = 1, USES do
+        assert(db:execute(sql, "select 1"))
+      end
+      for _, call in ipairs { run, db.transaction, run } do
+        assert.equal(1, assert(call(db, run)))
+        assert.is_nil(db:query(SESSION)[1].tenant)
+      end
+      assert.equal(tostring(USES + 3), server:psql("select count(*) from kept"))
+    end)
+  end
+
   it("keeps the settings of others behind a pooler, and none of its own", function()
     local url = server:bouncer("default_pool_size = 1").url
     local db <close> = client(url)
@@ -103,6 +125,46 @@ describe("a session of PostgreSQL", function()
     check("set lock_timeout = 5000; create function one() returns int begin atomic select case when true then 1 end; end")
     assert.equal("invalid", select(2, db:execute("reset all")).code)
     assert.same(found, db:query(SESSION))
+  end)
+
+  it("keeps the objects of others behind a pooler, and none of its own", function()
+    local db <close> = client(server:bouncer("default_pool_size = 1").url)
+    assert(db:execute("select run($1, 1)", [[create temp table "it's $$ \" (); select pg_advisory_lock(7); listen theirs;
+      declare theirs cursor with hold for select 1; prepare theirs as select 1; set app.region = eu]]))
+    local look = SESSION .. ", (select count(*) from pg_class where relnamespace = pg_my_temp_schema()) relations"
+    local found = assert(db:query(look))
+    assert.same({ 1, 1, 1, 1, 1 }, { found[1].relations, found[1].locks, found[1].channels, found[1].cursors, found[1].prepared })
+    for _, change in ipairs { "select pg_advisory_lock(-1), pg_advisory_lock(-1), pg_advisory_lock_shared(-2, 3)",
+      "create temp table a (n serial primary key); create temp view b as table a; set role guarded", table.unpack(CHANGES) } do
+      for _, commits in ipairs { true, false } do
+        assert.equal(commits, db:transaction(function(tx)
+          assert(tx:execute("select pg_advisory_xact_lock(1)"))
+          assert(tx:execute(change))
+          return commits
+        end))
+        assert.same(found, db:query(look), change)
+      end
+    end
+    assert(db:execute("select pg_advisory_unlock(7)"))
+  end)
+
+  it("warns once, with the line, of a single call whose effect ends with it", function()
+    local db <close> = client()
+    local log = stub(require("holt.core"), "log")
+    finally(function() log:revert() end)
+    for _, sql in ipairs { "select pg_advisory_xact_lock(1)", "select set_config('a.b', 'c', true)", "select 'pg_advisory_lock(1)'",
+      "create temp table t (); table t", "select pg_advisory_lock(1); select pg_advisory_unlock(1)",
+      "create table temp (n int); insert into temp values (1)" } do
+      assert(db:execute(sql))
+    end
+    assert.stub(log).called(0)
+    for n, sql in ipairs { "select pg_try_advisory_lock(1)", "select set_config('a.b', 'c', false)", "create temp table t ()" } do
+      for _ = 1, 2 do
+        assert(db:execute(sql))
+      end
+      assert.stub(log).called(n)
+      assert.matches("postgres_session_spec.lua:%d+: .* ends with this call.*db:transaction", log.calls[n].vals[2])
+    end
   end)
 
   it("gives empty lists that stay lists in a job, as a workflow's step does", function()

@@ -3,6 +3,7 @@
 -- - The text that begins the transaction reads the role and the settings, and the text that commits it puts them back.
 -- - The server lists no custom settings, such as app.tenant. Each is read before the first statement that names it.
 -- @module holt.postgres.borrowed
+local objects = require("holt.postgres.objects")
 local sql_text = require("holt.postgres.sql")
 
 local M = {}
@@ -13,8 +14,7 @@ local AS_STATEMENT = [[pg_catalog.format(';SELECT pg_catalog.set_config(%L, %L, 
 local READ_CUSTOM = "SELECT name, pg_catalog.current_setting(name, true) AS value FROM pg_catalog.unnest($1::text[]) name"
 -- SHOW takes no snapshot, so SET TRANSACTION may still follow. It fails for a name that was never set.
 local SHOW_CUSTOM = 'SAVEPOINT holt_show;SET LOCAL "%s" TO DEFAULT;ROLLBACK TO holt_show;RELEASE holt_show;SHOW "%s"'
-local CLEAR_SETTINGS = ";SET SESSION AUTHORIZATION DEFAULT;SELECT pg_catalog.set_config(name, NULL, false) " .. CHANGED
-local DROP_OBJECTS = ";CLOSE ALL;UNLISTEN *;DISCARD TEMP;SELECT pg_catalog.pg_advisory_unlock_all()"
+local CLEAR_SETTINGS = ";SET SESSION AUTHORIZATION DEFAULT;RESET ROLE;SELECT pg_catalog.set_config(name, NULL, false) " .. CHANGED
 
 ---Goes in front of BEGIN, as a transaction of its own, so that the script's transaction has no snapshot yet.
 M.READ = ([[BEGIN;SELECT (SELECT pg_catalog.string_agg(%s, '') %s) AS settings, (SELECT pg_catalog.string_agg(%s, '')
@@ -25,6 +25,7 @@ M.READ = ([[BEGIN;SELECT (SELECT pg_catalog.string_agg(%s, '') %s) AS settings, 
 ---@field custom table<string, string> The former values of custom settings, by name.
 ---@field changed table<string, true> The custom settings that may outlast the transaction.
 ---@field is_changed? boolean A statement has named a change of the session.
+---@field objects? string Those that the session had before.
 ---@field has_objects? boolean
 ---@field has_prepared? boolean
 local Borrowed = {}
@@ -45,6 +46,15 @@ function Borrowed:note(call, ask)
   self.is_changed = self.is_changed or is_lasting
   self.has_objects = self.has_objects or sql_text.leaves_objects(call.sql)
   self.has_prepared = self.has_prepared or sql_text.prepares(call.sql)
+  -- The server lists the locks of a transaction like those of the session, so the list is read before either.
+  local needs_list = self.has_objects or self.has_prepared or sql_text.locks_transaction(call.sql)
+  if needs_list and not self.objects then
+    local answer, err = ask(objects.READ)
+    if not answer then
+      return err
+    end
+    self.objects = answer.rows[1].objects
+  end
   for name, source in pairs(sql_text.custom_settings(call.sql, call.parameters)) do
     if is_lasting then
       self.changed[name] = true
@@ -74,12 +84,15 @@ end
 ---@param verb "COMMIT"|"ROLLBACK" A rollback restores the settings by itself.
 ---@return string
 function Borrowed:undo(verb)
-  local parts = { self.has_objects and DROP_OBJECTS or "", self.has_prepared and ";DEALLOCATE ALL" or "" }
+  local parts = { verb == "COMMIT" and CLEAR_SETTINGS or "" }
+  if self.objects and (self.has_objects or self.has_prepared) then
+    parts[#parts + 1] = objects.undo(self.objects, self.has_prepared)
+  end
   if verb == "COMMIT" then
-    parts[#parts + 1] = CLEAR_SETTINGS .. (self.found.settings or "")
+    parts[#parts + 1] = self.found.settings or ""
     for name, value in pairs(self.custom) do
       if self.changed[name] then
-        local quoted = "E'" .. value:gsub("['\\]", "%0%0") .. "'"
+        local quoted = sql_text.literal(value)
         parts[#parts + 1] = (";SELECT pg_catalog.set_config('%s', %s, false) WHERE pg_catalog.current_setting('%s', true) <> %s")
           :format(name, quoted, name, quoted)
       end

@@ -9,6 +9,7 @@ local options = require("holt.util.options")
 local pools = require("holt.postgres.pool")
 local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
+local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
@@ -68,6 +69,10 @@ local function run(pool, call)
         or "db:transaction, or options=-c… in the URL"
       return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use %s"):format(answer.tag, other))
     elseif call.is_sent or not (err and err.code == "connection_reset") then
+      local undone = answer and sql_text.meant_to_last(call.sql)
+      if undone then
+        options.warn(("%s: %s ends with this call; put the statements that need it into one db:transaction"):format(WHAT, undone))
+      end
       return answer, err
     end
   end

@@ -8,8 +8,10 @@ local COMMITS_IF = { "^create index concurrently ", "^create unique index concur
 local SESSION_VERBS = { set = true, reset = true, listen = true, prepare = true, declare = true }
 local RESETS_ALL = { "^reset all $", "^discard all $" }
 local SETS = { "^update pg_settings ", "^update pg_catalog %. pg_settings ", table.unpack(RESETS_ALL) }
-local OBJECTS = { "^listen ", "^declare .* with hold for ", " pg_[try_]*advisory_lock[_shared]* %(", " pg_temp %. ",
-  "^create [%a ]-temp[orary]* table ", "^create [%a ]-temp[orary]* view ", "^create temp[orary]* sequence ", " into temp[orary]* " }
+local LOCK = " pg_[try_]*advisory_lock[_shared]* %("
+local TEMPORARY = { "^create [%a ]-temp[orary]* table ", "^create [%a ]-temp[orary]* view ", "^create temp[orary]* sequence ",
+  "^select .* into temp[orary]* " }
+local OBJECTS = { "^listen ", "^declare .* with hold for ", LOCK, " pg_temp %. ", " into temp[orary]* ", table.unpack(TEMPORARY) }
 local NAME = "[%a_\128-\255][%w_$\128-\255]*%.[%w_$.\128-\255]+" -- The name of a custom setting has a dot.
 local TRANSACTION_VERBS = { begin = true, start = true, commit = true, ["end"] = true, abort = true, rollback = true }
 
@@ -168,6 +170,37 @@ end
 ---@return boolean
 function M.leaves_objects(text)
   return mentions(text, "listen", "hold", "temp", "advisory") and has_statement(text, OBJECTS, " on commit drop ")
+end
+
+---What a text seems to make for later calls. This is a guess, for a warning.
+---@param text string
+---@return string|nil
+function M.meant_to_last(text)
+  local lower = text:lower()
+  if not (lower:find("advisory_lock", 1, true) or lower:find("set_config", 1, true) or lower:find("temp", 1, true)) then
+    return nil
+  elseif not (mentions(lower, "advisory_lock", "set_config") or lower:find("%stemp[orary]*%s")) then -- A column "attempts" is common.
+    return nil
+  elseif not mentions(lower, "advisory_unlock") and has_statement(text, { LOCK }) then
+    return "the advisory lock"
+  end
+  local last = table.remove(outline(text)) or ""
+  if has_statement(last, TEMPORARY, " on commit drop ") then
+    return "the temporary object"
+  end
+  return last:find(" set_config (", 1, true) and M.changes_session(last) and "the setting" or nil
+end
+
+---@param value string
+---@return string
+function M.literal(value)
+  return "E'" .. value:gsub("['\\]", "%0%0") .. "'"
+end
+
+---@param text string
+---@return boolean
+function M.locks_transaction(text)
+  return mentions(text, "advisory_xact_lock")
 end
 
 ---@param text string
