@@ -14,6 +14,11 @@ local ROWS = {
   { "call", "does not repeat a call whose own time-out has ended" },
   { "fields", "has exact counters and keys" },
   { "random", "carries random values to a handler and back" },
+  { "lossy", "sends what is not data as JSON does, and warns once for each type" },
+  { "converted", "calls toJSON as JSON does" },
+  { "curried", "fails a job whose handler returns a function, also if no result is kept" },
+  { "echo", "lets a listener of process.once finish when the signal comes twice" },
+  { "resent", "passes on the signal that a listener of process.once sends again" },
   { "copies", "exits at SIGTERM beside a second copy of itself" },
 }
 

@@ -1,5 +1,6 @@
 // The programs of libraries_node_spec.lua: node_rows.mjs ROW. A row has the queue of its name, and fails by an assertion.
 import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
 import { once } from "node:events";
 import net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -29,6 +30,20 @@ async function echoThrough(hinder, options) {
   const id = await queue.put(LARGE.slice(0, 200000));
   connect(`http://127.0.0.1:${link.address().port}`).queue(name).work((job) => job.body, options);
   assert.equal((await queue.result(id, { wait: 60 })).length, 200000);
+}
+
+/** Each value must arrive as JSON carries it, as a body and as a result. */
+async function expectAsJSON(values) {
+  const bodies = [];
+  queue.work((job) => {
+    bodies[job.body.i] = job.body.value;
+    return values[job.body.i];
+  });
+  for (const [i, value] of values.entries()) {
+    const wanted = JSON.parse(JSON.stringify(value));
+    assert.deepEqual(await queue.result(await queue.put({ i, value }), { wait: 60 }), wanted);
+    assert.deepEqual(bodies[i], wanted);
+  }
 }
 
 const ROWS = {
@@ -73,6 +88,54 @@ const ROWS = {
       const body = draw(3);
       assert.deepEqual(await queue.result(await queue.put(body), { wait: 60 }), body);
     }));
+  },
+
+  async lossy() {
+    const warned = [];
+    console.error = (text) => warned.push(/of type (\w+)/.exec(text)?.[1]);
+    const error = Object.assign(new Error("lost"), { code: 7 });
+    await expectAsJSON([{ a: 1, f() {} }, [() => {}, 1], error, { $a: [error, /x/], $b: Symbol("b") }, { at: new Date(NaN) },
+      new Float32Array([0.5]), new Response("ok")]);
+    assert.deepEqual(warned, ["Function", "Error", "RegExp", "Symbol", "Date", "Float32Array", "Response"]);
+    for (const body of [() => {}, Promise.resolve(1)]) await assert.rejects(queue.put(body), { code: "invalid" });
+  },
+
+  async converted() {
+    BigInt.prototype.toJSON = function () { return String(this); };
+    const user = { name: "a", password: "b", toJSON() { return { ...this, password: undefined }; } };
+    await expectAsJSON([{ id: 5n, wei: 10n ** 20n }, user, { a: { toJSON: (key) => key }, b: { toJSON() {} } }]);
+    await client.request("PUT", "/maps/odd/entries/a", { toJSON: () => ({ value: 5n }) });
+    assert.equal((await client.request("GET", "/maps/odd/entries/a")).value, "5");
+  },
+
+  async curried() {
+    const unkept = client.queue("unkept");
+    await unkept.put(1);
+    unkept.work(() => (job) => job.body);
+    const { jobs } = await client.request("POST", "/queues/unkept.dead/reserve", { wait: 20 });
+    assert.equal(jobs.length, 1);
+  },
+
+  async echo() {
+    const [worker, kill] = [queue.work(() => {}), process.kill];
+    const send = () => execSync(`kill ${process.pid}`);
+    send();
+    await once(process, "SIGTERM");
+    send();
+    await worker.close();
+    await sleep(600);
+    while (process.kill !== kill) await sleep(10);
+  },
+
+  async resent() {
+    const worker = queue.work(() => {});
+    process.once("SIGTERM", () => process.kill(process.pid, "SIGTERM"));
+    const kill = process.kill;
+    let count = 0;
+    process.kill = (...given) => (++count === 2 ? process.exit() : kill(...given)); // The second call is the library's.
+    kill(process.pid, "SIGTERM");
+    await worker.wait();
+    await sleep(1e6);
   },
 
   async copies() {

@@ -1,8 +1,9 @@
 // Values on their way to holt. What JSON would change goes into the twin of its field, NAME_exact, or is refused.
+// What is not data, such as a function or an Error, travels as JSON.stringify writes it, with a warning.
 import { inspect, types } from "node:util";
 import { HoltError } from "./errors.mjs";
 
-const DEPTH_MAX = 200; // This ends a cycle. The member has a lower limit of its own.
+const DEPTH_MAX = 200; // The member has a lower limit of its own.
 const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
 
 /** @param {unknown} value @param {string} advice */
@@ -50,38 +51,66 @@ function checkKeys(map) {
   if ([null, undefined, NaN].some((key) => keys.has(key))) throw unfit(map, "a key cannot be null, undefined or NaN");
 }
 
-/** The fields of an object, without the methods of an instance. @param {object} object */
-function entriesOf(object) {
-  const entries = Object.entries(object).filter(([, item]) => item !== undefined);
-  if (Object.getPrototypeOf(object) === Object.prototype) return entries;
-  const isOrdinary = Object.prototype.toString.call(object) === "[object Object]";
-  const hidesContent = entries.length === 0 || [ArrayBuffer.isView, types.isNativeError].some((is) => is(object));
-  if (!isOrdinary && hidesContent) throw unfit(object, "convert it to an array, a plain object, a Map or a Buffer");
-  return entries.filter(([, item]) => typeof item !== "function");
+/** @typedef {{ parents: object[], onLoss: (value: unknown) => void }} Walk `parents` are the objects around the current value. */
+
+/** @type {Set<string>} */
+const warnedKinds = new Set();
+
+/** @param {unknown} value */
+const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
+
+/** @param {unknown} value */
+function warnOfLoss(value) {
+  const kind = kindOf(value);
+  if (warnedKinds.has(kind)) return;
+  warnedKinds.add(kind);
+  console.error(`holt: a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`);
 }
 
-/** @param {any} value @param {number} depth @returns {unknown} */
-function exactForm(value, depth) {
-  if (value == null) return null;
+/** Whether an object is more than its fields say. @param {object} object */
+function hidesContent(object) {
+  if (kindOf(object) === "Object") return false;
+  if (ArrayBuffer.isView(object) || types.isNativeError(object)) return true;
+  return Object.keys(object).length === 0;
+}
+
+/** @param {any} value @param {string | number} key @param {Walk} walk */
+function applyToJSON(value, key, walk) {
+  if (typeof value?.toJSON !== "function" || types.isUint8Array(value)) return value;
+  if (types.isDate(value) && Number.isNaN(value.getTime())) walk.onLoss(value);
+  return value.toJSON(String(key));
+}
+
+/** @param {object} object @param {Walk} walk */
+function containerForm(object, walk) {
+  if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
+  if (types.isSet(object)) throw unfit(object, "convert it to an array");
+  if (types.isMap(object)) {
+    checkKeys(object);
+    return object.size > 0 ? { $pairs: exactForm([...object], "", walk) } : {};
+  }
+  if (hidesContent(object)) walk.onLoss(object);
+  const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));
+  const pairs = forms.filter(([, form]) => form !== undefined);
+  return pairs.some(([name]) => name.startsWith("$")) ? { $pairs: pairs } : Object.fromEntries(pairs);
+}
+
+/** @param {unknown} given @param {string | number} key @param {Walk} walk @returns {unknown} Undefined for what JSON leaves out. */
+function exactForm(given, key, walk) {
+  let value = applyToJSON(given, key, walk);
+  if (types.isBoxedPrimitive(value)) value = value.valueOf();
+  if (value == null) return value;
   if (typeof value === "string" || typeof value === "boolean") return value;
   if (typeof value === "number") return isPlainNumber(value) ? value : { $float: floatText(value) };
   if (typeof value === "bigint") return { $integer: digitsOf(value) };
-  if (typeof value !== "object") throw unfit(value, "send only data");
-  if (depth > DEPTH_MAX) throw unfit(value, "it contains itself, or is nested too deeply");
+  if (typeof value !== "object") return void walk.onLoss(value);
   if (types.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
-  if (types.isDate(value) && Number.isNaN(value.getTime())) throw unfit(value, "send a valid date, or null");
-
-  const formOf = (/** @type {unknown} */ item) => exactForm(item, depth + 1);
-  const converted = typeof value.toJSON === "function" ? value.toJSON() : value;
-  if (converted !== value) return formOf(converted);
-  if (types.isBoxedPrimitive(value)) return formOf(value.valueOf());
-  if (Array.isArray(value)) return value.map(formOf);
-  if (types.isMap(value)) {
-    checkKeys(value);
-    return value.size > 0 ? { $pairs: formOf([...value]) } : {};
-  }
-  const pairs = entriesOf(value).map(([name, item]) => /** @type {const} */ ([name, formOf(item)]));
-  return pairs.some(([name]) => name.startsWith("$")) ? { $pairs: pairs } : Object.fromEntries(pairs);
+  if (walk.parents.includes(value)) throw unfit(value, "it contains itself");
+  if (walk.parents.length > DEPTH_MAX) throw unfit(value, "it is nested too deeply");
+  walk.parents.push(value);
+  const form = containerForm(value, walk);
+  walk.parents.pop();
+  return form;
 }
 
 /** JSON.stringify escapes a surrogate only if it stands alone, which UTF-8 cannot say. @param {unknown} form */
@@ -92,16 +121,19 @@ function stringify(form) {
 }
 
 /** JSON text, and whether it belongs into the twin. @param {unknown} value */
-export function encodeValue(value) {
+export function encodeValue(value, onLoss = warnOfLoss) {
   if (isPlain(value)) return { text: stringify(value), needsTwin: false };
-  const text = stringify(exactForm(value, 0));
+  const text = stringify(exactForm(value, "", { parents: [], onLoss }) ?? null);
   return { text, needsTwin: text.includes('{"$') };
 }
 
 /** @param {string} name @param {unknown} value @returns {string} */
 function encodeField(name, value) {
   const label = JSON.stringify(name);
-  if (typeof value === "bigint") return `${label}:${digitsOf(value)}`;
+  const wholes = name === "values" && Array.isArray(value) ? value : [value];
+  if (wholes.some((whole) => typeof whole === "function")) throw unfit(value, "call the function, and send what it returns");
+  if (wholes.some(types.isPromise)) throw unfit(value, "await the promise");
+  if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${label}:${digitsOf(value)}`;
   if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
   const hasTwin = FIELDS_WITH_TWINS.has(name) || types.isUint8Array(value);
   if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
@@ -114,7 +146,9 @@ function encodeField(name, value) {
 /** The body of a request. A twin that the caller gives wins over its field. @param {Record<string, unknown>} fields */
 export function encodeFields(fields) {
   if (isPlain(fields)) return stringify(fields);
-  const given = entriesOf(fields).filter(([name]) => fields[`${name}_exact`] == null);
+  if (typeof fields.toJSON === "function") fields = fields.toJSON("");
+  if (hidesContent(fields)) throw unfit(fields, "give the fields of a request as a plain object");
+  const given = Object.entries(fields).filter(([name, value]) => value !== undefined && fields[`${name}_exact`] == null);
   return `{${given.map(([name, value]) => encodeField(name, value))}}`;
 }
 

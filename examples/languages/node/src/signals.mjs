@@ -31,13 +31,35 @@ function catchEcho(signal, onEcho) {
   return release;
 }
 
+/**
+ * For a moment, report each signal that the program sends to itself. Node does not tell a listener who the sender is.
+ * @param {() => void} onSent
+ */
+function watchOwnSignals(onSent) {
+  const kill = process.kill;
+  /** @type {typeof kill} */
+  const watched = (pid, signal) => {
+    if ([process.pid, -process.pid, 0].includes(pid)) onSent();
+    return kill.call(process, pid, signal);
+  };
+  const restore = () => {
+    if (process.kill === watched) process.kill = kill;
+  };
+  process.kill = watched;
+  setTimeout(() => setImmediate(restore), ECHO * 1000).unref();
+}
+
 /** @param {NodeJS.Signals} signal */
 function onSignal(signal) {
   stopListening();
   const isAlone = process.listenerCount(signal) === 0;
   const stopped = Promise.all([...signalState.workers].map((worker) => worker.close()));
+  // A listener of `process.once` is gone while it shuts the program down, and an echo must not cut that short.
+  const hasOnce = process.rawListeners(signal).some((listener) => "listener" in listener);
+  let ignoresEcho = isAlone || hasOnce;
+  if (hasOnce) watchOwnSignals(() => (ignoresEcho = false));
   const release = catchEcho(signal, async () => {
-    if (isAlone) return;
+    if (ignoresEcho) return;
     await stopped;
     release();
     if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);

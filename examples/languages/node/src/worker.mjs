@@ -117,12 +117,12 @@ export class Worker {
     if (job._outcome) return job._outcome;
     if (result == null) return { verb: "ack" };
     try {
-      if (isGenerator(result)) {
-        const why = "its handler has returned a generator, which nothing runs; use a function or an async function";
+      if (typeof result === "function" || isGenerator(result)) {
+        const why = "its handler has returned a generator or a function, which nothing runs; do the work in the handler itself";
         this.#warn(`job ${job.id} has failed: ${why}`);
         return failure("fail", why);
       }
-      const { text, needsTwin } = encodeValue(result);
+      const { text, needsTwin } = hasResult ? encodeValue(result) : encodeValue(result, () => {});
       return { verb: "ack", result: text, needsTwin };
     } catch (error) {
       return hasResult ? failure("fail", `its result is no JSON value: ${error}`) : { verb: "ack" };

@@ -45,7 +45,7 @@ M.refused = {
   too_high = row(nil, "[2 ** 63]", "[2n ** 63n]"),
   too_low = row(nil, "-2 ** 63 - 1", "-(2n ** 63n) - 1n"),
   set = row(nil, "{'a': {1}}", "{ a: new Set([1]) }"),
-  ["function"] = row(nil, "[len]", "[() => 1]"),
+  ["function"] = row(nil, "[len]", "() => 1"),
   lone_surrogate = row(nil, [['a\ud800']]),
   nan_key = row(nil, "{float('nan'): 1}", "new Map([[NaN, 1]])"),
   null_key = row(nil, "{None: 1}", "new Map([[null, 1]])"),
