@@ -1,5 +1,5 @@
 """The cases of libraries_python_spec.lua: python_cases.py NAME. Each has a queue of its name, and exits with 0 if it holds."""
-import asyncio, os, random, signal, socket, sys, threading, time
+import asyncio, itertools, os, random, signal, socket, sys, threading, time
 from contextlib import suppress
 from urllib.parse import urlsplit
 
@@ -125,6 +125,111 @@ async def slow_link():
     worker = holt.AsyncClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}").queue(name).work(lambda job: job.body)
     assert await async_queue.result(queue.put(body), wait=600) == body
     await worker.close()
+
+
+def put_with_signals(handler):
+    """Put again and again, each time with a signal at the next call or return inside the put."""
+    signal.signal(signal.SIGUSR1, handler)
+    for place in itertools.count():
+        passed = itertools.count()
+
+        def interrupt(_frame, event, _argument, passed=passed, place=place):
+            if event in ("call", "return") and next(passed) == place:
+                signal.raise_signal(signal.SIGUSR1)
+
+        with suppress(KeyboardInterrupt):
+            sys.setprofile(interrupt)
+            queue.put("interrupted")
+        sys.setprofile(None)
+        assert state_of(queue.put("next")) == ("ready", 0)
+        if next(passed) <= place:
+            return
+
+
+def interrupted_put():
+    put_with_signals(signal.default_int_handler)
+
+
+def nested_put():
+    put_with_signals(lambda *_: client.queue(name).put("from the handler"))
+
+
+def inner_exit():
+    async def leave():
+        sys.exit(1)
+
+    async def handle(job):
+        return job.body or await asyncio.create_task(leave())
+
+    queue.work(handle)
+    assert code_of(queue.result, queue.put(0), wait=600) == "failed"
+    assert queue.result(queue.put(1), wait=600) == 1
+
+
+def wordless_error():
+    class Wordless(Exception):
+        def __str__(self):
+            return self.missing
+
+    def handle(job):
+        raise Wordless
+
+    queue.work(handle)
+    assert code_of(queue.result, queue.put(1), wait=600) == "failed"
+
+
+def unawaited():
+    unkept, called = client.queue("unkept"), threading.Event()
+
+    def handle(job):
+        called.set()
+        return [asyncio.sleep(seconds) for seconds in job.body]
+
+    unkept.put([0, 0])
+    worker = unkept.work(handle, drain=600)
+    called.wait()
+    worker.close()
+    (dead,) = client.request("POST", "/queues/unkept.dead/reserve")["jobs"]
+    assert "asyncio.gather" in str(dead)
+
+
+def loop_closes():
+    async def main():
+        began = asyncio.Event()
+
+        async def handle(job):
+            began.set()
+            await asyncio.Future()
+
+        worker = async_queue.work(handle, drain=600)
+        await began.wait()
+        return worker
+
+    id, loop = queue.put(1), asyncio.new_event_loop()
+    worker = loop.run_until_complete(main())
+    loop.close()
+    asyncio.run(worker.wait())
+    assert state_of(id) == ("ready", 0)
+
+
+async def eager_tasks():
+    asyncio.get_running_loop().set_task_factory(getattr(asyncio, "eager_task_factory", None))  # Python 3.11 has none.
+    async_queue.work(lambda job: asyncio.sleep(0, job.body))
+    for body in range(3):
+        assert await async_queue.result(await async_queue.put(body), wait=600) == body
+
+
+async def tls():
+    url, body = os.environ["TLS_URL"], "x" * 200000
+    async with holt.AsyncClient(url, ca=os.environ["TLS_CA"]) as secure:
+        jobs = secure.queue(name)
+        worker = jobs.work(lambda job: job.body)
+        (id,) = (await secure.request("POST", f"/queues/{name}/jobs", {"jobs": [{"body": body}]}))["ids"]
+        assert await asyncio.gather(*(jobs.result(id, wait=600) for _ in range(5))) == [body] * 5
+        huge = secure.request("POST", f"/queues/{name}/jobs", {"jobs": [{"body": body * 100}]})
+        errors = await asyncio.gather(huge, holt.AsyncClient(url).workflows(), return_exceptions=True)
+        assert [error.code for error in errors] == ["too_large", "tls"], errors
+        await worker.close()
 
 
 def fuzz():

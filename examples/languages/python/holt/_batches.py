@@ -2,7 +2,7 @@
 
 import os
 import threading
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
@@ -24,30 +24,50 @@ class _Call(NamedTuple):
     future: Future[Any]
 
 
+class _State:
+    def __init__(self) -> None:
+        self.inbox: deque[tuple[str, _Call]] = deque()
+        self.lock = threading.Lock()  # It guards changes of the next two.
+        self.waiting: defaultdict[str, deque[_Call]] = defaultdict(deque)
+        self.claimed: set[str] = set()  # A thread sends the calls of these keys.
+
+    def sort_inbox(self) -> None:
+        while self.inbox:
+            key, call = self.inbox.popleft()
+            self.waiting[key].append(call)
+
+
 class Batches:
     """Calls of one key share requests: one request is under way, and the calls that come meanwhile form the next, in their order."""
 
     def __init__(self) -> None:
-        self._locks: dict[int, threading.Lock] = {}
-        self._waiting: dict[tuple[int, str], deque[_Call]] = {}  # Both are by process, because of fork.
+        self._states: dict[int, _State] = {}  # By process, because of fork.
 
-    def add(self, key: str, item: Any, size: int, send: _Send) -> Future[Any]:
-        """`send` takes items and a function that tells whether a caller still waits. It returns an answer for each item."""
-        call, place = _Call(item, size, Future()), (os.getpid(), key)
-        with self._locks.setdefault(os.getpid(), threading.Lock()):
-            is_first = place not in self._waiting
-            self._waiting.setdefault(place, deque()).append(call)
-        if is_first:
-            start_surely(partial(self._drain, place, send))
-        return call.future
+    def add(self, key: str, item: Any, size: int, send: _Send, future: Future[Any]) -> Future[Any]:
+        """`send` takes items and a function that tells whether a caller still waits. It returns an answer for each item.
 
-    def _drain(self, place: tuple[int, str], send: _Send) -> None:
+        A signal handler may raise or add a call at any place of this method. So it takes no lock, and the thread claims the key.
+        """
+        state = self._states.get(os.getpid()) or self._states.setdefault(os.getpid(), _State())
+        state.inbox.append((key, _Call(item, size, future)))
+        if key not in state.claimed:
+            start_surely(partial(self._drain, state, key, send))
+        return future
+
+    def _drain(self, state: _State, key: str, send: _Send) -> None:
+        has_claim = False
         while True:
-            with self._locks.setdefault(os.getpid(), threading.Lock()):
-                waiting = self._waiting[place]
-                if not waiting:
-                    del self._waiting[place]
+            with state.lock:
+                if key in state.claimed and not has_claim:
                     return
+                state.claimed.discard(key)  # A call that misses the next step starts a thread of its own.
+                state.sort_inbox()
+                waiting = state.waiting[key]
+                if not waiting:
+                    del state.waiting[key]
+                    return
+                state.claimed.add(key)
+                has_claim = True
                 calls = [waiting.popleft()]
                 size = calls[0].size
                 while waiting and len(calls) < BATCH_MAX and (size := size + waiting[0].size) <= _BATCH_BYTES:

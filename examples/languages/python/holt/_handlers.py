@@ -25,6 +25,21 @@ def _is_pending(result: object) -> bool:
     return inspect.isawaitable(result) or isinstance(result, Future)
 
 
+def holds_unstarted(result: object) -> bool:
+    """Whether a result is a collection with a coroutine that has not begun."""
+    items = list(result.values()) if isinstance(result, dict) else result
+    if not isinstance(items, list | tuple | set):
+        return False
+    return any(inspect.iscoroutine(item) and inspect.getcoroutinestate(item) == inspect.CORO_CREATED for item in list(items))
+
+
+def describe(error: BaseException) -> str:
+    try:
+        return f"{type(error).__name__}: {error}"
+    except Exception:
+        return type(error).__name__
+
+
 class Runner:
     def __init__(self, handler: Handler, host: asyncio.Task[None] | None) -> None:
         """`host` is a task of the program's loop, which is canceled when that loop ends. Without it, the library's loop is used."""
@@ -60,6 +75,10 @@ class Runner:
     def close(self) -> None:
         for _ in range(self._thread_count):
             self._inbox.put(None)
+
+    def has_lost_tasks(self) -> bool:
+        """Whether the loop of the handlers is closed, so that their tasks can never end."""
+        return self._loop is not None and self._loop.is_closed()
 
     def _has_host_ended(self) -> bool:
         if not self._host:

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from concurrent.futures import Future
@@ -23,7 +24,14 @@ class Io:
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
-    async def result(self, future: Future[T]) -> T:
+    async def result(self, begin: Callable[[Future[Any]], object]) -> Any:
+        """`begin` hands a future to a thread. The wait leaves the future's lock alone, so a signal cannot block that thread."""
+        future: Future[Any] = Future()
+        pending = threading.Lock()
+        pending.acquire()
+        future.add_done_callback(lambda _: pending.release())
+        begin(future)
+        pending.acquire()
         return future.result()
 
     async def resolve(self, host: str, port: int) -> Sequence[Any]:
@@ -48,8 +56,11 @@ class _AsyncIo(Io):
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
-    async def result(self, future: Future[T]) -> T:
-        return await asyncio.wrap_future(future)
+    async def result(self, begin: Callable[[Future[Any]], object]) -> Any:
+        future: Future[Any] = Future()
+        wrapped = asyncio.wrap_future(future)
+        begin(future)
+        return await wrapped
 
     async def resolve(self, host: str, port: int) -> Sequence[Any]:
         try:

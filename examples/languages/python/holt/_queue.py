@@ -1,5 +1,6 @@
 """Puts jobs, waits for their results, and starts workers."""
 
+from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from urllib.parse import quote
 
@@ -40,7 +41,7 @@ class AsyncQueue(_Queue["AsyncClient"]):
         """Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again."""
         fields = {"body": body, "id": id, "key": key, "tenant": tenant, "priority": priority, "delay": delay, "at": at}
         text = encode(pack({name: value for name, value in fields.items() if value is not None}))
-        return str(await self.client._io.result(self.client._batches.add(self._path, text, len(text), self._put)))
+        return str(await self.client._io.result(partial(self.client._batches.add, self._path, text, len(text), self._put)))
 
     async def result(self, id: str, *, wait: float = 0) -> Any:
         """What the job's handler has returned. Raises "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found"."""

@@ -4,6 +4,7 @@ import asyncio
 import os
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from queue import SimpleQueue
 
 Task = Callable[[], object]
@@ -16,11 +17,17 @@ def start(target: Task) -> None:
     threading.Thread(target=target, name="holt", daemon=True).start()
 
 
+def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
+    while True:
+        with suppress(SystemExit, KeyboardInterrupt):  # A task raises these through its loop. Whoever awaits the task gets them too.
+            loop.run_forever()
+
+
 def shared_loop() -> asyncio.AbstractEventLoop:
     if os.getpid() not in _loops:
         loop = asyncio.new_event_loop()
         if _loops.setdefault(os.getpid(), loop) is loop:
-            start(loop.run_forever)
+            start(lambda: _run_forever(loop))
         else:
             loop.close()
     return _loops[os.getpid()]

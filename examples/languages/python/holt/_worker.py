@@ -19,7 +19,7 @@ from urllib.parse import quote
 from . import _signals
 from ._batches import BATCH_MAX, Batches
 from ._errors import HoltError, is_transient
-from ._handlers import Abandoned, Handler, Runner
+from ._handlers import Abandoned, Handler, Runner, describe, holds_unstarted
 from ._io import ASYNCIO, BLOCKING, TICK, Io, now, run
 from ._job import GIVE_BACK, Job, Step, failure
 from ._members import SILENCE, Members
@@ -207,22 +207,29 @@ class Worker:
         if error is not None:
             if not job.signal.is_set():
                 self._warn(f"job {job.id} has failed", error)
-            return job._outcome or failure("nack", f"{type(error).__name__}: {error}")
+            return job._outcome or failure("nack", describe(error))
         if job._outcome:
             return job._outcome
         if isinstance(result, Generator | AsyncGenerator):
-            why = "the handler has returned a generator, whose code has not run; use `return` in place of `yield`"
-            self._warn(f"job {job.id} has failed: {why}")
-            return failure("fail", why)
+            return self._fail(job, "the handler has returned a generator, whose code has not run; use `return` in place of `yield`")
         try:
             field, form = pack_field("results", result)
             return Step("ack", result=encode(form), result_field=field)  # The queue may have got `keep` meanwhile.
         except Exception as refusal:
+            if holds_unstarted(result):
+                return self._fail(job, "the handler has returned coroutines that have not run; await them, as with asyncio.gather")
             return failure("fail", f"its result is no JSON value: {refusal}") if lease.has_result else Step("ack")
+
+    def _fail(self, job: Job, why: str) -> Step:
+        self._warn(f"job {job.id} has failed: {why}")
+        return failure("fail", why)
 
     def _keep(self) -> None:
         with self._changed:
             while (self._is_taking or self._held or self._revoked or self._reporting) and now() < self._cut_at + _LEAVING:
+                if self._runner.has_lost_tasks():
+                    self._cut_at = min(self._cut_at, now())
+                    self._changed.notify_all()
                 self._runner.grow()
                 for claim in [*self._arriving, *self._reporting]:
                     self._renew(claim)
@@ -346,7 +353,7 @@ class Worker:
                 lost = set(leases)
             return [text not in lost for text in leases]
 
-        return self._batches.add(step.verb + step.fields + step.result_field, (lease.text, step.result), len(step.result), send)
+        return self._batches.add(step.verb + step.fields + step.result_field, (lease.text, step.result), len(step.result), send, Future())
 
 
 class AsyncWorker:
@@ -357,7 +364,7 @@ class AsyncWorker:
             loop = asyncio.get_running_loop()
         except RuntimeError:
             raise HoltError("invalid", "work() of an AsyncClient needs a running loop; call it in a coroutine, or use connect()") from None
-        host = loop.create_task(self._accompany())
+        host = asyncio.Task(self._accompany(), loop=loop)  # The loop's factory might start it at once, before there is a worker.
         try:
             self._worker = Worker(client, queue, handler, options, host)
         except BaseException:
