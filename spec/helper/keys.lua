@@ -48,7 +48,8 @@ function M.authority()
   local self = setmetatable({ folder = nodes.folder() .. "/authority" .. count }, Authority)
   run(("mkdir %s && touch %s/index && echo 01 > %s/serial"):format(self.folder, self.folder, self.folder))
   nodes.write("authority" .. count .. "/config", (CONFIG:gsub("DIR", self.folder)))
-  openssl(self, "req -x509 -new " .. NEW_KEY .. " -keyout DIR/ca.key -subj '/CN=authority' -days 900 -out DIR/ca.pem")
+  openssl(self, "req -x509 -new " .. NEW_KEY .. " -addext keyUsage=keyCertSign,cRLSign" -- Python 3.13 demands this extension.
+    .. " -keyout DIR/ca.key -subj '/CN=authority' -days 900 -out DIR/ca.pem")
   return self
 end
 

@@ -140,7 +140,7 @@ def put_with_signals(handler):
         with suppress(KeyboardInterrupt):
             sys.setprofile(interrupt)
             queue.put("interrupted")
-        sys.setprofile(None)
+            sys.setprofile(None)  # An exception ends the profiling too.
         assert state_of(queue.put("next")) == ("ready", 0)
         if next(passed) <= place:
             return

@@ -280,7 +280,7 @@ class Worker:
         """The cluster has ended the lease. If its time is over too, `_tend` deals with it."""
         if lease in self._held and now() < lease.renewed + lease.visibility:
             self._revoked.add(lease)
-            self._cancel(lease, None, "was canceled while it ran")
+            self._cancel(lease, None, "was canceled while it ran, or its lease ran out and it will run again")
 
     def _let_go(self, lease: _Lease) -> None:
         """A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key."""
