@@ -37,6 +37,7 @@ describe("the library for Python", function()
     { "loop_closes", "gives jobs back when their loop is closed with its tasks" },
     { "eager_tasks", "works on a loop that starts tasks eagerly" },
     { "tls", "awaits large requests and answers over TLS" },
+    { "full_and_down", "raises the refusal of one member while another is down" },
     { "fuzz", "reads HTTP answers in any pieces, and survives broken ones" },
   } do
     it(row[2], function()

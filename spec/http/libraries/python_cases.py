@@ -232,6 +232,20 @@ async def tls():
         await worker.close()
 
 
+async def full_and_down():
+    async def refuse(reader, writer):
+        await reader.readuntil(b"{}")
+        writer.write(b'HTTP/1.0 503\r\n\r\n{"code": "full", "error": "the quota is reached"}')
+        writer.close()
+
+    full, down = await asyncio.start_server(refuse, "127.0.0.1", 0), socket.socket()
+    down.bind(("127.0.0.1", 0))
+    both = holt.AsyncClient([f"http://127.0.0.1:{each.getsockname()[1]}" for each in (full.sockets[0], down)])
+    call = both.request("POST", "/queues/any/jobs", patience=30, goes_on=lambda _, have_all_failed: not have_all_failed)
+    (error,) = await asyncio.gather(call, return_exceptions=True)
+    assert error.code == "full", error
+
+
 def fuzz():
     chance = random.Random(1)
 

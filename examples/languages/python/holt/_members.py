@@ -152,7 +152,8 @@ class Members:
             if may_have_run:
                 failure = HoltError("unknown", f"no member has confirmed the request, which may have been done ({reasons})")
             else:
-                failure = HoltError(errors[index].code, f"no member has taken the request ({reasons})")
+                refusals = (each for each in (errors[index], *errors.values()) if each.status and each.code != "unreachable")
+                failure = HoltError(next(refusals, errors[index]).code, f"no member has taken the request ({reasons})")
             if is_untrusted or now() >= deadline or (goes_on and not goes_on(failure, len(errors) == count)):
                 raise failure
             index, tries = self._current, tries + 1
