@@ -204,7 +204,7 @@ class Keeper {
     const lease = this.#held.get(text);
     if (!lease || now() >= lease.renewed + lease.visibility) return;
     this.#revoked.set(text, lease);
-    this.#cancel(lease, undefined, "was canceled while it ran");
+    this.#cancel(lease, undefined, "was canceled, or its lease has expired and it may run again");
   }
 
   /** A handler or `drain` has ended. For a canceled job the cluster refuses this step, and frees its key. @param {string} text */
@@ -249,7 +249,8 @@ class Keeper {
     try {
       const holds = await this.#submit(lease, outcome);
       this.#inTransit.delete(lease.text);
-      if (!holds) this.#tell({ warning: `job ${lease.id} may run again: its lease had ended before the ${outcome.verb}` });
+      const step = outcome === GIVE_BACK ? "job was given back" : outcome.verb;
+      if (!holds) this.#tell({ warning: `job ${lease.id} may run again: its lease had ended before the ${step}` });
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
       this.#inTransit.delete(lease.text);
