@@ -19,6 +19,7 @@ local ROWS = {
   { "curried", "fails a job whose handler returns a function, also if no result is kept" },
   { "echo", "lets a listener of process.once finish when the signal comes twice" },
   { "resent", "passes on the signal that a listener of process.once sends again" },
+  { "reason", "throws the code of a member that has answered, though the last one is unreachable" },
   { "copies", "exits at SIGTERM beside a second copy of itself" },
 }
 

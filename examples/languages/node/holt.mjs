@@ -477,9 +477,10 @@ class Members {
         if (this.#current === index) this.#current = (index + 1) % count;
         const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
         const reasons = [...errors].map(([i, each]) => `${this.#members[i].url}: ${each.message}`).join("; ");
+        const answered = [error, ...errors.values()].find((each) => each.status > 0 && each.code !== "unreachable");
         const failed = mayHaveRun
           ? new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`)
-          : new HoltError(error.code, `no member has taken the request (${reasons})`);
+          : new HoltError((answered ?? error).code, `no member has taken the request (${reasons})`);
         if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
       }
       if (tries % count === 0) {
@@ -832,9 +833,10 @@ class Members {
         if (this.#current === index) this.#current = (index + 1) % count;
         const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
         const reasons = [...errors].map(([i, each]) => \`\${this.#members[i].url}: \${each.message}\`).join("; ");
+        const answered = [error, ...errors.values()].find((each) => each.status > 0 && each.code !== "unreachable");
         const failed = mayHaveRun
           ? new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`)
-          : new HoltError(error.code, \`no member has taken the request (\${reasons})\`);
+          : new HoltError((answered ?? error).code, \`no member has taken the request (\${reasons})\`);
         if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
       }
       if (tries % count === 0) {

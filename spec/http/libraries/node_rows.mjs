@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { once } from "node:events";
+import http from "node:http";
 import net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../examples/languages/node/holt.mjs";
@@ -136,6 +137,17 @@ const ROWS = {
     kill(process.pid, "SIGTERM");
     await worker.wait();
     await sleep(1e6);
+  },
+
+  async reason() {
+    const urls = [];
+    for (const body of ['{"code":"full"}', "no member is behind this proxy"]) {
+      const server = http.createServer((_, response) => response.writeHead(503).end(body)).listen(0, "127.0.0.1");
+      await once(server, "listening");
+      urls.push(`http://127.0.0.1:${server.address().port}`);
+    }
+    const options = { patience: 30, goesOn: (_, haveAllFailed) => !haveAllFailed };
+    await assert.rejects(connect(urls).request("POST", "/queues/a/jobs", {}, options), { code: "full" });
   },
 
   async copies() {
