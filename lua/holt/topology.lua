@@ -198,7 +198,8 @@ local function origins_of(file, node)
     origins[name] = origins[name] or (node.options or {})[name] ~= nil and "node" or "file"
   end
   origins.keys = file.authority and "file" or origins.keys
-  origins.listen, origins.connect = node.listen ~= nil and "node" or "file", node.connect and "node" or "file"
+  origins.listen = node.listen ~= nil and "node" or "file"
+  origins.connect = node.connect and "node" or "file"
   origins.client = node.client and "node" or origins.client or origins.cluster
   return origins
 end

@@ -50,7 +50,10 @@ function M.call(node, target, request, timeout)
     return errors.fail("protocol", ("the reply of %s is malformed"):format(target.name))
   end
   failure = type(failure.remote) == "table" and failure.remote or failure
-  local code = failure.code == "no_responder" and "unreachable" or tostring(failure.code):match("^[%l_]+$") or "protocol"
+  local code = tostring(failure.code):match("^[%l_]+$") or "protocol"
+  if code == "no_responder" then
+    code = "unreachable"
+  end
   if HINTS[code] then
     return errors.fail(code, HINTS[code]:format(target.name))
   end

@@ -136,7 +136,8 @@ local function ask(values)
     term.stop(asking.EXIT[err.code] or 1, "%s", tostring(err))
   end
   local is_in_c = err.code == "timeout" and not values.via
-  return term.stop(asking.EXIT[err.code] or 1, "no answer: %s [%s]", is_in_c and IN_C or asking.silence(err), err.code)
+  local why = is_in_c and IN_C or asking.silence(err)
+  return term.stop(asking.EXIT[err.code] or 1, "no answer: %s [%s]", why, err.code)
 end
 
 function verb.run(values, arguments)

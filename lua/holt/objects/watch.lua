@@ -177,7 +177,8 @@ function Watch:__call(_, control)
     if self.is_over or self.map.closed then
       return nil
     end
-    self.map.watches:advance(self, own and own.is_ending and watch_loop.LOOK or math.max(0, deadline - core.now()))
+    local is_ending = own and own.is_ending
+    self.map.watches:advance(self, is_ending and watch_loop.LOOK or math.max(0, deadline - core.now()))
     if own and own.is_ending then
       own:stop_if_finished()
     end

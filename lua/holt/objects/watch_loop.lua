@@ -149,7 +149,11 @@ local function has_finished(self)
   end
   self.last = self.last or find_last(self)
   local change = watch.waiting[watch.at]
-  return self.last ~= nil and (change and change.revision or watch.next + 1) > self.last
+  if not self.last then
+    return false
+  end
+  local revision = change and change.revision or watch.next + 1
+  return revision > self.last
 end
 
 ---Between the rounds of a loop that is ending: if nothing is left to do, the reload cancels the task here.

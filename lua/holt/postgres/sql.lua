@@ -188,7 +188,8 @@ function M.meant_to_last(text)
   if has_statement(last, TEMPORARY, " on commit drop ") then
     return "the temporary object"
   end
-  return last:find(" set_config (", 1, true) and M.changes_session(last) and "the setting" or nil
+  local sets_config = last:find(" set_config (", 1, true) and M.changes_session(last)
+  return sets_config and "the setting" or nil
 end
 
 ---@param value string

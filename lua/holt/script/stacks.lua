@@ -60,7 +60,8 @@ local function object_text(value)
     return nil
   elseif rawget(class, "__name") == "holt.task" or is_own(debug.getinfo(describe, "S")) then
     local ok, text = pcall(describe, value)
-    return ok and M.is_script_place(text) and text or nil
+    local is_place = ok and M.is_script_place(text)
+    return is_place and text or nil
   end
 end
 
@@ -121,7 +122,10 @@ end
 ---@return table
 local function methods_of(object)
   local methods = rawget(debug.getmetatable(object) or {}, "__index")
-  return type(methods) == "table" and methods or debug.getmetatable(object) or {}
+  if type(methods) == "table" then
+    return methods
+  end
+  return debug.getmetatable(object) or {}
 end
 
 ---The method that is `f`, or the only one that refers to it.
@@ -137,7 +141,8 @@ local function method_for(object, f)
       end
     end
   end
-  return key_of(methods_of(object), f) or (#names == 1 and names[1] or nil)
+  local only_name = #names == 1 and names[1] or nil
+  return key_of(methods_of(object), f) or only_name
 end
 
 ---After a tail call Lua has lost the name of a call. The caller's line has it, as a method of the object or a function of holt.

@@ -30,7 +30,8 @@ local function new_group(sample)
     end
     if frame.what ~= "C" then
       local place = stacks.clip(("%s:%d"):format(frame.short_src, frame.currentline))
-      table.insert(frame.is_script and group.stack or group.holt_stack, { place = place, name = frame.name and stacks.clip(frame.name) })
+      local shown = frame.is_script and group.stack or group.holt_stack
+      table.insert(shown, { place = place, name = frame.name and stacks.clip(frame.name) })
     end
   end
   local record = records.get(sample.record or 0)

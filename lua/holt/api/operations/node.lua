@@ -64,7 +64,8 @@ return {
     run = function(call)
       local known = json.array()
       for _, peer in ipairs(core.node_peers(call.node)) do
-        known[#known + 1] = { name = peer.name, boot = peer.client and peer.up and peer.boot or nil }
+        local is_served = peer.client and peer.up
+        known[#known + 1] = { name = peer.name, boot = is_served and peer.boot or nil }
       end
       local cluster = call.node.cluster_settings.has_cluster and core.cluster_status(call.node)
       for _, member in ipairs(cluster and cluster.members or {}) do

@@ -82,7 +82,10 @@ end
 ---@param err holt.Error Of --connect.
 ---@return integer exit
 function M.exit_of(err)
-  return err.code == "invalid" and 2 or M.EXIT[err.code] or 1
+  if err.code == "invalid" then
+    return 2
+  end
+  return M.EXIT[err.code] or 1
 end
 
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
@@ -365,7 +368,8 @@ end
 ---@param err holt.Error
 ---@return string
 function M.silence(err)
-  return rawget(err, "silence") or err.code == "timeout" and M.BUSY or "the node ended"
+  local by_code = err.code == "timeout" and M.BUSY or "the node ended"
+  return rawget(err, "silence") or by_code
 end
 
 -- There was no answer: the message for that case, and the exit code.

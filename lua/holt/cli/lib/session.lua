@@ -40,7 +40,10 @@ function Session:ask(method, request, timeout)
   end
   local answer = asker:wait(timeout and core.now() + timeout)
   if not answer then
-    return errors.fail(self.is_over and "end_of_stream" or "timeout", self.is_over and "the node has ended" or asking.BUSY)
+    if self.is_over then
+      return errors.fail("end_of_stream", "the node has ended")
+    end
+    return errors.fail("timeout", asking.BUSY)
   elseif answer.ok then
     return answer.value
   end
