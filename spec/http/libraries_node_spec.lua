@@ -20,6 +20,7 @@ local ROWS = {
   { "echo", "lets a listener of process.once finish when the signal comes twice" },
   { "resent", "passes on the signal that a listener of process.once sends again" },
   { "reason", "throws the code of a member that has answered, though the last one is unreachable" },
+  { "stalled", "fails the puts that have waited behind a request that times out, and does not send them" },
   { "copies", "exits at SIGTERM beside a second copy of itself" },
 }
 

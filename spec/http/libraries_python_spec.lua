@@ -38,6 +38,7 @@ describe("the library for Python", function()
     { "eager_tasks", "works on a loop that starts tasks eagerly" },
     { "tls", "awaits large requests and answers over TLS" },
     { "full_and_down", "raises the refusal of one member while another is down" },
+    { "stalled", "fails the puts that have waited behind a request that times out, and does not send them" },
     { "fuzz", "reads HTTP answers in any pieces, and survives broken ones" },
   } do
     it(row[2], function()

@@ -498,19 +498,31 @@ const BATCH_MAX = 1000;
 const BATCH_BYTES = 512 * 1024;
 
 /**
- * @typedef {{ item: any, size: number, resolve: (answer: any) => void, reject: (error: unknown) => void }} Call
+ * @typedef {{ item: any, size: number, deadline: number, resolve: (answer: any) => void, reject: (error: unknown) => void }} Call
+ * @typedef {{ at: number, error: HoltError }} Stall A request has given up after its time-out.
  * @typedef {(items: any[]) => Promise<any[]>} Send It returns an answer for each item.
  */
+
+/** Returns the calls that remain. @param {Call[]} calls @param {Stall} stall */
+function failOverdue(calls, { at, error }) {
+  const code = error.code === "unknown" ? "unreachable" : error.code;
+  const unsent = new HoltError(code, `nothing was sent, because an earlier request has timed out: ${error.message}`);
+  for (const call of calls) if (call.deadline <= at) call.reject(unsent);
+  return calls.filter((call) => !(call.deadline <= at));
+}
 
 /** Calls of one key share requests: one request is under way, and the calls that come meanwhile form the next, in their order. */
 class Batches {
   /** @type {Map<string, Call[]>} */
   #waiting = new Map();
 
-  /** @param {string} key @param {any} item @param {number} size @param {Send} send @returns {Promise<any>} */
-  add(key, item, size, send) {
+  /**
+   * When a request gives up, the unsent calls that have waited for their `timeout` fail too.
+   * @param {string} key @param {any} item @param {number} size @param {Send} send @returns {Promise<any>}
+   */
+  add(key, item, size, send, timeout = Infinity) {
     return new Promise((resolve, reject) => {
-      const [call, waiting] = [{ item, size, resolve, reject }, this.#waiting.get(key)];
+      const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
       if (waiting) waiting.push(call);
       else this.#drain(key, [call], send);
     });
@@ -519,27 +531,32 @@ class Batches {
   /** @param {string} key @param {Call[]} waiting @param {Send} send */
   async #drain(key, waiting, send) {
     this.#waiting.set(key, waiting);
+    let stall;
     for (await nextTurn(); waiting.length > 0; await nextTurn()) {
       let [count, size] = [1, waiting[0].size];
       while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
-      await this.#send(waiting.splice(0, count), send);
+      stall = await this.#send(waiting.splice(0, count), send, stall);
     }
     this.#waiting.delete(key);
   }
 
-  /** @param {Call[]} calls @param {Send} send */
-  async #send(calls, send) {
+  /** @param {Call[]} calls @param {Send} send @param {Stall} [stall] @returns {Promise<Stall | undefined>} The latest stall. */
+  async #send(calls, send, stall) {
+    if (stall) calls = failOverdue(calls, stall);
+    if (calls.length === 0) return stall;
     try {
       const answers = await send(calls.map((call) => call.item));
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
       if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
-        await this.#send(calls.slice(0, calls.length >> 1), send); // nothing has changed: find the call that is at fault
-        await this.#send(calls.slice(calls.length >> 1), send);
+        stall = await this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);
+        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
       }
     }
+    return stall;
   }
 }
 
@@ -660,45 +677,56 @@ function breakdown({ code = "", message }, isSent) {
 }
 const isTransient = (error) => error instanceof HoltError
   && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
+const SILENCE = 2; // A member that is silent for so long is left. It doubles with each round through the members.
+const POLL = 1; // The long poll for jobs is short, because a stop waits for its answer, which may hold leases.
+const WAIT_MAX = 20; // The API takes no longer \`wait\` or \`timeout\`.
+const TICK = 0.05; // The pause between two looks at the leases.
+const now = () => performance.now() / 1000;
 const BATCH_MAX = 1000;
 const BATCH_BYTES = 512 * 1024;
+function failOverdue(calls, { at, error }) {
+  const code = error.code === "unknown" ? "unreachable" : error.code;
+  const unsent = new HoltError(code, \`nothing was sent, because an earlier request has timed out: \${error.message}\`);
+  for (const call of calls) if (call.deadline <= at) call.reject(unsent);
+  return calls.filter((call) => !(call.deadline <= at));
+}
 class Batches {
   #waiting = new Map();
-  add(key, item, size, send) {
+  add(key, item, size, send, timeout = Infinity) {
     return new Promise((resolve, reject) => {
-      const [call, waiting] = [{ item, size, resolve, reject }, this.#waiting.get(key)];
+      const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
       if (waiting) waiting.push(call);
       else this.#drain(key, [call], send);
     });
   }
   async #drain(key, waiting, send) {
     this.#waiting.set(key, waiting);
+    let stall;
     for (await nextTurn(); waiting.length > 0; await nextTurn()) {
       let [count, size] = [1, waiting[0].size];
       while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
-      await this.#send(waiting.splice(0, count), send);
+      stall = await this.#send(waiting.splice(0, count), send, stall);
     }
     this.#waiting.delete(key);
   }
-  async #send(calls, send) {
+  async #send(calls, send, stall) {
+    if (stall) calls = failOverdue(calls, stall);
+    if (calls.length === 0) return stall;
     try {
       const answers = await send(calls.map((call) => call.item));
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
       if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
-        await this.#send(calls.slice(0, calls.length >> 1), send); // nothing has changed: find the call that is at fault
-        await this.#send(calls.slice(calls.length >> 1), send);
+        stall = await this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);
+        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
       }
     }
+    return stall;
   }
 }
-const SILENCE = 2; // A member that is silent for so long is left. It doubles with each round through the members.
-const POLL = 1; // The long poll for jobs is short, because a stop waits for its answer, which may hold leases.
-const WAIT_MAX = 20; // The API takes no longer \`wait\` or \`timeout\`.
-const TICK = 0.05; // The pause between two looks at the leases.
-const now = () => performance.now() / 1000;
 const PIECE_BYTES = 64 * 1024;
 const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a body that was written, so it gets the time of such a link.
 const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
@@ -1308,7 +1336,7 @@ export class Queue {
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
     const text = encodeFields({ ...options, body });
-    return this.#batches.add("put", text, Buffer.byteLength(text), this.#put);
+    return this.#batches.add("put", text, Buffer.byteLength(text), this.#put, this.client.timeout);
   }
 
   /**

@@ -150,6 +150,19 @@ const ROWS = {
     await assert.rejects(connect(urls).request("POST", "/queues/a/jobs", {}, options), { code: "full" });
   },
 
+  async stalled() {
+    const keys = new Set();
+    const server = http.createServer((request, response) => {
+      keys.add(request.headers["idempotency-key"]);
+      request.resume().on("end", () => response.writeHead(504).end('{"code":"unknown"}'));
+    }).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const line = connect(`http://127.0.0.1:${server.address().port}`, { timeout: 1 }).queue(name);
+    const codes = await Promise.all(Array.from({ length: 5 }, () => line.put(LARGE).catch((error) => error.code))); // Each fills a batch.
+    assert.ok(keys.size <= 1);
+    assert.deepEqual(codes.slice(1), Array(4).fill("unreachable"));
+  },
+
   async copies() {
     await queue.work(() => {}).close();
     assert.equal(process.listenerCount("SIGTERM"), 0);

@@ -246,6 +246,22 @@ async def full_and_down():
     assert error.code == "full", error
 
 
+async def stalled():
+    keys = set()
+
+    async def doubt(reader, writer):
+        with suppress(OSError, EOFError):
+            keys.add((await reader.readuntil(b"]}")).split(b"Idempotency-Key: ")[1].split()[0])
+            writer.write(b'HTTP/1.0 504\r\n\r\n{"code": "unknown", "error": "no answer"}')
+        writer.close()
+
+    server = await asyncio.start_server(doubt, "127.0.0.1", 0, limit=1 << 20)
+    line = holt.AsyncClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", timeout=0.5).queue(name)
+    errors = await asyncio.gather(*(line.put("x" * 300000) for _ in range(20)), return_exceptions=True)  # Each fills a batch.
+    assert len(keys) < 10, keys
+    assert {error.code for error in errors} == {"unknown", "unreachable"}, errors
+
+
 def fuzz():
     chance = random.Random(1)
 

@@ -41,7 +41,7 @@ export class Queue {
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
     const text = encodeFields({ ...options, body });
-    return this.#batches.add("put", text, Buffer.byteLength(text), this.#put);
+    return this.#batches.add("put", text, Buffer.byteLength(text), this.#put, this.client.timeout);
   }
 
   /**

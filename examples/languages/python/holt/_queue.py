@@ -41,7 +41,8 @@ class AsyncQueue(_Queue["AsyncClient"]):
         """Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again."""
         fields = {"body": body, "id": id, "key": key, "tenant": tenant, "priority": priority, "delay": delay, "at": at}
         text = encode(pack({name: value for name, value in fields.items() if value is not None}))
-        return str(await self.client._io.result(partial(self.client._batches.add, self._path, text, len(text), self._put)))
+        add = partial(self.client._batches.add, self._path, text, len(text), self._put, timeout=self.client.timeout)
+        return str(await self.client._io.result(add))
 
     async def result(self, id: str, *, wait: float = 0) -> Any:
         """What the job's handler has returned. Raises "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found"."""
