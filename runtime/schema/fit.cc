@@ -21,6 +21,8 @@ bool is_in_range(const FieldDescriptor *field, uint64_t varint) {
   case FieldDescriptor::TYPE_UINT32:
   case FieldDescriptor::TYPE_SINT32: /* Both have 32 bits on the wire. */
     return varint <= UINT32_MAX;
+  case FieldDescriptor::TYPE_BOOL:
+    return varint <= 1;
   default:
     return true;
   }
