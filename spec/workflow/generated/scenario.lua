@@ -85,10 +85,19 @@ local function drive(s, seen, program)
   end
 end
 
--- The writes of a worker may use the reserve above the quota, so this leaves no room at all.
+-- The writes of a worker may use the reserve above the quota, so this leaves runs only their overdraft.
+-- With `overfills`, the state first passes the ceiling of the overdraft, so no room is left at all.
 local FILL = [[
+  local overfills = ...
   local ballast, fillers, count = node:map("ballast"), node:queue("fillers"), 0
   fillers:work(function()
+    if overfills then
+      assert(node:set_quota(16 << 20))
+      for key = 1, 12 do
+        assert(ballast:set(-key, ("x"):rep(500000)))
+      end
+      assert(node:set_quota(1 << 20))
+    end
     for power = 18, 0, -2 do
       repeat
         count = count + 1
@@ -98,7 +107,7 @@ local FILL = [[
   return fillers:put("fill")]]
 
 local function fill_quota(s)
-  insist(s, FILL)
+  assert(s:eval("n1", FILL, s.seed % 2 == 0))
   s:run(s:random(20))
   insist(s, "return node:map('ballast'):clear()")
 end
