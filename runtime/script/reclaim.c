@@ -1,9 +1,8 @@
 /* reclaim.c - see reclaim.h. */
 #include "script/reclaim.h"
 
-#include <time.h>
-
 #include "env/memory.h"
+#include "env/processor.h"
 #include "script/script_impl.h"
 
 enum {
@@ -14,13 +13,6 @@ enum {
   HEAP_MIN_BYTES = 4 << 20, /* A smaller heap is not worth a collection. */
   TRIM_BYTES = 32 << 20,    /* Trimming whenever this much was freed keeps each trim short. */
 };
-
-/* By real time, a busy machine would make a round look dear, and put off the next. */
-static uint64_t processor_ns(void) {
-  struct timespec used = {0};
-  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-  return (uint64_t)used.tv_sec * 1000000000 + (uint64_t)used.tv_nsec;
-}
 
 static void on_due(void *arg) {
   struct holt__reclaim *reclaim = arg;
@@ -89,14 +81,15 @@ void holt__reclaim_step(struct holt_script *script) {
     plan(script, HOLT__RECLAIM_PLANNED, rest_ms < REST_MIN_MS ? REST_MIN_MS : rest_ms);
     return;
   }
-  uint64_t began_ns = processor_ns();
+  /* By elapsed time, a busy machine would make a round look expensive, and delay the next. */
+  uint64_t began_ns = holt_processor_time_ns();
   /* Under the usual delay, this also releases the pages whose delay is over. */
   if (reclaim->state == HOLT__RECLAIM_PLANNED) trim(script);
   long delay_ms = holt_memory_swap_delay(0);
   bool has_more = reclaim->state == HOLT__RECLAIM_PLANNED ? begin_round(script) : collect_slice(script);
   if (!has_more || script->memory.bytes + TRIM_BYTES < reclaim->trimmed_bytes) trim(script);
   holt_memory_swap_delay(delay_ms);
-  reclaim->spent_ns += processor_ns() - began_ns;
+  reclaim->spent_ns += holt_processor_time_ns() - began_ns;
   if (has_more)
     plan(script, HOLT__RECLAIM_COLLECTING, SLICE_MS);
   else
