@@ -111,8 +111,11 @@ describe("a WebSocket", function()
 
   it("agrees on a subprotocol", function()
     local web = webs.serve():websocket("/", function(socket) socket:send(socket.protocol or "none") end, { protocols = { "v2", "v1" } })
-    assert.same({ "v2", "v2" }, webs.javascript(([[
-      const socket = new WebSocket("ws://%s/", ["v1", "v2"]);
+    local both = webs.connect(web, UPGRADE .. "Sec-WebSocket-Protocol: v1, v2\r\n\r\n")
+    assert.matches("\r\nsec%-websocket%-protocol: v2\r\n.*\x81\2v2", webs.read(both, "\x81\2v%d"):lower())
+    -- The WebSocket of Node.js 18 refuses every answer to an offer of several.
+    assert.same({ "v1", "v1" }, webs.javascript(([[
+      const socket = new WebSocket("ws://%s/", ["v1"]);
       return new Promise(done => socket.onmessage = socket.onerror = ({ data }) => done([socket.protocol, data]));]]):format(web.address)))
     assert.matches("\r\n\r\n\x81\4none", webs.read(webs.connect(web, UPGRADE .. "\r\n"), "none"))
     assert.matches("^HTTP/1.1 400.*v2, v1", webs.read(webs.connect(web, UPGRADE .. "Sec-WebSocket-Protocol: v\r\n\r\n"), "}$"))

@@ -128,7 +128,8 @@ describe("a service manager", function()
   end)
 
   it("that is not there is told of once, and the node runs", function()
-    local node = run("require('holt').node {}; print('runs')", { NOTIFY_SOCKET = place .. "-gone", WATCHDOG_USEC = "20000" })
+    local script = "require('holt').node { listen = '127.0.0.1:0' }; print('runs')"
+    local node = run(script, { NOTIFY_SOCKET = place .. "-gone", WATCHDOG_USEC = "20000" })
     node:wait_output("runs")
     node:wait_output("the service manager does not hear that this process is alive: cannot send to unix:.*%-gone: No such file")
     assert.equal(0, (node:stop()))

@@ -185,11 +185,17 @@ describe("holt.file", function()
 
   it("keeps the owner and the group of a file that it replaces", function()
     local path = nodes.write("theirs", "old")
-    if not process.run({ "chown", "1234:4321", path }).ok then
-      return pending("it needs root")
+    local owner = "1234:4321"
+    if not process.run({ "chown", owner, path }).ok then -- Without root, a file can go only to another group of its user.
+      local group = process.run({ "id", "-G" }).stdout:match(" (%d+)")
+      if not group then
+        return pending("it needs root, or a user with two groups")
+      end
+      owner = process.run({ "id", "-u" }).stdout:match("%d+") .. ":" .. group
+      assert.is_true(process.run({ "chown", owner, path }).ok)
     end
     assert(file.write(path, "new"))
-    assert.equal("1234:4321\n", process.run({ "stat", "-c%u:%g", path }).stdout)
+    assert.equal(owner .. "\n", process.run({ "stat", "-c%u:%g", path }).stdout)
   end)
 
   it("keeps the extended attributes and the access list of a file that it replaces", function()
