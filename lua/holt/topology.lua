@@ -292,8 +292,11 @@ function M.resolve(file, path)
       end
       given.keys, rules_of[grant.name] = grant.folder .. "/" .. grant.file, grant.rules
     end
-    local listen = only_dials and {} or node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + #listeners)
-    listeners[#listeners + 1] = not only_dials and node.name or nil
+    local listen = {}
+    if not only_dials then
+      listen = node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + #listeners)
+      listeners[#listeners + 1] = node.name
+    end
     local resolved = {
       name = node.name,
       script = beside(folder, script),

@@ -125,6 +125,13 @@ end
 ---@return holt.JobInfo
 function M.info_of(job, name, holder, now)
   local last = job.history and job.history[#job.history]
+  local running_at
+  if last and last.is_running then
+    running_at = last.node
+    if last.worker then
+      running_at = ("%s/%s"):format(last.node or "", last.worker)
+    end
+  end
   return {
     id = job.id or tostring(job.number),
     number = job.number,
@@ -144,7 +151,7 @@ function M.info_of(job, name, holder, now)
     delay = M.seconds(job.delay_ms),
     at = M.seconds(job.at_ms),
     lease = M.seconds(job.lease_ms),
-    holder = last and last.is_running and (last.worker and ("%s/%s"):format(last.node or "", last.worker) or last.node) or nil,
+    holder = running_at,
     history = contents.history_of(job, now, true),
   }
 end

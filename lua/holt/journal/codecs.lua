@@ -306,7 +306,10 @@ function Codecs:pass_on(name, bytes)
   local found, full = self:find(name)
   if found then
     local ok, err = self:decode(name, bytes)
-    return ok and bytes, ok and full or err
+    if not ok then
+      return nil, err
+    end
+    return bytes, full
   end
   local problem = self:name_problem(name, true)
   if problem then

@@ -122,7 +122,8 @@ local function start(plans)
       connect[#connect + 1] = doors[name].address
     end
     local door = plan.listen and doors[plan.name] or nil
-    local listens = door and not (plan.is_client or plan.only_dials) or nil
+    local only_dials = plan.is_client or plan.only_dials
+    local listens = door and not only_dials or nil
     local flags = { plan.is_client and "--client" or listens and "--advertise=" .. door.address }
     flags[#flags + 1] = plan.topology and "--topology=" .. plan.topology or nil
     list[i] = node.launch({

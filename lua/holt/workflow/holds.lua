@@ -91,7 +91,10 @@ local function awaited_step(run, steps)
     elseif not step.ended and step.id then
       last = step
       stuck = step.is_stuck and step or stuck
-      joined = (run.records[step.name] or {}).is_awaited and step or joined
+      local record = run.records[step.name]
+      if record and record.is_awaited then
+        joined = step
+      end
     end
   end
   return stuck or joined or last
