@@ -12,11 +12,21 @@ local SCRIPT = [[
   local map = node:map("m")
   function fill(from, to) for i = from, to do assert(map:set(i, i)) end end
   local function kept() stash.watch = stash.watch or map:watch() return stash.watch end
+  local function handle(change) holt.sleep(pause) seen[#seen + 1] = change.key end
   holt.go(function()
-    for change in %s do holt.sleep(pause) seen[#seen + 1] = change.key end
+    %s
     seen[#seen + 1] = "ended"
   end)]]
-local PLAIN, STASHED = "map:watch()", "kept()"
+local PLAIN, STASHED = "for c in map:watch() do handle(c) end", "for c in kept() do handle(c) end"
+local CALLED = "local w = map:watch() while true do handle(w()) end"
+local POLLING = {
+  CALLED,
+  "while true do handle(kept()()) end",
+  "local w = map:watch() while true do handle(select(2, assert(pcall(w)))) end",
+  "local w = map:watch() for c in function() return w() end do handle(c) end",
+  "local w = map:watch { timeout = 0 } while true do for c in w do handle(c) end holt.sleep(1) end",
+}
+local TIMED = "local w = map:watch { timeout = 0 } holt.every(60, function() for c in w do handle(c) end end)"
 
 for _, name in ipairs({ "n1", "c1" }) do
   local function scenario(title, watch, pause, f)
@@ -57,6 +67,31 @@ for _, name in ipairs({ "n1", "c1" }) do
         assert.same({ 31, 0 }, { record(s).calls, record(s).backlog })
       end)
     end
+
+    for _, code in ipairs(POLLING) do
+      scenario("catches up at a reload if it polls: " .. code .. " #slow", code, 0.1, function(s)
+        reload_and_expect_all(s)
+        assert(s:reload(name))
+        s:run(10)
+        assert.is_nil(s:eval(name, "warning"))
+      end)
+    end
+
+    for _, case in ipairs({ { TIMED, 1 }, { CALLED, 1 }, { CALLED, 20 } }) do
+      scenario(("warns of what it cannot catch up: %s, after %d s #slow"):format(case[1], case[2]), case[1], 1000, function(s)
+        s:run(case[2])
+        assert(s:reload(name))
+        s:run(10)
+        assert.equal("not handled: 30", s:eval(name, "warning"))
+      end)
+    end
+
+    scenario("does not warn if a timer has read everything #slow", TIMED, 0, function(s)
+      s:run(70)
+      assert(s:reload(name))
+      s:run(10)
+      assert.is_nil(s:eval(name, "warning"))
+    end)
 
     scenario("gets the change of a hung round again from the stash #slow", STASHED, 1000, function(s)
       s:run(1)

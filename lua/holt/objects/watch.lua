@@ -14,10 +14,17 @@ local M = {}
 local CATCH_UP = 1 -- seconds
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
+-- The watches of a script that is ending. The collector must not take one before its unread changes are counted.
+local closing = {} -- luacheck: ignore 241
+
 ---@class holt.Watch
 ---@field loops table<thread, holt.WatchLoop>
 ---@field began? integer It returns the changes after this revision.
 ---@field unfetched integer The wanted changes after `next`, up to the revision `counted_upto`.
+---@field ends_with_loop? boolean It was opened in the head of a `for` loop.
+---@field is_replaced? boolean Its task has gone on to a newer watch from the same line.
+---@field is_accounted_for? boolean At a reload its loop has caught up, or has warned of the rest.
+---@field interrupted? integer The rounds that a reload has canceled without a wait.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
@@ -160,8 +167,12 @@ function Watch:__call(_, control)
     own:end_round()
   end
   if control == nil or control == loop.FIRST then -- A loop over a variable begins with nil.
-    local is_loop = debug.getinfo(1, "n").name == "for iterator"
-    own = is_loop and watch_loop.begin(self, debug.getinfo(2, "flS")) or nil
+    if debug.getinfo(1, "n").name == "for iterator" then
+      self.ends_with_loop = control == loop.FIRST
+      own = watch_loop.begin(self, debug.getinfo(2, "flS"))
+    else
+      own = watch_loop.poll(self)
+    end
     if own then
       own:await_formers()
     end
@@ -184,6 +195,9 @@ function Watch:__call(_, control)
     end
     if core.now() >= deadline and self.at > #self.waiting then
       self.revision = self.next
+      if own then
+        own:time_out()
+      end
       return nil
     end
   end
@@ -222,6 +236,7 @@ function Watch:close()
   self.is_over = true
   let_go(self)
   scope.remove(self)
+  closing[self] = nil
   self.gate:open()
   return true
 end
@@ -230,8 +245,15 @@ Watch.__close = Watch.close
 
 local WATCH = scope.kind({
   name = "watch",
+  drain = function(self)
+    closing[self] = true
+  end,
   close = function(self, reason)
-    if reason == "refused" or (reason == "reload" and not scope.is_stashed(self)) then -- else it ends with its map
+    closing[self] = nil
+    if reason == "refused" then
+      self:close()
+    elseif reason == "reload" and not scope.is_stashed(self) then -- else it ends with its map
+      watch_loop.warn_of_unread(self)
       self:close()
     end
   end,

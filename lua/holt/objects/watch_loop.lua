@@ -1,10 +1,14 @@
---- One `for` loop over a watch: its rounds, which are the calls of its record, and its end at a reload.
+--- One loop over a watch: its rounds, and its end at a reload. The rounds of a `for` loop are the calls of its record.
 --
 -- A reload spares a background task until its loop has reached the revision at which the new script's watch begins. The new loop waits
 -- for that, so the changes stay in order. A loop over a watch in `holt.stash` only ends its round.
+--
+-- A task that calls the watch itself, or comes back to it after a time-out, *polls*. Nothing shows when such a loop is left, so it counts
+-- as running for `drain_timeout` after each call. What no loop catches up is counted in a warning when the watch closes.
 -- @module holt.objects.watch_loop
 local backlog = require("holt.objects.watch_backlog")
 local core = require("holt.core")
+local drain = require("holt.script.drain")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -21,6 +25,8 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field record holt.HandlerRecord
 ---@field thread thread
 ---@field task? lightuserdata
+---@field context? table Of that task.
+---@field polled_at? number When its last call returned; infinite during a call. Only of a loop that polls.
 ---@field run? holt.Scope Only of a loop in a background task.
 ---@field cancel? fun() Cancels that task.
 ---@field change? holt.Change That of the round under way.
@@ -33,14 +39,14 @@ local Loop = {}
 Loop.__index = Loop
 
 ---The watches and the ending loops of a node that have the same map and prefix.
----@alias holt.WatchFamily { watches: table<table, holt.Scope>, ending: table<holt.WatchLoop, true> }
+---@alias holt.WatchFamily { watches: table<table, holt.Scope>, ending: table<holt.WatchLoop, true>, polling: table<thread, table> }
 
 local families = setmetatable({}, { __mode = "v" }) ---@type table<string, holt.WatchFamily>
 
 -- An iterator does not learn of a `break`, so this looks for the loop on its stack.
 ---@param self holt.WatchLoop
 ---@return boolean
-local function is_running(self)
+local function is_in_for(self)
   local level = 0
   while coroutine.status(self.thread) ~= "dead" and debug.getinfo(self.thread, level, "") do
     for i = 1, math.maxinteger do
@@ -56,14 +62,40 @@ local function is_running(self)
   return false
 end
 
+---@param self holt.WatchLoop
+---@return boolean
+local function may_poll_again(self)
+  if not self.polled_at or self.watch.is_over or self.watch.is_replaced then
+    return false
+  end
+  local group = self.context and self.context.group
+  if group and not group.members[self.context] then
+    return false
+  end
+  return coroutine.status(self.thread) ~= "dead"
+end
+
+---@param self holt.WatchLoop
+---@return boolean
+local function is_running(self)
+  if is_in_for(self) then
+    return true
+  elseif not may_poll_again(self) then
+    return false
+  elseif self.is_ending or scope.is_stashed(self.watch) then
+    return true
+  end
+  return core.now() - self.polled_at < drain.timeout_of(self.watch.map.node)
+end
+
 --- Rounds --------------------------------------------------------------------------------------------------------------
 
 local function backlog_of(watch)
   local has_loop = false
   for _, each in pairs(watch.loops) do
-    if is_running(each) then
+    if is_in_for(each) then
       has_loop = true
-    else
+    elseif each.is_recorded then
       each:end_round()
     end
   end
@@ -77,7 +109,7 @@ end
 ---@param self holt.WatchLoop
 local function keep_counting(self)
   local watch = self.watch
-  while self.change and not watch.map.closed and is_running(self) do
+  while self.change and not watch.map.closed and is_in_for(self) do
     local fetched_upto = watch.next
     core.sleep(COUNT_PERIOD)
     if self.change and watch.next == fetched_upto then
@@ -89,6 +121,7 @@ end
 
 ---@param change holt.Change
 function Loop:begin_round(change)
+  self.polled_at = self.polled_at and core.now()
   self.change, self.is_recorded = change, core.record_enter(self.record.counters) ~= nil
   if self.is_recorded and not (self.is_counting or self.watch.map.watches.peek) then
     self.is_counting = true
@@ -103,8 +136,18 @@ function Loop:end_round()
   self.change, self.is_recorded = nil, false
 end
 
+---A call has ended without a change. The task may come back for more, unless the watch ends with its `for` loop.
+function Loop:time_out()
+  if not self.watch.ends_with_loop then
+    self.polled_at = core.now()
+  end
+end
+
 -- An error of the watch itself, such as `compacted`, also belongs to the record.
 function Loop:__close(err)
+  if err then
+    self.polled_at = nil
+  end
   if type(err) == "table" then
     records.blame(self.record, err)
   end
@@ -118,7 +161,7 @@ local function release(self)
 end
 
 -- Where the new watch of the same line begins, or else the latest of the family. Without a new watch it is the present revision.
----@param self holt.WatchLoop
+---@param self { watch: table, run?: holt.Scope }
 ---@return integer|nil revision nil: it is not known yet.
 local function find_last(self)
   local latest, of_line
@@ -162,15 +205,51 @@ function Loop:stop_if_finished()
     core.sleep(0) -- The new script's tasks open their watches.
   end
   if has_finished(self) then
+    self.watch.is_accounted_for = true
     release(self)
     core.sleep(CANCEL_WAIT)
   end
+end
+
+-- A reload does not wait for the next call of a loop that polls, if that call would find nothing to do.
+---@param self holt.WatchLoop
+local function release_if_idle(self)
+  core.sleep(M.LOOK) -- The new script's tasks open their watches.
+  local is_done = self.is_stashed or backlog.upto(self.watch, self.last or find_last(self)) == 0
+  if is_done and not self.change then
+    self.watch.is_accounted_for = true
+    release(self)
+  end
+end
+
+---A reload closes the watch: warn of the changes that neither script gets. It does not wait.
+---@param watch table
+function M.warn_of_unread(watch)
+  local run = watch.family.watches[watch]
+  local is_finished = watch.is_over or watch.ends_with_loop or watch.is_replaced
+  if is_finished or watch.is_accounted_for or not run then
+    return
+  end
+  local under_way, known = watch.interrupted or 0, backlog.of(watch)
+  core.go_quiet(function()
+    core.sleep(M.LOOK) -- The new script's tasks open their watches.
+    local ok, count = pcall(function() return backlog.upto(watch, find_last({ watch = watch, run = run })) end)
+    count = ok and count
+    local is_certain = count or watch.map.closed
+    local total = (count or known) + under_way
+    if total > 0 or not is_certain then
+      local text = "the reload has closed the former script's watch of map '%s' at %s; changes that it has not handled: %d%s; "
+        .. "keep the watch in holt.stash, or close it when it has served"
+      core.log("warn", text:format(watch.map.name, watch.place, total, count and "" or " or more"))
+    end
+  end)
 end
 
 ---@param self holt.WatchLoop
 local function give_up(self)
   local watch = self.watch
   local title = ("drain_timeout is over, and the former script's watch of map '%s' at %s is canceled"):format(watch.map.name, watch.place)
+  watch.is_accounted_for = true
   if not self.is_stashed then
     local text = "%s; changes that it has not handled: %s; raise --drain-timeout, or keep the watch in holt.stash"
     local under_way, known = self.change and 1 or 0, backlog.of(watch)
@@ -192,6 +271,11 @@ local LOOP = scope.kind({
       self.is_ending, self.is_stashed = true, scope.is_stashed(self.watch)
       self.watch.family.ending[self] = true
       self.watch.gate:open()
+      if self.polled_at and not self.change then
+        core.go_quiet(release_if_idle, self)
+      end
+    elseif self.change and may_poll_again(self) then
+      self.watch.interrupted = (self.watch.interrupted or 0) + 1
     end
   end,
   work = function(self, visit)
@@ -231,12 +315,63 @@ end
 ---@param watch table
 function M.register(watch)
   local key = ("%s\0%s\0%s"):format(watch.map.node.boot, watch.map.name, watch.prefix or "")
-  local family = families[key] or { watches = setmetatable({}, WEAK_KEYS), ending = {} }
+  local family = families[key] or { watches = setmetatable({}, WEAK_KEYS), ending = {}, polling = setmetatable({}, { __mode = "kv" }) }
   families[key], family.watches[watch] = family, scope.current()
   watch.family, watch.loops = family, setmetatable({}, WEAK_KEYS)
+  local caller = scope.current() and debug.getinfo(options.script_level(), "Sl")
+  watch.place = caller and ("%s:%d"):format(caller.short_src, caller.currentline) or "?"
 end
 
----The running coroutine begins a loop.
+---@return holt.Scope|nil run That of the running background task, unless it is ending.
+local function background_run()
+  local context = scope.context()
+  local run = context and context.role == "task" and context.scope
+  if run and (run.state == "preparing" or run.state == "active") then
+    return run
+  end
+end
+
+---@param watch table
+---@param record holt.HandlerRecord
+---@return holt.WatchLoop
+local function new(watch, record)
+  local thread = coroutine.running()
+  local left = watch.loops[thread]
+  if left then
+    release(left)
+    scope.remove(left)
+  end
+  local self = setmetatable({ watch = watch, record = record, thread = thread, task = core.current(), context = scope.context() }, Loop)
+  watch.loops[thread], self.run = self, background_run()
+  if self.run then
+    self.cancel = core.canceler()
+    scope.add(LOOP, self, watch.map.node)
+    scope.await_active()
+  end
+  return self
+end
+
+---The running coroutine calls the watch outside the head of a `for` loop.
+---@param watch table
+---@return holt.WatchLoop|nil loop nil outside a background task.
+function M.poll(watch)
+  local self = watch.loops[coroutine.running()]
+  if not (self and self.run and self.context == scope.context()) then
+    if not background_run() then
+      return nil
+    end
+    self = new(watch, records.NONE)
+    local before = watch.family.polling[self.thread]
+    if before and before.place == watch.place then -- The task opens a watch for each round.
+      before.is_replaced = true
+    end
+    watch.family.polling[self.thread] = watch
+  end
+  self.polled_at, watch.is_replaced = math.huge, false
+  return self
+end
+
+---The running coroutine begins a `for` loop.
 ---@param watch table
 ---@param caller? debuginfo The function with the loop. The record is named after its line.
 ---@return holt.WatchLoop|nil loop nil in holt's own code.
@@ -244,22 +379,15 @@ function M.begin(watch, caller)
   if not caller or caller.currentline < 0 or options.is_own(caller.func) then
     return nil
   end
-  local thread, context = coroutine.running(), scope.context()
-  local left = watch.loops[thread]
-  if left then
-    release(left)
-    scope.remove(left)
+  local left = watch.loops[coroutine.running()]
+  if left and left.is_ending then
+    return left
   end
   watch.place = ("%s:%d"):format(caller.short_src, caller.currentline)
   local record = records.of(watch.map.node, "watch", watch.map.name, watch.place)
-  local self = setmetatable({ watch = watch, record = record, thread = thread, task = core.current() }, Loop)
   records.add_backlog(record, watch, backlog_of)
-  watch.loops[thread] = self
-  local run = context and context.role == "task" and context.scope
-  if run and (run.state == "preparing" or run.state == "active") then
-    self.run, self.cancel = run, core.canceler()
-    scope.add(LOOP, self, watch.map.node)
-    scope.await_active()
+  local self = new(watch, record)
+  if self.run then
     record.ends_by_error, record.has_ended = true, nil
   end
   return self
