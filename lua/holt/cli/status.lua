@@ -272,7 +272,7 @@ end
 
 -- The line for one of several nodes: its name, process, links that are up, role and leader.
 local function node_line(status)
-  local up, links = 0, links_of(status)
+  local up, links = 0, lists.filter(links_of(status), function(peer) return not peer.removed end)
   for _, peer in ipairs(links) do
     up = up + (peer.up and 1 or 0)
   end

@@ -4,6 +4,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
+local removed = require("holt.link.removed")
 
 local M = {}
 
@@ -149,6 +150,9 @@ function M.tells.member_joined(node, _, told)
 end
 
 function M.tells.member_left(node, _, told)
+  if told.name and not node.cluster_settings.is_client then
+    removed.add(node, told.name, told.address)
+  end
   log_other(node, "the cluster '%s' goes on without %s", told.name)
   node.events:fire("member_left", told.name, ("%016x"):format(told.number))
 end

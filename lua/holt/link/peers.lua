@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local options = require("holt.util.options")
+local removed = require("holt.link.removed")
 
 local M = { tells = {} }
 
@@ -152,7 +153,8 @@ end
 local function complain(node, peer, err, delay)
   local now = core.now()
   local is_new = not peer.told_at or now - peer.told_at >= SILENCE
-  if is_new and now + delay - peer.down_since >= PATIENCE then
+  local is_lasting = now + delay - peer.down_since >= PATIENCE
+  if is_new and is_lasting and not removed.has(node, peer) then
     warn(node, peer, err)
   end
 end
@@ -175,6 +177,7 @@ function M.tells.initialized(node, peer)
     log_link(node, peer, status and status.encrypted and "%s: linked to %s at %s with TLS" or "%s: linked to %s at %s")
   end
   peer.is_up = true
+  removed.forget(node, peer.name)
   peer.node[peer.is_client and M.CLIENT_LINKED or M.LINKED] = core.now()
   if peer.wanted and not node.cluster_settings.is_client then
     notify("connected", node, peer.wanted)
@@ -234,7 +237,11 @@ function M.tells.backoff(node, peer, told)
     return
   end
   peer.refused = peer.refused or {} -- by address: a client has several
-  if err and REFUSALS[err.code] and peer.refused[peer.address] ~= err.code then
+  local is_refusal = err and REFUSALS[err.code]
+  if is_refusal and err.code == "unknown_host" then -- The name of a host may go with its member.
+    is_refusal = not removed.has(node, peer)
+  end
+  if is_refusal and peer.refused[peer.address] ~= err.code then
     peer.refused[peer.address], peer.told_at = err.code, core.now()
     if not node.events:fire("error", err) then
       warn(node, peer, err)

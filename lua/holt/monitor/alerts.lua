@@ -172,7 +172,7 @@ return function(node, status, seen, rules)
   local dropped = 0
   for _, peer in ipairs(status.peers) do
     dropped = dropped + (peer.dropped or 0)
-    if not peer.up and status.role ~= "client" then
+    if not (peer.up or peer.removed) and status.role ~= "client" then
       add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
     end
   end

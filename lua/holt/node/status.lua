@@ -12,6 +12,7 @@ local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
 local peers = require("holt.link.peers")
+local removed = require("holt.link.removed")
 local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 
@@ -83,6 +84,9 @@ function Node:status()
   local list = lists.filter(core.node_peers(self, true), function(peer) return not peer.self end)
   for _, peer in ipairs(list) do
     peer.problem = peers.problem(self, peer.number)
+    if not peer.up and removed.has(self, peer) then
+      peer.removed, peer.problem = true, "it has left the cluster"
+    end
     peer.number = nil
   end
   local records, handler_count = handlers.of(self)

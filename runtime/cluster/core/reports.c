@@ -10,6 +10,7 @@ enum { WAITING_FIRST_MS = 10000, WAITING_EVERY_MS = 60000 }; /* HOLT_CLUSTER_WAI
 struct holt__reports {
   struct holt_raft_conf conf_told;
   char names_told[HOLT_RAFT_MEMBERS_MAX][HOLT_NAME_MAX + 1]; /* in the order of conf_told */
+  char addresses_told[HOLT_RAFT_MEMBERS_MAX][128];
   bool has_nameless;         /* a member is not reported before the log has its name */
   uint64_t silent, unsynced; /* a bit for each peer of the leader that was reported so */
   uint64_t commit_told;
@@ -59,7 +60,8 @@ static void tell_left(struct holt_cluster *c, const struct holt_raft_conf *now) 
   struct holt__reports *r = c->reports;
   for (uint32_t i = 0; i < r->conf_told.count; i++)
     if (holt__conf_place(now, r->conf_told.members[i].id) < 0)
-      holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, r->names_told[i], "", r->conf_told.members[i].id);
+      holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, r->names_told[i], r->addresses_told[i],
+                        r->conf_told.members[i].id);
 }
 
 static void remember(struct holt_cluster *c, const struct holt_raft_conf *now) {
@@ -73,6 +75,9 @@ static void remember(struct holt_cluster *c, const struct holt_raft_conf *now) {
     if (holt__conf_place(&before, member->id) < 0 && !is_to_be_told(c, member)) continue;
     snprintf(r->names_told[r->conf_told.count], sizeof r->names_told[0], "%s",
              holt_cluster_member_name(c, member->id));
+    const struct holt__label *label = holt__label_of(c, member->id);
+    snprintf(r->addresses_told[r->conf_told.count], sizeof r->addresses_told[0], "%s",
+             label ? label->address : "");
     r->conf_told.members[r->conf_told.count++] = *member;
   }
 }

@@ -1,0 +1,52 @@
+-- What the other members do about their links to a member that was removed.
+local lists = require("holt.util.lists")
+local test = require("holt.test")
+
+local SCRIPT = "node = require('holt').node { cluster = { members = 3 } }"
+
+describe("a removed member", function()
+  local function scenario(title, f)
+    it(title, function()
+      local report = test.sim.run({ script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 2 }, f)
+      assert(not report.failure, report.failure and report.failure.text)
+    end)
+  end
+
+  local function remove(s, name)
+    s:ready()
+    s:stop(name)
+    s:run(5)
+    s:eval("n1", "assert(node:remove_member(...))", name)
+    s:run(1)
+  end
+
+  local function log_of_next_minutes(s)
+    local before = #s:output("n1")
+    s:run(200)
+    return s:output("n1"):sub(before + 1)
+  end
+
+  local function peer_at(s, address)
+    return lists.find_by(s:eval("n1", "node:status().peers"), "address", address)
+  end
+
+  scenario("causes no warnings, can join again, and is then missed again", function(s)
+    remove(s, "n3")
+    assert.not_matches("start that node", log_of_next_minutes(s))
+    assert.is_true(peer_at(s, s:address("n3")).removed)
+    s:restart("n3")
+    s:run(30)
+    assert.equal(3, s:eval("n1", "#node:status().members"))
+    s:crash("n3")
+    assert.matches("start that node", log_of_next_minutes(s))
+  end)
+
+  scenario("is not dialled for long unless its address was given", function(s)
+    s:ready()
+    s:add { name = "n4" }
+    local address = s:address("n4")
+    remove(s, "n4")
+    assert.not_matches("start that node", log_of_next_minutes(s))
+    assert.is_nil(peer_at(s, address))
+  end)
+end)
