@@ -4,7 +4,8 @@
  *   {"time":"2026-12-18T04:17:53.123Z","level":"warn","message":"…"}
  *
  * A line is written with one call, and as text it is no longer than an atomic write to a pipe (PIPE_BUF), so
- * lines of several processes do not mix. A longer line is cut and ends in "…". */
+ * lines of several processes do not mix. A longer line is cut and ends in "…". The further lines of a
+ * text are indented, so that nothing which a message quotes can pass for an entry of the log. */
 #include "base/log.h"
 
 #include <stdarg.h>
@@ -188,6 +189,22 @@ static void disarm(char *text, size_t len, bool keeps_colours) {
   }
 }
 
+static bool is_indented(const char *line, size_t len) {
+  if (len >= 1 && line[0] == '\t') return true;
+  return len >= 2 && line[0] == ' ' && line[1] == ' ';
+}
+
+/* Copy `text` with its further lines indented. Returns the length, which is above HOLT_LOG_BYTES if the text
+ * does not fit. */
+static size_t indent(char out[HOLT_LOG_BYTES + 2], const char *text, size_t len) {
+  size_t to = 0;
+  for (size_t i = 0; i < len && to <= HOLT_LOG_BYTES; i++) {
+    out[to++] = text[i];
+    if (text[i] == '\n' && !is_indented(text + i + 1, len - i - 1)) out[to++] = '\t';
+  }
+  return to;
+}
+
 static void write_text(enum holt_log_level level, const char *time, const char *text, size_t len,
                        bool keeps_colours) {
   char line[HOLT_LOG_BYTES + 128];
@@ -212,6 +229,11 @@ void holt_log_with(enum holt_log_level level, const char *text, size_t len,
   bool is_json = format_used == HOLT_LOG_JSON && sink_cb == NULL;
   size_t fields_len = write_fields(written, fields, count, is_json);
   size_t suffix_len = is_json ? 0 : fields_len;
+  char indented[HOLT_LOG_BYTES + 2];
+  if (!is_json && sink_cb == NULL) {
+    len = indent(indented, text, len);
+    text = indented;
+  }
   if (len > HOLT_LOG_BYTES - suffix_len) {
     len = HOLT_LOG_BYTES - suffix_len - (sizeof more - 1);
     for (int i = 0; i < 3 && ((uint8_t)text[len] & 0xc0) == 0x80; i++)

@@ -56,8 +56,19 @@ static void a_line_of_text_has_nothing_that_a_terminal_obeys(void **state) {
   static const char text[] = "a\tb\n\x1b[2J\r\0\x7f\xc2\x9b"
                              "ü\xc2\xa0\xc2 \x1b[1;32mgreen\x1b[0m \x1b[2";
   assert_string_equal(line_of(text, sizeof text - 1),
-                      "2025-12-18T04:17:53.123Z holt: warning: a\tb\n?[2J?????ü\xc2\xa0\xc2 "
+                      "2025-12-18T04:17:53.123Z holt: warning: a\tb\n\t?[2J?????ü\xc2\xa0\xc2 "
                       "?[1;32mgreen?[0m ?[2\n");
+}
+
+static void a_quoted_text_cannot_pass_for_an_entry(void **state) {
+  (void)state;
+  static const char text[] = "no user a\nholt: error: b\n c\n\td";
+  holt_log_set_clock(NULL);
+  assert_string_equal(line_of(text, sizeof text - 1),
+                      "holt: warning: no user a\n\tholt: error: b\n\t c\n\td\n");
+  static char breaks[HOLT_LOG_BYTES];
+  memset(breaks, '\n', sizeof breaks);
+  assert_int_equal(strlen(line_of(breaks, sizeof breaks)), strlen("holt: warning: \n") + HOLT_LOG_BYTES);
 }
 
 static void a_line_that_is_too_long_is_cut_between_characters_and_says_so(void **state) {
@@ -112,6 +123,7 @@ int main(void) {
       T(a_line_begins_with_its_time),
       T(a_line_may_be_an_object_of_json),
       T(a_line_of_text_has_nothing_that_a_terminal_obeys),
+      T(a_quoted_text_cannot_pass_for_an_entry),
       T(a_line_that_is_too_long_is_cut_between_characters_and_says_so),
       T(escaped_text_is_one_string_of_json),
   };
