@@ -40,6 +40,9 @@ typedef void (*holt_control_found_cb)(void *arg, const char *name, const char *p
 void holt_control_find(const char *name, holt_control_found_cb cb, void *arg);
 /* The same in the folder `only` alone, unless it is NULL. */
 void holt_control_find_in(const char *only, const char *name, holt_control_found_cb cb, void *arg);
+/* The process that listens at `path`, or 0 if that is unknown. The system answers, so the process may be
+ * frozen. */
+int holt_control_pid(const char *path);
 
 /* Open the socket at `path` (copied). Its folder is made (0700) when missing; a socket nobody listens at any
  * more is replaced. Errors, each with a sentence: HOLT_EINVAL (path), HOLT_EPERMISSION (others could replace

@@ -248,6 +248,20 @@ static int is_live(const char *path) {
   return why == ECONNREFUSED || why == ENOENT ? 0 : HOLT_EIO;
 }
 
+int holt_control_pid(const char *path) {
+  if (strlen(path) > HOLT_CONTROL_PATH_MAX) return 0;
+  struct sockaddr_un address = {.sun_family = AF_UNIX};
+  memcpy(address.sun_path, path, strlen(path) + 1);
+  int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd < 0) return 0;
+  struct ucred owner = {0};
+  socklen_t len = sizeof owner;
+  int rc = connect(fd, (struct sockaddr *)&address, sizeof address);
+  if (rc == 0) rc = getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &owner, &len);
+  close(fd);
+  return rc == 0 ? owner.pid : 0;
+}
+
 int holt__control_path_check(const char *path, struct holt_err *err) {
   size_t len = strlen(path);
   if (len > 0 && len <= HOLT_CONTROL_PATH_MAX) return 0;

@@ -45,6 +45,22 @@ describe("verbs that look for nodes", function()
     assert.not_matches("none of your nodes", ps:output())
   end)
 
+  it("give the process of a frozen node, within its topology only", function()
+    local program, file = up("a.lua", "a")
+    local function ps(...)
+      local verb = nodes.holt("ps", ...)
+      verb:wait()
+      return verb:output("stdout")
+    end
+    local pid = assert(json.decode(ps("--json")))[1].pid
+    assert(os.execute("kill -STOP " .. pid))
+    finally(function() os.execute("kill -CONT " .. pid) end)
+    assert.matches("\na +" .. pid .. " .*a.lua  %(no answer%)", ps("--timeout", "0.1"))
+    local found = assert(json.decode(ps("--timeout", "0.1", "--json", "--topology", file)))[1]
+    assert.same({ pid, true, program.process:pid() }, { found.pid, found.silent, found.up })
+    assert.equal("", ps("--timeout", "0.1", "--topology", nodes.write("b.lua", "return {}")))
+  end)
+
   it("find that node when its folder is named", function()
     local other = bystander.start("outside")
     nodes.holt("ps", "--sockets", other.path:match("^(.*)/")):wait()

@@ -3,12 +3,14 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
 local launched = require("holt.cli.lib.launched")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "ps",
   usage = "holt ps [options]",
-  summary = "List the nodes on this machine, with process id, start, memory, restarts and topology file. Clients are marked.",
+  summary = "List the nodes on this machine, with process id, start, memory, restarts and topology file. Clients are marked, "
+    .. "and so are nodes that give no answer (`silent` in JSON).",
   examples = {
     { "holt ps", "a line for each of your nodes" },
     { "holt ps --topology topology.lua", "only the nodes of this file" },
@@ -33,6 +35,7 @@ end
 
 function verb.run(values)
   values.timeout = values.timeout or asking.TIMEOUT
+  values.keeps_silent = true
   local list, running = launched.list(values)
   if values.json then
     term.print(assert(json.encode(json.array(list))))
@@ -42,11 +45,16 @@ function verb.run(values)
     term.print(("%-16s %8s  %-10s %9s %8s  %s"):format("NODE", "PID", "SINCE", "MEMORY", "RESTARTS", "TOPOLOGY"))
     for _, node in ipairs(list) do
       local memory = node.memory and ("%.1f MiB"):format(node.memory / 1048576) or "?"
+      local mark = node.kind == "client" and "  (client)" or ""
+      if node.silent then
+        mark = "  (no answer)"
+      end
       term.print(("%-16s %8d  %-10s %9s %8s  %s"):format(node.name, node.pid, since(node.since), memory, node.restarts or "-",
-        (node.topology or "-") .. (node.kind == "client" and "  (client)" or "")))
+        (node.topology or "-") .. mark))
     end
   end
-  return #list > 0 and 0 or 1
+  local answered = lists.filter(list, function(node) return not node.silent end)
+  return #answered > 0 and 0 or 1
 end
 
 return verb

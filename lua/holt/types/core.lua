@@ -427,6 +427,11 @@ function core.control_open(path) end
 ---@return holt.Error? err
 function core.control_path(name) end
 
+---The process that listens at a control socket, even if it is frozen.
+---@param path string
+---@return integer|nil
+function core.control_pid(path) end
+
 ---Control sockets in the default folders, including dead ones.
 ---@param name? string Only sockets of this node.
 ---@param folder? string Only sockets in this folder. Default: `HOLT_SOCKETS`.

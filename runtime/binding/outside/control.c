@@ -147,6 +147,16 @@ static int l_control_path(lua_State *L) {
   return 1;
 }
 
+/* control_pid(path) -> pid | nil */
+static int l_control_pid(lua_State *L) {
+  int pid = holt_control_pid(luaL_checkstring(L, 1));
+  if (pid == 0)
+    lua_pushnil(L);
+  else
+    lua_pushinteger(L, pid);
+  return 1;
+}
+
 struct found {
   char *at, *end;    /* the next free byte for names and paths, each with its terminating NUL */
   size_t size_bytes; /* what all of them take */
@@ -198,6 +208,7 @@ void holt__binding_control(lua_State *L) {
                                      {NULL, NULL}};
   static const luaL_Reg functions[] = {{"control_open", l_control_open},
                                        {"control_path", l_control_path},
+                                       {"control_pid", l_control_pid},
                                        {"control_find", l_control_find},
                                        {NULL, NULL}};
   luaL_newmetatable(L, CONTROL);

@@ -407,8 +407,9 @@ end
 ---@param request table
 ---@return any[] answers
 ---@return integer asked
+---@return holt.Running[] silent Those whose time was up.
 function M.ask_all(values, request)
-  local list, tasks = {}, {}
+  local list, tasks, silent = {}, {}, {}
   local running, problem = M.running(nil, values)
   if problem then
     term.say("%s", problem)
@@ -416,18 +417,21 @@ function M.ask_all(values, request)
   M.tell_namesakes(running)
   for i, found in ipairs(running) do
     tasks[i] = core.go(function()
-      local answer, why = M.question(found.client, values, tables.merged(request))
+      local answer, why, exit = M.question(found.client, values, tables.merged(request))
       if answer then
         list[#list + 1] = answer
       else
         term.say("%s: %s", found.name, why)
+      end
+      if exit == M.EXIT.timeout then
+        silent[#silent + 1] = found
       end
     end)
   end
   for _, task in ipairs(tasks) do
     task:join()
   end
-  return list, #running
+  return list, #running, silent
 end
 
 ---Ask the chosen node, and return the answer; or print the failure and return nil and the exit code.

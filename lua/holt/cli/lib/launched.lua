@@ -41,9 +41,43 @@ local function since(pid)
   return ticks and uptime and math.floor(core.wall() - uptime + ticks / TICKS + 0.5) or nil
 end
 
+-- The command line or the environment of a process, with a zero byte before each item.
+local function items_of(pid, name)
+  local file <close> = io.open(("/proc/%d/%s"):format(pid, name))
+  return "\0" .. (file and file:read("a") or "")
+end
+
+---What the system knows of a node that does not answer, in the form of an answer.
+---@param node holt.Running
+---@param wanted? string The topology file that it must have been started from.
+---@return table|nil
+local function inspect(node, wanted)
+  local pid = core.control_pid(node.path)
+  if not pid then
+    return nil
+  end
+  local environment = items_of(pid, "environ")
+  local function variable(name)
+    return environment:match("\0" .. name .. "=([^\0]+)")
+  end
+  if wanted then
+    local command = items_of(pid, "cmdline"):gsub("\0%-t\0", "\0--topology\0")
+    local file = command:match("\0%-%-topology[=\0]([^\0]+)") or variable("HOLT_TOPOLOGY")
+    if file and file:sub(1, 1) ~= "/" then
+      file = ("/proc/%d/cwd/%s"):format(pid, file)
+    end
+    if not file or core.real_path(file) ~= (core.real_path(wanted) or wanted) then
+      return nil
+    end
+  end
+  return { name = node.name, pid = pid, silent = true, up = variable("HOLT_UP"), topology = variable("HOLT_UP_FILE"),
+    restarts = variable("HOLT_UP_RESTARTS") }
+end
+
 ---@class holt.Launched
 ---@field name string
 ---@field pid integer
+---@field silent? boolean It gave no answer.
 ---@field kind? "member"|"client" In its cluster.
 ---@field since? integer Seconds since 1970.
 ---@field memory? integer Bytes of the process in memory.
@@ -53,12 +87,17 @@ end
 ---@field up? integer The process id of that `holt up`.
 
 ---The nodes that run here, by name.
----@param values table Flags: sockets, topology, timeout.
----@return holt.Launched[] answered
+---@param values table Flags: sockets, topology, timeout. With `keeps_silent`, the nodes that give no answer are listed too.
+---@return holt.Launched[] nodes
 ---@return integer running Also counts the nodes that gave no answer.
 function M.list(values)
   local list = {}
-  local answers, running = asking.ask_all(values, { op = "eval", code = QUESTION })
+  local answers, running, silent = asking.ask_all(values, { op = "eval", code = QUESTION })
+  local _, topology = asking.limits(values)
+  for _, node in ipairs(values.keeps_silent and silent or {}) do
+    local found = inspect(node, topology)
+    answers[#answers + 1] = found and { found }
+  end
   for _, answer in ipairs(answers) do
     local found = answer[1]
     local up = math.tointeger(tonumber(found.up))
@@ -68,6 +107,7 @@ function M.list(values)
       name = found.name or "?",
       pid = found.pid,
       kind = found.kind,
+      silent = found.silent,
       since = since(found.pid),
       memory = kilobytes and math.tointeger(tonumber(kilobytes)) * 1024,
       topology = is_child and found.topology or nil,
@@ -97,9 +137,7 @@ local function socket_folder()
 end
 
 local function is_launcher(pid)
-  local file <close> = io.open(("/proc/%d/cmdline"):format(pid))
-  local command = file and file:read("a") or ""
-  return command:find("\0up\0", 1, true) ~= nil
+  return items_of(pid, "cmdline"):find("\0up\0", 1, true) ~= nil
 end
 
 ---Write the pid file of this `holt up`.
