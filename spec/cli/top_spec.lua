@@ -29,6 +29,22 @@ describe("holt top", function()
     return (verb:output("stdout"))
   end
 
+  it("gives no backlog for the jobs of a client, and neither do its status and metrics", function()
+    local member = test.start({ name = "n1", script = "node = require('holt').node { cluster = { members = 1 } }" })
+    local client = test.start({ name = "c1", connect = { member }, script = [[
+      holt = require "holt"
+      node = holt.node { client = true }
+      node:queue("q"):work(function() error("a bug") end)
+      node:serve("s", function() end)
+      for i = 1, 3 do assert(node:queue("q"):put(i)) end]] })
+    client:wait_for("(node.error_count or 0) >= 3")
+    assert.matches("\nservice [^\n]* 0\njob [^\n]* %?\n", holt("top", "--control", client.control, "--sort", "backlog"))
+    assert.matches("handler  job q", holt("status", "--control", client.control))
+    local metrics = client:eval("node:metrics()")
+    assert.matches('holt_handler_backlog{kind="service"', metrics)
+    assert.not_matches('holt_handler_backlog{kind="job"', metrics)
+  end)
+
   -- The shell prints "restored" if the verb succeeds and leaves the modes of the terminal as they were.
   local function open(columns, ...)
     local script = 'stty cols $0 rows 20; tty; before=$(stty -g); "$@" && [ "$before" = "$(stty -g)" ] && echo restored'

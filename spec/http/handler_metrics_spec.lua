@@ -76,6 +76,28 @@ describe("the records of handlers", function()
     assert.not_matches("secret", node:eval([[everything('deny read q65\nallow read >')]]))
   end)
 
+  it("tell of a schedule's run at the first due time that it outlasts", function()
+    local report = test.sim.run({ script = test.write("node.lua", SCRIPT), nodes = { "n1" }, seeds = 1 }, function(s)
+      local function told()
+        return { s:eval("n1", "has_alert('hung_handler')"), (select(2, s:output("n1"):gsub("'tick' is due again", ""))) }
+      end
+      s:ready()
+      s:eval("n1", [[node:every({ interval = 20, id = "tick" }, function()
+        has_begun = true
+        while not is_mended do holt.sleep(1) end
+      end) return true]])
+      repeat s:run(1) until s:eval("n1", "has_begun")
+      s:run(17)
+      assert.same({ false, 0 }, told())
+      s:run(5)
+      assert.same({ true, 1 }, told())
+      s:eval("n1", "is_mended = true")
+      s:run(100)
+      assert.same({ false, 1 }, told())
+    end)
+    assert(not report.failure, report.failure and report.failure.text)
+  end)
+
   for code, case in pairs({
     failing_handler = { 3, [[node:serve("a", function() assert(is_mended) end) holt.every(10, function() node:call("a") end)]] },
     hung_handler = { 6, [[holt.after(0, function() repeat holt.sleep(5) until is_mended end)]] },

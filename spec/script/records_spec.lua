@@ -91,6 +91,7 @@ describe("the kinds of handlers", function()
         assert.matches(kind == "watch" and "main.lua:2$" or "main.lua:1$", record.place)
         assert.matches("a bug$", record.last_error.message)
         assert.is_true(record.calls >= record.errors)
+        assert.equal(resource == "mqtt" or resource == "postgres", record.backlog == nil)
         local list, total = node:eval(LIST .. ", node.error_count")
         for _, each in ipairs(list) do
           assert.is_true(each.kind == kind or each.errors == 0)

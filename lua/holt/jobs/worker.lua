@@ -597,13 +597,13 @@ local WORKER = scope.kind({
   end,
 })
 
--- The jobs that are ready. A client would have to ask for them, so it counts none.
+-- The jobs that are ready. A client would have to ask for them, so it gives no number.
 ---@param name string Of the queue.
 ---@param node holt.Node
----@return integer
+---@return integer|nil
 local function backlog_of(name, node)
   if not node:is_open() or not node.backend.holds_state(node) then
-    return 0
+    return nil
   end
   local figures = core.queue_summary(node, name)
   return figures and figures.ready or 0
@@ -623,6 +623,8 @@ function M.new(queue, settings, f, lease, lease_after)
   self.counters, self.workflow = self.record.counters, settings.workflow
   if self.record.name ~= records.OTHERS then -- Names are never collected, and that record has any number of them.
     records.add_backlog(self.record, queue.name, backlog_of)
+  else
+    records.without_backlog(self.record)
   end
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)

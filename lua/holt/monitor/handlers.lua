@@ -48,13 +48,16 @@ end
 ---@param record holt.HandlerFigures
 ---@return boolean
 function M.is_hung(record)
+  if record.kind == "schedule" and record.backlog > 0 then -- Its run has outlasted a due time.
+    return true
+  end
   return records.KINDS[record.kind] ~= "lasting" and record.oldest >= (HUNG_BY_KIND[record.kind] or HUNG)
 end
 
 ---@param record holt.HandlerFigures
 ---@return boolean
 function M.is_troubled(record)
-  return M.is_failing(record) or M.is_hung(record) or record.backlog >= BACKLOG_MIN
+  return M.is_failing(record) or M.is_hung(record) or (record.backlog or 0) >= BACKLOG_MIN
 end
 
 ---All records. The troubled ones come first, then those that have computed most.
@@ -122,7 +125,9 @@ function M.rows(node, name_of)
     local labels = table.concat({ metric.label("kind", record.kind), metric.label("name", name), metric.label("place", place) }, ",")
     local row = rows[labels] or { oldest = 0 }
     for _, field in ipairs(SUMS) do
-      row[field] = (row[field] or 0) + record[field]
+      if record[field] then
+        row[field] = (row[field] or 0) + record[field]
+      end
     end
     row.oldest = math.max(row.oldest, record.oldest)
     rows[labels] = row
@@ -162,7 +167,7 @@ function M.alert(add, list, seen, now)
     if M.is_hung(record) then
       add("warning", "hung_handler", "%s has not returned for %.0f s; calls under way: %d", title, record.oldest, record.running)
     end
-    if record.backlog >= BACKLOG_MIN then
+    if (record.backlog or 0) >= BACKLOG_MIN then
       local key = M.key(record)
       trends[key] = advanced(before[key], record.backlog, now)
       if trends[key].rises >= 2 then
@@ -181,7 +186,7 @@ function M.line(record)
   if record.running > 0 then
     parts[#parts + 1] = ("%d running, the oldest for %.0f s"):format(record.running, record.oldest)
   end
-  if record.backlog > 0 then
+  if (record.backlog or 0) > 0 then
     parts[#parts + 1] = ("backlog %d"):format(record.backlog)
   end
   if record.last_error then

@@ -162,7 +162,7 @@ function Client:subscribe(filter, f, given)
   refuse_if("mqtt:subscribe", type(f) ~= "function" and "the handler must be a function, got " .. type(f))
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
   refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker lets go of a message before its handler has run")
-  local intake = { pattern = filter, record = records.of(nil, "subscription", "mqtt " .. filter, f) }
+  local intake = { pattern = filter, record = records.without_backlog(records.of(nil, "subscription", "mqtt " .. filter, f)) }
   function intake.deliver(topic, payload, _, is_retained, qos)
     return run_handler(intake, f, topic, payload, is_retained, qos)
   end

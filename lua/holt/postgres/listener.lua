@@ -227,7 +227,7 @@ function M.new(pool, siblings, channels, f, given)
   local self = setmetatable({ pool = pool, siblings = siblings, sql = sql, f = f, active = core.gate(),
     on_gap = options.check("db:listen", given, RULES).on_gap, spawner = { what = "listener", owner = scope.current() or scope.process },
   }, Listener)
-  self.spawner.record = records.of(nil, "subscription", "postgres " .. sql, f)
+  self.spawner.record = records.without_backlog(records.of(nil, "subscription", "postgres " .. sql, f))
   local attempt <close> = defer(self.close, self)
   if not pool.is_closed then
     siblings[self] = true

@@ -63,6 +63,7 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private began number When the script made it, by `core.now`.
 ---@field private warned? integer The claim in the future that the log has named.
 ---@field private quiet_until? number No warning of skipped due times is logged before then.
+---@field private overrun_quiet_until? number The same for the warning of a run that outlasts a due time.
 ---@field private runs table<table, true> The claim and the run under way.
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
@@ -221,16 +222,45 @@ end
 
 --- Running -----------------------------------------------------------------------------------------------------------
 
+-- Count the due times that come during a run, and warn at the first. They are the backlog of the schedule's record.
+local function watch_run(self, own, due, gate)
+  local following = self:next()
+  while following and self.runs[own] and self.node:is_open() do
+    local left = following - clock.now(self.node)
+    if left > 0 then
+      core.doze(LOOK, math.max(left, SAME), gate)
+    else
+      own.overrun = own.overrun + 1
+      if own.overrun == 1 and core.now() >= (self.overrun_quiet_until or 0) then
+        self.overrun_quiet_until = core.now() + LATE
+        local text = "%s: schedule '%s' is due again, but its run of %s has not ended, and this node starts no other until then; "
+          .. "holt tasks shows where it waits"
+        core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due)))
+      end
+      following = self:next()
+    end
+  end
+end
+
+local function backlog_of(self)
+  local count = 0
+  for own in pairs(self.runs) do
+    count = count + (own.overrun or 0)
+  end
+  return count
+end
+
 -- Run in a separate task: its errors are reported, and it continues if this node loses leadership.
 local function run(self, due)
   local gate = core.gate()
   core.name_task(core.go(function()
-    local own = { current = core.current(), cancel = core.canceler() }
+    local own = { current = core.current(), cancel = core.canceler(), overrun = 0 }
     local _ <close> = defer(function()
       self.runs[own] = nil
       gate:open()
     end)
     self.runs[own] = true
+    core.go_quiet(watch_run, self, own, due, gate)
     scope.as_work(records.call, self.record, self.f, due)
   end), "schedule", self.f)
   gate:wait()
@@ -597,6 +627,7 @@ function M.new(node, text, given, f, level)
     self.queue.job_waits.is_rarely_used = true
   end
   self.record = self.queue and records.NONE or records.of(node, "schedule", self.id, f) -- With a queue its runs are jobs.
+  records.add_backlog(self.record, self, backlog_of)
   warn_of_slips(self, given, register(self), level)
   self.office = given.leader and offices.new(node, function()
     serve(self)

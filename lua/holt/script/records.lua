@@ -37,7 +37,7 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field last_error? { message: string, at: number }
 ---@field ends_by_error? boolean It is a loop in a background task, which nothing starts again.
 ---@field has_ended? boolean
----@field backlogs table<any, fun(source: any, node: any): integer>
+---@field backlogs table<any, fun(source: any, node: any): integer|nil>
 
 ---@class holt.HandlerFigures
 ---@field kind string
@@ -50,7 +50,7 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field bytes integer Allocated.
 ---@field running integer Calls under way.
 ---@field oldest number The age of the oldest of these, in seconds.
----@field backlog integer
+---@field backlog? integer Absent if this node cannot know it.
 ---@field has_ended? boolean An error has ended its loop.
 
 ---The records of one node, or of the process.
@@ -247,11 +247,19 @@ end
 ---Add `count(source, node)` to the backlog of a record, as long as `source` lives. `count` must not wait.
 ---@param record holt.HandlerRecord
 ---@param source any
----@param count fun(source: any, node: any): integer
+---@param count fun(source: any, node: any): integer|nil It gives nil if the number is unknown.
 function M.add_backlog(record, source, count)
   if record ~= M.NONE then
     record.backlogs[source] = count
   end
+end
+
+---What waits for this handler waits elsewhere, so its record has no backlog.
+---@param record holt.HandlerRecord
+---@return holt.HandlerRecord record
+function M.without_backlog(record)
+  M.add_backlog(record, record, function() return nil end)
+  return record
 end
 
 --- Reading -------------------------------------------------------------------------------------------------------------
@@ -259,15 +267,16 @@ end
 ---@param record holt.HandlerRecord
 ---@return holt.HandlerFigures
 local function figures_of(record)
-  local backlog = 0
+  local backlog, is_known = 0, true
   for source, count in pairs(record.backlogs) do -- This comes first, since a watch notices here that its call has ended.
-    backlog = backlog + count(source, record.node)
+    local part = count(source, record.node)
+    backlog, is_known = backlog + (part or 0), is_known and part ~= nil
   end
   local calls, running, seconds, bytes, oldest, queued = core.record_read(record.counters)
   local last = record.last_error
   return { kind = record.kind, name = record.name, place = show.utf8(record.places[scope.latest] or record.place), calls = calls,
     errors = record.errors, last_error = last and { message = last.message, age = core.now() - last.at }, seconds = seconds,
-    bytes = bytes, running = running, oldest = oldest, backlog = backlog + queued, has_ended = record.has_ended }
+    bytes = bytes, running = running, oldest = oldest, backlog = is_known and backlog + queued or nil, has_ended = record.has_ended }
 end
 
 ---The handlers of a node, then those of its process, each in the order of their registration. It does not wait.

@@ -39,7 +39,7 @@ local function is_at_work(seen, what, handler)
   elseif cause == "clock" then -- Its calls never stop, so only the present one is awaited.
     return handler.running > 0 and work.done == work.first
   end
-  return has_moved or handler.running + handler.backlog > 0
+  return has_moved or handler.running + (handler.backlog or 0) > 0
 end
 
 ---@param seen holt.test.Progress
@@ -60,7 +60,7 @@ function M.problem(seen, name, handlers, journals)
   for _, handler in ipairs(handlers) do
     local what = ("the %s handler '%s' of %s (%s)"):format(handler.kind, handler.name, name, handler.place)
     if is_at_work(seen, what, handler) then
-      problem = ("%s has %d calls under way and a backlog of %d"):format(what, handler.running, handler.backlog)
+      problem = ("%s has %d calls under way and a backlog of %s"):format(what, handler.running, handler.backlog or "unknown size")
     end
   end
   return problem

@@ -59,14 +59,22 @@ local COLUMNS = {
   { title = "ALLOC", field = "bytes", rank = 12, format = sizes.text },
   { title = "RUNNING", field = "running", rank = 5, format = count },
   { title = "OLDEST", field = "oldest", rank = 11, format = duration },
-  { title = "BACKLOG", field = "backlog", rank = 6, format = count },
+  { title = "BACKLOG", field = "backlog", rank = 6, format = function(number) return number and count(number) or "?" end },
 }
+
+-- A backlog may be unknown in any row. Each other field is in all rows or in none.
+---@param rows holt.TopRow[]
+---@param field string
+---@return boolean
+local function has_field(rows, field)
+  return field == "backlog" or (rows[1] or {})[field] ~= nil
+end
 
 ---@param rows holt.TopRow[]
 ---@param order string
 ---@return string[] fields Those of the order that the rows have.
 local function fields_of(rows, order)
-  return lists.filter(SORT_FIELDS[order] or { order }, function(field) return rows[1] and rows[1][field] end)
+  return lists.filter(SORT_FIELDS[order] or { order }, function(field) return has_field(rows, field) end)
 end
 
 ---Names ascend, and numbers descend.
@@ -77,7 +85,7 @@ function M.sort(rows, order)
   table.sort(rows, function(a, b)
     for _, field in ipairs(fields) do
       if a[field] ~= b[field] then
-        return (a[field] < b[field]) == (field == "name")
+        return ((a[field] or -1) < (b[field] or -1)) == (field == "name")
       end
     end
     return handlers.key(a) < handlers.key(b)
@@ -191,7 +199,7 @@ function M.lines(screen, rows, order, width)
   local columns, lines = {}, {}
   local sorted = lists.find_by(COLUMNS, "field", fields_of(rows, order)[1])
   for _, column in ipairs(COLUMNS) do
-    if rows[1][column.field] then
+    if has_field(rows, column.field) then
       local cells = cells_of(screen, column, rows)
       cells.rank = column == sorted and 0 or column.rank
       columns[#columns + 1] = cells

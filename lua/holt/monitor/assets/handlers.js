@@ -28,7 +28,7 @@ function handlerCells(handler) {
     sizeText(handler.bytes),
     handler.running,
     handler.running > 0 ? duration(handler.oldest ?? 0) : null,
-    handler.backlog,
+    handler.backlog ?? "?",
     error && make("span", {}, marked("warning", error.message), marked("dim", ` ${span(error.age)} ago`)),
   ];
 }
