@@ -31,16 +31,16 @@ describe("holt top", function()
 
   it("gives no backlog for the jobs of a client, and neither do its status and metrics", function()
     local member = test.start({ name = "n1", script = "node = require('holt').node { cluster = { members = 1 } }" })
-    local client = test.start({ name = "c1", connect = { member }, script = [[
+    local client = test.start({ name = "c1", listen = false, connect = { member }, script = [[
       holt = require "holt"
-      node = holt.node { client = true }
+      node = holt.node { client = true, trace = true }
       node:queue("q"):work(function() error("a bug") end)
       node:serve("s", function() end)
       for i = 1, 3 do assert(node:queue("q"):put(i)) end]] })
     client:wait_for("(node.error_count or 0) >= 3")
     assert.matches("\nservice [^\n]* 0\njob [^\n]* %?\n", holt("top", "--control", client.control, "--sort", "backlog"))
     assert.matches("handler  job q", holt("status", "--control", client.control))
-    local metrics = client:eval("node:metrics()")
+    local metrics = client:eval("require('holt.monitor.prometheus')(node, require('holt.core').rules_read(''))")
     assert.matches('holt_handler_backlog{kind="service"', metrics)
     assert.not_matches('holt_handler_backlog{kind="job"', metrics)
   end)

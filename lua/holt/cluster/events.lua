@@ -4,7 +4,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
-local removed = require("holt.link.removed")
+local peers = require("holt.link.peers")
 
 local M = {}
 
@@ -150,9 +150,7 @@ function M.tells.member_joined(node, _, told)
 end
 
 function M.tells.member_left(node, _, told)
-  if told.name and not node.cluster_settings.is_client then
-    removed.add(node, told.name, told.address)
-  end
+  peers.note_removal(node, told.name, told.address)
   log_other(node, "the cluster '%s' goes on without %s", told.name)
   node.events:fire("member_left", told.name, ("%016x"):format(told.number))
 end

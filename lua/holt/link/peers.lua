@@ -114,6 +114,16 @@ function M.problem(node, number)
   return not (status and status.up) and problem or nil -- the link may be up over a connection from the other side
 end
 
+---A member has left the cluster. The one peer of a client leads to any member, so its problems always count.
+---@param node holt.Node
+---@param name? string
+---@param address? string
+function M.note_removal(node, name, address)
+  if name and not node.cluster_settings.is_client then
+    removed.add(node, name, address)
+  end
+end
+
 --- The log ----------------------------------------------------------------------------------------------------------
 
 -- Several peers may lead to one node: its link is logged once.
