@@ -243,14 +243,37 @@ describe("holt.postgres", function()
     assert.same({ { n = 1 } }, one:query("table t"))
   end)
 
-  it("says `unknown` for a procedure that it cancels, and for a COPY that may write", function()
+  it("says `unknown` for a procedure that it cancels", function()
     server:psql("create or replace procedure p() language plpgsql as 'begin insert into t values (1); commit; perform pg_sleep(3600); end'")
     local call = holt.go(db.execute, client(), "/* nightly */ -- run\n CALL p()")
     wait_for_sleepers(1)
     clients[2]:close()
     assert.same({ "unknown", "1" }, { code_of(select(2, call:join())), numbers() })
-    assert.equal("unknown", code_of(db:execute("copy (delete from t returning n) to stdout")))
-    test.wait_until("it has run", function() return numbers() == "" end)
+  end)
+
+  it("refuses a COPY with the client before it runs, and keeps the connection", function()
+    local one = client(nil, { pool = 1 })
+    local before = assert(one:query("insert into t values (1) returning pg_backend_pid()"))
+    for _, sql in ipairs { "copy (delete from t returning n) to stdout", 'delete from t; COPY "t"(n) FROM /**/ STDIN (format csv)' } do
+      assert.equal("unsupported", code_of(one:execute(sql)))
+      assert.equal("unsupported", code_of(one:transaction(function(tx) return tx:execute(sql) end)))
+    end
+    assert.equal(1, one:execute(("copy (select 'copy t to stdout' from t stdin) to '%s/copied'"):format(server.folder)))
+    assert.same({ before, "1" }, { one:query("select pg_backend_pid()"), numbers() })
+  end)
+
+  it("takes from a connection service what the URL does not say", function()
+    local file = test.write("services", ("[shop]\nhost=127.0.0.1\nport=%d\nuser=guarded\npassword=%s\ndbname=postgres\n")
+      :format(server.port, postgres.PASSWORD))
+    local script = test.write("user.lua", [[print(assert(require("holt").postgres(..., { timeout = 100 }):query("select user"))[1].user)]])
+    local function run(url, service)
+      local env = { LD_PRELOAD = false, PGSERVICEFILE = file, PGSERVICE = service, PGHOST = test.folder() }
+      local result = assert(holt.process.run({ test.executable, "run", script, "--", url }, { timeout = PATIENCE, env = env }))
+      return result.ok and result.stdout or result.stderr
+    end
+    assert.equal("guarded\n", run("postgres://", "shop"))
+    assert.equal("holt\n", run("postgres://holt@?service=shop", "absent"))
+    assert.matches('"absent" not found.*PGSERVICEFILE', run("service=absent"))
   end)
 
   it("tells that an index that fails, or is canceled, may have left a part", function()
@@ -407,7 +430,8 @@ describe("holt.postgres", function()
     assert.same({ {}, "lost" }, { store:run(map, { { verb = "get", texts = { "k" }, step = 1 } }) })
   end)
 
-  it("frees a remote map of a leader that stalls while the server sends it a large answer", function()
+  -- Returns the store and the map, whose row is locked by a leader that does not read a large answer.
+  local function stall_leader(url)
     local store = require("holt.remote_map.postgres").new(db)
     local map = { name = "stall", id = 1, sure = 0 }
     local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
@@ -426,7 +450,7 @@ describe("holt.postgres", function()
       end
       require("holt.remote_map.postgres").new(db):run({ name = "stall", id = 1, sure = 1 },
         { { verb = "get", texts = { "k" }, step = 1 } })]])
-    local leader = assert(require("holt.core").spawn({ test.executable, "run", script, "--", server.url, env = CHILD.env }))
+    local leader = assert(require("holt.core").spawn({ test.executable, "run", script, "--", url, env = CHILD.env }))
     finally(function()
       leader:kill("KILL")
       leader:wait(PATIENCE)
@@ -435,7 +459,21 @@ describe("holt.postgres", function()
     test.wait_until("the server cannot send", function()
       return db:query("select from pg_stat_activity where wait_event = 'ClientWrite'")[1]
     end)
-    assert.equal(1, #store:run(map, { { verb = "sync", texts = {}, step = 1 } }))
+    return store, map
+  end
+
+  it("frees a remote map of a leader that stalls while the server sends it a large answer", function()
+    local store, map = stall_leader(server.url)
+    test.wait_until("the map answers", function() return store:run(map, { { verb = "sync", texts = {}, step = 1 } })[1] end)
+  end)
+
+  it("ends the session of a stalled leader that no time-out of the server covers, and no other session #slow", function()
+    assert(client():transaction(function(bystander)
+      local store, map = stall_leader(("postgres://holt@:%d/postgres?host=%s"):format(server.port, server.folder))
+      assert(bystander:execute("select from holt_steps where map = 'other' for update; insert into t values (1)"))
+      test.wait_until("the map answers", function() return store:run(map, { { verb = "sync", texts = {}, step = 1 } })[1] end)
+    end))
+    assert.equal("1", numbers())
   end)
 
   it("does what docs/use/postgres.md says", function()

@@ -256,6 +256,23 @@ function M.custom_settings(text, parameters)
   return names
 end
 
+---Whether a statement of the text is a COPY from or to the client.
+---@param text string
+---@return boolean
+function M.copies_with_client(text)
+  if not text:lower():find("copy", 1, true) then
+    return false
+  end
+  for _, statement in ipairs(outline(text)) do
+    local outer = statement:gsub("%b()", "")
+    local file = outer:match("^copy .- from (%S+)") or outer:match("^copy .- to (%S+)")
+    if file == "stdin" or file == "stdout" then
+      return true
+    end
+  end
+  return false
+end
+
 ---Whether a statement of the text begins or ends a transaction.
 ---@param text string
 ---@return boolean

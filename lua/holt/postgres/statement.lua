@@ -18,6 +18,7 @@ local TYPES_MAX, TYPES_AGE_MAX = 1000, 5 -- statements whose types a client reme
 local DUPLICATES_MAX = 100 -- A client warns of so many names of columns.
 local IS_VALUE = { ["nil"] = true, boolean = true, number = true, string = true, table = true }
 local QUERY_CANCELED = "57014"
+local NO_COPY = "COPY from or to the client is not supported; pass arrays to unnest(), or read with tx:rows"
 local IS_PROCEDURE = { call = true, ["do"] = true }
 local BEFORE_WORK = { ["42"] = true, ["25"] = true, ["0A"] = true, ["3D"] = true, ["3F"] = true } -- classes of SQLSTATE
 
@@ -111,10 +112,9 @@ local function error_of(connection, call, answer, may_commit)
   local lost = answer.lost or stop and answer.warning -- a canceled wait for a standby ends with a warning, not with an error
   local is_partial = failure and may_commit and not BEFORE_WORK[failure.sqlstate:sub(1, 2)] and sql_text.commits_on_its_way(call.sql)
   local remains = "may have committed a part" .. (is_partial and call.sql:lower():find("index") and ", such as an invalid index" or "")
-  if stop == "copy" then
+  if stop == "copy" then -- With standard_conforming_strings off, a text can hide its COPY from the check in `run`.
     local may_have_run = may_commit and answer.is_copying_out -- the server does not wait for the reader
-    return new(may_have_run and "unknown" or "unsupported", "COPY from or to the client is not supported; pass arrays to unnest(), or "
-      .. "read with tx:rows" .. (may_have_run and "; the statement may have run" or ""))
+    return new(may_have_run and "unknown" or "unsupported", NO_COPY .. (may_have_run and "; the statement may have run" or ""))
   elseif failure and failure.sqlstate == QUERY_CANCELED and is_partial then
     local reason = stop and reason_of(call, stop) or failure.message
     return new("unknown", reason .. "; the statement was canceled, and " .. remains, { sqlstate = QUERY_CANCELED })
@@ -227,6 +227,8 @@ function M.run(pool, connection, call, may_commit)
   local problem = values.text_problem(call.sql)
   if problem then
     return errors.fail("codec", ("%s: the SQL %s; pass values as parameters"):format(connection.label, problem))
+  elseif sql_text.copies_with_client(call.sql) then
+    return errors.fail("unsupported", ("%s: %s; nothing was sent"):format(connection.label, NO_COPY))
   end
   local remembered = pool.types[call.sql]
   local texts, is_binary = encode(pool, connection, call)

@@ -89,16 +89,36 @@ local function add_tls(keywords, given)
   return given and given.name and terms.name or nil
 end
 
+-- What holds where the URL is silent: the connection service, then the environment.
+---@param service? string
+---@return table<string, string>|nil defaults
+---@return string? problem
+local function defaults_of(service)
+  if not service or service == "" then
+    return library.libpq().parse()
+  end
+  local defaults, problem = library.libpq().service(service)
+  if not defaults then
+    return nil, problem:match("[^\n]*") .. "; services stand in ~/.pg_service.conf, or in the file that PGSERVICEFILE names"
+  end
+  return defaults
+end
+
 ---@param settings table The checked options.
 ---@return holt.PostgresTarget|nil
 ---@return string? problem It quotes no password.
 function M.new(settings)
   local keywords, problem = parse(settings.url or "")
-  local defaults = library.libpq().parse() or { service = "unknown" } -- only PGSERVICE makes this fail
   if not keywords then
     return nil, problem
-  elseif keywords.service or defaults.service then
-    return nil, "a connection service (service=, PGSERVICE) is not supported: name the host in the URL"
+  end
+  local service = keywords.service or os.getenv("PGSERVICE")
+  local defaults, unread = defaults_of(service)
+  if not defaults then
+    return nil, unread
+  elseif service then -- Our own defaults must not hide these.
+    keywords.sslrootcert = keywords.sslrootcert or defaults.sslrootcert
+    keywords.sslpassword = keywords.sslpassword or defaults.sslpassword
   end
   local hosts, wrong = hosts_of(keywords, defaults)
   if not hosts then

@@ -16,9 +16,16 @@ local OF_KEYS = "map = $1 and digest = any(array(select sha256(k) from unnest($2
 -- idle, and only TCP notices.
 local LOCK = [[select id, step, answers, set_config('idle_in_transaction_session_timeout', '5s', true) as idle_timeout,
   set_config('tcp_user_timeout', '5s', true) as user_timeout, set_config('tcp_keepalives_idle', '2', true) as keepalive,
-  set_config('tcp_keepalives_interval', '1', true)
+  set_config('tcp_keepalives_interval', '1', true) as probes, set_config('lock_timeout', '6s', true)
   from holt_steps where map = $1 for update]]
-local ADD = "insert into holt_steps values ($1, 0, 0, '') on conflict do nothing"
+local ADD = "insert into holt_steps select $1, 0, 0, '' where set_config('lock_timeout', '6s', true) <> '' on conflict do nothing"
+-- No time-out of the server covers a leader that is paused in the middle of a message, so the next leader ends that session.
+-- `xmax` names the transaction that has locked the map's row. A row that is still being added cannot be seen.
+local EVICT = [[select pg_terminate_backend(a.pid) from pg_stat_activity a
+  where datname = current_database() and usename = session_user and backend_xid is not null
+  and wait_event_type = 'Client' and state_change < now() - interval '5s'
+  and exists (select from pg_locks l where l.pid = a.pid and relation = 'holt_steps'::regclass and mode = 'RowShareLock')
+  and coalesce((select xmax = a.backend_xid from holt_steps where map = $1), true)]]
 local KEEP = "update holt_steps set id = $2, step = $3, answers = $4 where map = $1"
 local GET = "select key, value from holt_entries where " .. OF_KEYS
 local REMOVE = "delete from holt_entries where " .. OF_KEYS
@@ -199,6 +206,11 @@ function Store:run(map, list)
     return self:run(map, { list[1] })
   elseif stop.sqlstate == UNDEFINED_TABLE then -- the caller tries again
     return {}, select(2, self.db:execute(TABLES)) or "past"
+  elseif stop.code == "locked" or stop.code == "timeout" then
+    local evicted = self.db:execute(EVICT, map.name) or 0
+    if evicted > 0 then
+      return {}, "past"
+    end
   end
   return {}, stop
 end

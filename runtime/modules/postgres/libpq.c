@@ -37,12 +37,14 @@ enum {
 struct held {
   void *memory;
   PQconninfoOption *options;
+  PGconn *conn;
 };
 
 static int l_release(lua_State *L) {
   struct held *held = luaL_checkudata(L, 1, HELD);
   PQfreemem(held->memory);
   PQconninfoFree(held->options);
+  if (held->conn != NULL) PQfinish(held->conn);
   *held = (struct held){0};
   return 0;
 }
@@ -61,6 +63,13 @@ static void set_text(lua_State *L, const char *name, const char *text) {
   lua_setfield(L, -2, name);
 }
 
+static int push_options(lua_State *L, const PQconninfoOption *options) {
+  lua_newtable(L);
+  for (const PQconninfoOption *option = options; option->keyword != NULL; option++)
+    set_text(L, option->keyword, option->val);
+  return 1;
+}
+
 /* parse(text?) -> { keyword = value } | nil, problem. Without a text: the defaults, from the environment. */
 static int l_parse(lua_State *L) {
   const char *text = luaL_optstring(L, 1, NULL);
@@ -73,9 +82,27 @@ static int l_parse(lua_State *L) {
     lua_pushstring(L, problem != NULL ? problem : "out of memory");
     return 2;
   }
-  lua_newtable(L);
-  for (const PQconninfoOption *option = held->options; option->keyword != NULL; option++)
-    set_text(L, option->keyword, option->val);
+  return push_options(L, held->options);
+}
+
+/* service(name) -> the defaults with this connection service | nil, problem.
+ * libpq reads a service only for a connection. The invalid option ends that one before any look-up or dial.
+ */
+static int l_service(lua_State *L) {
+  const char *keywords[] = {"service", "channel_binding", NULL};
+  const char *values[] = {luaL_checkstring(L, 1), "invalid", NULL};
+  struct held *held = push_held(L);
+  held->conn = PQconnectStartParams(keywords, values, 0);
+  held->options = PQconninfo(held->conn);
+  if (held->options == NULL) return luaL_error(L, "out of memory");
+  push_options(L, held->options);
+  bool was_read = lua_getfield(L, -1, "channel_binding") != LUA_TNIL;
+  if (!was_read) {
+    lua_pushstring(L, PQerrorMessage(held->conn));
+    return 2;
+  }
+  lua_pop(L, 1);
+  set_text(L, "channel_binding", NULL);
   return 1;
 }
 
@@ -535,11 +562,9 @@ int luaopen_holt_postgres_libpq(lua_State *L) {
                                         {"close", l_close},
                                         {"__gc", l_close},
                                         {NULL, NULL}};
-  static const luaL_Reg functions[] = {{"parse", l_parse},
-                                       {"unescape", l_unescape},
-                                       {"sockets", l_sockets},
-                                       {"connect", l_connect},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"parse", l_parse},       {"service", l_service},
+                                       {"unescape", l_unescape}, {"sockets", l_sockets},
+                                       {"connect", l_connect},   {NULL, NULL}};
   make_type(L, HELD, held);
   make_type(L, SOCKETS, sockets);
   make_type(L, CONNECTION, connection);

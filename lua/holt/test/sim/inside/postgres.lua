@@ -126,6 +126,7 @@ return function(load_real)
     end
     return defaults
   end
+  libpq.service = real.service
   function libpq.sockets()
     local sockets = setmetatable({ numbers = {}, poller = lines.poller() }, Sockets)
     return sockets, sockets.poller
