@@ -184,6 +184,27 @@ describe("a journal that feeds a stream", function()
     assert_holds(server, "orders.>", 60)
   end)
 
+  it("asks for many messages of another publisher at a time", function()
+    local server = nats.start()
+    local stream = server:witness():subscribe("$JS.API.>")
+    local node = start(server, "a")
+    node:eval("feed:close() write(1, 1) nats:flush()")
+    stream:sync()
+    stream.got = {}
+    node:eval(("holt.nats(%q, { timeout = 3600 }):feed(log, { stream = 'ORDERS', subject = 'orders' })"):format(server.url))
+    local unanswered = {}
+    while #unanswered < 10 do
+      local request = table.remove(stream:await(1), 1)
+      local seq = tonumber(request.payload:match('"seq":(%d+)')) or 1000
+      if seq > 900 then
+        stream:publish(request.reply, ('{"state":{"last_seq":1000},"message":{"seq":%d}}'):format(seq))
+      else
+        table.insert(unanswered, seq)
+      end
+    end
+    assert.same({ 900, 891 }, { unanswered[1], unanswered[10] })
+  end)
+
   it("takes no answer without a sequence number as a confirmation", function()
     local server = nats.start()
     local stream = server:witness():subscribe("orders.>"):subscribe("$JS.API.>")

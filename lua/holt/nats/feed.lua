@@ -20,6 +20,7 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local tasks = require("holt.script.tasks")
 
 local M = {}
 
@@ -34,6 +35,7 @@ local RULES = {
 }
 local INSPECT_EVERY = 1 -- seconds for which the feed trusts that a stream has one replica
 local HEADER_BYTES = 512 -- besides the names that the user chooses
+local SEARCH_MAX = 32 -- Messages that are requested together. At 1 MiB each they fit into the server's buffer for a client.
 local WRONG_LAST_ID, NO_MESSAGE = 10070, 10037 -- error codes of JetStream
 
 ---An entry on its way.
@@ -108,6 +110,29 @@ local function look_up(self, request)
   return hash and #hash == 64 and (core.journal_find(self.log[1], hash) or 0) or nil, message.seq
 end
 
+-- The position of the feed's newest message in this range of the stream, in one round trip.
+---@param self table
+---@param first integer
+---@param last integer
+---@return integer|nil
+local function search(self, first, last)
+  local requests, results = {}, {}
+  for seq = last, first, -1 do
+    requests[#requests + 1] = function()
+      results[seq] = { pcall(look_up, self, { seq = seq }) }
+    end
+  end
+  assert(tasks.all(requests))
+  for seq = last, first, -1 do
+    local ok, result = table.unpack(results[seq], 1, 2)
+    if not ok then
+      error(result, 0)
+    elseif result then
+      return result
+    end
+  end
+end
+
 -- The position of the feed's newest message, among those up to the last message of this subject. If the stream has an entry with that
 -- subject, the result is at least the entry's position.
 ---@param self table
@@ -115,11 +140,10 @@ end
 ---@return integer|nil
 local function find_stored(self, subject)
   local position, last = look_up(self, { last_by_subj = subject })
-  for seq = (last or 0) - 1, self.settled_seq + 1, -1 do
-    if position then
-      break
-    end
-    position = look_up(self, { seq = seq })
+  local unread, count = (last or 0) - 1, 2
+  while not position and unread > self.settled_seq do
+    position = search(self, math.max(unread - count, self.settled_seq) + 1, unread)
+    unread, count = unread - count, math.min(2 * count, SEARCH_MAX)
   end
   return position
 end
