@@ -141,10 +141,17 @@ int holt_events_emit(struct holt_events *events, const char *subject, size_t sub
   return emit(events, &wire, false, err);
 }
 
+int holt_events_emit_flagged(struct holt_events *events, struct holt_buf subject, uint8_t codec,
+                             uint8_t flags, struct holt_buf payload, struct holt_err *err) {
+  struct holt_wire_event wire = next_event(events, subject, codec, payload);
+  wire.flags = flags;
+  bool is_heard_here = holt__subs_match(&events->subs, (const char *)subject.data, subject.len)->count > 0;
+  return emit(events, &wire, is_heard_here, err);
+}
+
 int holt_events_emit_to_all(struct holt_events *events, const char *subject, size_t subject_len,
                             uint8_t codec, struct holt_buf payload, struct holt_err *err) {
-  struct holt_wire_event wire = next_event(events, holt_buf(subject, subject_len), codec, payload);
-  return emit(events, &wire, holt__subs_match(&events->subs, subject, subject_len)->count > 0, err);
+  return holt_events_emit_flagged(events, holt_buf(subject, subject_len), codec, 0, payload, err);
 }
 
 uint64_t holt_events_sequence(const struct holt_events *events) {

@@ -115,6 +115,12 @@ void holt_event_done(struct holt_event *event) {
   if (--e->owed == 0) settle(e);
 }
 
+uint8_t holt_event_flags(const struct holt_event *event) {
+  const struct holt_msg *msg = ((const struct holt_delivery *)event)->msg;
+  struct holt_wire_event wire;
+  return holt_wire_event_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0 ? wire.flags : 0;
+}
+
 uint64_t holt_event_age_ms(const struct holt_event *event) {
   const struct holt_delivery *e = (const struct holt_delivery *)event;
   if (e->events == NULL) return 0;

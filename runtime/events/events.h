@@ -28,6 +28,9 @@ struct holt_event {
  * for each time it is called: at once, or later; until then the event counts against its link's credit. */
 typedef void (*holt_event_cb)(void *arg, struct holt_event *event);
 
+/* What a bridge says about an event whose payload has no room for it. */
+enum { HOLT_EVENT_IMPORTED = 1, HOLT_EVENT_RETAINED = 2 };
+uint8_t holt_event_flags(const struct holt_event *event);
 /* Milliseconds since the event was emitted, as far as the nodes on its way could tell. */
 uint64_t holt_event_age_ms(const struct holt_event *event);
 /* The subscription has handled the event or its handler has parked. The event is gone when all are done. */
@@ -101,6 +104,9 @@ const char *holt_events_flush_awaited(const struct holt_events *events);
 int holt_events_emit(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
                      struct holt_buf payload, struct holt_err *err);
 
+/* As holt_events_emit_to_all, with HOLT_EVENT_* flags. */
+int holt_events_emit_flagged(struct holt_events *events, struct holt_buf subject, uint8_t codec,
+                             uint8_t flags, struct holt_buf payload, struct holt_err *err);
 /* As holt_events_emit. An event that was sent also goes to the subscriptions of this node, with 0 hops. */
 int holt_events_emit_to_all(struct holt_events *events, const char *subject, size_t subject_len,
                             uint8_t codec, struct holt_buf payload, struct holt_err *err);

@@ -660,9 +660,10 @@ static HOLT_COLD struct holt_msg *resend_next(struct holt_link *link, enum holt_
 /* For an older node, a copy without choices takes the place of `msg`, the next message to write. */
 static struct holt_msg *without_choices(struct holt_lane_out *out, struct holt_msg *msg) {
   struct holt_wire_event event;
-  if (msg->type != HOLT_WIRE_EVENT ||
-      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 || event.choices.len == 0)
+  if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
     return msg;
+  if (event.choices.len == 0 && event.flags == 0) return msg;
+  event.flags = 0;
   event.choices.len = 0;
   size_t len = holt_wire_event_size(&event);
   struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);

@@ -6,12 +6,18 @@
 
 /* boot 8, sequence 8, hops 1, codec 1, length of origin 1, length of subject 1; then origin, subject,
  * payload. With HAS_CHOICES in the length of the origin, their number (1) and the choices precede the
- * payload. */
+ * payload. Flags travel as a first choice for the group 0, which an older node ignores and passes on. */
 #define EVENT_FIXED 20
 #define HAS_CHOICES 0x80
 
+static bool carries_flags(const struct holt_wire_event *event) {
+  return event->flags != 0 && event->choices.len / HOLT_WIRE_CHOICE_BYTES < HOLT_WIRE_CHOICES_MAX;
+}
+
 size_t holt_wire_event_size(const struct holt_wire_event *event) {
-  size_t choices = event->choices.len > 0 ? 1 + event->choices.len : 0;
+  size_t choices = event->choices.len;
+  if (carries_flags(event)) choices += HOLT_WIRE_CHOICE_BYTES;
+  if (choices > 0) choices++;
   return EVENT_FIXED + event->origin.len + event->subject.len + choices + event->payload.len;
 }
 
@@ -31,11 +37,16 @@ void holt_wire_event_write(uint8_t *out, const struct holt_wire_event *event) {
   out[19] = (uint8_t)event->subject.len;
   uint8_t *at = append(out + EVENT_FIXED, event->origin);
   at = append(at, event->subject);
-  if (event->choices.len > 0) {
+  if (event->choices.len > 0 || event->flags != 0) {
     HOLT_ASSERT(event->choices.len / HOLT_WIRE_CHOICE_BYTES <= HOLT_WIRE_CHOICES_MAX);
     out[18] |= HAS_CHOICES;
-    *at++ = (uint8_t)(event->choices.len / HOLT_WIRE_CHOICE_BYTES);
-    at = append(at, event->choices);
+    *at++ = (uint8_t)(event->choices.len / HOLT_WIRE_CHOICE_BYTES + carries_flags(event));
+    if (carries_flags(event)) {
+      holt_put_u64(at, 0);
+      holt_put_u64(at + 8, event->flags);
+      at += HOLT_WIRE_CHOICE_BYTES;
+    }
+    if (event->choices.len > 0) at = append(at, event->choices);
   }
   append(at, event->payload);
 }
@@ -48,6 +59,11 @@ static int read_choices(struct holt_wire_event *event, struct holt_err *err) {
   if (in.failed || count == 0 || count > HOLT_WIRE_CHOICES_MAX)
     return holt_err_set(err, HOLT_EPROTOCOL, "an event message came with malformed choices");
   event->payload = holt_buf(event->choices.data + event->choices.len, holt_reader_left(&in));
+  if (holt_get_u64(event->choices.data) == 0) {
+    event->flags = (uint8_t)holt_get_u64(event->choices.data + 8);
+    event->choices.data += HOLT_WIRE_CHOICE_BYTES;
+    event->choices.len -= HOLT_WIRE_CHOICE_BYTES;
+  }
   return 0;
 }
 
@@ -60,6 +76,7 @@ int holt_wire_event_read(struct holt_buf body, struct holt_wire_event *out, stru
   out->sequence = holt_get_u64(in + 8);
   out->hops = in[HOLT_WIRE_EVENT_HOPS];
   out->codec = in[17];
+  out->flags = 0;
   out->origin = holt_buf(in + EVENT_FIXED, origin_len);
   out->subject = holt_buf(out->origin.data + origin_len, in[19]);
   out->payload = holt_buf(out->subject.data + in[19], body.len - EVENT_FIXED - origin_len - in[19]);

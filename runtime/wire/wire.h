@@ -171,6 +171,7 @@ int holt_mark_read(struct holt_buf body, struct holt_mark *out, struct holt_err 
 struct holt_wire_event {
   uint64_t boot, sequence;
   uint8_t hops, codec;
+  uint8_t flags; /* They mean something only to handlers. */
   struct holt_buf origin, subject, payload;
   struct holt_buf choices; /* for each group its id (8) and that of the member which handles the event (8) */
 };

@@ -122,3 +122,27 @@ describe("nodes of two releases on narrow links", function()
     end)
   end
 end)
+
+describe("an imported event whose codec takes one value", function()
+  local test = require("holt.test")
+  local LISTENER = [[
+    holt = require "holt"
+    node = holt.node { codec = "raw" }
+    node:on("door", function(value) got = { value, holt.event().imported } end)]]
+
+  require("spec.helper.releases").all("is handled and passed on by an older node", function(OLD, NEW, version)
+    local a = test.start({ name = "a", program = NEW, script = LISTENER })
+    local old = test.start({ name = "old", program = OLD, script = LISTENER, connect = { a } })
+    local c = test.start({ name = "c", program = NEW, script = LISTENER, connect = { old } })
+    old:wait_links(2)
+    c:eval("assert(node:flush())")
+    a:eval([[assert(node:flush())
+      local broker = { publish = print, subscribe = function(_, _, f) deliver = f return { close = print } end }
+      assert(node:bridge(broker, { import = "door", codec = "raw" }))
+      deliver("open", { topic = "door" })]])
+    assert.same({ "open", "open" }, { old:wait_for("got")[1], c:wait_for("got")[1] })
+    if version >= 4 then
+      assert.is_true(c:eval("got[2]"))
+    end
+  end)
+end)

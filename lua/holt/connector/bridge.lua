@@ -2,8 +2,8 @@
 --
 -- - Import: a message becomes an event `(value, { bridge = kind, topic = … })`, which the handlers of this node hear too.
 --   The second argument of a retained message also has `retained = true`.
--- - Export: an event of any node, this one included, becomes a message that carries this node's boot as its origin.
--- - No echoes: an event with the second argument of an import is not exported; a message from this graph is not imported.
+-- - Export: an event of any node, this one included, becomes a message that carries an origin (see holt.connector.echoes).
+-- - No echoes: an event with the second argument or the flag of an import is not exported; a message from this graph is not imported.
 -- - A name that the other side cannot have, a payload that the codec refuses, a full buffer: counted as dropped, and told in the log.
 -- @module holt.connector.bridge
 local arguments = require("holt.util.arguments")
@@ -36,6 +36,7 @@ local M = {}
 ---@field kind string "mqtt"
 ---@field name string The client's name, for messages and metrics.
 ---@field syntax holt.Syntax
+---@field place? any Equal for the clients of one broker; needed where one of them lacks `has_origin`.
 ---@field has_origin boolean Its messages carry `origin`, in a header.
 ---Call `deliver` for each message that the filter covers: one at a time, in order, and as work. The subscription is a resource of the
 ---running code's scope, and outlasts broken connections.
@@ -56,6 +57,7 @@ local M = {}
 ---@field problem? string Why it has none. Without both, the mapping has nothing to do for this name.
 ---@field source? table Import: the second argument of its events; nil if the subject's codec takes one value.
 ---@field memories? holt.EchoMemory[] Export: those of the imports that cover the topic.
+---@field bridges? holt.OpenBridge[] Export: the list from which `memories` was made.
 
 local WHAT = "node:bridge"
 local RULES = {
@@ -137,7 +139,7 @@ end
 -- The routes of one mapping of a list, by name. A name that an earlier mapping translates alike is left to that one.
 ---@param mappings holt.Mapping[]
 ---@param index integer
----@param complete fun(route: holt.BridgeRoute, name: string)
+---@param complete? fun(route: holt.BridgeRoute, name: string)
 ---@return table<string, holt.BridgeRoute>
 local function routes_of(mappings, index, complete)
   local count = 0
@@ -149,7 +151,7 @@ local function routes_of(mappings, index, complete)
         local other_to, other_problem = mappings[i]:translate(name)
         route = other_to == to and other_problem == problem and {} or route
       end
-      if route.to then
+      if route.to and complete then
         complete(route, name)
       end
       count = count % ROUTES_MAX + 1
@@ -222,7 +224,7 @@ local function importer(self, index)
     local marked = source and is_retained and tables.merged(source, { retained = true })
     local err = source and import_error(pcall(import, node, route.to, value, marked or source))
     if not source or (err and err.code == "codec") then
-      err = import_error(pcall(import, node, route.to, value))
+      err = import_error(pcall(core.node_import_value, node, route.to, value, is_retained))
       route.source = err and source or nil
     end
     if err and err.code ~= "stalled" then -- a stalled peer is told by a gap
@@ -237,6 +239,32 @@ local function importer(self, index)
 end
 
 --- Export --------------------------------------------------------------------------------------------------------------
+
+local running = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.OpenBridge[]> A list is replaced, never changed.
+
+-- The memories of this node's imports to which the broker will send an export of this route.
+---@param self holt.OpenBridge
+---@param route holt.BridgeRoute
+---@return holt.EchoMemory[]
+local function memories_of(self, route)
+  local bridges = running[self.node]
+  if route.memories and route.bridges == bridges then
+    return route.memories
+  end
+  local importers = lists.filter(bridges or {}, function(other)
+    return other ~= self and other.broker.place == self.broker.place
+  end)
+  table.insert(importers, self)
+  route.bridges, route.memories = bridges, {}
+  for _, bridge in ipairs(importers) do
+    for i, memory in ipairs(bridge.memories) do
+      if bridge.imports[i]:translate(route.to) then
+        table.insert(route.memories, memory)
+      end
+    end
+  end
+  return route.memories
+end
 
 ---@param self holt.OpenBridge
 ---@param route holt.BridgeRoute
@@ -257,11 +285,11 @@ local function export(self, route, subject, ...)
   if type(payload) ~= "string" then
     return self:drop("codec", "the event", subject, why or "the codec has returned no string")
   end
-  local memories = route.memories ---@cast memories -nil
+  local memories = memories_of(self, route)
   for i = 1, #memories do
     memories[i]:add(route.to, payload)
   end
-  local ok, err = self.broker.publish(route.to, payload, self.node.boot, self.options)
+  local ok, err = self.broker.publish(route.to, payload, echoes.origin(self.node), self.options)
   if ok then
     self.counts.exported, self.stats.sent = self.counts.exported + 1, self.stats.sent + 1
     return
@@ -280,15 +308,14 @@ local function listen(self, index)
   local node, pattern, routes = self.node, self.exports[index].from, self.export_routes[index]
   local function handler(...)
     local event = assert(core.event())
-    if event.hops > 0 and not event.subject:find("^_holt%.") then -- without a hop it is an import of this node
+    local is_import = event.imported or event.hops == 0 -- Of its own events, a node hears only the imports.
+    if not is_import and not event.subject:find("^_holt%.") then
       export(self, routes[event.subject], event.subject, ...)
     end
   end
   table.insert(self.parts, { close = function() handlers.off(node, pattern, handler) end })
   return handlers.on(node, pattern, handler, false)
 end
-
-local exporting = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.OpenBridge[]> A list is replaced, never changed.
 
 -- `node:emit` of a node with an export: its subscriptions do not hear its own events.
 ---@param node holt.Node
@@ -298,7 +325,7 @@ local exporting = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, h
 ---@return holt.Error? err
 local function emit_and_export(node, subject, ...)
   local ok, err = options.pass(core.node_emit, node, subject, ...)
-  local bridges = exporting[node]
+  local bridges = running[node]
   subject = type(subject) == "string" and subject or tostring(subject)
   for i = 1, bridges and (ok or (err and err.code == "stalled")) and #bridges or 0 do
     local routes = bridges[i].export_routes
@@ -315,10 +342,13 @@ end
 ---@param self holt.OpenBridge
 ---@param is_exporting boolean
 local function export_own_events(self, is_exporting)
-  local list = lists.filter(exporting[self.node] or {}, function(bridge) return bridge ~= self end)
-  list[#list + 1] = is_exporting and self.exports[1] and self or nil
-  exporting[self.node] = list
-  rawset(self.node, "emit", list[1] and emit_and_export or nil)
+  local list = lists.filter(running[self.node] or {}, function(bridge) return bridge ~= self end)
+  if is_exporting then
+    table.insert(list, self)
+  end
+  running[self.node] = list
+  local exporters = lists.filter(list, function(bridge) return bridge.exports[1] ~= nil end)
+  rawset(self.node, "emit", exporters[1] and emit_and_export or nil)
 end
 
 --- Its life ------------------------------------------------------------------------------------------------------------
@@ -427,6 +457,7 @@ local function broker_of(client)
     kind = "mqtt",
     name = "stand-in",
     syntax = mapping.MQTT,
+    place = client,
     has_origin = false,
     rules = { qos = { "integer", min = 0, max = 2 }, retain = { "boolean" } },
     subscribe = function(filter, deliver)
@@ -489,16 +520,11 @@ function M.new(node, client, given)
     counts = { imported = 0, exported = 0, echoes = 0, dropped = 0 }, stats = stats.of("bridge", name),
     parts = {}, told = {}, memories = {}, export_routes = {},
   }, Bridge)
-  for index in ipairs(not broker.has_origin and self.exports[1] and self.imports or {}) do
+  for index in ipairs(not broker.has_origin and self.imports or {}) do
     self.memories[index] = echoes.memory()
   end
   for index in ipairs(self.exports) do
-    self.export_routes[index] = routes_of(self.exports, index, function(route)
-      route.memories = {}
-      for i, memory in ipairs(self.memories) do
-        route.memories[#route.memories + 1] = self.imports[i]:translate(route.to) and memory or nil
-      end
-    end)
+    self.export_routes[index] = routes_of(self.exports, index)
   end
   if not node:is_open() then
     return errors.fail("closed", "the node is closed")

@@ -1,37 +1,134 @@
 --- Echoes: how a bridge recognises a message that its own side has exported.
 -- @module holt.connector.echoes
+local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 
 local M = {}
 
 local GRAPH_AGE = 0.01 -- seconds for which a look at the graph stands
+local CLIENT_GRAPH_AGE = 1 -- The same for a client, which must ask its member.
+local TIMEOUT, RETRY_AFTER = 1, 10 -- Seconds that an import waits for other nodes, and for which it does not wait after a time-out.
 local KEPT_MAX, KEPT_SECONDS = 100000, 60 -- of each of two generations
 
----Whether an origin, the boot of the exporting node, is this node or one of its graph.
+---What the bridges of a node know about origins.
+---@class holt.Origins
+---@field kinds table<string, "linked"|"foreign">
+---@field count integer Of `kinds`.
+---@field own string The origin of this node's exports.
+---@field own_at number When `own` was checked.
+---@field looked_at number
+---@field retry_at number
+
+local by_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.Origins>
+
+---@param node holt.Node
+---@return holt.Origins
+local function origins_of(node)
+  local origins = by_node[node]
+  if not origins or origins.count > KEPT_MAX then
+    local never = -math.huge
+    origins = { kinds = { [node.boot] = "linked" }, count = 1, own = node.boot, own_at = never, looked_at = never, retry_at = never }
+    by_node[node] = origins
+  end
+  return origins
+end
+
+---@param origins holt.Origins
+---@param boot string
+---@param kind "linked"|"foreign"
+local function note(origins, boot, kind)
+  if not origins.kinds[boot] then
+    origins.count = origins.count + 1
+  end
+  origins.kinds[boot] = kind
+end
+
+---The boots of the nodes that this node knows, including its own.
+---@param node holt.Node
+---@param without_clients? boolean
+---@return string[]
+function M.boots(node, without_clients)
+  local boots = { [node.boot] = true }
+  for boot, neighbours in pairs(core.probe_graph(node)) do
+    boots[("%016x"):format(boot)] = true
+    for _, neighbour in ipairs(neighbours) do
+      boots[("%016x"):format(neighbour)] = true
+    end
+  end
+  for _, peer in ipairs(core.node_peers(node, without_clients)) do -- events cross a new link before the graph has it
+    boots[peer.boot or node.boot] = true
+  end
+  local list = {}
+  for boot in pairs(boots) do
+    list[#list + 1] = boot
+  end
+  table.sort(list)
+  return list
+end
+
+---The origin of this node's exports: its boot. A client is no part of the graph, and uses the boot of its latest member.
+---@param node holt.Node
+---@return string
+function M.origin(node)
+  if not node.backend.has_one_link then
+    return node.boot
+  end
+  local origins = origins_of(node)
+  if core.now() >= origins.own_at + GRAPH_AGE then
+    for _, peer in ipairs(core.node_peers(node)) do
+      origins.own = peer.boot or origins.own
+    end
+    origins.own_at = core.now()
+    note(origins, origins.own, "linked")
+  end
+  return origins.own
+end
+
+---@param node holt.Node
+---@param origins holt.Origins
+local function look(node, origins)
+  local boots
+  if node.backend.has_one_link and core.now() >= origins.retry_at then
+    boots = ask.call(node, TIMEOUT, "graph.boots")
+    if not boots then
+      origins.retry_at = core.now() + RETRY_AFTER
+    end
+  end
+  for _, boot in ipairs(boots or M.boots(node)) do
+    note(origins, boot, "linked")
+  end
+  origins.looked_at = core.now()
+end
+
+-- The message of a new node can be faster through the broker than its advert through the graph. A flush fetches the advert.
+---@param node holt.Node
+---@param origins holt.Origins
+---@param origin string
+local function classify(node, origins, origin)
+  look(node, origins)
+  if not origins.kinds[origin] and core.now() >= origins.retry_at then
+    if not core.node_flush(node, TIMEOUT) then
+      origins.retry_at = core.now() + RETRY_AFTER
+    end
+    look(node, origins)
+  end
+  note(origins, origin, origins.kinds[origin] or "foreign")
+end
+
+---Whether an origin is this node or one of its graph. The function may wait.
 ---@param node holt.Node
 ---@return fun(origin: string): boolean
 function M.by_origin(node)
-  local known, count, looked = { [node.boot] = true }, 0, -math.huge
-  local function note(boot)
-    known[boot], count = true, count + (known[boot] and 0 or 1)
-  end
+  local age_max = node.backend.has_one_link and CLIENT_GRAPH_AGE or GRAPH_AGE
   return function(origin)
-    if not known[origin] and core.now() >= looked + GRAPH_AGE then
-      if count > KEPT_MAX then
-        known, count = { [node.boot] = true }, 0
-      end
-      for boot, neighbours in pairs(core.probe_graph(node)) do
-        note(("%016x"):format(boot))
-        for _, neighbour in ipairs(neighbours) do
-          note(("%016x"):format(neighbour))
-        end
-      end
-      for _, peer in ipairs(core.node_peers(node)) do -- events cross a new link before the graph has it
-        note(peer.boot or node.boot)
-      end
-      looked = core.now()
+    local origins = origins_of(node)
+    local kind = origins.kinds[origin]
+    if not kind then
+      classify(node, origins, origin)
+    elseif kind == "foreign" and core.now() >= origins.looked_at + age_max then
+      look(node, origins)
     end
-    return known[origin] == true
+    return origins.kinds[origin] == "linked"
   end
 end
 
@@ -73,6 +170,9 @@ end
 ---@param payload string
 ---@return boolean was_known
 function Memory:take(topic, payload)
+  if self.count == 0 and next(self.old) == nil then
+    return false
+  end
   local key = self:age_and_key(topic, payload)
   local counts = self.old[key] and self.old or self.young
   local count = counts[key]

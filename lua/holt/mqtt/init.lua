@@ -176,6 +176,7 @@ function Client:broker()
     kind = "mqtt",
     name = self.settings.name,
     syntax = mapping.MQTT,
+    place = self.settings.place,
     has_origin = self.settings.version == "5",
     rules = { qos = QOS, retain = { "boolean" } },
     subscribe = function(filter, deliver, intake)

@@ -127,7 +127,7 @@ local function exporter(client, bridge, subject)
     local left = math.min(core.event().left, TIMEOUT_MAX)
     bridge.counts.exported = bridge.counts.exported + 1
     local text, err = client:request(subject, payload,
-      { timeout = left, headers = { ["Holt-Origin"] = bridge.node.boot, ["Holt-Timeout"] = tostring(math.ceil(left * 1000)) } })
+      { timeout = left, headers = { ["Holt-Origin"] = echoes.origin(bridge.node), ["Holt-Timeout"] = tostring(math.ceil(left * 1000)) } })
     if not text then -- the first is a mark for node:call, which returns it as no_responder
       error(err.code == "no_responder" and { code = "no_responder_outside", message = err.message } or err, 0)
     end

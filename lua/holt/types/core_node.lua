@@ -44,6 +44,15 @@ function core.node_emit(node, subject, ...) end
 ---@return holt.Error? err
 function core.node_import(node, subject, ...) end
 
+---The same for a codec that takes one value: `holt.event()` has `imported` and `retained`.
+---@param node holt.Node
+---@param subject string
+---@param value any
+---@param is_retained? boolean
+---@return true|nil ok
+---@return holt.Error? err
+function core.node_import_value(node, subject, value, is_retained) end
+
 ---@param node table
 ---@return integer bytes Of imported events whose handlers on this node have not begun.
 function core.node_backlog(node) end

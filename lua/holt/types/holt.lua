@@ -126,6 +126,8 @@ function holt.run() end
 ---@field sequence integer Counts the events of that node since its start, from 1.
 ---@field age number Seconds since it was emitted, as far as the nodes on its way could tell.
 ---@field hops integer Links it came over; 1 from a neighbour.
+---@field imported? true A bridge has imported it, and the subject's codec has no room for the second argument that says so.
+---@field retained? boolean With `imported`: it was a retained message of MQTT.
 ---@field late boolean It arrived after events that were emitted later.
 ---@field left? number Seconds until a request's caller gives up.
 

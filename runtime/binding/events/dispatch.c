@@ -506,5 +506,12 @@ int holt__l_event(lua_State *L) {
   lua_setfield(L, -2, "hops");
   lua_pushboolean(L, event->late);
   lua_setfield(L, -2, "late");
+  uint8_t flags = holt_event_flags(event);
+  if ((flags & HOLT_EVENT_IMPORTED) != 0) {
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, "imported");
+    lua_pushboolean(L, (flags & HOLT_EVENT_RETAINED) != 0);
+    lua_setfield(L, -2, "retained");
+  }
   return 1;
 }

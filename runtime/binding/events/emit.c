@@ -215,6 +215,25 @@ int holt__l_import(lua_State *L) {
   return emit_with(L, holt_events_emit_to_all);
 }
 
+static int send_imported(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
+                         struct holt_buf payload, struct holt_err *err) {
+  return holt_events_emit_flagged(events, holt_buf(subject, subject_len), codec, HOLT_EVENT_IMPORTED, payload,
+                                  err);
+}
+
+static int send_retained(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
+                         struct holt_buf payload, struct holt_err *err) {
+  return holt_events_emit_flagged(events, holt_buf(subject, subject_len), codec,
+                                  HOLT_EVENT_IMPORTED | HOLT_EVENT_RETAINED, payload, err);
+}
+
+/* import_value(node, subject, value, is_retained): the same for a codec that takes one value */
+int holt__l_import_value(lua_State *L) {
+  bool is_retained = lua_toboolean(L, 4);
+  lua_settop(L, 3);
+  return emit_with(L, is_retained ? send_retained : send_imported);
+}
+
 /* backlog(node) -> bytes of imported events whose handlers have not begun */
 int holt__l_backlog(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);

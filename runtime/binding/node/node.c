@@ -748,6 +748,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"on_unblockable_send", holt__l_on_unblockable_send},
                                        {"note_send", holt__l_note_send},
                                        {"node_import", holt__l_import},
+                                       {"node_import_value", holt__l_import_value},
                                        {"node_backlog", holt__l_backlog},
                                        {"node_on", holt__l_on},
                                        {"node_once", holt__l_once},

@@ -17,6 +17,7 @@ local PARTS = {
   watches = true,
   copies = true,
   emitters = true,
+  graph = true,
   locks = true,
   producers = true,
   queues = true,
