@@ -61,6 +61,7 @@ local VARIABLES = {
   ASAN_OPTIONS = false,
   LD_PRELOAD = false,
   HOME = "Prompts keep their history there, in `.holt_history`.",
+  PGSERVICE = "The connection service of `holt.postgres`, unless the URL names one.",
   NO_COLOR = "Any value turns colours off.",
   NOTIFY_SOCKET = "Set by systemd: where `holt run` reports that it is ready and alive.",
   SSL_CERT_FILE = "A PEM file with the authorities that `holt.http.request` and the connectors trust, instead of the system's.",

@@ -124,13 +124,12 @@ describe("nodes of two releases on narrow links", function()
 end)
 
 describe("an imported event whose codec takes one value", function()
-  local test = require("holt.test")
   local LISTENER = [[
     holt = require "holt"
     node = holt.node { codec = "raw" }
     node:on("door", function(value) got = { value, holt.event().imported } end)]]
 
-  require("spec.helper.releases").all("is handled and passed on by an older node", function(OLD, NEW, version)
+  releases.all("is handled and passed on by an older node", function(OLD, NEW, version)
     local a = test.start({ name = "a", program = NEW, script = LISTENER })
     local old = test.start({ name = "old", program = OLD, script = LISTENER, connect = { a } })
     local c = test.start({ name = "c", program = NEW, script = LISTENER, connect = { old } })

@@ -110,6 +110,12 @@ function M.further_subjects()
   return {}
 end
 
+---The boots of the graph's nodes, for a node that is no part of the graph.
+---@type fun(node: holt.Node, timeout: number): string[]|nil
+function M.further_boots()
+  return {}
+end
+
 ---Whether the operation `declare` with these texts would change nothing.
 ---@type fun(queue: holt.Queue, ...: string): boolean|nil, holt.Error?
 function M.has_declaration(queue, ...)

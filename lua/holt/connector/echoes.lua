@@ -1,7 +1,7 @@
 --- Echoes: how a bridge recognises a message that its own side has exported.
 -- @module holt.connector.echoes
-local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -88,13 +88,13 @@ end
 ---@param origins holt.Origins
 local function look(node, origins)
   local boots
-  if node.backend.has_one_link and core.now() >= origins.retry_at then
-    boots = ask.call(node, TIMEOUT, "graph.boots")
+  if core.now() >= origins.retry_at then
+    boots = node.backend.further_boots(node, TIMEOUT)
     if not boots then
       origins.retry_at = core.now() + RETRY_AFTER
     end
   end
-  for _, boot in ipairs(boots or M.boots(node)) do
+  for _, boot in ipairs(lists.joined(M.boots(node), boots or {})) do
     note(origins, boot, "linked")
   end
   origins.looked_at = core.now()

@@ -46,6 +46,9 @@ return {
   further_subjects = function(node, prefix)
     return ask.call(node, 1, "subjects.served", prefix) or {}
   end,
+  further_boots = function(node, timeout)
+    return ask.call(node, timeout, "graph.boots")
+  end,
   has_declaration = function(queue, ...)
     return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
   end,
