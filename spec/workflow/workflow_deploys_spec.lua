@@ -77,6 +77,27 @@ describe("a deploy", function()
     end)
   end)
 
+  it("that has the version of a stuck run, but lacks its step, names that step", function()
+    flows.at_member(VERSIONED, function(s, at)
+      local function deploy(code)
+        for _, name in ipairs(s.nodes) do
+          assert(s:reload(name, { script = flows.script("next.lua", code) }))
+        end
+      end
+      s:eval(at, "flow:start('r')")
+      flows.await(s, at, "r", "waiting")
+      deploy(OLD)
+      s:eval(at, "flow:signal('r', 'go')")
+      assert.matches("needs version 2", flows.await(s, at, "r", "stuck").error, 1, true)
+      deploy((VERSIONED:gsub('"pay"', '"bill"')))
+      s:run(5)
+      assert.matches("reaches step 'bill' before the recorded step 'pay'", flows.await(s, at, "r", "stuck").error, 1, true)
+      deploy(VERSIONED)
+      flows.await(s, at, "r", "done")
+      assert.same({ "pay" }, flows.done(s))
+    end)
+  end)
+
   it("without a reload leaves a run stuck that it does not fit, and repeats no step", function()
     with_waiting_run(function(s, at)
       local function replace(code)

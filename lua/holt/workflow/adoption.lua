@@ -5,6 +5,7 @@
 -- - A pause or a limit refuses that: the job goes back as an ordinary one, and waits there for its turn.
 -- - Other code has then parked it again: the letter stays, and the letters of its tenant are tried with a back-off.
 -- - A cluster before version 5 has no such command: the job always goes back as an ordinary one, with the same back-off.
+-- - The run waits for a version that this code has, but does not fit it: a worker takes it once, and parks it with the true reason.
 -- - The replay raises an error, perhaps because the script is still loading its settings: it is repeated at doubling intervals.
 -- @module holt.workflow.adoption
 local audit = require("holt.workflow.audit")
@@ -211,7 +212,8 @@ function Adoption:examine(job)
     return
   end
   local verdict = audit.judge(self.workflow, run, job.tenant)
-  if verdict == "fits" then
+  local has_stale_reason = verdict == "misfit" and fit.awaited(job.error) == "version"
+  if verdict == "fits" or has_stale_reason then
     self:add(job)
   elseif verdict == "raises" then
     table.insert(self.raised, job)
