@@ -64,6 +64,22 @@ function M.ack(t, entry)
   end
   t:fence(map, offer.fence)
   t:set(map, key, offer.sequence)
+  t.delivery = offer.place.id .. entry.hash
+  for _, listener in ipairs(t.ack_listeners or {}) do
+    listener(t.delivery)
+  end
+end
+
+---Call `listener` if the body of a transaction has acknowledged an entry, or as soon as it does.
+---@param t any
+---@param listener fun(delivery: string) `delivery` names the entry and the group, also after a restore.
+function M.when_acknowledged(t, listener)
+  if t.delivery then
+    listener(t.delivery)
+  else
+    t.ack_listeners = t.ack_listeners or {}
+    table.insert(t.ack_listeners, listener)
+  end
 end
 
 return M

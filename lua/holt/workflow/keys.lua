@@ -1,7 +1,8 @@
 --- The idempotency keys of steps and jobs. Other systems remember them, so every release must derive the same ones.
 --
 -- The time of its start tells a run from others with its id. A run that another run starts has a *seed* instead, which comes from the
--- key of the starting call. So it has the same keys if it is started again after a restore.
+-- key of the starting call. So it has the same keys if it is started again after a restore. The same goes for a run whose transaction
+-- acknowledges an entry of a journal.
 -- @module holt.workflow.keys
 local core = require("holt.core")
 
@@ -58,6 +59,15 @@ end
 function M.seed_in(t, workflow, id)
   local call = t.workflow_call
   return call and hash(string.pack("<zzzz", M.of_step(call.run, call.name), call.item_id or "", workflow, id))
+end
+
+---The seed of a run whose transaction acknowledges an entry.
+---@param delivery string It names the entry and the group.
+---@param workflow string
+---@param id string
+---@return string
+function M.seed_of_entry(delivery, workflow, id)
+  return hash(string.pack("<s4zz", delivery, workflow, id))
 end
 
 return M

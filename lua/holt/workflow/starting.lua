@@ -1,5 +1,6 @@
 --- Starting runs, alone or in a transaction.
 -- @module holt.workflow.starting
+local acks = require("holt.journal.acks")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local keys = require("holt.workflow.keys")
@@ -84,6 +85,10 @@ function Workflow.internal.start(self, t, id, input, opts)
   head.started = clock.now(self.node)
   head.seed = keys.seed_in(t, self.store.name, id)
   store.start(t, self.store, id, head, opts)
+  acks.when_acknowledged(t, function(delivery)
+    local runs, key = self.store.runs, store.head_key(id)
+    t:set(runs, key, tables.merged(t:get(runs, key), { seed = keys.seed_of_entry(delivery, self.store.name, id) }))
+  end)
   return true
 end
 
