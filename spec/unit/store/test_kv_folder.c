@@ -1,5 +1,6 @@
 /* Ordered keys in a folder: killed while they write, without room, made smaller. */
 #include <errno.h>
+#include <sched.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
 
@@ -355,7 +356,25 @@ static void test_a_database_of_another_program_is_left_alone(void **state) {
   end(&m);
 }
 
+static bool write_setting(const char *path, const char *text) {
+  FILE *file = fopen(path, "w");
+  if (file == NULL) return false;
+  bool is_written = fputs(text, file) >= 0;
+  return fclose(file) == 0 && is_written;
+}
+
+/* An ordinary user may mount a tmpfs in namespaces of its own. Call it before the first thread starts. */
+static bool enter_namespaces(void) {
+  char users[32], groups[32];
+  (void)snprintf(users, sizeof users, "0 %u 1", getuid());
+  (void)snprintf(groups, sizeof groups, "0 %u 1", getgid());
+  if (unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0) return false;
+  if (!write_setting("/proc/self/setgroups", "deny")) return false;
+  return write_setting("/proc/self/uid_map", users) && write_setting("/proc/self/gid_map", groups);
+}
+
 int main(void) {
+  if (getuid() != 0) (void)enter_namespaces(); /* Without them the tests that mount are skipped. */
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(test_what_was_acknowledged_survives_sigkill),
       cmocka_unit_test(test_a_full_disk_refuses_and_goes_on_with_room),
