@@ -36,7 +36,7 @@ local function inner_verb(name, word)
 end
 
 ---The verbs in the order of `holt --help`, each followed by its own verbs.
----@return holt.Entry[]
+---@return holt.CatalogEntry[]
 function M.entries()
   local list = {}
   for _, name in ipairs(VERBS) do

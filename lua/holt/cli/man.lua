@@ -123,7 +123,7 @@ local function add_entry(lines, entry)
 end
 
 ---The manual page as troff text.
----@param entries holt.Entry[]
+---@param entries holt.CatalogEntry[]
 ---@return string
 function verb.text(entries)
   local lines = { (".TH HOLT 1 \"\" \"holt %s\""):format(core.version) }

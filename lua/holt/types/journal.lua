@@ -45,8 +45,7 @@
 ---@field sequence integer
 ---@field hash string
 ---@field holder string The id of the author's data folder (`log.id`).
----@field node string Name of the author's node. It ends in `?` if it is unproven and belongs to another data folder.
----@field proven boolean A certificate of the cluster's authority vouches for `node`.
+---@field node string Name of the author's node.
 ---@field horizon integer Entries up to this number are gone; 0: none.
 ---@field forked boolean The author wrote two entries of one number. `sequence` and `hash` are of the longest branch.
 ---@field proof? { [integer]: string, sequence: integer } Hashes of two such entries.
@@ -248,7 +247,8 @@ function Reader:close() end
 ---@field author string Names one start of a node.
 ---@field sequence integer Counts the entries of the author, including its opening entry and keys.
 ---@field holder string The id of the author's data folder (`log.id`).
----@field node string Name of the author's node.
+---@field node string Name of the author's node. It ends in `?` if it is unproven and belongs to another data folder.
+---@field proven boolean A certificate of the cluster's authority vouches for `node`.
 ---@field time number Seconds since 1970, by the author's clock.
 ---@field position integer Place in this holder's journal; other holders have another order.
 ---@field fence? integer In a handler with `group`: the fence of the group's lock.

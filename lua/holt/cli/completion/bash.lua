@@ -73,7 +73,7 @@ local function case(indent, patterns, offer)
   return ('%s%s) offer="%s" ;;\n'):format((" "):rep(indent), patterns, offer)
 end
 
----@param entries holt.Entry[]
+---@param entries holt.CatalogEntry[]
 ---@return string
 return function(entries)
   local verbs, inner, values, flags, arguments = {}, {}, {}, {}, {}

@@ -35,7 +35,7 @@ local function line(words, options, description)
     description and " -d " .. quote(description) or "")
 end
 
----@param entries holt.Entry[]
+---@param entries holt.CatalogEntry[]
 ---@return string
 return function(entries)
   local inner, lines = {}, {}

@@ -93,7 +93,7 @@ local function inner_line(entries, place)
   return ("      [[ $CURRENT == 2 && $words[2] != -* ]] && _holt_verbs %s\n"):format(table.concat(words, " "))
 end
 
----@param entries holt.Entry[]
+---@param entries holt.CatalogEntry[]
 ---@return string
 return function(entries)
   local verbs, inner, cases = {}, {}, {}

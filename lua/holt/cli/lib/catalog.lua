@@ -6,7 +6,7 @@ local lists = require("holt.util.lists")
 
 local M = {}
 
----@class holt.Entry
+---@class holt.CatalogEntry
 ---@field words string "run", "journal tail"
 ---@field verb holt.Verb
 ---@field verbs string[] The verbs that may follow it.
