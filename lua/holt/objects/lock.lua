@@ -307,7 +307,27 @@ local function watch(lease)
     finish(lease)
     leave(lease.door)
     for hold in pairs(lease.holds) do
-      tell_lost(hold, "timeout", ("the cluster did not renew it within %g s"):format(lease.ttl))
+      tell_lost(hold, "timeout", lease.why_lost or ("the cluster did not renew it within %g s"):format(lease.ttl))
+    end
+  end
+end
+
+-- The log decides whether a destroy has ended this lease, which may be younger than the destroy.
+local function confirm(lease)
+  if lease.is_over then
+    return
+  end
+  local is_held = object.change(lease.door, "lock", OP.renew, nil, { numbers = { lease.ticket, ms(lease.ttl) } })
+  if is_held == false then
+    lease.ends, lease.why_lost = core.now(), "it was destroyed"
+    lease.ending:open()
+  end
+end
+
+function Door.internal.destroyed(self)
+  for lease in pairs(self.node.locks or {}) do
+    if lease.door == self then
+      core.go_quiet(confirm, lease)
     end
   end
 end

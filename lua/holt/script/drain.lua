@@ -261,6 +261,17 @@ function M.is_draining(node)
   return drains[node] ~= nil or scope.process.state ~= "active"
 end
 
+---The seconds that a late step of this node's end may take.
+---@param node holt.Node
+---@return number
+function M.time_left(node)
+  local self = drains[node]
+  if not self or self.is_hurried then
+    return 0
+  end
+  return math.max(self.deadline - core.now(), math.min(self.timeout, GRACE))
+end
+
 local stopped ---@type holt.Gate|nil From the start of a stop; it opens when the scopes are closed.
 
 ---End what belongs to a node, before its links close.
@@ -282,7 +293,7 @@ function M.node(node, is_last)
     scope.move_node(node, "closed")
     close(self)
   end
-  return self.is_hurried and 0 or math.max(self.deadline - core.now(), math.min(self.timeout, GRACE))
+  return M.time_left(node)
 end
 
 ---A node could not be made: end what belongs to it. Does not wait.

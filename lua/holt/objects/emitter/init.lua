@@ -8,6 +8,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local notifications = require("holt.objects.emitter.notifications")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local outbox = require("holt.objects.emitter.outbox")
@@ -554,7 +555,7 @@ function Emitter:notify(event, ...)
       lost = problem
       drop(self, event, names[id], problem)
     elseif id ~= self_id then
-      core.go_quiet(function()
+      notifications.start(self.node, function()
         local answer, why = send(self, id, event, bytes, deadline, false)
         if answer == nil then
           drop(self, event, names[id], why)
