@@ -1,4 +1,4 @@
--- Sentences of docs/reference/guarantees.md about leaders, time and calls that the spec of no feature shows.
+-- Sentences of docs/reference/guarantees.md about clusters that the spec of no feature shows.
 local test = require("holt.test")
 
 local T = 0.5 -- The default election_timeout.
@@ -40,6 +40,28 @@ describe("a leader", function()
     assert.is_true(has_successor(s))
   end)
 
+  scenario("that stops tries to hand over for two time-outs at most", function(s)
+    s:pause("n2", 10)
+    s:pause("n3", 10)
+    local began = s:now()
+    s:stop("n1")
+    assert.near(1.5 * T, s:now() - began, 0.6 * T)
+  end)
+
+  it("that dies without a known address is replaced after one to two time-outs", function()
+    local nodes = { { name = "n1", connect = { "n2", "n3" }, listen = false }, { name = "n2", connect = { "n3" } }, { name = "n3" } }
+    test.sim("no address", { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = 2 }, function(s)
+      s:run(3)
+      assert(s:eval("n1", "node:is_leader() or node:transfer('n1')"))
+      s:run(1)
+      s:crash("n1")
+      s:run(0.8 * T)
+      assert.is_false(has_successor(s))
+      s:run(1.3 * T)
+      assert.is_true(has_successor(s))
+    end)
+  end)
+
   scenario("that refuses a majority is replaced at once, and serves nothing while it believes that it leads", function(s)
     s:drop("n1")
     s:go("n1", "written = stock:set('apple', 1, { timeout = 1 }) or false")
@@ -54,14 +76,35 @@ describe("a leader", function()
 end)
 
 describe("the cluster's clock", function()
-  scenario("stops without a majority, so an entry expires late", function(s)
+  scenario("stops without a majority, so an entry and a lease expire late", function(s)
     assert(s:eval("n2", "stock:set('apple', 1, { ttl = 10 })"))
+    assert(s:eval("n2", "mail:put(1) job = node:queue('mail', { visibility = 10, backoff = 0 }):reserve() return job.id"))
     s:pause("n1", 15)
     s:pause("n3", 15)
     s:run(20)
     assert.equal(1, (s:eval("n2", "stock:get('apple', { linearizable = true })")))
+    assert.equal(0, (s:eval("n2", "mail:size()")))
     s:run(10)
-    assert.equal(0, (s:eval("n2", "stock:size { linearizable = true }")))
+    assert.same({ 0, 1 }, { s:eval("n2", "stock:size { linearizable = true }, mail:size()") })
+  end)
+
+  scenario("ends leases, delays, entries and time-outs by elapsed time while all clocks jump", function(s)
+    s:eval("n2", [[
+      assert(stock:set("apple", 1, { ttl = 10 }))
+      assert(mail:put("leased"))
+      job = assert(node:queue("mail", { visibility = 10, backoff = 0 }):reserve())
+      assert(mail:put("delayed", { delay = 10 }))]])
+    s:go("n3", "node:queue('empty'):reserve { wait = 10 } has_waited = true")
+    local term = s:eval("n1", "node:status().term")
+    for _, seconds in ipairs({ 86400, -86400, 3600 }) do
+      for _, name in ipairs(s.nodes) do
+        s:skew(name, seconds)
+      end
+      s:run(3.2)
+      assert.same({ 1, 0 }, { s:eval("n3", "stock:size(), mail:size(), has_waited") })
+    end
+    s:run(1)
+    assert.same({ 0, 2, true, term }, { s:eval("n3", "stock:size(), mail:size(), has_waited, node:status().term") })
   end)
 end)
 
@@ -97,5 +140,247 @@ describe("a call that clients serve", function()
     local client, origin, boot = s:eval("n1", "node:call('who')")
     local member = s:eval(client, "node:status().cluster.via")
     assert.same({ "n1", (s:eval(member, "node.boot")) }, { origin, boot })
+  end)
+end)
+
+describe("a member", function()
+  local ID = "node:status().cluster.member"
+
+  scenario("without a majority fails at the time-out, and reads only what is committed", function(s)
+    local FAIL = [[
+      local began = holt.now()
+      local _, err = stock:%s
+      return err.code, holt.now() - began]]
+    assert(s:eval("n1", "stock:set('apple', 1)"))
+    s:cut("n1")
+    for _, case in ipairs({
+      { "set('apple', 2, { timeout = 3 })", "unknown" },
+      { "set('apple', 3, { timeout = 3 })", "no_quorum" },
+      { "get('apple', { linearizable = true, timeout = 3 })", "no_quorum" },
+    }) do
+      local code, seconds = s:eval("n1", FAIL:format(case[1]))
+      assert.equal(case[2], code)
+      assert.near(3, seconds, 0.1)
+      assert.equal(1, (s:eval("n1", "stock:get('apple')")))
+    end
+    s:heal()
+  end)
+
+  scenario("that is silent for an hour stays a member", function(s)
+    s:crash("n3")
+    s:run(3600)
+    assert.equal(3, s:eval("n1", "#node:members()"))
+  end)
+
+  scenario("keeps its id with its folder; a new id replaces it after a time-out of silence", function(s)
+    local id = s:eval("n3", ID)
+    local function is_listed()
+      return s:eval("n1", "for _, member in ipairs(node:members()) do if member.id == ... then return true end end return false", id)
+    end
+    s:restart("n3")
+    s:run(5)
+    assert.equal(id, s:eval("n3", ID))
+    s:replace("n3")
+    s:run(0.8 * T)
+    assert.is_true(is_listed())
+    s:run(3 * T)
+    assert.same({ false, 3 }, { is_listed(), (s:eval("n1", "#node:members()")) })
+  end)
+
+  it("without a folder has a new id at each start", function()
+    test.sim("ids", { script = test.write("node.lua", SCRIPT), data = false, seeds = 1 }, function(s)
+      s:ready()
+      local id = s:eval("n3", ID)
+      s:restart("n3")
+      s:ready()
+      assert.not_equal(id, s:eval("n3", ID))
+    end)
+  end)
+
+  it("takes a new priority when it restarts", function()
+    local script = test.write("node.lua", [[node = require("holt").node { cluster = { members = 3, priority = tonumber(arg[1]) } }]])
+    test.sim("priority", { script = script, seeds = 1 }, function(s)
+      s:ready()
+      s:restart("n3", { args = { "7" } })
+      s:run(5)
+      for _ = 1, 10 do
+        assert(s:eval("n1", "node:is_leader() or node:transfer('n1')"))
+        s:run(1)
+        s:pause("n1", 3)
+        s:run(5)
+        assert.equal("n3", (s:eval("n2", "node:leader()")))
+      end
+    end)
+  end)
+end)
+
+describe("a write", function()
+  scenario("that is under way when its handle closes gives closed, and is done", function(s)
+    s:delay(0.05)
+    s:go("n2", "code = select(2, stock:set('apple', 1)).code")
+    s:run(0.02)
+    s:eval("n2", "stock:close()")
+    s:run(1)
+    assert.same({ "closed", 1 }, { s:eval("n2", "code"), (s:eval("n1", "stock:get('apple')")) })
+  end)
+end)
+
+describe("a record", function()
+  scenario("is written and read as a whole, whatever max_batch_bytes says", function(s)
+    s:each("record = node:record('prices', { max_batch_bytes = 100 })")
+    s:go("n2", [[
+      local fields = {}
+      for i = 1, 20 do fields["field" .. i] = ("x"):rep(100000) end
+      assert(record:insert_all(fields))]])
+    local FIRST_SEEN = [[
+      local count = 0
+      while count == 0 do
+        holt.sleep(0.001)
+        for _ in pairs(record:get_all()) do count = count + 1 end
+      end
+      return count]]
+    s:delay(0.01)
+    assert.same({ 20, 20 }, { s:eval("n3", FIRST_SEEN), (s:eval("w3", FIRST_SEEN)) })
+  end)
+end)
+
+describe("the pages of a map", function()
+  scenario("give each key that stays once while others come and go", function(s)
+    assert.equal("bdfh", s:eval("w2", [[
+      assert(stock:set_all { b = 1, d = 1, f = 1, g = 1, h = 1 })
+      local seen = {}
+      for _ = 1, 4 do
+        for key in stock:keys { after = seen[#seen], limit = 1 } do seen[#seen + 1] = key end
+        stock:set("a" .. #seen, 1)
+        stock:remove("g")
+      end
+      return table.concat(seen)]]))
+  end)
+end)
+
+describe("an emitter", function()
+  scenario("writes no event to the log", function(s)
+    local COMMIT = "assert(node:status().cluster.commit)"
+    s:eval("n2", "count = 0 assert(node:emitter('e'):subscribe('x', function() count = count + 1 end))")
+    s:run(1)
+    local before = s:eval("n1", COMMIT)
+    s:eval("n3", "node:emitter('e'):notify('x') node:emitter('e'):publish('x')")
+    s:run(1)
+    assert.same({ 2, before }, { s:eval("n2", "count"), (s:eval("n1", COMMIT)) })
+  end)
+end)
+
+describe("links of 64 KiB in an election time-out", function()
+  scenario("keep their leader through an overload, whose unsent writes fail with busy", function(s)
+    local term = s:eval("n1", "node:status().term")
+    s:throttle(64 * 1024 / T)
+    s:eval("n2", [[
+      codes = {}
+      for i = 1, 60 do
+        holt.go(function()
+          local is_done, err = stock:set(i, ("x"):rep(100000), { timeout = 5 })
+          codes[i] = is_done or err.code
+        end)
+      end]])
+    s:run(60)
+    assert.same({ "busy" }, { s:eval("n2", "codes[60], (stock:get(60))") })
+    assert(s:eval("n2", "stock:set('apple', 1)"))
+    assert.same({ true, term }, { s:eval("n1", "node:is_leader(), node:status().term") })
+  end)
+end)
+
+describe("a run", function()
+  it("that is stuck at a failing step lets the next of its key begin", function()
+    test.sim("stuck", { script = test.write("node.lua", SCRIPT), seeds = 1, errors = "ignore" }, function(s)
+      s:eval("n1", [[
+        flow = node:workflow("flow", { attempts = 1 }, function(w)
+          w:step("check", function() assert(w.id == "good") end)
+        end)
+        assert(flow:start("bad", 1, { key = "ada" }))
+        assert(flow:start("good", 1, { key = "ada" }))]])
+      s:run(5)
+      assert.same({ "stuck", "done" }, { s:eval("n1", "flow:get('bad').state, flow:get('good').state") })
+    end)
+  end)
+
+  scenario("is stuck if the large result of its job finds the state at the ceiling", function(s)
+    s:eval("n1", [[
+      flow = node:workflow("flow", function(w) return #w:job("scan", mail, 1) end)
+      assert(flow:start("r"))
+      local job = assert(mail:reserve { wait = 5 })
+      for i = 1, 9 do assert(stock:set(i, ("x"):rep(500000))) end
+      assert(node:set_quota(256 << 10))
+      assert(job:ack { result = ("x"):rep(20000) })
+      assert(stock:clear())]])
+    s:run(10)
+    local run = s:eval("n1", "flow:get('r')")
+    assert.equal("stuck", run.state)
+    assert.matches("result", run.error)
+  end)
+
+  scenario("takes nothing from a frozen worker, whose step has the same key and was undone meanwhile", function(s)
+    local WORK = [[
+      flow = node:workflow("flow", { visibility = 2 }, function(w)
+        w:undo("refund", function() is_refunded = true end)
+        local payer = w:step("charge", function(step)
+          key = step.key
+          holt.sleep(0.2)
+          has_charged = true
+          return node.name
+        end)
+        return nil, payer
+      end)]]
+    s:eval("w2", WORK .. "flow:start('r') repeat holt.sleep(0.01) until key")
+    s:pause("w2", 10)
+    s:eval("w3", WORK)
+    s:run(9)
+    local run = s:eval("w3", "flow:get('r')")
+    assert.same({ "failed", true }, { run.state, (s:eval("w3", "is_refunded")) })
+    s:run(5)
+    assert.same({ true, (s:eval("w3", "key")) }, { s:eval("w2", "has_charged, key") })
+    assert.same(run, (s:eval("w3", "flow:get('r')")))
+  end)
+end)
+
+describe("a journal", function()
+  local OPEN = "log = assert(node:journal('sales')) seen = {} "
+
+  scenario("gives a handler without a cursor only new entries", function(s)
+    s:eval("n1", OPEN .. [[
+      assert(log:emit("Sale", "old"))
+      log:on("Sale", function(sale) seen[#seen + 1] = sale end)
+      assert(log:emit("Sale", "new"))]])
+    s:run(1)
+    assert.same({ "new" }, s:eval("n1", "seen"))
+  end)
+
+  scenario("keeps an entry that too few holders have confirmed through a crash", function(s)
+    local hash = s:eval("n1", OPEN .. "return select(2, log:emit('Sale', 'fig', { holders = 1, timeout = 1 })).hash")
+    s:crash("n1")
+    s:restart("n1")
+    assert.equal("fig", s:eval("n1", OPEN .. "return log:get(...).payload", hash))
+  end)
+
+  scenario("has unrelated entries in the order of their arrival", function(s)
+    s:cut("n2")
+    for _, name in ipairs({ "n1", "n2" }) do
+      s:eval(name, OPEN .. "log:on('Sale', function(sale) seen[#seen + 1] = sale end) assert(log:emit('Sale', node.name))")
+    end
+    s:heal()
+    s:run(10)
+    assert.same({ { "n1", "n2" }, { "n2", "n1" } }, { s:eval("n1", "seen"), (s:eval("n2", "seen")) })
+  end)
+
+  it("survives the loss of all machines but one", function()
+    test.sim("loss", { script = test.write("node.lua", "node = require('holt').node {} " .. OPEN), seeds = 1 }, function(s)
+      s:each("assert(log:emit('Sale', node.name, { holders = 2 }))")
+      s:crash("n3")
+      s:replace("n1")
+      s:replace("n2")
+      s:restart("n3")
+      s:run(10)
+      s:each("for entry in log:read { filter = 'Sale' } do seen[#seen + 1] = entry.payload end")
+      assert.equal(3, s:count("table.concat(seen, ' ') == 'n1 n2 n3'"))
+    end)
   end)
 end)

@@ -1,5 +1,6 @@
---- Each paragraph and item of docs/reference/guarantees.md names its specs in a comment: <!-- FILE: words of a spec's name; FILE -->.
--- Behind workflow_generated_spec stand promises of its model instead.
+-- Each sentence of docs/reference/guarantees.md has its own line, which ends with the cases that assert it:
+-- <!-- FILE: words of a case's name; FILE: words -->. Behind workflow_generated_spec stand promises of its model instead.
+-- A sentence that promises nothing ends with <!-- link --> or <!-- definition -->. The table only sums up the sentences.
 local shell = require("holt.test.folder").shell
 
 local function read(path)
@@ -24,46 +25,81 @@ local function are_promises(words)
   return true
 end
 
+-- The functions with which spec files declare a case.
+local DECLARES_CASE = { it = true, sim = true, scenario = true, story = true, fleet = true, chain = true }
+
+local function case_names(path)
+  local source, names = read(path), {}
+  for name in source:gmatch("\nstatic void ([%w_]+)%(void %*%*") do
+    names[#names + 1] = name:gsub("_", " ")
+  end
+  for callee, name in source:gmatch('\n *([%a.]+)%(+"([^"\n]+)"') do
+    if DECLARES_CASE[callee:match("%a+$")] then
+      names[#names + 1] = name
+    end
+  end
+  return table.concat(names, "\n")
+end
+
 local function exists(reference)
-  local name, words = reference:match("[%w_]+"), reference:match(": (.*%S)") or ""
+  local name, words = reference:match("^ ?([%w_]+): (.*%S)")
   if not paths[name] then
     return false
   elseif name == "workflow_generated_spec" then
     return are_promises(words)
-  elseif name:find("^test_") then
-    words = words:gsub(" ", "_")
   end
-  return read(paths[name]):find(words, 1, true) ~= nil
+  return case_names(paths[name]):find(words, 1, true) ~= nil
+end
+
+local function fault_of(line)
+  local text, comment = line:match("^ *(%S.-) <!%-%- (.-) %-%->$")
+  if not text then
+    return "no sentence with a comment"
+  end
+  local sentence = text:gsub("^%d+%. ", ""):gsub("^%- %*%*.-%*%* ", ""):gsub("`.-`", "code")
+  if sentence:find("[.?!][)*]* ") or not sentence:find("[.:;]$") then
+    return "not one sentence"
+  elseif comment == "definition" then
+    return nil
+  elseif comment == "link" and sentence:find("^%b[]%(") then
+    return nil
+  end
+  for reference in (comment .. ";"):gmatch("(.-);") do
+    if not exists(reference) then
+      return "no such case"
+    end
+  end
 end
 
 describe("docs/reference/guarantees.md", function()
-  it("names a spec beside each statement", function()
-    local bare, count = {}, 0
-    local spaced = page:gsub("\n%- ", "\n%0"):gsub("\n%d%. ", "\n%0") .. "\n"
-    for block in spaced:gmatch("(%S.-)\n\n") do
-      local is_heading = block:find("^#") or block:find("^%*%*[^*]+%*%*$")
-      local is_overview = block:find("^|") or block:find(":$")
-      if block:find("<!%-%- %a") then
+  it("names a case that exists beside each sentence", function()
+    local faults, count = {}, 0
+    for line in page:gmatch("[^\n]+") do
+      local is_heading = line:find("^#") or line:find("^%*%*[^*]+%*%*$")
+      if not is_heading and not line:find("^|") then
+        faults[line] = fault_of(line)
         count = count + 1
-      elseif not is_heading and not is_overview then
-        bare[#bare + 1] = block
       end
     end
-    assert.same({}, bare)
-    assert.is_true(count > 50)
+    assert.same({}, faults)
+    assert.is_true(count > 150)
   end)
 
-  it("names only specs that exist", function()
-    assert.is_false(exists("no_such_spec"))
-    assert.is_false(exists("call_spec: no such words"))
-    local missing = {}
-    for comment in page:gmatch("<!%-%-(.-)%-%->") do
-      for reference in comment:gmatch("[^;]+") do
-        if not exists(reference) then
-          missing[#missing + 1] = reference
-        end
-      end
+  it("would fail with a bare sentence, a shared comment, or words that name no case", function()
+    for line, fault in pairs({
+      ["It holds."] = "no sentence with a comment",
+      ["  <!-- call_spec: right after connect -->"] = "no sentence with a comment",
+      ["It holds. So does this. <!-- call_spec: right after connect -->"] = "not one sentence",
+      ["It holds. <!-- no_such_spec: right after connect -->"] = "no such case",
+      ["It holds. <!-- call_spec -->"] = "no such case",
+      ["It holds. <!-- call_spec: assert.equal -->"] = "no such case",
+      ["It holds. <!-- link -->"] = "no such case",
+    }) do
+      assert.equal(fault, fault_of(line), line)
     end
-    assert.same({}, missing)
+  end)
+
+  it("has no link into the pages for contributors", function()
+    assert.not_matches("internals/", page)
   end)
 end)
