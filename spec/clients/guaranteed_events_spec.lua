@@ -207,6 +207,18 @@ describe("a call", function()
     assert_ends(s, "ear", "no_responder", 0.5)
   end)
 
+  it("that nobody serves fails at once, also at members that have dialled each other", function()
+    local nodes = { { name = "m1" }, { name = "m2", connect = { "m1" } }, { name = "m3", connect = { "m1", "m2" } } }
+    local script = test.write("node.lua", SCRIPT:format("cluster = { members = 3 }"))
+    test.sim("crossed dials", { script = script, nodes = nodes, seeds = 20 }, function(s)
+      s:run(3)
+      for _, name in ipairs(s.nodes) do
+        s:go(name, "call 'price'")
+        assert_ends(s, name, "no_responder", 0)
+      end
+    end)
+  end)
+
   chain("gets a reply that has waited two minutes for room", "", function(s)
     prepare(s, "relay", "node:serve('scan', function() return ('x'):rep(1000000) end)")
     s:throttle(50000)

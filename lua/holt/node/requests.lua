@@ -47,10 +47,17 @@ end
 local WAYS_KNOWN = 0.5 -- seconds that this node needs after a link came up to learn which services it reaches
 
 -- Whether a link is up, and its notice still waits in the queue.
+-- Two nodes that have dialled each other have two peers for one link, and only one of these may be told.
 local function has_untold_link(node)
+  local is_told = {}
   for _, status in ipairs(core.node_peers(node, true)) do
     local peer = node[peers.KEY][status.number]
-    if status.up and not (peer and peer.is_up) then
+    if status.up and not is_told[status.name] then
+      is_told[status.name] = peer ~= nil and peer.is_up == true
+    end
+  end
+  for _, is_link_told in pairs(is_told) do
+    if not is_link_told then
       return true
     end
   end
