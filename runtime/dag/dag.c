@@ -14,16 +14,25 @@ void holt_dag_options_default(struct holt_dag_options *options) {
   holt_dag_limits_default(&options->limits);
 }
 
+void holt_dag_set_authors(struct holt_dag *dag, const struct holt_dag_options *options) {
+  holt_map_free(&dag->barred);
+  free(dag->allowed);
+  dag->allowed = NULL;
+  dag->options.author_count = options->author_count;
+  dag->options.is_one_way = options->is_one_way;
+  if (options->author_count) {
+    dag->allowed = holt_alloc(options->author_count * HOLT_DAG_KEY);
+    memcpy(dag->allowed, options->authors, options->author_count * HOLT_DAG_KEY);
+  }
+}
+
 struct holt_dag *holt_dag_new(const struct holt_dag_options *options) {
   struct holt_dag *dag = holt_alloc(sizeof *dag);
   dag->options = *options;
   dag->first_head = dag->first_changed = dag->last_changed = HOLT__DAG_NONE;
   holt_list_init(&dag->pen);
   holt_list_init(&dag->done);
-  if (options->author_count) {
-    dag->allowed = holt_alloc(options->author_count * HOLT_DAG_KEY);
-    memcpy(dag->allowed, options->authors, options->author_count * HOLT_DAG_KEY);
-  }
+  holt_dag_set_authors(dag, options);
   dag->options.authors = NULL;
   return dag;
 }

@@ -65,6 +65,8 @@ void holt_dag_options_default(struct holt_dag_options *options);
 /* An empty index. Never NULL. */
 struct holt_dag *holt_dag_new(const struct holt_dag_options *options);
 void holt_dag_free(struct holt_dag *dag);
+/* Take `authors` (copied) and `is_one_way` anew, and forget who was refused. */
+void holt_dag_set_authors(struct holt_dag *dag, const struct holt_dag_options *options);
 /* The limits that it was made with, borrowed. */
 const struct holt_dag_limits *holt_dag_limits(const struct holt_dag *dag);
 

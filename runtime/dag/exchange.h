@@ -101,6 +101,7 @@ void holt_dag_link_reset_horizons(struct holt_dag_link *link);
 /* The other takes entries of these directories only. Of other authors it lacks the opening, by which it sees
  * that it need not ask for them when somebody names them. */
 void holt_dag_link_takes(struct holt_dag_link *link, const struct holt_dag_message *message);
+void holt_dag_link_takes_all(struct holt_dag_link *link);
 /* The other told what it has. After the last message of a full one it is ready, and *is_begun is set: put the
  * cursor to the first of holt_dag_link_lacks_from, and walk. Remembers at most 65,536 tips that are not here;
  * of what is beyond it may be sent more than it lacks. Errors of hash_at. */

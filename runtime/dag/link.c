@@ -94,6 +94,12 @@ void holt_dag_link_takes(struct holt_dag_link *link, const struct holt_dag_messa
   qsort(link->takes, link->take_count, HOLT_DAG_KEY, by_key);
 }
 
+void holt_dag_link_takes_all(struct holt_dag_link *link) {
+  free(link->takes);
+  link->takes = NULL;
+  link->take_count = 0;
+}
+
 static bool is_taken(const struct holt_dag_link *link, uint32_t author) {
   const uint8_t *directory = link->dag->authors[author].directory;
   return link->takes == NULL ||

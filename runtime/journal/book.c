@@ -531,6 +531,12 @@ enum holt_kv_keys_state holt_book_keys_state(struct holt_kv *kv, const char *nam
   return holt_kv_keys_state(kv, log);
 }
 
+bool holt_book_set_marks(struct holt_book *book, uint64_t mark_ms) {
+  uint64_t before_ms = book->mark_ms;
+  book->mark_ms = mark_ms == 0 || mark_ms > MARK_MS ? MARK_MS : mark_ms;
+  return book->mark_ms < before_ms;
+}
+
 int holt_book_open(const struct holt_book_options *options, struct holt_book **out, struct holt_err *err) {
   struct holt_kv_txn *txn;
   struct holt_book *book = holt_alloc(sizeof *book);
@@ -538,7 +544,7 @@ int holt_book_open(const struct holt_book_options *options, struct holt_book **o
   book->hash_of = options->hash;
   book->arg = options->arg;
   book->label = options->label;
-  book->mark_ms = options->mark_ms == 0 || options->mark_ms > MARK_MS ? MARK_MS : options->mark_ms;
+  holt_book_set_marks(book, options->mark_ms);
   book->flush = options->flush == 0 ? HOLT_BOOK_FLUSH : options->flush;
   int rc = holt__book_open_tables(book, options->name, err);
   if (rc == 0) {

@@ -179,6 +179,8 @@ void holt_book_settle(struct holt_book *book, int status);
 
 /* --- Retention ------------------------------------------------------------------------------------------ */
 
+/* Change the option `mark_ms`. Returns whether the marks come closer together. */
+bool holt_book_set_marks(struct holt_book *book, uint64_t mark_ms);
 /* Below which arrival all entries are older than `keep_ms`, as exactly as the marks tell it. Times of
  * appending that lie behind `now_ms` are passed by, and one that lies before an earlier one counts as that.
  */

@@ -73,7 +73,7 @@ struct holt_book {
   void (*hash_of)(void *arg, struct holt_buf bytes, uint8_t out[HOLT_BOOK_HASH]);
   void *arg;
   struct holt_buf (*label)(struct holt_buf bytes);
-  uint64_t mark_ms;
+  _Atomic uint64_t mark_ms; /* The loop may change it during a commit. */
   uint32_t flush;
   uint64_t dropping; /* the loop's: below it entries may be gone already */
   /* The loop's; a worker only reads them. */

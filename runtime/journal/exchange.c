@@ -24,7 +24,8 @@ enum {
   ONE_WAY = 4,       /* the sender takes no entries */
   WAITS = 8,         /* the last message of a full "have" that has no end yet */
   TAKES_PROOFS = 16, /* the sender understands the next flag */
-  PROOF = 32         /* the message is the key of a chain and its proof: see authors.h */
+  PROOF = 32,        /* the message is the key of a chain and its proof: see authors.h */
+  TAKES_ALL = 64     /* a list of folders that the sender has sent earlier is void */
 };
 
 /* --- Sending ----------------------------------------------------------------------------------------------
@@ -32,6 +33,7 @@ enum {
 
 static void begin_message(struct holt_journal *j, uint8_t flags) {
   j->out.len = 0;
+  if (j->options.author_count == 0 || j->options.author_count > HOLT_DAG_TAKES_MAX) flags |= TAKES_ALL;
   holt_write_text8(&j->out, j->name);
   holt_write_u8(&j->out, flags | SELECTS | TAKES_PROOFS | (j->options.is_one_way ? ONE_WAY : 0));
 }
@@ -249,6 +251,17 @@ void holt__exchange_restart(struct holt_journal *j) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     x->owes_have = x->asks = true;
     if (x->heard == HOLT__HEARD_TIPS) x->heard = HOLT__HEARD_GREETING;
+  }
+}
+
+void holt__exchange_warn_of_lists(const struct holt_journal *j) {
+  HOLT_LIST_EACH(&j->exchanges, at, next) {
+    const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
+    if (x->takes_proofs || x->heard != HOLT__HEARD_TIPS) continue;
+    holt_log(HOLT_LOG_WARN,
+             "journal '%s': '%s' runs an older holt, and follows the former 'authors' or 'fetch' until it "
+             "connects again; restart either node",
+             j->name, x->station->name);
   }
 }
 
@@ -499,6 +512,7 @@ static void take_run(struct holt_journal *j, struct holt__station *station, stru
 static void take_flags(struct holt__exchange *x, uint8_t flags) {
   enum holt_dag_interest interest = flags & SELECTS ? HOLT_DAG_KEPT : HOLT_DAG_ALL;
   x->takes_proofs = flags & TAKES_PROOFS;
+  if (flags & TAKES_ALL) holt_dag_link_takes_all(x->link);
   x->interest = (flags & ONE_WAY) || !x->may_fetch ? HOLT_DAG_NAMED : interest;
   holt_dag_link_set_interest(x->link, x->interest);
   if (x->heard == HOLT__HEARD_NOTHING) x->heard = HOLT__HEARD_GREETING;

@@ -87,11 +87,21 @@ void holt__journal_tell_fork(struct holt_journal *j, uint32_t chain_number) {
   tell(j, &notice);
 }
 
+/* Groups learn from this note that entries never came here: see holt.journal.gaps. */
+static void note_truncated(struct holt_journal *j, const char *author, uint64_t horizon) {
+  char key[sizeof "truncated/" + 2 * (size_t)HOLT_DAG_KEY];
+  uint64_t before[2] = {0};
+  snprintf(key, sizeof key, "truncated/%s", author);
+  uint64_t times = holt__numbers_load(j, key, before, 2) ? before[1] + 1 : 1;
+  holt__numbers_save(j, key, (const uint64_t[]){horizon, times}, 2);
+}
+
 void holt__journal_tell_cut(struct holt_journal *j, uint32_t author_number, bool is_excused) {
   struct holt_dag_author author;
   char text[2 * HOLT_DAG_KEY + 1];
   holt_dag_author(j->dag, author_number, &author);
   name_author(j, author_number, text);
+  if (!is_excused) note_truncated(j, text, author.horizon);
   holt__journal_tell(j, HOLT_JOURNAL_TRUNCATED, text, is_excused ? author.excused : author.horizon, NULL);
 }
 
@@ -211,23 +221,30 @@ static struct holt_journal *find(struct holt_journals *all, const char *name) {
   return NULL;
 }
 
-static void take_config(struct holt_journal *j, const struct holt_journal_config *config) {
-  holt_dag_options_default(&j->options);
-  j->emit_bytes_max = config->entry_bytes_max > 0 ? config->entry_bytes_max : j->options.limits.entry_bytes;
-  j->options.limits.entry_bytes =
-      config->take_bytes_max > 0 ? config->take_bytes_max : HOLT_JOURNAL_ENTRY_MAX;
-  j->options.hash_at = holt__journal_hash_at;
-  j->options.arg = j;
-  j->options.gate = &holt__admission;
+static void take_limits(struct holt_journal *j, const struct holt_journal_config *config) {
+  struct holt_dag_limits usual;
+  holt_dag_limits_default(&usual);
+  j->emit_bytes_max = config->entry_bytes_max > 0 ? config->entry_bytes_max : usual.entry_bytes;
   j->keep_ms = config->keep_ms;
   j->keep_entries = config->keep_entries;
   j->keep_bytes = config->keep_bytes;
-  j->options.is_one_way = config->is_one_way;
+  free(j->confirmers);
+  j->confirmers = NULL;
   j->confirmer_count = config->confirmer_count;
   if (j->confirmer_count > 0) {
     j->confirmers = holt_alloc(j->confirmer_count * sizeof *j->confirmers);
     memcpy(j->confirmers, config->confirmers, j->confirmer_count * sizeof *j->confirmers);
   }
+}
+
+static void take_authors(struct holt_journal *j, const struct holt_journal_config *config) {
+  holt_identity_release(j->author_names);
+  free(j->authors);
+  j->author_names = NULL;
+  j->authors = NULL;
+  j->options.authors = NULL;
+  j->author_count = j->options.author_count = 0;
+  j->options.is_one_way = config->is_one_way;
   if (config->author_names != NULL && !config->is_one_way)
     j->author_names = holt_identity_new(config->author_names, NULL);
   bool has_list = config->author_count > 0 || j->author_names != NULL;
@@ -241,6 +258,29 @@ static void take_config(struct holt_journal *j, const struct holt_journal_config
   if (j->author_names != NULL) return; /* The gate decides then: the index knows folders only. */
   j->options.authors = (const uint8_t(*)[HOLT_DAG_KEY])j->authors;
   j->options.author_count = count + 1;
+}
+
+static void take_config(struct holt_journal *j, const struct holt_journal_config *config) {
+  holt_dag_options_default(&j->options);
+  j->options.limits.entry_bytes =
+      config->take_bytes_max > 0 ? config->take_bytes_max : HOLT_JOURNAL_ENTRY_MAX;
+  j->options.hash_at = holt__journal_hash_at;
+  j->options.arg = j;
+  j->options.gate = &holt__admission;
+  take_limits(j, config);
+  take_authors(j, config);
+}
+
+void holt_journal_configure(struct holt_journal *j, const struct holt_journal_config *config) {
+  bool was_selective = j->author_count > 0, had_folders = j->options.author_count > 0;
+  take_limits(j, config);
+  holt__keep_changed(j);
+  take_authors(j, config);
+  if (!was_selective && j->author_count == 0) return;
+  holt_dag_set_authors(j->dag, &j->options);
+  if (had_folders && j->options.author_count == 0) holt__exchange_warn_of_lists(j);
+  holt__exchange_restart(j);
+  holt__journal_stir(j);
 }
 
 static struct holt_journal *journal_new(struct holt_journals *all, const struct holt_journal_config *config) {

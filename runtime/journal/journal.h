@@ -112,6 +112,9 @@ struct holt_journal_config {
  * store is compacted, HOLT_EAGAIN while another program holds its write lock. */
 int holt_journal_open(struct holt_journals *journals, const struct holt_journal_config *config,
                       struct holt_journal **out, struct holt_err *err);
+/* Change the options of an open journal, except for `name` and `take_bytes_max`. Stored entries of authors
+ * that it excludes stay. */
+void holt_journal_configure(struct holt_journal *journal, const struct holt_journal_config *config);
 /* Emits under way are still written, and answered. */
 void holt_journal_close(struct holt_journal *journal);
 /* The names of the journals that the node's folder holds, open or not: `each` for one after the other,

@@ -219,7 +219,7 @@ struct holt_journal {
   struct holt__age age;
   struct holt__tally tally;
   struct holt__unshared unshared;
-  uint32_t emit_bytes_max; /* entries of others may have HOLT_JOURNAL_ENTRY_MAX */
+  _Atomic uint32_t emit_bytes_max; /* entries of others may have HOLT_JOURNAL_ENTRY_MAX */
   char (*confirmers)[HOLT_NAME_MAX + 1];
   size_t confirmer_count;
   struct holt_dag *dag;
@@ -392,11 +392,15 @@ int holt__journal_entry(struct holt_journal *journal, uint32_t chain, uint64_t n
 void holt__journal_take(struct holt_journal *journal, const struct holt_dag_result *result,
                         const struct holt_dag_run *own, struct holt__inbound *inbound);
 
+/* exchange.c: holders of 0.3.0 remember our list of folders until the connection ends. */
+void holt__exchange_warn_of_lists(const struct holt_journal *journal);
+
 /* keep.c */
 /* Retention: true when the next commit drops entries. */
 bool holt__keep_look(struct holt_journal *journal);
 /* How fine the book's marks must be; and look in a while, also if nothing is written until then. */
 void holt__keep_marks(const struct holt_journal *journal, struct holt_book_options *options);
+void holt__keep_changed(struct holt_journal *journal);
 void holt__keep_soon(struct holt_journal *journal);
 /* A message with these horizons, at most HOLT_DAG_HORIZON_REFS; sorts them. False: nothing was written. */
 bool holt__keep_horizon(struct holt_journal *journal, uint8_t *refs, uint32_t count, struct holt_writer *out);

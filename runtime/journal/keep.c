@@ -157,6 +157,15 @@ void holt__keep_soon(struct holt_journal *j) {
   if (may_drop(j) && !holt_timer_is_active(&j->keep)) look_in(j, LOOK_MS);
 }
 
+void holt__keep_changed(struct holt_journal *j) {
+  struct holt_book_options options = {0};
+  holt__keep_marks(j, &options);
+  /* Entries between the former, wider marks would seem older than they are. */
+  if (holt_book_set_marks(j->book, options.mark_ms))
+    j->keep_due_ms = holt_env_now_ms(j->all->env) + j->keep_ms;
+  if (may_drop(j)) look_in(j, LOOK_MS);
+}
+
 /* Entries age while nothing is written. */
 static void look_again(struct holt_journal *j) {
   uint64_t wait_ms = j->keep_ms / PART;

@@ -232,21 +232,6 @@ describe("a reload #slow", function()
     a:eval("may_end = true")
     a:wait_for("hash")
   end)
-
-  it("that leaves out keep succeeds, and says that the option stays", function()
-    local ok, said = reload(V1, "")
-    assert.is_true(ok)
-    assert.matches("still has the option 'keep'.*restart the node", said)
-  end)
-
-  it("is refused in words when it changes keep, fetch or authors", function()
-    local authors = ("%s, authors = { %q }"):format(KEEP, ("a"):rep(64))
-    for given, name in pairs({ ["keep = {}"] = "keep", [KEEP .. ", fetch = false"] = "fetch", [authors] = "authors" }) do
-      local ok, said = reload(V1, given)
-      assert.is_false(ok)
-      assert.matches("option '" .. name .. "'.*restart the node", said)
-    end
-  end)
 end)
 
 describe("a schema whose lines end with CR", function()

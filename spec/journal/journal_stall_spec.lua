@@ -40,6 +40,15 @@ describe("at an entry that cannot be read yet", function()
     end)
   end
 
+  test.sim("each member of a group shows the wait, also between its turns", OPTIONS, function(s)
+    stall(s, { group = "totals" })
+    s:eval("n2", "lock = assert(node:lock('holt.group.sales/totals/Sale', { wait = 60 }))")
+    for _ = 1, 70 do
+      s:run(1)
+      assert.same("schema", s:eval("n1", "sales:stats().stalls[1].code"))
+    end
+  end)
+
   test.sim("a group goes on at a member that can read it", OPTIONS, function(s)
     stall(s, { group = "totals" })
     s:eval("n2", GATHER, { group = "totals" })

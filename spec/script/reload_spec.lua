@@ -273,8 +273,7 @@ describe("a reload", function()
       assert.matches("no water", a:eval('tostring(select(2, require("holt.script.reload").run()))'))
       assert.same({ run .. "x", run .. "x" }, { a:eval("log.messages.top.encode('x')"), a:eval("log.messages.task.encode('x')") })
     end
-    nodes.write("a.lua", (SCRIPT:format(data, 4, 4, 4):gsub("entries = 100", "entries = 200")))
-    assert.matches("'j' is open already, with another option 'keep'", a:eval('tostring(select(2, require("holt.script.reload").run()))'))
+    assert.same({}, reload(a, (SCRIPT:format(data, 4, 4, 4):gsub("entries = 100", "entries = 200"))))
   end)
 
   describe("passes the cursor of a journal", function()

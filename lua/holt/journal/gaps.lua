@@ -2,6 +2,7 @@
 --
 -- With each cut runtime/journal/keep.c notes the last user's entry that it drops: its position under "dropped", and for each author
 -- its sequence under "dropped/AUTHOR". So the loss of holt's own entries is no gap.
+-- "truncated/AUTHOR" has the last sequence that never came here because a neighbour had dropped it, and how often that has happened.
 -- @module holt.journal.gaps
 local core = require("holt.core")
 
@@ -66,11 +67,31 @@ local function beyond(log, place)
   return list
 end
 
+local function report_to_group(log, place, list)
+  local counts = {}
+  for _, gap in ipairs(list) do
+    reported[place][gap.author] = gap.sequence
+    if not log.events:fire("gap", gap) then
+      counts[gap.node] = (counts[gap.node] or 0) + gap.count
+    end
+  end
+  warn_of_nodes(log, overtaken(("group '%s'"):format(place.group)), counts)
+end
+
+-- The name of each author's node.
+local function nodes_of(log)
+  local nodes = {}
+  for _, head in ipairs(core.journal_authors(log[1]) or {}) do
+    nodes[head.author] = head.node
+  end
+  return nodes
+end
+
 ---Report the authors of which a group has missed entries. A group that only begins has missed nothing.
 ---@param log holt.Log
 ---@param place table A holt.Place.
 function M.check_place(log, place)
-  local list, counts = beyond(log, place), {}
+  local list = beyond(log, place)
   while place:recall(list) do
     list = beyond(log, place)
   end
@@ -78,13 +99,47 @@ function M.check_place(log, place)
     place:cover(list)
     return
   end
-  for _, gap in ipairs(list) do
-    reported[place][gap.author] = gap.sequence
-    if not log.events:fire("gap", gap) then ---@diagnostic disable-line: invisible
-      counts[gap.node] = (counts[gap.node] or 0) + gap.count
-    end
+  report_to_group(log, place, list)
+end
+
+---The last sequence of an author that never came here, or 0.
+---@param log holt.Log
+---@param author string
+---@return integer sequence
+---@return boolean is_scattered Entries before it may be here although their predecessors are not.
+function M.truncated_to(log, author)
+  local bytes = core.journal_note(log[1], "truncated/" .. author)
+  if not bytes then
+    return 0, false
   end
-  warn_of_nodes(log, overtaken(("group '%s'"):format(place.group)), counts)
+  local sequence, times = string.unpack("<i8i8", bytes)
+  local dropped = noted(log, "dropped/" .. author)
+  if dropped >= sequence then
+    return sequence, false
+  end
+  return sequence, times > 1 or dropped > 0
+end
+
+---The part of a range that a group is about to pass although this member could not read it. Each part is reported once.
+---@param log holt.Log
+---@param place table A holt.Place.
+---@param range holt.SequenceRange
+---@return holt.SequenceRange|nil
+function M.lacking(log, place, range)
+  local author, from = range.author, range.from
+  local told = (reported[place] or {})[author] or 0
+  local to = math.min(range.to, math.max(told, (M.truncated_to(log, author))))
+  while from <= to and core.journal_find_number(log[1], author, from) do
+    from = from + 1
+  end
+  if from > to then
+    return nil
+  end
+  if to > told then
+    local count = to - math.max(from - 1, told)
+    report_to_group(log, place, { { group = place.group, author = author, node = nodes_of(log)[author], sequence = to, count = count } })
+  end
+  return { author = author, from = from, to = to }
 end
 
 ---The group has read all before `position`. Dropped entries that it has seen and did not want are no gap.
@@ -124,11 +179,8 @@ end
 
 local function warn_of_truncated(log)
   pcall(core.sleep, GATHER)
-  local sequences, nodes, counts = gathered[log], {}, {}
+  local sequences, nodes, counts = gathered[log], nodes_of(log), {}
   gathered[log] = nil
-  for _, head in ipairs(core.journal_authors(log[1]) or {}) do
-    nodes[head.author] = head.node
-  end
   for author, sequence in pairs(sequences) do
     local node = nodes[author] or "?"
     counts[node] = (counts[node] or 0) + sequence - 1

@@ -12,6 +12,7 @@
 -- - A save fails: it is repeated while the lock is held.
 -- - Its journal cannot write, so new entries reach only the others: it handles what it has, and leaves the lock to them.
 -- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
+-- - The group has missed entries: turns end even while entries keep coming, so that a member that has them gets the lock.
 -- - An author has forked: each turn would repeat that author's entries, so the member keeps the lock while it is idle.
 -- - Its Lua does not return: the lock is not renewed. If it does return, later turns allow twice that time, so a long entry gets done.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
@@ -25,6 +26,8 @@ local locks = require("holt.objects.lock")
 local must = require("holt.util.must")
 local places = require("holt.journal.place")
 local reader = require("holt.journal.reader")
+local settings = require("holt.journal.settings")
+local stalls = require("holt.journal.stalls")
 
 local M = {}
 
@@ -36,6 +39,7 @@ local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
 local ALONE = 2 -- seconds that a client may lack a linked holder, as in a move
 local IDLE_AFTER = 2 -- seconds without an entry until a turn ends
+local SHORT_TURN = 10 -- Seconds until a turn ends if the group has missed entries.
 local PATIENCE = 8 -- Seconds that Lua may compute before the lock is left to expire.
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 
@@ -82,7 +86,7 @@ function M.check(log, given, what)
     arguments.refuse(what, "option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'")
   elseif given.cursor then
     arguments.refuse(what, "give option 'group' or option 'cursor', not both: a group keeps its place in the cluster")
-  elseif (log --[[@as table]]).given.fetch == false then
+  elseif settings.current(log).fetch == false then
     arguments.refuse(what, "option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'")
   elseif given.group == "" or #given.group > GROUP_MAX then
     arguments.refuse(what, "the name of a group has 1 to %d bytes", GROUP_MAX)
@@ -170,6 +174,16 @@ local function is_active(handler)
   return not handler.is_off and not M.is_lost(handler)
 end
 
+-- An acknowledgement of this entry would cover the entries before it that this member lacks, so they are saved first.
+---@param self holt.GroupMember
+---@param lock holt.Lock
+---@param entry holt.Entry
+local function save_lacking(self, lock, entry)
+  if self.place:pass_lacking(entry.author, entry.sequence - 1) then
+    save(self, lock)
+  end
+end
+
 -- Handle the new entries of the next positions.
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
@@ -180,6 +194,9 @@ local function handle_window(self, lock)
     handler.is_waiting = true
     local ok, entry = pcall(entries.next, entries)
     handler.is_waiting = false
+    if ok and entry then
+      save_lacking(self, lock, entry)
+    end
     if not ok then
       local err = entry --[[@as any]]
       if not (errors.is(err) and (err.code == "corrupt" or err.entry)) then
@@ -192,12 +209,15 @@ local function handle_window(self, lock)
     elseif is_active(handler) then
       handler.entry, entry.fence = entry, lock.fence
       local author, sequence, position = entry.author, entry.sequence, entry.position -- the handler may change its table
-      acks.offer(entry, self.place)
+      local late = self.place:late_range(author, sequence)
+      acks.offer(entry, self.place, late)
       local is_handled = self.handle(log, handler, entry)
       acks.withdraw(entry)
       handler.entry = nil
       if not is_handled and not is_active(handler) then
         return
+      elseif late then
+        self.place:recover(late)
       end
       self.place:advance(author, sequence)
       self.position, self.unsaved, self.save_at = position + 1, self.unsaved + 1, math.min(self.save_at, core.now() + SAVE_AFTER)
@@ -270,11 +290,18 @@ local function may_idle(self)
   return self.position >= status.next
 end
 
+---@param place holt.Place
+---@return boolean
+local function should_yield(place)
+  return place:has_missed() and not place:has_fork()
+end
+
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
 local function follow(self, lock)
   local handler, look_at = self.handler, core.now() + LOOK
   local idle_at = 0 -- A turn that finds nothing new ends at once.
+  local yield_at = core.now() + SHORT_TURN
   while is_active(handler) do
     local before = self.position
     handle_window(self, lock)
@@ -290,6 +317,8 @@ local function follow(self, lock)
       look_at, self.is_stuck = core.now() + LOOK, is_stuck(self)
       if self.is_stuck or (idle_alone(self) or 0) >= ALONE then
         return
+      elseif core.now() >= yield_at and should_yield(self.place) then
+        return
       end
     end
     if is_active(handler) then
@@ -302,6 +331,19 @@ local function follow(self, lock)
   end
 end
 
+-- If the last turn has ended at an unreadable entry, that stall stays listed until another member gets past the entry.
+---@param self holt.GroupMember
+---@return holt.Lock
+local function await_lock(self)
+  local log = self.handler.log
+  local _ <close> = stalls.prolong(log, ("group '%s'"):format(self.id), function(entry)
+    local place = places.new(log, self.id)
+    place:load()
+    return not place:is_new(entry)
+  end)
+  return (must(log.node:lock("holt.group." .. self.id, LOCK)))
+end
+
 ---@param self holt.GroupMember
 local function take_turn(self)
   local handler, log, place = self.handler, self.handler.log, self.place
@@ -312,14 +354,14 @@ local function take_turn(self)
   while idle_alone(self) do
     core.doze(AGAIN, math.huge)
   end
-  local lock <close> = must(log.node:lock("holt.group." .. self.id, LOCK))
+  local lock <close> = await_lock(self)
   handler.lock = lock
   locks.set_patience(lock, self.patience)
   local _ <close> = defer(function() handler.is_waiting = false end)
   local has_begun = place:load()
   handler.is_waiting = false
   if not has_begun then
-    place:pass((must(reader.resolve(log, handler.from, handler.what))))
+    place:begin((must(reader.resolve(log, handler.from, handler.what))))
   end
   save(self, lock)
   local start, cluster = place:find_start(), cluster_id(self)
@@ -327,6 +369,7 @@ local function take_turn(self)
     start = math.max(start, self.position) -- An earlier turn has dealt with all before it.
   end
   self.position, self.idle_in = start, nil
+  stalls.pass(log, ("group '%s'"):format(self.id), start)
   self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
   local ok, raised = pcall(follow, self, lock)
   handler.entry, handler.is_waiting = nil, false

@@ -4,7 +4,6 @@
 local arguments = require("holt.util.arguments")
 local authors = require("holt.journal.authors")
 local core = require("holt.core")
-local defaults = require("holt.util.defaults")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local gaps = require("holt.journal.gaps")
@@ -14,6 +13,7 @@ local options = require("holt.util.options")
 local peers = require("holt.journal.peers")
 local reader = require("holt.journal.reader")
 local scope = require("holt.script.scope")
+local settings = require("holt.journal.settings")
 local stalls = require("holt.journal.stalls")
 local tables = require("holt.util.tables")
 
@@ -287,12 +287,6 @@ function Log:__tostring()
   return ("holt.journal ('%s' of %s)"):format(self.name, self.node.name)
 end
 
--- The names of `keep.confirmed_by` as a list, or nil.
-local function confirmers_of(keep)
-  local names = keep and keep.confirmed_by
-  return type(names) == "string" and { names } or names
-end
-
 local function check_confirmers(names, node)
   if #names == 0 then
     return "'confirmed_by' needs the name of at least one node"
@@ -310,12 +304,12 @@ end
 
 local function check(node, name, given)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("[%c/]") then
-    arguments.refuse("node:journal", "a name is a string of 1 to 255 bytes without slashes and control characters, got %s",
+    arguments.refuse("node:journal", "a name is a string of 1 to 100 bytes without slashes and control characters, got %s",
       type(name) == "string" and ("%q"):format(name) or type(name))
   end
   given = options.check("node:journal", given, RULES)
   local problem = given.keep and options.problems(given.keep, KEEP_RULES)
-  local confirmers = not problem and confirmers_of(given.keep)
+  local confirmers = not problem and settings.confirmers(given.keep)
   if confirmers then
     problem = check_confirmers(confirmers, node)
   end
@@ -331,26 +325,11 @@ local function check(node, name, given)
   return given
 end
 
-local function milliseconds(seconds)
-  return seconds and math.ceil(seconds * 1000) or nil
-end
-
 -- Only this task waits for a compaction, or for another program's lock. Nothing if the journal is open, or another task opens it meanwhile.
 local function open_box(node, name, given)
-  local keep, deadline = given.keep or {}, core.now() + LOCK_WAIT
-  local ids, names = authors.split(given.authors)
+  local deadline = core.now() + LOCK_WAIT
   while not node.journals_open[name] do
-    local box, err = core.journal_open(node, {
-      name = name,
-      authors = ids,
-      author_names = names,
-      entry_bytes_max = given.max_entry_bytes or defaults.journal.max_entry_bytes,
-      keep_ms = milliseconds(keep.time),
-      keep_entries = keep.entries,
-      keep_bytes = keep.bytes,
-      confirmers = confirmers_of(keep),
-      one_way = given.fetch == false,
-    })
+    local box, err = core.journal_open(node, settings.config(name, given))
     if box or (err.code ~= "busy" and err.code ~= "again") then
       return box, err
     elseif err.code == "busy" then
@@ -374,7 +353,7 @@ function M.open(node, name, given, addresses)
   local box, err = open_box(node, name, given)
   local log = node.journals_open[name]
   if log then
-    return require("holt.journal.reopen")(log, given)
+    return require("holt.journal.reopen")(log, given, addresses)
   end
   if not box then
     return nil, err
@@ -394,10 +373,9 @@ function M.open(node, name, given, addresses)
     stalls = {},
     stalled_handlers = {},
     skipped_to = 0,
-    announces = given.announce ~= false,
-    redials = given.redial ~= false and not node.backend.has_one_link,
     events = emitter.new("log.events", EVENTS),
   }, Log)
+  settings.apply(log, log.given) -- The runtime keeps a closed journal, with its former options.
   local ok
   ok, log.codecs, err = pcall(require("holt.journal.payloads").new, box, name, given)
   if not ok or not log.codecs then
@@ -450,7 +428,7 @@ function tells.damaged(log, told)
 end
 
 function tells.mended(log, told)
-  stalls.wake(log)
+  stalls.mended(log, told.number)
   log.events:fire("mended", told.number)
 end
 

@@ -7,10 +7,12 @@
 -- - An author has forked: a sequence names several entries, so all its entries count as new.
 -- - Retention has dropped the entries of an author: after a margin its record moves to holt.journal.retired. That is read
 --   only for an author without a record whose entries would otherwise count as new.
+-- - This member lacks entries that the place passes: they are saved in holt.journal.missed before a later entry is handled.
 -- - The cluster is restored: the place goes back with the handlers' writes, so a member discards what it remembers.
 -- @module holt.journal.place
 local core = require("holt.core")
 local gaps = require("holt.journal.gaps")
+local missed = require("holt.journal.missed")
 local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
 local retired = require("holt.journal.retired")
@@ -37,6 +39,9 @@ local BUCKETS = 32 -- in one read or transaction
 ---@field private moved table<string, true> The authors that the next save writes.
 ---@field private dropped string[] The authors that the next save retires.
 ---@field private forked table<string, true>
+---@field private missed holt.SequenceRange[]
+---@field private lacked holt.SequenceRange[] What the next save adds to the missed entries.
+---@field private recovered holt.SequenceRange[] What it removes from them.
 ---@field private is_marked boolean The map says that the group has begun.
 local Place = {}
 Place.__index = Place
@@ -47,7 +52,7 @@ Place.__index = Place
 ---@return holt.Place
 function M.new(log, id, group)
   return setmetatable({ log = log, prefix = id .. "#", sequences = {}, rounds = {}, round = 1, moved = {}, dropped = {}, forked = {},
-    is_marked = false, group = group, id = id, recalled = {}, is_current = {} }, Place)
+    is_marked = false, group = group, id = id, recalled = {}, is_current = {}, missed = {}, lacked = {}, recovered = {} }, Place)
 end
 
 ---Read the place from the cluster; what this member could not save stays. Raises an error table.
@@ -63,10 +68,15 @@ function Place:load()
       self.round = math.max(self.round, value[2] + 1)
     end
   end
+  local map, key = self:missed_key()
+  self.missed = must(map:get_all({ key }, { linearizable = true }))[key] or {}
   local cluster = (core.cluster_status(self.log.node) or {}).id
   local was_dropped = self.is_marked and not is_marked
   if cluster ~= self.cluster or was_dropped then
-    self.moved, self.recalled = {}, {}
+    self.moved, self.recalled, self.lacked, self.recovered = {}, {}, {}, {}
+  end
+  for _, range in ipairs(self.recovered) do
+    self.missed = missed.without(self.missed, range)
   end
   self.cluster, self.is_current = cluster, {}
   for author in pairs(self.moved) do
@@ -79,6 +89,9 @@ end
 ---Whether the cluster has all that is known here.
 ---@return boolean
 function Place:is_saved()
+  if self.lacked[1] or self.recovered[1] then
+    return false
+  end
   return self.is_marked and not next(self.moved) and not self.dropped[1]
 end
 
@@ -154,12 +167,64 @@ function Place:retire(opts)
   return true
 end
 
+---Where the missed entries are stored.
+---@return holt.Map map
+---@return string key
+function Place:missed_key()
+  return self.log.node:map(MAP), self.id .. "%-"
+end
+
+---Pass a range, and add it to the missed entries, except for what was saved or acknowledged meanwhile.
+---@private
+---@param t any A transaction.
+---@param ranges holt.SequenceRange[]
+---@param range holt.SequenceRange
+---@return holt.SequenceRange[]
+function Place:add_missed(t, ranges, range)
+  local author = range.author
+  local map, ack_key = self:ack_key(author)
+  local record = t:get(map, self.prefix .. author) or { 0 }
+  local done = math.max(record[1], t:get(map, ack_key) or 0, self:retired_at(t, author))
+  if done >= range.to then
+    return ranges
+  end
+  t:set(map, self.prefix .. author, { range.to, self.round })
+  return missed.with(ranges, { author = author, from = math.max(range.from, done + 1), to = range.to })
+end
+
+---Save the recovered ranges and the first lacked one. Repeating it changes nothing.
+---@private
+---@param opts { fence: integer, timeout: number }
+---@return true|nil ok
+---@return holt.Error? err
+function Place:save_missed(opts)
+  local map, key = self:missed_key()
+  local ranges = self.missed
+  local ok, err = self.log.node:txn(function(t)
+    t:fence(map, opts.fence)
+    ranges = t:get(map, key) or {}
+    for _, range in ipairs(self.recovered) do
+      ranges = missed.without(ranges, range)
+    end
+    if self.lacked[1] then
+      ranges = self:add_missed(t, ranges, self.lacked[1])
+    end
+    missed.store(t, map, key, ranges)
+  end, { timeout = opts.timeout })
+  if not ok then
+    return nil, err
+  end
+  table.remove(self.lacked, 1)
+  self.missed, self.recovered = ranges, {}
+  return true
+end
+
 ---Remove all keys of the place. Raises an error table.
 ---@param opts { fence: integer, timeout?: number }
 ---@return boolean was_there
 function Place:drop(opts)
   local map, keys = self.log.node:map(MAP), {}
-  for _, kind in ipairs({ "#", "%#", "%@" }) do
+  for _, kind in ipairs({ "#", "%#", "%@", "%-" }) do
     for key in map:pairs({ prefix = self.id .. kind, linearizable = true, timeout = opts.timeout }) do
       keys[#keys + 1] = key
     end
@@ -177,6 +242,12 @@ end
 function Place:save(opts)
   local _ <close> = quota.use_reserve()
   local map = self.log.node:map(MAP)
+  while self.lacked[1] or self.recovered[1] do
+    local ok, err = self:save_missed(opts)
+    if not ok then
+      return nil, err
+    end
+  end
   while not self:is_saved() do
     local records, authors = {}, {}
     for author in pairs(self.moved) do
@@ -220,7 +291,49 @@ function Place:is_new(entry)
   if not self.sequences[entry.author] then
     self:recall({ entry })
   end
-  return entry.sequence > self:done(entry.author) or self.forked[entry.author] == true
+  if entry.sequence > self:done(entry.author) or self.forked[entry.author] then
+    return true
+  end
+  return missed.find(self.missed, entry.author, entry.sequence) ~= nil
+end
+
+---Whether the group has passed entries that some member may still have.
+---@return boolean
+function Place:has_missed()
+  return self.missed[1] ~= nil
+end
+
+---The missed entries that are dealt with once this entry is. Nil if it is not a missed one.
+---@param author string
+---@param sequence integer
+---@return holt.SequenceRange|nil
+function Place:late_range(author, sequence)
+  local range = missed.find(self.missed, author, sequence)
+  return range and missed.held_part(self.log, range, sequence)
+end
+
+---These missed entries are dealt with.
+---@param range holt.SequenceRange
+function Place:recover(range)
+  self.missed = missed.without(self.missed, range)
+  table.insert(self.recovered, range)
+end
+
+---The group has read what this member has of an author up to `sequence`. Pass what the member lacks of that.
+---@param author string
+---@param sequence integer
+---@return boolean has_lacked A save is due before a later entry is handled.
+function Place:pass_lacking(author, sequence)
+  local from = math.max(self:done(author), OPENING) + 1
+  if from > sequence or not self.is_marked then
+    return false
+  end
+  local range = gaps.lacking(self.log, self, { author = author, from = from, to = sequence })
+  if range then
+    table.insert(self.lacked, range)
+    self:advance(author, range.to)
+  end
+  return range ~= nil
 end
 
 ---@param author string
@@ -244,11 +357,33 @@ function Place:advance(author, sequence)
   end
 end
 
+-- A position before which this holder has no entry of an author between two sequences. Nil if it has none at all.
+---@param log holt.Log
+---@param head holt.Head
+---@param from integer
+---@param to integer
+---@return integer|nil
+local function start_of(log, head, from, to)
+  local position, err = core.journal_find_number(log[1], head.author, from)
+  if not position and head.horizon >= from then
+    local truncated, is_scattered = gaps.truncated_to(log, head.author)
+    if is_scattered and truncated > from then
+      return (core.journal_bounds(log[1]))
+    elseif head.horizon < to then
+      position, err = core.journal_find_number(log[1], head.author, head.horizon + 1)
+    end
+  end
+  if err and err.code ~= "not_found" then -- What is not found is dropped, or not on the disk yet.
+    return (core.journal_bounds(log[1]))
+  end
+  return position
+end
+
 ---The position of this holder before which no entry is new. It takes a few look-ups for each author that has new entries.
 ---Raises an error table.
 ---@return integer
 function Place:find_start()
-  local box, held = self.log[1], {}
+  local box, held, heads = self.log[1], {}, {}
   for _, head in ipairs(core.journal_authors(box) or {}) do
     if head.sequence > math.max(head.horizon, OPENING) then
       held[#held + 1] = head
@@ -258,20 +393,18 @@ function Place:find_start()
   gaps.check_place(self.log, self) -- Nothing waits after this, so the journal stays as it is.
   local first, start = must(core.journal_bounds(box))
   for _, head in ipairs(core.journal_authors(box) or {}) do
+    heads[head.author] = head
     self.forked[head.author] = head.forked or nil
     local done = math.max(self:done(head.author), OPENING)
     if head.forked then
       start = first
     elseif head.sequence > done then
-      local position, err = core.journal_find_number(box, head.author, done + 1)
-      if not position and head.horizon > done then
-        position, err = core.journal_find_number(box, head.author, head.horizon + 1)
-      end
-      if position then
-        start = math.min(start, position)
-      elseif err and err.code ~= "not_found" then -- what is not found is dropped, or not on the disk yet
-        start = first
-      end
+      start = math.min(start, start_of(self.log, head, done + 1, head.sequence) or start)
+    end
+  end
+  for _, range in ipairs(self.missed) do
+    if heads[range.author] then
+      start = math.min(start, start_of(self.log, heads[range.author], range.from, range.to) or start)
     end
   end
   return start
@@ -323,6 +456,7 @@ end
 ---@param entries { author: string, sequence: integer }[]
 function Place:cover(entries)
   for _, last in ipairs(entries) do
+    self:pass_lacking(last.author, last.sequence)
     self:advance(last.author, last.sequence)
   end
 end
@@ -357,8 +491,25 @@ function Place:pass(position)
   end
   self:recall(passed)
   self:cover(passed)
+  for _, range in ipairs(self.missed) do
+    if (core.journal_find_number(self.log[1], range.author, range.to) or position) < position then
+      self:recover(missed.held_part(self.log, range, range.to))
+    end
+  end
   self:prune(horizons)
   return has_new_fork
+end
+
+---Begin a new group at this position. What was gone before this holder got its first entry of an author is no gap.
+---@param position integer
+function Place:begin(position)
+  self:pass(position)
+  for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
+    local truncated = head.horizon > 0 and gaps.truncated_to(self.log, head.author)
+    if truncated and not start_of(self.log, head, OPENING + 1, truncated) then
+      self:advance(head.author, truncated)
+    end
+  end
 end
 
 return M

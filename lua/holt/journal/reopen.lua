@@ -1,59 +1,60 @@
---- `node:journal` for a journal that is open. A new run of the script brings its schema and its codec; other options cannot change.
+--- `node:journal` for a journal that is open. A new run of the script brings its options; only the kind of codec cannot change.
 -- @module holt.journal.reopen
 local arguments = require("holt.util.arguments")
-local lists = require("holt.util.lists")
 local payloads = require("holt.journal.payloads")
+local peers = require("holt.journal.peers")
 local reload = require("holt.script.reload")
 local scope = require("holt.script.scope")
+local settings = require("holt.journal.settings")
 local tables = require("holt.util.tables")
+local versioned = require("holt.script.versioned")
 
-local RESTART = "a reload cannot change it, so restart the node"
+local OTHER = "'%s' is open already, with another option '%s'"
 
--- The options that mean something else when they are left out, each with a value that means the same.
-local DEFAULTS = { authors = false, fetch = true, keep = {} }
-
--- Report a reload whose top level has left out such an option in all its calls.
+-- Whether the calls of this run decide the settings: its top level does, or its tasks if a task has opened the journal.
 ---@param log table
 ---@param run holt.Scope
-local function note_left_out(log, run)
-  local asked = log.asked[run]
-  for _, name in ipairs(lists.keys(DEFAULTS)) do
-    local is_left_out = asked[name] == nil and log.given[name] ~= nil
-    if is_left_out and not reload.is_alike(log.given[name], DEFAULTS[name]) then
-      table.insert(run.notes, ("journal '%s' still has the option '%s', which the script leaves out; %s"):format(log.name, name, RESTART))
-    end
+---@return boolean
+local function decides(log, run)
+  if run.state == "active" then
+    return not log.is_of_top_level and not log.asked[run]
   end
+  return run.state == "preparing"
 end
 
--- The options that this run has given so far.
+-- Raises if an option contradicts what holds for this run.
 ---@param log table
+---@param given table
 ---@param run holt.Scope
----@return table
-local function asked_by(log, run)
-  if not log.asked[run] then
-    log.asked[run] = {}
-    if run.state == "preparing" and log.is_of_top_level then
-      table.insert(run.checks, function() note_left_out(log, run) end)
+local function check(log, given, run)
+  local asked = log.asked[run] or {}
+  for name, value in pairs(given) do
+    local is_new_schema = name == "schema" and not log.given.codec
+    local held = asked[name]
+    if not is_new_schema and not settings.NAMES[name] then
+      if not reload.is_alike(log.given[name], value) then
+        arguments.refuse("node:journal", OTHER .. "; a reload cannot change it, so restart the node", log.name, name)
+      end
+    elseif held == nil then
+      local is_free = is_new_schema or decides(log, run)
+      if not is_free and not reload.is_alike(log.settings[name], value) then
+        arguments.refuse("node:journal", OTHER, log.name, name)
+      end
+    elseif not reload.is_alike(held, value) then
+      arguments.refuse("node:journal", OTHER, log.name, name)
     end
   end
-  return log.asked[run]
 end
 
 ---@param log table
 ---@param given table
 ---@param run holt.Scope
+---@param addresses string[]
 ---@return holt.Log|nil
 ---@return holt.Error?
-local function open_in_new_run(log, given, run)
-  local asked = asked_by(log, run)
-  for name, value in pairs(given) do
-    local is_new_schema = name == "schema" and not log.given.codec
-    if is_new_schema and not reload.is_alike(asked.schema or value, value) then
-      arguments.refuse("node:journal", "'%s' is open already, with another option 'schema'", log.name)
-    elseif not is_new_schema and not reload.is_alike(log.given[name], value) then
-      arguments.refuse("node:journal", "'%s' is open already, with another option '%s'; %s", log.name, name, RESTART)
-    end
-  end
+local function open_in_new_run(log, given, run, addresses)
+  check(log, given, run)
+  local asked, is_deciding = log.asked[run] or {}, decides(log, run)
   local is_live = run.state == "preparing" or run.state == "active"
   local is_first = not (asked.schema or asked.codec)
   local brings_codecs = given.schema or given.codec
@@ -64,21 +65,32 @@ local function open_in_new_run(log, given, run)
     end
   end
   tables.assign(asked, given)
+  log.asked[run] = asked
+  if is_deciding then
+    versioned.when_active(function()
+      local wanted = settings.wanted(log, asked)
+      if not log.closed and not reload.is_alike(log.settings, wanted) then
+        settings.apply(log, wanted)
+        peers.announce(log, addresses)
+      end
+    end)
+  end
   return log
 end
 
 ---@param log table
 ---@param given table
+---@param addresses string[] Where others reach the node.
 ---@return holt.Log|nil
 ---@return holt.Error?
-return function(log, given)
+return function(log, given, addresses)
   local run = scope.current() or scope.latest
   if next(given) and run.number ~= log.run then
-    return open_in_new_run(log, given, run)
+    return open_in_new_run(log, given, run, addresses)
   end
   for name, value in pairs(given) do
     if not rawequal(log.given[name], value) then
-      arguments.refuse("node:journal", "'%s' is open already, with another option '%s'", log.name, name)
+      arguments.refuse("node:journal", OTHER, log.name, name)
     end
   end
   return log

@@ -27,7 +27,7 @@ end
 ---@return boolean
 function M.has_other_holders(log)
   local node = log.node
-  if node.backend.has_one_link or log.given.fetch == false then
+  if node.backend.has_one_link or log.settings.fetch == false then
     return true
   elseif #node:peers() > 0 or #log:known_peers() > 0 then
     return true
@@ -53,11 +53,60 @@ function M.wait(log, who, err, deadline)
   if not former or former.position ~= err.position then
     core.log("warn", ("%s: journal '%s': %s"):format(log.node.name, log.name, message))
   end
-  local stall = { position = err.position, code = err.code, message = message, ends = math.huge }
+  local stall = { position = err.position, code = err.code, message = message, ends = math.huge, entry = err.entry or err }
   log.stalls[who] = stall
   local _ <close> = defer(function() stall.ends = core.now() + LINGER end)
   log.mending = log.mending or core.gate()
   log.mending:wait(math.max(0.001, math.min(LOOK_AGAIN, (deadline or math.huge) - core.now())))
+end
+
+---Keep a stall listed until the result is closed, or its entry is repaired or passed.
+---@param log table
+---@param who string
+---@param is_passed fun(entry: holt.Entry): boolean It may wait and raise.
+---@return any closable
+function M.prolong(log, who, is_passed)
+  local stall = log.stalls[who]
+  if not stall or stall.ends <= core.now() then
+    return nil
+  end
+  stall.ends = math.huge
+  local watcher = core.go_quiet(function()
+    while stall.ends == math.huge and stall.entry.sequence do
+      core.sleep(LINGER)
+      local ok, has_passed = pcall(is_passed, stall.entry)
+      if ok and has_passed then
+        stall.ends = 0
+      end
+    end
+  end)
+  return defer(function()
+    stall.ends = math.min(stall.ends, core.now() + LINGER)
+    watcher:cancel()
+  end)
+end
+
+---A group begins a turn at this position, so a stall before it is over.
+---@param log table
+---@param who string
+---@param position integer
+function M.pass(log, who, position)
+  local stall = log.stalls[who]
+  if stall and stall.position < position then
+    stall.ends = 0
+  end
+end
+
+---The entry at this position is repaired.
+---@param log table
+---@param position integer
+function M.mended(log, position)
+  for _, stall in pairs(log.stalls) do
+    if stall.position == position then
+      stall.ends = 0
+    end
+  end
+  M.wake(log)
 end
 
 ---@param handler table

@@ -657,6 +657,12 @@ function core.journal_open(node, options) end
 function core.journal_names(node) end
 
 ---@param box userdata
+---@param config table As for `journal_open`.
+---@return true|nil
+---@return holt.Error?
+function core.journal_configure(box, config) end
+
+---@param box userdata
 ---@return true ok Once emits under way are answered.
 function core.journal_close(box) end
 

@@ -162,11 +162,7 @@ static void read_confirmers(lua_State *L, struct holt_journal_config *config) {
   config->confirmer_count = n;
 }
 
-/* journal_open(node, { name, authors, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers
- * })
- * -> box | nil, err */
-static int l_journal_open(lua_State *L) {
-  struct lua_node *node = holt__node_of(L, 1);
+static struct holt_journal_config read_config(lua_State *L) {
   luaL_checktype(L, 2, LUA_TTABLE);
   lua_settop(L, 2);
   struct holt_journal_config config = {0};
@@ -181,6 +177,26 @@ static int l_journal_open(lua_State *L) {
   read_confirmers(L, &config);
   lua_getfield(L, 2, "one_way");
   config.is_one_way = lua_toboolean(L, -1);
+  return config;
+}
+
+/* journal_configure(box, the options of journal_open) -> true | nil, err */
+static int l_journal_configure(lua_State *L) {
+  struct holt_journal_config config = read_config(L);
+  luaL_argcheck(L, config.entry_bytes_max <= HOLT_JOURNAL_ENTRY_MAX, 2, "entry_bytes_max is too large");
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  holt_journal_configure(journal->journal, &config);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+/* journal_open(node, { name, authors, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers
+ * })
+ * -> box | nil, err */
+static int l_journal_open(lua_State *L) {
+  struct lua_node *node = holt__node_of(L, 1);
+  struct holt_journal_config config = read_config(L);
   config.can_retry = holt_wait_is_possible(L);
   struct lua_journal **box = lua_newuserdatauv(L, sizeof *box, 0);
   *box = NULL;
@@ -274,11 +290,10 @@ void holt__journals_shut(struct lua_node *node) {
 }
 
 void holt_binding_journals(lua_State *L) {
-  static const luaL_Reg functions[] = {{"journal_open", l_journal_open},
-                                       {"journal_names", l_journal_names},
-                                       {"journal_close", l_journal_close},
-                                       {"journal_emit", holt__l_journal_emit},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"journal_open", l_journal_open},       {"journal_configure", l_journal_configure},
+      {"journal_names", l_journal_names},     {"journal_close", l_journal_close},
+      {"journal_emit", holt__l_journal_emit}, {NULL, NULL}};
   luaL_newmetatable(L, JOURNAL);
   lua_pushcfunction(L, l_journal_gc);
   lua_setfield(L, -2, "__gc");

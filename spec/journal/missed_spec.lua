@@ -1,0 +1,120 @@
+-- A group at members that keep different parts of a journal.
+local test = require("holt.test")
+
+local SCRIPT = [[
+holt = require("holt")
+node = holt.node { cluster = { members = 3 } }
+times, calls, last, lacked = node:map("times"), 0, 0, 0
+function open(keep)
+  log = assert(node:journal("j", { codec = "json", keep = keep }))
+  log.events:on("gap", function(gap) lacked = lacked + gap.count end)
+end
+function write(count)
+  for _ = 1, count do
+    last = last + 1
+    assert(log:emit("E", last, { key = "k" }))
+  end
+end
+function serve(hang_at)
+  log:on("E", function(n, entry)
+    calls = calls + 1
+    assert(node:txn(function(t)
+      t:set(times, n, (t:get(times, n) or 0) + 1)
+      t:ack(entry)
+    end))
+    if n == hang_at then holt.sleep(1000) end
+  end, { group = "g" })
+end
+function once(count)
+  for n = 1, count do
+    if times:get(n) ~= 1 then return n end
+  end
+  return true
+end
+]]
+
+local function simulate(scenario)
+  test.sim("missed", { script = test.write("node.lua", SCRIPT), seeds = 1 }, function(s)
+    s:ready()
+    scenario(s, function(node, code)
+      s:eval(node, code)
+      s:run(8)
+    end)
+  end)
+end
+
+-- n1 handles the first and the last five of 41 entries, and n2 has all.
+local function overtake(s, step)
+  step("n1", "open({ entries = 5 }) serve()")
+  step("n2", "open() write(1)")
+  step("n1", "log:off('E')")
+  step("n2", "write(40)")
+  step("n1", "serve()")
+  assert.equal(6, s:eval("n1", "calls"))
+end
+
+describe("a group that has passed a gap", function()
+  it("goes back at a member that keeps the entries, also while new ones keep coming", function()
+    simulate(function(s, step)
+      overtake(s, step)
+      s:go("n2", "for _ = 1, 30 do write(1) holt.sleep(1) end")
+      s:run(2)
+      step("n2", "serve()")
+      s:run(8)
+      assert.equal(true, s:eval("n2", "once(41)"))
+      s:run(20)
+      assert.equal(71, s:eval("n1", "calls") + s:eval("n2", "calls"))
+      assert.is_nil(s:eval("n1", "node:map('holt.places'):get('j/g/E%-')"))
+    end)
+  end)
+
+  it("acknowledges each entry once, over a crash and members that have a part", function()
+    simulate(function(s, step)
+      overtake(s, step)
+      s:eval("n1", "log:close()")
+      step("n3", "open({ entries = 20 })")
+      step("n3", "serve(30)")
+      assert.equal(9, s:eval("n3", "calls"))
+      s:crash("n3")
+      step("n2", "serve()")
+      s:run(8)
+      assert.equal(true, s:eval("n2", "once(41)"))
+    end)
+  end)
+
+  it("acknowledges each entry once under faults #slow", function()
+    local script = SCRIPT .. "open(({ n1 = { entries = 3 }, n3 = { entries = 10 } })[node.name]) serve()"
+    test.sim("missed", { script = test.write("node.lua", script), seeds = 3, faults = "all" }, function(s)
+      for round = 1, 30 do
+        s:go("n2", "for n = ..., ... + 19 do log:emit('E', n) end", 20 * round)
+        s:run(1.5)
+      end
+      s:calm()
+      s:run(90)
+      assert.is_true(s:eval("n2", "times:size() > 50"))
+      s:eval("n2", "for entry in log:read { filter = 'E' } do assert(times:get(entry.payload) == 1, entry.payload) end")
+    end)
+  end)
+
+  for name, before in pairs({ ["a new disk"] = 0, ["a member that was away"] = 4 }) do
+    it("reports and recovers what never came to " .. name, function()
+      simulate(function(s, step)
+        step("n2", "open()")
+        step("n1", "open({ entries = 5 }) serve() write(1)")
+        step("n1", ("log:off('E') write(%d)"):format(before))
+        if before > 0 then
+          step("n3", "open() holt.sleep(2) log:close()")
+        end
+        step("n1", "write(40)")
+        step("n2", "log:close()")
+        step("n3", "open() holt.sleep(2) serve()")
+        assert.equal(before + 5, s:eval("n3", "calls"))
+        local lacked = s:eval("n3", "lacked") -- Each key and each cut has a sequence number, too.
+        assert.is_true(lacked >= 2 * 35 and lacked <= 3 * 35, lacked)
+        step("n2", "open() serve()")
+        assert.equal(35, s:eval("n2", "calls"))
+        assert.equal(true, s:eval("n2", "once(...)", before + 41))
+      end)
+    end)
+  end
+end)
