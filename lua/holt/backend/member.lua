@@ -159,6 +159,10 @@ end
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
 function M.place() end
 
+---A task that notices the destroy of a held lock. A member needs none, because it follows the lock.
+---@type fun(lease: table, confirm: fun(lease: table)): holt.Task|nil
+function M.watch_lock() end
+
 ---The places of the leases that have ended. If none has, it waits at most `wait` seconds until any lease of the queue is revoked.
 ---@type fun(queue: holt.Queue, leases: holt.LeaseKey[], wait: number): integer[]|nil, holt.Error?
 function M.ended_leases(queue, leases, wait)

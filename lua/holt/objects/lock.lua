@@ -132,6 +132,9 @@ end
 local function finish(lease)
   lease.is_over = true
   lease.renewal:stop()
+  if lease.destroy_watch then
+    lease.destroy_watch:cancel()
+  end
   lease.node.locks[lease] = nil
   lease.ending:open()
   for hold in pairs(lease.holds) do
@@ -363,6 +366,7 @@ local function held(door, ticket, fence, since, opts)
   lease.renewal = core.renewal(door[1], lease.ending)
   renew(lease, opts.ttl)
   core.go_quiet(watch, lease)
+  lease.destroy_watch = door.node.backend.watch_lock(lease, confirm)
   return new_handle(lease, opts.taker)
 end
 

@@ -60,6 +60,7 @@ return {
   idle_workers = function() end,
   results = require("holt.backend.client.results"),
   place = require("holt.backend.client.lock").place,
+  watch_lock = require("holt.backend.client.lock").watch,
   ended_leases = function(queue, leases, wait)
     return ask.call(queue.node, wait + queue.timeout, "workers.ended_leases", queue.name, leases, wait)
   end,

@@ -5,6 +5,9 @@ local core = require("holt.core")
 
 local M = {}
 
+local PAUSE = 0.1 -- Seconds before a holder asks, so that a briefly held lock costs no question.
+local REFUSAL_PAUSE = 10 -- The least seconds after a refusal, as by an older member. Renewals notice a destroy meanwhile.
+
 local serial = 0
 
 ---@class holt.LockPlace
@@ -65,6 +68,25 @@ end
 function M.place(door, limit)
   serial = serial + 1
   return setmetatable({ door = door, limit = limit, id = serial, has_reply = false }, Place)
+end
+
+---Start a task that calls `confirm(lease)` when the member's state lacks the lease. The caller cancels it.
+---@param lease table
+---@param confirm fun(lease: table)
+---@return holt.Task
+function M.watch(lease, confirm)
+  return core.go_uncounted(function()
+    core.sleep(PAUSE)
+    while not lease.is_over and lease.node:is_open() do
+      local has_ended, err = ask.wait(lease.node, math.huge, "locks.await_end", lease.door.name, lease.ticket)
+      if has_ended then
+        confirm(lease)
+      elseif err.code ~= "timeout" then
+        core.sleep(math.max(REFUSAL_PAUSE, lease.ttl))
+      end
+      core.sleep(PAUSE)
+    end
+  end)
 end
 
 return M

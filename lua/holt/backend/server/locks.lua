@@ -3,6 +3,7 @@
 -- @module holt.backend.server.locks
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local errors = require("holt.errors")
 local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { now = {}, later = {} }
@@ -72,6 +73,18 @@ function M.now.finish(asker, name, id)
   end
 end
 
+---The ticket stays in `about.tickets` until the result is closed.
+---@param waits holt.ServerWaits
+---@param gate holt.Gate
+---@param ticket integer
+local function add_ticket(waits, gate, ticket)
+  waits.about.tickets[gate], waits.users = ticket, waits.users + 1
+  return defer(function()
+    waits.about.tickets[gate], waits.users = nil, waits.users - 1
+    waits:recheck()
+  end)
+end
+
 ---The client has taken a ticket in its turn: wait until that has left the log's wait queue.
 ---@param asker holt.Asker
 ---@param name string
@@ -82,13 +95,60 @@ end
 function M.later.follow(asker, name, limit, id, ticket)
   wait_queues.check_count(ticket, 1)
   local waits, gate = open(asker, name, limit), core.gate()
-  waits.about.tickets[gate], waits.users = ticket, waits.users + 1
-  local _ <close> = defer(function()
-    waits.about.tickets[gate], waits.users = nil, waits.users - 1
-    waits:recheck()
-  end)
+  local _ <close> = add_ticket(waits, gate, ticket)
   waits:finish(asker, id)
   gate:wait()
+  return true
+end
+
+---@param box holt.Box
+---@param ticket integer
+---@return boolean
+local function is_holder(box, ticket)
+  return core.object_item(box, core.number_key(ticket)) ~= nil
+end
+
+---`about` has the `tickets` of holders, by the gate of their question. A destroy ends all of them, so a change of the lock costs one
+---look-up for as long as one of them, the `sample`, is a holder.
+---@type holt.WaitRules
+local HOLDER_RULES = {
+  kind = "semaphore",
+  room = function(waits)
+    local about = waits.about
+    local holders, err = core.object_size(waits.box, true)
+    if not holders and err.code ~= "wrong_kind" then
+      return 0, true
+    elseif about.sample and is_holder(waits.box, about.sample) then
+      return 0
+    end
+    about.sample = nil
+    for gate, ticket in pairs(about.tickets) do
+      if is_holder(waits.box, ticket) then
+        about.sample = math.max(about.sample or 0, ticket)
+      else
+        gate:open()
+      end
+    end
+    return 0
+  end,
+}
+
+---Wait until a destroy has ended the lease of this ticket. Another end of the lease may end the wait too.
+---@param asker holt.Asker
+---@param name string
+---@param ticket integer
+---@return true|nil
+---@return holt.Error? err
+function M.later.await_end(asker, name, ticket)
+  wait_queues.check_count(ticket, 1)
+  if not asker:may_read(name, true) then -- The script has not asked for this, so the refusal is not logged.
+    return errors.fail("denied", "this client may not read the lock")
+  end
+  local waits, gate = wait_queues.open(asker, HOLDER_RULES, name, "holders", { tickets = {} }), core.gate()
+  local _ <close> = add_ticket(waits, gate, ticket)
+  if is_holder(waits.box, ticket) then
+    gate:wait()
+  end
   return true
 end
 
