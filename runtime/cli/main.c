@@ -5,10 +5,12 @@
  * 0.
  * - main raises: message and traceback on stderr, exit code 1.
  * - holt.exit(code) ends the process after the present turn. */
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "binding/binding.h"
 #include "binding/sources.h"
@@ -41,10 +43,24 @@ static int l_start_shell(lua_State *L) {
   return rc == LUA_OK ? lua_gettop(L) : lua_error(L);
 }
 
-static void wrap_shell(lua_State *L, const char *library, const char *name) {
+/* Runs its upvalue, a C function of `io`, and keeps the files that it returns from child processes. It runs
+ * in this frame, so its errors name the script's call. */
+static int l_open_file(lua_State *L) {
+  int count = lua_tocfunction(L, lua_upvalueindex(1))(L);
+  luaL_checkstack(L, 2, NULL);
+  for (int i = 1; i <= count; i++) {
+    const luaL_Stream *stream = luaL_testudata(L, -i, LUA_FILEHANDLE);
+    if (stream == NULL || stream->closef == NULL) continue;
+    int fd = fileno(stream->f);
+    if (fd > STDERR_FILENO) (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
+  }
+  return count;
+}
+
+static void wrap(lua_State *L, const char *library, const char *name, lua_CFunction wrapper) {
   lua_getglobal(L, library);
   lua_getfield(L, -1, name);
-  lua_pushcclosure(L, l_start_shell, 1);
+  lua_pushcclosure(L, wrapper, 1);
   lua_setfield(L, -2, name);
   lua_pop(L, 1);
 }
@@ -66,8 +82,10 @@ static void prepare(lua_State *L, void *arg) {
     lua_rawseti(L, -2, i);
   }
   lua_setglobal(L, "arg");
-  wrap_shell(L, "os", "execute");
-  wrap_shell(L, "io", "popen");
+  static const char *const openers[] = {"open", "lines", "input", "output", "tmpfile", "popen", NULL};
+  for (int i = 0; openers[i] != NULL; i++) wrap(L, "io", openers[i], l_open_file);
+  wrap(L, "os", "execute", l_start_shell);
+  wrap(L, "io", "popen", l_start_shell);
 }
 
 static int main_push(lua_State *L, void *arg) {

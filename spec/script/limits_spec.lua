@@ -129,7 +129,7 @@ describe("a child process", function()
         function executed()
           local name = os.tmpname()
           os.execute("exec sh -c '" .. LOOK .. "' > " .. name)
-          local file <close> = io.open(name) -- one that stays open would be inherited
+          local file <close> = io.open(name)
           os.remove(name)
           return file:read("l")
         end
@@ -137,6 +137,8 @@ describe("a child process", function()
           local pipe <close> = io.popen(LOOK)
           return pipe:read("l")
         end
+        kept = { io.open("/dev/null"), io.tmpfile(), io.input("/dev/null"), io.output("/dev/null"), io.popen("true"),
+          io.lines("/dev/null") }
         LOOK = [=[]] .. LOOK .. [[]=]
         log = node:journal("j")
       ]],

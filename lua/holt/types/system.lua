@@ -6,7 +6,7 @@
 local holt = {}
 
 ---Other programs. They stay in holt's process group, so they can use the terminal and get its Ctrl-C. They get the limit of open files
----that holt was started with, and only the standard streams. `os.execute` and `io.popen` also pass on the files of `io.open`.
+---that holt was started with, and only the standard streams.
 ---
 ---A stop or reload ends the programs of the top level and its tasks, and their descendants: with SIGTERM, and SIGKILL a second later. A
 ---stop also ends a handler's programs. To let such a program outlive the node, drop its handle and its pipes.
