@@ -79,6 +79,17 @@ describe("holt tasks", function()
     node:kill()
   end)
 
+  it("lets holt status say where Lua computes, and answer afterwards #slow", function()
+    start(("function hang() repeat until os.remove(%q) end"):format(test.folder() .. "/go"))
+    node:eval("holt.after(0, hang)")
+    node:wait_output("has held the loop")
+    local status = test.holt("status", "--control", node.control, "--json", "--timeout=100")
+    status:wait_output("its Lua has computed for [%d.]+ s at .*:2 ")
+    test.write("go", "")
+    assert.equal(0, (status:wait()))
+    assert.is_number(json.decode(status:output("stdout")).pid)
+  end)
+
   it("gives a call that has never waited its own age #slow", function()
     start([[
       local records = require "holt.script.records"

@@ -322,6 +322,7 @@ end
 function verb.run(values, arguments)
   asking.name_node(values, arguments[1])
   asking.check_operator(values)
+  values.explains_wait = true
   local is_for_one = values.node or values.control or values.clients
   if values.digests and is_for_one then
     term.stop(2, "status: --digests lists all nodes; the status of one node shows its digest")

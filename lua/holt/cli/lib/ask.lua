@@ -2,6 +2,7 @@
 -- @module holt.cli.lib.ask
 local control = require("holt.control")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
@@ -15,6 +16,7 @@ M.BUSY = "the node is busy or paused (holt tasks shows what it runs)"
 local PATIENCE = 10 -- seconds in addition to the time-out of the operation, where the user gave none
 local GRACE = 1 -- the same, where the user gave one and the node has shown that it is not busy
 local CALL = 5 -- seconds until a node has taken a call
+local SLOW = 1 -- seconds without an answer until a verb looks for the reason
 
 ---The flags of a verb that asks a node: the common ones and its own.
 function M.flags(...)
@@ -381,6 +383,23 @@ local function lost_answer(err, changes)
   return ("no answer: %s [%s]"):format(why, err.code), M.EXIT[err.code] or 1
 end
 
+---After a moment, say where Lua holds the loop of the node, if it does. The node answers that on a second connection.
+---@param path string Of the control socket.
+local function explain_wait(path)
+  core.sleep(SLOW)
+  local client = control.connect(path, CALL)
+  if not client then
+    return
+  end
+  local _ <close> = defer(client.close, client)
+  local answer = client:request({ op = "node_tasks" })
+  if answer and answer.held then
+    local frame = answer.groups[1].stack[1]
+    local place = frame and " at " .. frame.place or ""
+    term.say("waiting for %s: its Lua has computed for %.1f s%s (holt tasks shows the stack)", path, answer.held, place)
+  end
+end
+
 ---Ask over a connection, and close it: the answer; or nil, the message, and the exit code.
 ---@param client holt.ControlClient
 ---@param values table
@@ -390,7 +409,12 @@ end
 ---@return string? problem
 ---@return integer? exit
 function M.question(client, values, request, changes)
+  local is_local = (client.path or "") ~= ""
+  local explaining = values.explains_wait and is_local and core.go_quiet(explain_wait, client.path)
   local answer, err, has_answered, was_asked = M.request(client, values, request)
+  if explaining then
+    explaining:cancel()
+  end
   client:close()
   if answer ~= nil or not err then
     return answer
