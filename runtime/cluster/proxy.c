@@ -79,6 +79,11 @@ bool holt_cluster_is_session_of(const struct holt_cluster *c, uint64_t session, 
   return client && strcmp(client->name, name) == 0;
 }
 
+const char *holt_cluster_session_name(const struct holt_cluster *c, uint64_t session) {
+  const struct holt__enrolled *client = holt_map_get(&c->machine.roster.by_session, session);
+  return client ? client->name : NULL;
+}
+
 void holt_cluster_open_session(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t id,
                                const char *name, uint64_t timeout_ms) {
   struct holt_writer entry = {0};

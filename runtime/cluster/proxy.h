@@ -53,6 +53,8 @@ const struct holt_map *holt_cluster_sessions(const struct holt_cluster *cluster)
 uint64_t holt_cluster_sessions_closed(const struct holt_cluster *cluster);
 /* Whether the session is open, and of the client of that name. */
 bool holt_cluster_is_session_of(const struct holt_cluster *cluster, uint64_t session, const char *name);
+/* The name of its client, or NULL; returned, and valid until the next entry is applied. */
+const char *holt_cluster_session_name(const struct holt_cluster *cluster, uint64_t session);
 /* The answer is the session u64. HOLT_ELIMIT; HOLT_EINVAL: a client of another name has that id. */
 void holt_cluster_open_session(struct holt_cluster *cluster, struct holt_cluster_request *request,
                                uint64_t id, const char *name, uint64_t timeout_ms);

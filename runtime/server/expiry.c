@@ -81,8 +81,11 @@ void holt__expiry_tick(struct holt_server *s) {
   s->period_ms = now + period_ms;
   holt__expiry_on_present(s, holt_buf(present.data, present.len));
   pass_on(s, &present, holt_cluster_tell_present);
-  if (holt_cluster_is_leader(cluster) && holt_cluster_is_ready(cluster))
+  if (holt_cluster_is_leader(cluster) && holt_cluster_is_ready(cluster)) {
     count_silences(s, s->timeout_ms / period_ms + 1);
-  else
+    holt__duplicates_survey(s, now);
+  } else {
     holt_map_free(&s->silences);
+    holt_map_free(&s->surveyed);
+  }
 }

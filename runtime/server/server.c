@@ -282,6 +282,7 @@ static void close_server(void *server) {
   holt_map_free(&s->by_number);
   holt_map_free(&s->topics);
   holt_map_free(&s->silences);
+  holt_map_free(&s->surveyed);
   holt_writer_free(&s->state);
 }
 

@@ -3,6 +3,7 @@
  *   server.c      who is served, and questions; the proxy of its cluster
  *   balance.c     which clients are asked to move
  *   expiry.c      the end of sessions
+ *   duplicates.c  two clients of one name
  *   proposals.c   sessions, operations and barriers
  *   feeds.c       changes of objects
  *   connection.c  the states of one connection, and what waits to be sent */
@@ -62,6 +63,8 @@ struct holt_server {
   /* expiry.c */
   uint64_t timeout_ms, closes_seen, period_ms;
   struct holt_map silences; /* at the leader: a session -> periods without word of it */
+  struct holt_map surveyed; /* at the leader: the sessions that the last survey of names found present */
+  uint64_t survey_ms;       /* when the next survey is due */
 };
 
 void holt__connection_enter(struct holt__connection *conn, enum holt__connection_state state);
@@ -93,5 +96,8 @@ void holt__expiry_on_present(void *server, struct holt_buf sessions);
 uint64_t holt__expiry_idle_ms(void *server, uint64_t calm_ms); /* see holt_upkeep */
 
 void holt__balance(struct holt_server *s); /* once a second */
+
+/* Only the leader calls this, after it has counted the silences. */
+void holt__duplicates_survey(struct holt_server *s, uint64_t now_ms);
 
 #endif /* HOLT_SERVER_SERVER_IMPL_H */
