@@ -416,6 +416,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.c = c;
   run.revision = revision;
   run.answer = answer;
+  run.answer_at = answer->len;
   run.leased_bytes = 0;
   run.extra_results = 0;
   run.is_silent = run.was_done = run.has_batch = run.is_of_workflow = run.may_overdraw = false;

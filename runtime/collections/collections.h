@@ -174,6 +174,9 @@ enum holt_op {
   HOLT_OP_PARK, /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/park.h */
   HOLT_OP_PICK, /* letter; its queue -> DONE, or REFUSED: that is no ready dead letter of this queue. The
                  * HOLT_OP_RESERVE after it moves the letter back and leases that job, or none */
+  /* value, offset, stride, count; key -> DONE, or REFUSED: the entry lacks these places. For each refused one
+   * of the command's first `count` operations, the value overwrites the entry at offset + index * stride. */
+  HOLT_OP_NOTE_REFUSALS,
   HOLT_OPS
 };
 

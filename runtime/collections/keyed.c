@@ -3,6 +3,8 @@
  * Whether an operation is done depends on the value under its key, which is also its answer.
  * Entries of a map may expire: sides[ENDS] has the time under the same key, eight bytes, and there is a
  * deadline for the same time. sides[HOLT_SIDE_INITIAL] has the keys that the option `initial` has named. */
+#include <string.h>
+
 #include "collections/kind.h"
 #include "collections/workflow.h"
 
@@ -119,6 +121,34 @@ static void mark_initial(struct holt__run *run, struct holt_object *object, cons
   holt__run_answer(run, true, NULL);
 }
 
+static bool has_places(const struct holt_item *entry, const struct holt__op *op) {
+  uint64_t offset = op->numbers[0], stride = op->numbers[1], count = op->numbers[2];
+  if (!entry || offset > entry->value_len) return false;
+  if (op->value.len == 0 || op->value.len > stride) return false;
+  return count <= (entry->value_len - offset) / stride;
+}
+
+/* The entry keeps its size and its expiry. */
+static void note_refusals(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
+  const struct holt_item *entry = holt_tree_get(&object->tree, op->texts[0]);
+  bool is_done = has_places(entry, op);
+  holt__run_answer(run, is_done, NULL);
+  if (!is_done) return;
+  struct holt_answer so_far;
+  int rc = holt_answer_read(&so_far,
+                            holt_buf(run->answer->data + run->answer_at, run->answer->len - run->answer_at));
+  HOLT_ASSERT(rc == 0);
+  struct holt_writer value = {0};
+  struct holt_result result;
+  for (uint64_t i = 0; i < op->numbers[2] && holt_answer_next(&so_far, &result) == 0; i++) {
+    if (result.is_done) continue;
+    if (value.len == 0) holt_write_bytes(&value, holt_item_value(entry).data, entry->value_len);
+    memcpy(value.data + op->numbers[0] + i * op->numbers[1], op->value.data, op->value.len);
+  }
+  if (value.len > 0) holt__run_put(run, object, op->texts[0], holt_buf(value.data, value.len));
+  holt_writer_free(&value);
+}
+
 enum { KEY_VALUE = HOLT_HAS_KEY | HOLT_HAS_VALUE };
 
 const struct holt__op_type holt__op_set = {
@@ -144,6 +174,13 @@ const struct holt__op_type holt__op_remove_if = {{.name = "remove_if",
 
 static const struct holt__op_type TOUCH = {
     {.name = "touch", .op = HOLT_OP_TOUCH, .fields = HOLT_HAS_KEY, .numbers = 2, .version = 2}, touch};
+static const struct holt__op_type NOTE_REFUSALS = {{.name = "note_refusals",
+                                                    .op = HOLT_OP_NOTE_REFUSALS,
+                                                    .fields = HOLT_HAS_VALUE,
+                                                    .numbers = 3,
+                                                    .texts = 1,
+                                                    .version = 5},
+                                                   note_refusals};
 
 static const struct holt__op_type INITIAL = {
     {.name = "initial", .op = HOLT_OP_INITIAL, .fields = KEY_VALUE, .version = 3}, initial};
@@ -156,14 +193,15 @@ static const struct holt__op_type MARK_INITIAL = {
   [HOLT_OP_REMOVE_IF] = &holt__op_remove_if, [HOLT_OP_CLEAR] = &holt__op_clear,                              \
   [HOLT_OP_FENCE] = &holt__op_fence, [HOLT_OP_INITIAL] = &INITIAL, [HOLT_OP_MARK_INITIAL] = &MARK_INITIAL
 
-const struct holt__kind holt__map = {.name = "map",
-                                     .form = HOLT_FORM_ENTRIES,
-                                     .has_past = true,
-                                     .has_initial = true,
-                                     .version = 1,
-                                     .ops = {KEYED_OPS, [HOLT_OP_TOUCH] = &TOUCH},
-                                     .due = expire,
-                                     .restored = restored};
+const struct holt__kind holt__map = {
+    .name = "map",
+    .form = HOLT_FORM_ENTRIES,
+    .has_past = true,
+    .has_initial = true,
+    .version = 1,
+    .ops = {KEYED_OPS, [HOLT_OP_TOUCH] = &TOUCH, [HOLT_OP_NOTE_REFUSALS] = &NOTE_REFUSALS},
+    .due = expire,
+    .restored = restored};
 const struct holt__kind holt__record = {.name = "record",
                                         .form = HOLT_FORM_ENTRIES,
                                         .has_past = true,

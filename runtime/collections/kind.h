@@ -15,6 +15,7 @@ struct holt__run {
   uint64_t revision;
   bool is_silent;
   struct holt_writer *answer;          /* NULL: no answer is needed */
+  size_t answer_at;                    /* Where the answer to this command begins in `answer`. */
   bool was_done;                       /* the result of the previous operation */
   uint32_t extra_results;              /* in the answer, beyond one for each operation */
   size_t leased_bytes;                 /* of the jobs in the answer */

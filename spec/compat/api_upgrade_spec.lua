@@ -23,6 +23,25 @@ describe("the API of a client", function()
   end)
 end)
 
+describe("a repeated put at the API of a client", function()
+  releases.one("HOLT_OLD", "gets the first answer from an older member", function(old, new)
+    test.executable = old
+    local member = test.start { name = "m", script = 'node = require("holt").node { cluster = { members = 1 } }' }
+    test.executable = new
+    local client = test.start { name = "c", connect = { member }, listen = false, script = [[
+      node = require("holt").node { request_timeout = 60, cluster = { client = true } }
+      assert(node:ready(600) and node:queue("q"):put(1, { id = "a" }))
+      web = node:http { listen = "127.0.0.1:0", api = true }
+    ]] }
+    local url = client:wait_for("web and web.url") .. "/v1/queues/q/jobs"
+    local body = '{"jobs":[{"body":1,"id":"a"},{"body":2,"id":"b"}]}'
+    for _ = 1, 2 do
+      local answer = assert(holt.http.request(url, { method = "POST", body = body, headers = { ["Idempotency-Key"] = "p" } })):json()
+      assert.same({ ids = { "a", "b" }, duplicates = { true, false } }, answer)
+    end
+  end)
+end)
+
 describe("a worker at a client", function()
   releases.one("HOLT_OLD", "hears of a cancel from an older member, and after its upgrade leaves an operator's rate", function(old, new)
     test.executable = old

@@ -252,9 +252,24 @@ for _, place in ipairs { "member", "client" } do
       assert.same({ 403, "denied" }, (refusal("GET", "/queues/q")))
     end)
 
-    it("gives `duplicates` to a repeat that comes before the first put has noted them", function()
-      local amend, new_backoff, note = once.amend, backoff.new, nil
-      finally(function() once.amend, backoff.new = amend, new_backoff end)
+    it("records `duplicates` in the entry of the log that puts the jobs", function()
+      local amend = once.amend
+      finally(function() once.amend = amend end)
+      function once.amend() end -- The member dies after the commit.
+      local odd = '"duplicates":['
+      local jobs = { { body = 1, id = odd }, { body = 2, id = "a" }, { body = 3 }, { body = 4, id = "b" }, { body = 5, id = odd } }
+      local body = require("holt.json").encode({ jobs = jobs })
+      assert(node:queue("q"):put(1, { id = "a" }))
+      for _ = 1, 2 do
+        assert.same({ false, true, false, false, true }, ok("POST", "/queues/q/jobs", body, { ["Idempotency-Key"] = "p" }).duplicates)
+      end
+      assert.equal(4, node:queue("q"):size())
+    end)
+
+    it("gives `duplicates` to a repeat that comes before the first put has noted them, beside older members", function()
+      local amend, can_note, new_backoff, note = once.amend, once.can_note_refusals, backoff.new, nil
+      finally(function() once.amend, once.can_note_refusals, backoff.new = amend, can_note, new_backoff end)
+      function once.can_note_refusals() return false end
       function once.amend(call, answer)
         note = function() amend(call, answer) end
       end

@@ -14,7 +14,9 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local schema = require("holt.api.schema")
+local txn_objects = require("holt.objects.txn.objects")
 local uuid = require("holt.uuid")
 
 local M = {}
@@ -23,6 +25,7 @@ local REMEMBER = 3600 -- seconds
 local AMEND_WAIT = 1 -- Seconds that a repeat waits for the first request to amend its record.
 local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
+local NOTE_REFUSALS, NOTE_VERSION = object.ops("map").note_refusals, 5
 local fail = calls.fail
 local handles = setmetatable({}, { __mode = "k" }) -- Each node's handle of the records.
 
@@ -68,7 +71,7 @@ local function recall(call)
   return outcome.answer
 end
 
----Like `recall`, but waits for the fields that the first request adds after its commit. Its member may have died before that.
+---Like `recall`, but waits for the fields that the first request adds after its commit. Only a cluster with older members needs that.
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -87,11 +90,33 @@ local function recall_amended(call, request)
   return answer
 end
 
+---Whether the cluster can write into the record which operations of this transaction it has refused.
+---@param t any
+---@return boolean
+function M.can_note_refusals(t)
+  return txn_objects.version(t) >= NOTE_VERSION
+end
+
+---@param call holt.api.Call
+---@param t any
+---@param answer table
+---@param field? string A list of `false` in the answer. The commit turns an item to `true` if it refuses the operation with that index.
+local function write_record(call, t, answer, field)
+  local key, records, bytes = call.caller.key, records_of(call), record(call, { answer = answer })
+  t:set(records, key, bytes, { ttl = call.caller.key_ttl })
+  if field then
+    local _, offset = assert(bytes:find(('"%s":['):format(field), #call.caller.fingerprint + 1, true))
+    local draft, place = txn_objects.enter(t, records, "set", txn_objects.KEYED)
+    txn_objects.want(t, NOTE_VERSION)
+    draft:operate(place, NOTE_REFUSALS, nil, "true ", offset, #"false,", #answer[field], key)
+  end
+end
+
 ---Run a transaction on one object, with the record of the request if it has a key.
 ---@param call holt.api.Call
 ---@param handle any
 ---@param answer table What a repeat gets; `body` may fill it. Its `revision`, if it has one, becomes that of this transaction.
----@param body fun(t: holt.Txn)
+---@param body fun(t: holt.Txn): string? It may return the `field` of `write_record`.
 ---@param is_second? boolean The second try, after a record that may have just expired.
 ---@return holt.Txn|nil committed
 ---@return holt.Error? err
@@ -102,9 +127,9 @@ function M.commit(call, handle, answer, body, is_second)
     if key then
       t:expect(records, key, false)
     end
-    body(t)
+    local field = body(t)
     if key then
-      t:set(records, key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
+      write_record(call, t, answer, field)
     end
     return t
   end, { timeout = call.timeout or handle.timeout, optimistic = true })

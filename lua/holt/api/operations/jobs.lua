@@ -19,7 +19,8 @@ local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 
 local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: the stored option of the queue, else 30.", 0.05)
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
 
----A record has its answer before the commit. So a job without an id gets a UUID, and duplicates are added to the record afterwards.
+---A record has its answer before the commit. So a job without an id gets a UUID, and the commit marks the duplicates in the record.
+---With older members they are added afterwards.
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -37,7 +38,8 @@ local function put(call, request)
     end
     duplicates[i] = false
   end
-  must(once.commit(call, queue, { ids = ids, duplicates = not may_be_duplicate and duplicates or nil }, function(t)
+  local recorded = { ids = ids, duplicates = duplicates }
+  must(once.commit(call, queue, recorded, function(t)
     local opts = {} -- One table serves all jobs.
     for i = 1, #given do
       local job = given[i]
@@ -46,6 +48,12 @@ local function put(call, request)
       opts.delay, opts.at = job.delay, job.at
       receipts[i] = t:put(queue, job.body, opts)
     end
+    if may_be_duplicate and once.can_note_refusals(t) then
+      recorded.duplicates = duplicates
+      return "duplicates"
+    elseif may_be_duplicate then
+      recorded.duplicates = nil
+    end
   end))
   local numbers, has_nameless = {}, false
   for i = 1, #receipts do
@@ -53,7 +61,7 @@ local function put(call, request)
     has_nameless = has_nameless or not ids[i]
     ids[i], duplicates[i], numbers[i] = receipt.id, receipt.is_duplicate, receipt.number
   end
-  if is_recorded and may_be_duplicate then
+  if is_recorded and not recorded.duplicates then
     once.amend(call, { ids = ids, duplicates = duplicates })
   end
   return { ids = ids, duplicates = duplicates, numbers = has_nameless and numbers or nil }
