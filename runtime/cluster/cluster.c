@@ -23,6 +23,7 @@
 #include "cluster/storage/storage.h"
 #include "cluster/time/agreement.h"
 #include "jobs/clash.h"
+#include "jobs/reply.h"
 
 enum { TICK_MS = 20, DEADLINES_MAX = 256, BACKLOG_MAX = 65536 };
 
@@ -58,6 +59,14 @@ static void log_id_clash(void *arg, const char *queue, uint64_t id) {
            c->node_name, queue, (unsigned long long)id);
 }
 
+static void log_lost_reply(void *arg, const char *queue, struct holt_buf id, struct holt_buf reply) {
+  const struct holt_cluster *c = arg;
+  holt_log(HOLT_LOG_WARN,
+           "%s: the reply of job %.*s of queue '%s' is dropped, because '%.*s' is not a queue; "
+           "destroy that object to get further replies",
+           c->node_name, (int)id.len, (const char *)id.data, queue, (int)reply.len, (const char *)reply.data);
+}
+
 /* The process that has appended an entry logs its warnings: no other member does, and no replay. */
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
@@ -65,6 +74,7 @@ static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   holt_collections_set_replaying(c->machine.collections, holt__catch_up_is_replay(c, entry->index));
   bool is_own = entry->term == drive->led_term;
   holt_collections_on_id_clash(c->machine.collections, is_own ? log_id_clash : NULL, c);
+  holt_collections_on_lost_reply(c->machine.collections, is_own ? log_lost_reply : NULL, c);
   holt_collections_on_dead(c->machine.collections, is_own ? holt__log_dead_letter : NULL, c);
   holt__machine_apply(&c->machine, entry, &drive->applied);
   drive->deadlines += drive->applied.deadlines;

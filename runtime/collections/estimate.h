@@ -18,7 +18,10 @@ struct holt__target {
 struct holt__estimate {
   struct holt__target targets[HOLT_COMMAND_OBJECTS_MAX];
   struct holt_map seen; /* hashes of the keys and jobs that earlier operations named */
+  struct holt_collections *c;
   uint64_t added;
+  uint64_t result_bytes; /* The large results for runs. They have limits of their own. */
+  bool lacks_room;       /* One of these results exceeds its limit. */
   uint8_t version;
   bool adds_data; /* to a map, record, queue or counter */
   bool has_ack;

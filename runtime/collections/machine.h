@@ -75,6 +75,9 @@ struct holt_collections {
   void *dead_arg;
   void (*on_id_clash)(void *arg, const char *queue, uint64_t id); /* see jobs/clash.h */
   void *id_clash_arg;
+  /* See jobs/reply.h. */
+  void (*on_lost_reply)(void *arg, const char *queue, struct holt_buf id, struct holt_buf reply);
+  void *lost_reply_arg;
   uint8_t version;
   bool may_have_ended_runs; /* False saves workflow.c a search. It may differ between members. */
   struct holt__past *past;  /* a ring */
@@ -184,6 +187,8 @@ bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t by
 void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes);
 /* The size up to which the runs of workflows may overdraw the reserve. */
 uint64_t holt__quota_ceiling(const struct holt_collections *c);
+/* Whether so many more bytes leave the state in the first half of the way from its quota to that ceiling. */
+bool holt__quota_fits_half_overdraft(const struct holt_collections *c, uint64_t bytes);
 /* A run has written. What it has added beyond half of the reserve takes no room from other workers. */
 void holt__quota_note_overdraft(struct holt_collections *c, uint64_t before_bytes);
 uint64_t holt__quota_tree_bytes(const struct holt_tree *tree);

@@ -193,9 +193,9 @@ static uint64_t reserve_begin(struct holt_quota quota) {
 }
 
 /* `view` stands before its operations, and is read to its end. `objects`: NULL where one does not exist. */
-static bool admits(const struct holt_collections *c, struct holt_quota quota, struct holt__command_view *view,
+static bool admits(struct holt_collections *c, struct holt_quota quota, struct holt__command_view *view,
                    struct holt_object *const *objects, bool may_overdraw) {
-  struct holt__estimate e = {.version = c->version};
+  struct holt__estimate e = {.c = c, .version = c->version};
   for (uint32_t i = 0; i < view->object_count; i++) {
     e.targets[i] = (struct holt__target){.object = objects[i], .is_new = !objects[i]};
     if (view->op_count == 0 && view->condition_count == 0 && !objects[i]) add(&e, view, i, 0);
@@ -208,6 +208,7 @@ static bool admits(const struct holt_collections *c, struct holt_quota quota, st
     if (bytes > 0) add(&e, view, op.object, bytes);
   }
   holt_map_free(&e.seen);
+  if (e.lacks_room) return false;
   uint64_t freed = 0, limit = quota.max_bytes;
   for (uint32_t i = 0; i < view->object_count; i++) freed += freed_bytes(&e.targets[i]);
   if (view->may_use_reserve || e.has_ack || !e.adds_data)
@@ -259,6 +260,11 @@ void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes) {
 uint64_t holt__quota_ceiling(const struct holt_collections *c) {
   uint64_t quota = c->quota.max_bytes;
   return quota + (quota > OVERDRAFT_BYTES_MIN ? quota : OVERDRAFT_BYTES_MIN);
+}
+
+bool holt__quota_fits_half_overdraft(const struct holt_collections *c, uint64_t bytes) {
+  uint64_t quota = c->quota.max_bytes;
+  return quota == 0 || c->bytes + bytes <= quota + (holt__quota_ceiling(c) - quota) / 2;
 }
 
 void holt__quota_note_overdraft(struct holt_collections *c, uint64_t before_bytes) {

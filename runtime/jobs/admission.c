@@ -100,6 +100,15 @@ static struct holt_buf permit_key(uint8_t out[PERMIT_KEY_BYTES], uint8_t kind, u
   return holt_buf(out, PERMIT_KEY_BYTES);
 }
 
+bool holt__admission_is_finishing(const struct holt_object *queue, uint64_t number) {
+  uint8_t room[PERMIT_KEY_BYTES];
+  return load(queue, permit_key(room, HOLT__REF_FINISHING, number)) != 0;
+}
+
+bool holt__admission_has_finishing(const struct holt_object *queue) {
+  return load(queue, holt_buf(&(uint8_t){HOLT__REF_FINISHING}, 1)) != 0;
+}
+
 static void count_taken(struct holt__run *run, struct holt_object *queue, uint8_t kind, int step) {
   struct holt_buf key = holt_buf(&kind, 1);
   store(run, queue, key, load(queue, key) + (uint64_t)step);

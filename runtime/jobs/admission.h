@@ -16,6 +16,9 @@ bool holt__admission_goes_first(const struct holt__run *run, const struct holt__
 struct holt_item *holt__admission_next(const struct holt_collections *c, const struct holt_object *queue);
 /* A ready job is about to be leased. It takes a permit if it needs one. */
 void holt__admission_take(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Whether this run has a finishing permit; whether any run has one. */
+bool holt__admission_is_finishing(const struct holt_object *queue, uint64_t number);
+bool holt__admission_has_finishing(const struct holt_object *queue);
 /* Free the permit of a job, if it has one. */
 void holt__admission_release(struct holt__run *run, struct holt_object *queue, uint8_t kind, uint64_t number);
 /* A job has a new state. */

@@ -5,7 +5,7 @@
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c, admission.c
- *   life cycle  hold.c, state.c, hold_end.c, reply.c, options.c, park.c, end.c
+ *   life cycle  hold.c, state.c, hold_end.c, overdraft.c, reply.c, options.c, park.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
@@ -345,6 +345,8 @@ uint64_t holt__result_bytes(uint64_t id_bytes, uint64_t other_bytes);
 void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
                        struct holt_job_result result);
 enum { HOLT__SHORT_ERROR_BYTES = 200 };
+/* A small result needs only the room that the job's body frees, and that an error may always take. */
+bool holt__result_is_small(const struct holt__job *job, struct holt_buf value);
 /* The result without its value and with a short error, if the state has no room for all of it. */
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result);
 /* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */
@@ -371,6 +373,8 @@ void holt__result_restored(struct holt_collections *c, struct holt_object *queue
 
 /* The number of the job that may run; HOLT_JOB_NONE: the key has no job, or a hold. */
 uint64_t holt__key_owner(const struct holt_object *queue, struct holt_buf key);
+/* Whether another job waits for the key of this ready job. */
+bool holt__key_has_follower(const struct holt_object *queue, const struct holt__job *job);
 /* Whether a job of its key stands behind the number of `job`, which is not in the queue. */
 bool holt__key_has_job_after(const struct holt_object *queue, const struct holt__job *job);
 void holt__key_join(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
@@ -422,6 +426,7 @@ enum holt__move {
   HOLT__MOVE_WAKE,
   HOLT__MOVE_WAKE_AGAIN, /* The delay that followed a lease is over. */
   HOLT__MOVE_PROMOTE,
+  HOLT__MOVE_DEFER, /* The state has no room for its result: see overdraft.c. */
   HOLT__MOVE_RESERVE,
   HOLT__MOVE_EXTEND,
   HOLT__MOVE_GIVE_BACK,

@@ -4,11 +4,13 @@
  * and `state`, and with `error` and `result` if there are any.
  *
  * - The state is full: the reply loses a large result, and is pushed all the same. An owner (terms.h) needs
- *   the result in order to end, so it gets it beside the reserve, up to the quota's ceiling.
+ *   the result in order to end, so it always gets it: the quota has admitted the command (overdraft.c).
  * - A job with an owner is removed while it runs: the reply has the job's id, and is delayed until the lease
  *   or the hold (hold.c) ends. So the owner does not undo what the worker is still doing.
  * - The queue was destroyed, or an import has not brought it: it begins anew.
- * - An object of another kind has taken its name: there is no reply. */
+ * - An object of another kind has taken its name: there is no reply, and the leader logs that. */
+#include "jobs/reply.h"
+
 #include "base/utf8.h"
 #include "jobs/jobs_impl.h"
 
@@ -43,17 +45,6 @@ static void pack_reply(struct holt_writer *out, const char *queue, const struct 
   holt_write_bytes(out, result->value.data, result->value.len);
 }
 
-/* A small result needs only the room that the job's body frees, and that an error may always take. */
-static bool is_small(const struct holt__job *job, struct holt_buf value) {
-  return value.len > 0 && value.len <= job->body.len + HOLT__SHORT_ERROR_BYTES;
-}
-
-static bool may_overdraw(const struct holt_collections *c, const struct holt__job *job,
-                         struct holt_buf value) {
-  if (job->terms.len == 0 || value.len == 0) return false;
-  return c->bytes + value.len <= holt__quota_ceiling(c);
-}
-
 static struct holt_object *open_replies(struct holt__run *run, const char *queue, struct holt_buf name) {
   static const uint8_t CODECS[] = {HOLT_REPLY_KEY_CODEC, HOLT_REPLY_VALUE_CODEC};
   struct holt_buf options = holt_buf(CODECS, sizeof CODECS);
@@ -82,15 +73,23 @@ void holt__reply_release(struct holt__run *run, const char *queue, struct holt_b
   holt__job_close(&job);
 }
 
+void holt_collections_on_lost_reply(struct holt_collections *c, holt_lost_reply_cb cb, void *arg) {
+  c->on_lost_reply = cb;
+  c->lost_reply_arg = arg;
+}
+
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result, bool is_revoked) {
   if (job->reply.len == 0) return;
   struct holt_object *replies = open_replies(run, queue, job->reply);
-  if (!replies) return;
   uint8_t digits[HOLT__DIGITS_BYTES];
   result.id = holt__job_worker_id(job, digits);
-  bool needs_room = run->c->version < 5 || !is_small(job, result.value);
-  bool is_overdraft = needs_room && may_overdraw(run->c, job, result.value);
+  if (!replies) {
+    if (run->c->on_lost_reply) run->c->on_lost_reply(run->c->lost_reply_arg, queue, result.id, job->reply);
+    return;
+  }
+  bool needs_room = run->c->version < 5 || !holt__result_is_small(job, result.value);
+  bool is_overdraft = needs_room && job->terms.len > 0 && result.value.len > 0;
   if (needs_room && !is_overdraft) result = holt__result_trim(run->c, result);
   struct holt_writer body = {0};
   pack_reply(&body, queue, &result);

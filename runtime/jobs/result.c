@@ -5,8 +5,8 @@
  *   'k' 'n' number, big-endian  -> state u8, until_ms u64; id, error, each u16 + bytes; then the value
  *   'k' 'i' id                  -> the number u64 of the last job with this id
  *
- * No job waits for room. When the state is full, a result loses its value; when even the rest does not fit,
- * the job ends without a result. */
+ * No job waits for this room, or a backlog could not drain. When the state is full, a large result loses its
+ * value; when even the rest does not fit, the job ends without a result. */
 #include <string.h>
 
 #include "base/utf8.h"
@@ -156,6 +156,10 @@ bool holt__result_is_kept(const struct holt_object *queue) {
   return keep_ms(queue) > 0;
 }
 
+bool holt__result_is_small(const struct holt__job *job, struct holt_buf value) {
+  return value.len > 0 && value.len <= job->body.len + HOLT__SHORT_ERROR_BYTES;
+}
+
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result) {
   if (fits(c, &result)) return result;
   if (result.value.len > 0) result.error = holt_buf_text("the result was not kept: the state was full");
@@ -164,12 +168,26 @@ struct holt_job_result holt__result_trim(const struct holt_collections *c, struc
   return result;
 }
 
+/* Without its outcome a job that is done looks as if it had never been put. So the outcome, with a small
+ * result, may use half of the overdraft. It takes no room from the reserve of the workers. */
+static bool keep_in_overdraft(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                              struct holt_job_result result) {
+  if (!holt__result_is_small(job, result.value)) result = holt__result_trim(run->c, result);
+  uint64_t bytes = holt__result_bytes(result.id.len, result.error.len + result.value.len);
+  if (!holt__quota_fits_half_overdraft(run->c, bytes)) return false;
+  store(run, queue, &result);
+  if (bytes > job->body.len) holt__quota_raise_reserve(run->c, bytes - job->body.len);
+  return true;
+}
+
 void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
                        struct holt_job_result result) {
   result.left_ms = keep_ms(queue);
   if (result.left_ms == 0) return;
   result.number = job->number;
   result.id = job->id;
+  bool needs_overdraft = run->c->version >= 5 && !fits(run->c, &result);
+  if (needs_overdraft && keep_in_overdraft(run, queue, job, result)) return;
   result = holt__result_trim(run->c, result);
   if (fits(run->c, &result)) store(run, queue, &result);
 }

@@ -4,7 +4,8 @@
  *             for its key             ^                         ^                 │  ^───────────┘
  *                                     └─────────────────────────┴─give back, fail─┘
  *
- * A job skips the states that do not apply to it. end.c has the ways out of a queue.
+ * A job skips the states that do not apply to it. end.c has the ways out of a queue. In a full state,
+ * overdraft.c can delay a ready job.
  *
  * Ready jobs of one priority are in the order of their numbers. From version 4 on, a job that comes again
  * after a failed attempt or a delay is requeued: it goes behind all jobs that are there. Otherwise a few jobs
@@ -21,6 +22,7 @@ static const struct move {
     [HOLT__MOVE_WAKE] = {.from = HOLT__DELAYED, .to = HOLT__DELAYED | HOLT__READY},
     [HOLT__MOVE_WAKE_AGAIN] = {.from = HOLT__DELAYED, .to = HOLT__READY, .requeues = true},
     [HOLT__MOVE_PROMOTE] = {.from = HOLT__WAITING | HOLT__DELAYED, .to = HOLT__WAITING | HOLT__READY},
+    [HOLT__MOVE_DEFER] = {.from = HOLT__READY, .to = HOLT__DELAYED},
     [HOLT__MOVE_RESERVE] = {.from = HOLT__READY, .to = HOLT__LEASED},
     [HOLT__MOVE_EXTEND] = {.from = HOLT__LEASED, .to = HOLT__LEASED},
     [HOLT__MOVE_GIVE_BACK] = {.from = HOLT__LEASED, .to = HOLT__DELAYED | HOLT__READY},

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "jobs/admission.h"
+#include "jobs/overdraft.h"
 #include "jobs/park.h"
 #include "jobs/tenant.h"
 
@@ -85,6 +86,10 @@ static bool fits_answer(const struct holt__run *run, const struct holt_item *rea
 static struct holt_item *choose(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   if (run->prefix.op == HOLT_OP_PICK) return holt__letter_take_picked(run, queue, op->numbers[4]);
   bool has_runs = holt__queue_has_runs(run->c, queue);
+  if (!has_runs && !holt__overdraft_defer(run, queue)) {
+    holt__job_answer(run, false, 1); /* The worker asks again after a millisecond. */
+    return NULL;
+  }
   struct holt_item *first = has_runs ? holt__admission_next(run->c, queue) : holt__turn_next(queue);
   if (first && !fits_answer(run, first)) first = NULL;
   return holt__queue_admits(run, queue, op->numbers[4], first != NULL) ? first : NULL;

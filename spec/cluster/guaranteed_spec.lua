@@ -303,19 +303,20 @@ describe("a run", function()
     end)
   end)
 
-  scenario("is stuck if the large result of its job finds the state at the ceiling", function(s)
+  scenario("gets the large result of its job later, if that finds the state at the ceiling", function(s)
     s:eval("n1", [[
       flow = node:workflow("flow", function(w) return #w:job("scan", mail, 1) end)
       assert(flow:start("r"))
       local job = assert(mail:reserve { wait = 5 })
       for i = 1, 9 do assert(stock:set(i, ("x"):rep(500000))) end
       assert(node:set_quota(256 << 10))
-      assert(job:ack { result = ("x"):rep(20000) })
-      assert(stock:clear())]])
+      local outcome = { result = ("x"):rep(20000) }
+      assert(select(2, job:ack(outcome)).code == "full")
+      assert(stock:clear())
+      assert(job:ack(outcome))]])
     s:run(10)
     local run = s:eval("n1", "flow:get('r')")
-    assert.equal("stuck", run.state)
-    assert.matches("result", run.error)
+    assert.same({ "done", 20000 }, { run.state, run.result })
   end)
 
   scenario("takes nothing from a frozen worker, whose step has the same key and was undone meanwhile", function(s)

@@ -148,6 +148,17 @@ describe("the reply of a job", function()
   end)
 end)
 
+describe("a reply whose queue has become a map", function()
+  it("is named in the log", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        assert(node:queue("q"):put("x", { id = "a", reply = "taken" }) and node:queue("taken"):destroy())
+        assert(node:map("taken"):set("a", 1) and node:queue("q"):pop())]])
+      assert.matches("the reply of job a of queue 'q' is dropped, because 'taken' is not a queue", s:output(name), 1, true)
+    end)
+  end)
+end)
+
 describe("t:progress", function()
   cluster.guard(before_each, after_each)
 

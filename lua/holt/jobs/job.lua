@@ -4,13 +4,16 @@
 -- A holder that has learnt of the end in another way sets `must_let_go`, and sends a nack when its work has stopped.
 -- @module holt.jobs.job
 local arguments = require("holt.util.arguments")
+local backoff = require("holt.util.backoff")
 local clock = require("holt.cluster.clock")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local failures = require("holt.jobs.failures")
 local leases = require("holt.objects.lease")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
 
 local M = {}
@@ -21,6 +24,7 @@ local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
 local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
 local RESULT_AT = #"\x81\xa6result" + 1 -- in the MessagePack of { result = … }
 local FAR = 1e12 -- seconds
+local HOLD_MIN, HOLD_MAX = 0.05, 2 -- seconds between two acknowledgements in a full state
 local WAIT_RULES = { timeout = { "seconds" } }
 local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local SNOOZE_RULES = { at = { "seconds" }, at_most = { "seconds" } }
@@ -221,7 +225,7 @@ local function first_acknowledged(job, _, done)
   return acknowledged(job, done[1])
 end
 
--- No result keeps a job from finishing. In a cluster with older members no queue keeps results.
+-- A result that is too large does not keep a job from finishing. In a cluster with older members no queue keeps results.
 ---@param job holt.Job
 ---@param result any
 ---@param timeout? number
@@ -240,12 +244,43 @@ local function ack_with(job, result, timeout)
   return note_unknown(job, object.applied(first_acknowledged, job, ok, done))
 end
 
+---Acknowledge a job whose lease a worker renews. While the state has no room for a result that a run needs, keep it and send it again.
+---@param job holt.Job
+---@param result any
+---@param timeout? number
+---@return true|nil
+---@return holt.Error? err
+function M.ack_when_room(job, result, timeout)
+  local ok, err = ack_with(job, result, timeout)
+  if ok or not quota.is_refusal(err) then
+    return ok, err
+  elseif failures.is_news(job.queue, "unrecorded") then
+    local text = "%s: queue '%s': the cluster's state is full, so job %s waits with its result; "
+      .. "free some room or raise the quota before you stop this node"
+    core.log("warn", text:format(job.queue.node.name, job.queue.name, job.id))
+  end
+  local pauses, deadline = backoff.new(HOLD_MIN, HOLD_MAX), timeout and core.now() + timeout
+  while quota.is_refusal(err) and pauses:sleep(deadline) do
+    ok, err = ack_with(job, result, timeout)
+  end
+  return ok, err
+end
+
+-- If the function of a worker overlooks a failure of this call, the worker sends the result again.
+local function ack_at_work(job, opts)
+  job.given_result = opts.result
+  return M.ack_when_room(job, opts.result, opts.timeout)
+end
+
 local function ack_by_options(job, given)
   local opts = options.check("job:ack", given or nil, ACK_RULES)
   local has_result = opts.result ~= nil
   if has_result and opts.fence then
     error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", options.script_level())
   elseif has_result and not job.is_over then
+    if M.by_task[core.current()] == job then
+      return ack_at_work(job, opts)
+    end
     return ack_with(job, opts.result, opts.timeout)
   end
   return finish(job, "ack", OP.ack, object.write_options(opts), { job.number, job.fence })

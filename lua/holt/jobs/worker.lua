@@ -2,6 +2,7 @@
 --
 -- - The function returns: the job is done. It returns `nil, err` or raises an error: the job is tried again later.
 -- - It fails because the state is full: the job comes again, and the attempt does not count. Its writes may use the quota's reserve.
+-- - The state has no room for a result that a run needs: the worker keeps the result and the lease until there is room.
 -- - The function waits or computes: the loop renews its lease (runtime/binding/objects/renewal.c).
 -- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one.
 -- - A lease is lost (the cluster cannot be reached in time): the function is canceled, because another worker may have the job.
@@ -151,7 +152,10 @@ end
 
 local function report(self, job, outcome, value)
   if outcome == "done" then
-    return jobs.ack(job, value ~= nil and { result = value } or nil)
+    if value == nil or job.is_over then
+      return jobs.ack(job)
+    end
+    return jobs.ack_when_room(job, value)
   elseif quota.is_refusal(value) then
     return jobs.give_back(job, nil, FULL_DELAY)
   end
@@ -315,6 +319,9 @@ end
 
 -- Returns the next job, if the acknowledgement has brought one.
 local function acknowledge(self, worker, job, result)
+  if job.given_result ~= nil then
+    result = job.given_result
+  end
   if result ~= nil and not results.is_worth_sending(job, result) then
     result = nil
   end

@@ -26,7 +26,7 @@ function Job:is_held() end
 ---it cannot be encoded or exceeds 256 KiB; that gets a warning.
 ---@param options? { result?: any, timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err timeout, no_quorum, unknown, closed
+---@return holt.Error? err timeout, no_quorum, unknown, closed, full
 function Job:ack(options) end
 
 ---Put the job off, without counting this attempt. `work` then ignores what its function returns.

@@ -17,7 +17,7 @@ const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
 
 /**
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
- *   isRenewing: boolean, hasResult?: boolean }} Lease
+ *   isRenewing: boolean, hasResult?: boolean, lacksRoom?: boolean }} Lease
  */
 
 /** The lease stands for the job's id until the job has arrived. @param {string} text @param {number} visibility @param {number} began */
@@ -254,6 +254,10 @@ class Keeper {
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
       this.#inTransit.delete(lease.text);
+      if (error.code === "full" && !lease.lacksRoom) {
+        lease.lacksRoom = true;
+        this.#tell({ warning: `job ${lease.id} waits with its result: ${error.message}` });
+      }
       if (isTransient(error)) this.#report(lease, outcome);
       else if ([400, 413].includes(error.status) && outcome.result) {
         const refused = failure("fail", `its result was refused: ${error.message}`);
@@ -266,16 +270,21 @@ class Keeper {
 
   /**
    * The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key.
+   * A result that waits for room gets requests of its own, so that it blocks no other outcome.
    * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
    */
-  #submit({ text, visibility }, { verb, fields = "", result, needsTwin }) {
+  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin }) {
     const suffix = needsTwin ? "_exact" : "";
-    return this.#batches.add(verb + suffix + fields, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
+    const isAlone = lacksRoom && verb === "ack";
+    /** @type {GoesOn} */
+    const goesOn = (error) => isAlone || verb !== "ack" || error.code !== "full";
+    const key = isAlone ? text : verb + suffix + fields;
+    return this.#batches.add(key, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
       const leases = items.map((item) => item.text);
       const results = items.some((item) => item.result) && `"results${suffix}":[${items.map((item) => item.result ?? "null")}]`;
       const body = `{${[`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean)}}`;
       const outgoing = { method: "POST", path: `${pathOf(this.#settings.queue)}/${verb}`, body };
-      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4) }).catch((error) => {
+      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
         if (error.code !== "fenced") throw error;
         return { answer: { lost: leases } };
       });

@@ -53,6 +53,7 @@ class _Claim:
         self.renewed = now()
         self.renew_at = self.renewed + visibility / 3
         self.is_renewing = False
+        self.lacks_room = False  # The full state has refused its outcome.
 
 
 class _Lease(_Claim):
@@ -327,6 +328,9 @@ class Worker:
         with self._changed:
             self._reporting.remove(lease)
             if isinstance(error, HoltError) and is_transient(error) and not self._ended.is_set():
+                if error.code == "full" and not lease.lacks_room:
+                    lease.lacks_room = True
+                    self._warn(f"job {lease.job.id} waits with its result: {error}")
                 self._report(lease, outcome)
             elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
                 refused = failure("fail", f"its result was refused: {error}")
@@ -336,7 +340,14 @@ class Worker:
             self._changed.notify_all()
 
     def _submit(self, lease: _Claim, step: Step) -> Future[Any]:
-        """The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key."""
+        """The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key.
+
+        A result that waits for room gets requests of its own, so that it blocks no other outcome.
+        """
+        is_alone = lease.lacks_room and step.verb == "ack"
+
+        def goes_on(error: HoltError, _have_all_failed: bool) -> bool:
+            return is_alone or step.verb != "ack" or error.code != "full"
 
         def send(items: list[tuple[str, str]], _goes_on: object) -> list[bool]:
             leases, results = [text for text, _ in items], [result for _, result in items]
@@ -346,14 +357,15 @@ class Worker:
             path, body = f"{self._path}/{step.verb}", "{" + ",".join(filter(None, fields)) + "}"
             silence = min(SILENCE, lease.visibility / 4)
             try:
-                lost = set(self._client._post(path, body, silence=silence)["lost"])
+                lost = set(self._client._post(path, body, silence=silence, goes_on=goes_on)["lost"])
             except HoltError as error:
                 if error.code != "fenced":
                     raise
                 lost = set(leases)
             return [text not in lost for text in leases]
 
-        return self._batches.add(step.verb + step.fields + step.result_field, (lease.text, step.result), len(step.result), send, Future())
+        key = lease.text if is_alone else step.verb + step.fields + step.result_field
+        return self._batches.add(key, (lease.text, step.result), len(step.result), send, Future())
 
 
 class AsyncWorker:

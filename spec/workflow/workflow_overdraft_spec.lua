@@ -1,0 +1,76 @@
+-- The results of the jobs of runs in a full state: none is lost, no job is repeated, and the state stays below its ceiling.
+local flows = require("spec.helper.flows")
+
+local QUOTA = 256 << 10
+local CEILING = QUOTA + (4 << 20)
+
+describe("a job's result that finds the state above its ceiling", function()
+  local WORKERS = {
+    ["returns it"] = "return result",
+    ["acknowledges with it"] = "assert(job:ack { result = result })",
+    ["overlooks that its acknowledgement has failed"] = "job:ack { result = result, timeout = 1 }",
+  }
+  for _, place in ipairs { "at_member", "at_client" } do
+    for name, code in pairs(WORKERS) do
+      it(("is written later by a worker that %s (%s)"):format(name, place), function()
+        flows[place]([[
+          renders = node:queue("renders", { attempts = 1, visibility = 2 })
+          flow = node:workflow("flow", function(w) return #w:job("render", renders, 1) end)]], function(s, at)
+          s:eval(at, "flow:start('a'); holt.sleep(1)")
+          s:eval("n1", "for i = 1, 9 do node:map('ballast'):set(i, ('x'):rep(500000)) end")
+          assert(s:eval("n1", "return node:set_quota(...)", QUOTA))
+          s:eval(at, ("local _ = renders:work(function(_, job) did('render') local result = ('x'):rep(60000) %s end)"):format(code))
+          s:run(12)
+          assert.equal("waiting", s:eval(at, "flow:get('a').state"))
+          assert.matches("job flow/a/render waits with its result", s:output(at))
+          s:eval(at, "node:map('ballast'):clear()")
+          assert.equal(60000, flows.await(s, at, "a", "done").result)
+          assert.same({ "render" }, flows.done(s))
+        end)
+      end)
+    end
+  end
+end)
+
+describe("a backlog of jobs whose results exceed the overdraft", function()
+  local RUNS = 120
+  local SCRIPT = [[
+    renders, calls = node:queue("renders"), 0
+    flow = node:workflow("flow", { keep = 1 }, function(w, number)
+      for i = 1, %d do assert(#w:job("render " .. i, renders, i, %s) == 60000) end
+      w:step("store", function() return ("x"):rep(60000) end)
+    end)
+    function work()
+      renders:work({ workers = %d }, function()
+        calls = calls + 1
+        holt.sleep(%g)
+        return ("x"):rep(60000)
+      end)
+    end]]
+  local BACKLOGS = {
+    ["one job a run, all leased at once"] = { jobs = 1, workers = RUNS, seconds = 1 },
+    ["three jobs a run and one worker"] = { jobs = 3, workers = 1, seconds = 0 },
+    ["three jobs a run, all leased at once"] = { jobs = 3, workers = RUNS, seconds = 0.2 },
+    ["slow jobs with keys and tenants"] = { jobs = 2, workers = 8, seconds = 3, options = "{ key = w.id, tenant = 't' .. number % 3 }" },
+  }
+  for name, backlog in pairs(BACKLOGS) do
+    it("drains with " .. name, function()
+      flows.at_client(SCRIPT:format(backlog.jobs, backlog.options or "{}", backlog.workers, backlog.seconds), function(s, at)
+        s:eval(at, "for i = 1, ... do assert(flow:start('r/' .. i, i)) end holt.sleep(2)", RUNS)
+        assert(s:eval("n1", "return node:set_quota(...)", QUOTA))
+        s:eval(at, "work()")
+        local counts
+        for _ = 1, 1000 do
+          s:run(1)
+          assert.is_true(s:eval("n1", "node:status().cluster.state_bytes") <= CEILING)
+          counts = s:eval(at, "flow:counts()")
+          if counts.running + counts.waiting == 0 then
+            break
+          end
+        end
+        assert.same({ 0, 0, 0 }, { counts.running, counts.waiting, counts.stuck })
+        assert.equal(RUNS * backlog.jobs, s:eval(at, "calls"))
+      end)
+    end)
+  end
+end)
