@@ -216,10 +216,12 @@ holt.log = log
 ---@field handler? string In an `error` event: the handler or task that raised it.
 ---@field is_misfit? boolean With `schema`: the message is well formed, but a value does not fit the type of its field.
 ---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
+---From `log:emit`: the entry is written, or may yet be.
 ---@field remote? { code: string, message: string } With `remote_error`: the error that the other handler raised, if it has a code.
 ---@field done? integer The entries that a bulk write had written before it failed.
 ---@field undelivered? integer From `node:close`: events that were not acknowledged, counted for each peer.
----@field hash? string From `log:emit`: the entry that was written.
+---@field hash? string From `log:emit`: the entry, which is on this disk.
+---@field pending_hash? string From `log:emit`: the entry, which is not on the disk yet. A crash may lose it.
 ---@field outcome? fun(self: holt.Error, options?: holt.Timeout): any, any With `unknown`: wait for the result of the write.
 
 ---The options of a call that waits: `{ timeout = seconds }`. The seconds alone mean the same.

@@ -81,9 +81,9 @@
 ---@field holders_in_step integer Linked holders that have all of this holder's entries.
 ---@field authors integer
 ---@field disk_full boolean
----@field writable boolean False after a failed commit, until its cause has gone.
+---@field writable boolean False after a failed commit, until its cause has gone, and while the disk hangs.
 ---@field problem? string Why it cannot write.
----@field problem_code? string The code of that error, such as `disk_full`, `locked`, `io` or `corrupt`.
+---@field problem_code? string The code of that error, such as `disk_full`, `locked`, `stalled`, `io` or `corrupt`.
 
 ---What `node:journal` returns.
 ---@class holt.Log
@@ -119,8 +119,8 @@ local JournalEvents = {}
 ---@return self
 function JournalEvents:on(name, f) end
 
----Write an entry. Returns its hash when it is on the disk. After the error `timeout` the entry is on this disk, but too few other holders
----have it.
+---Write an entry. Returns its hash when it is on the disk. After an error with `err.hash` the entry is on this disk, but too few other
+---holders have it. With `err.may_have_run` and no `err.hash`, its outcome is unknown.
 ---@param name string The name of the message.
 ---@param message any
 ---@param options? holt.EmitOptions

@@ -7,6 +7,7 @@
  * - Too few other holders in time: nil, timeout; err.hash tells the entry, which is durable here, and
  * err.holders how many others have it.
  * - The journal is closed meanwhile: nil, closed, with the same two once it is durable here.
+ * - Time-out or close before it is durable: err.may_have_run without err.hash, since a crash may lose it.
  * - The task is canceled: nobody waits any more; the entry is written all the same. */
 #include <stdlib.h>
 #include <string.h>
@@ -69,13 +70,17 @@ void holt__journal_emits_shut(struct lua_journal *journal) {
   }
 }
 
-/* With the entry's hash, and at how many other holders it is. */
-static int fail_named(lua_State *L, const struct holt_err *err, const struct holt_journal_emit *told) {
+/* The journal has taken the entry. It has a hash once it is sealed, which is before it is durable. */
+static int fail_taken(lua_State *L, const struct holt_err *err, const struct holt_journal_emit *told,
+                      bool is_durable) {
+  int count = holt_lua_fail(L, err);
+  lua_pushboolean(L, true);
+  lua_setfield(L, -2, "may_have_run");
+  if (told->number == 0) return count;
   char hash[HOLT__HEX];
   holt__write_hex(hash, told->hash);
-  int count = holt_lua_fail(L, err);
   lua_pushlstring(L, hash, 64);
-  lua_setfield(L, -2, "hash");
+  lua_setfield(L, -2, is_durable ? "hash" : "pending_hash");
   lua_pushinteger(L, told->have);
   lua_setfield(L, -2, "holders");
   return count;
@@ -85,12 +90,12 @@ static int fail_late(lua_State *L, const struct holt_journal_emit *told, bool is
   struct holt_err err;
   if (!is_durable) {
     holt_err_set(&err, HOLT_ETIMEOUT, "emit: not on the disk in time; it is still being written");
-    return told->number == 0 ? holt_lua_fail(L, &err) : fail_named(L, &err, told);
+    return fail_taken(L, &err, told, is_durable);
   }
   holt_err_set(&err, HOLT_ETIMEOUT,
                "emit: on the disk here, but at %u of the %u other holders that were asked for", told->have,
                told->holders);
-  return fail_named(L, &err, told);
+  return fail_taken(L, &err, told, is_durable);
 }
 
 static int fail_shut(lua_State *L, const struct holt_journal_emit *told, bool is_durable) {
@@ -102,7 +107,7 @@ static int fail_shut(lua_State *L, const struct holt_journal_emit *told, bool is
                  told->have, told->holders);
   else
     holt_err_set(&err, HOLT_ECLOSED, "emit: closed before it was on the disk; it is still being written");
-  return told->number == 0 ? holt_lua_fail(L, &err) : fail_named(L, &err, told);
+  return fail_taken(L, &err, told, is_durable);
 }
 
 static int emit_finish(lua_State *L, struct holt_wait *wait) {
