@@ -6,6 +6,7 @@
  * - A dial without an answer does not hold up the next, and the first connection is used (RFC 8305).
  * - A connection that ends is a failure of its address, unless the address may lead to another member: it is
  * a name with more addresses, or it has served and is not the member's own.
+ * - The clients of one process begin only a few dials in each turn of their loop.
  * - After a round the client pauses: twice as long each time, with full jitter, up to a ceiling that depends
  *   on the most hopeful answer. A link that has lasted begins the rounds anew. */
 #include "clients/dialer.h"
@@ -202,7 +203,8 @@ static const char *dial(void *arg, uint64_t *delay_ms) {
   struct holt__dialer *d = arg;
   bool is_late = d->overlap_ms != 0 && now_ms(d) > d->overlap_ms + LATE_MS;
   d->overlap_ms = 0;
-  if (is_late) { /* The own loop stood still, and may not have seen that the last dial has succeeded. */
+  /* A late loop may not have seen that the last dial has succeeded. */
+  if (is_late || !holt_env_admit_dial(d->env)) {
     *delay_ms = 1;
     return NULL;
   }

@@ -36,6 +36,13 @@ bool holt_env_is_held(const struct holt_env *env) {
   return env->is_held;
 }
 
+bool holt_env_admit_dial(struct holt_env *env) {
+  enum { DIALS_A_TURN = 16 };
+  if (env->dials == DIALS_A_TURN) return false;
+  env->dials++;
+  return true;
+}
+
 void holt_env_tick(struct holt_env *env, uint64_t interval_ms, holt_tick_cb cb, void *arg) {
   if (env->ops->tick == NULL) return;
   if (interval_ms > 0) { /* stopping touches nothing else: it may happen within the tick */
@@ -127,6 +134,7 @@ uint64_t holt__timer_slack_ms(const struct holt_timer *timer) {
 }
 
 unsigned holt__env_run_timers(struct holt_env *env) {
+  env->dials = 0;
   unsigned count = 0;
   uint64_t order_limit =
       env->timers.next_order; /* a timer set by one that runs now waits for the next turn */

@@ -32,6 +32,10 @@ bool holt_env_turn_held(struct holt_env *env);
 bool holt_env_is_held(const struct holt_env *env);
 /* The number of calls of holt_env_turn. It stands still while a script holds the loop. */
 uint64_t holt_env_free_turns(const struct holt_env *env);
+/* Take one of the few dials that all clients of this loop may begin in one turn. False: ask again from a
+ * timer. A turn with the handshakes of a whole fleet would outlast their time-outs, and so would each retry.
+ */
+bool holt_env_admit_dial(struct holt_env *env);
 /* Close what is still open (without calling back) and free the env. */
 void holt_env_free(struct holt_env *env);
 
@@ -126,7 +130,8 @@ struct holt_work {
   void (*run)(void *arg);  /* on a worker's thread; touches nothing that the loop touches meanwhile */
   void (*done)(void *arg); /* exactly once, on the loop, never inside holt_env_work() */
   void *arg;
-  void *job; /* the env's */
+  const char *path; /* The folder that `run` writes to, or NULL. Borrowed until `done`. */
+  void *job;        /* the env's */
 };
 
 /* Begin the work. It cannot be taken back. holt_env_free() waits for what is running and calls no `done`; on

@@ -54,6 +54,7 @@ struct holt_env {
   uint64_t dirs_opened;  /* until now */
   struct holt_histogram syncs;
   uint64_t free_turns;
+  unsigned dials; /* Number of dials that were admitted since the timers last ran. */
   bool is_held;
   holt_tick_cb tick_cb; /* read by a signal handler: set before the tick runs */
   void *tick_arg;

@@ -60,6 +60,14 @@ static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t c
   return is_unserved;
 }
 
+static bool is_led(struct holt_cluster *cluster) {
+  struct holt_cluster_status *status = holt_alloc(sizeof *status);
+  holt_cluster_status(cluster, status);
+  bool has_quorum = status->has_quorum;
+  free(status);
+  return has_quorum && holt_cluster_has_state(cluster);
+}
+
 int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code) {
   struct holt_err err;
   char subject[300], more[600] = "";
@@ -72,6 +80,8 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
   bool is_sick = cluster != NULL && holt_cluster_health(cluster).health != HOLT_HEALTHY;
   is_waiting |= code == HOLT_EBUSY && is_sick;
   bool is_unserved = is_waiting && cluster != NULL && say_more(cluster, code, more, sizeof more);
+  /* In a busy process a task runs long after its time-out. */
+  bool has_recovered = code == HOLT_ENOLEADER && cluster != NULL && is_led(cluster);
   const char *then = "";
   if (code == HOLT_EUNKNOWN)
     then = ": it may have been done, or may yet be; err:outcome(timeout) waits for the answer";
@@ -89,6 +99,9 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
     holt__quota_refusal(node, blame->object, &err);
   else if (code == HOLT_ENOLEADER && is_unserved)
     holt_err_set(&err, code, "%s: %s", subject, more + strlen("; "));
+  else if (has_recovered)
+    holt_err_set(&err, code, "%s: this node did not reach the leader in time, but knows it now: try again%s",
+                 subject, more);
   else
     holt_err_set(&err, code, "%s: %s%s%s", subject, holt_err_text(code), then, more);
   return holt_lua_fail(L, &err);
