@@ -273,6 +273,7 @@ struct holt_env *holt_env_uv_new(void) {
     return NULL;
   }
   holt__env_init(&uv->env, &uv_ops);
+  holt_list_init(&uv->works);
   holt_list_init(&uv->streams);
   holt_list_init(&uv->listeners);
   holt_list_init(&uv->dials);

@@ -294,7 +294,7 @@ const char *holt_env_uv_await_disks(struct holt_env *env, uint64_t timeout_ms) {
       uv_sleep(1);
     }
   }
-  return NULL;
+  return holt__uv_await_works((struct holt_uv *)env, deadline_ns);
 }
 
 void holt__uv_close_dirs(struct holt_uv *uv) {

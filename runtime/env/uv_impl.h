@@ -45,6 +45,7 @@ struct holt_uv {
   uv_timer_t reclaim; /* zeroed until holt_env_plan_reclaim */
   holt_timer_cb reclaim_cb;
   void *reclaim_arg;
+  struct holt_list works; /* Worker jobs whose `done` is still to come. */
   struct holt_list streams, listeners, dials;
   struct holt_uv_names *names; /* NULL until the first name is looked up */
   uv_async_t names_wake;       /* of `names` */
@@ -184,6 +185,8 @@ int holt__uv_poll(struct holt_env *env, int fd, void (*cb)(void *arg), void *arg
 int holt__uv_stdio(struct holt_env *env, int number, struct holt_stream **out, struct holt_err *err);
 
 void holt__uv_work(struct holt_env *env, struct holt_work *work);
+/* Wait for the jobs that write to a folder. Returns the folder of one that misses the deadline, or NULL. */
+const char *holt__uv_await_works(struct holt_uv *uv, uint64_t deadline_ns);
 
 int holt__uv_dir_open(struct holt_env *env, const char *path, struct holt_dir **out, struct holt_err *err);
 /* Close every directory without calling back, once the job under way has ended. */

@@ -1,4 +1,5 @@
 /* uv_work.c - worker jobs on the thread pool of libuv. */
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -9,11 +10,15 @@ struct uv_job {
   uv_work_t request;
   struct holt_uv *uv;
   struct holt_work *work;
+  struct holt_list node; /* in uv->works */
+  const char *path;
+  atomic_bool has_run;
 };
 
 static void run(uv_work_t *request) {
   struct uv_job *job = request->data;
   job->work->run(job->work->arg);
+  job->has_run = true;
 }
 
 static void after(uv_work_t *request, int status) {
@@ -22,6 +27,7 @@ static void after(uv_work_t *request, int status) {
   bool is_silent = job->uv->is_closing;
   (void)status; /* it is never canceled */
   holt__uv_refresh_now(job->uv);
+  holt_list_remove(&job->node);
   free(job);
   if (is_silent) return;
   work->job = NULL;
@@ -35,7 +41,20 @@ void holt__uv_work(struct holt_env *env, struct holt_work *work) {
   job->uv = uv;
   job->work = work;
   job->request.data = job;
+  job->path = work->path;
+  holt_list_push(&uv->works, &job->node);
   work->job = job;
   int rc = uv_queue_work(&uv->loop, &job->request, run, after);
   HOLT_ASSERT(rc == 0); /* fails without a work function only */
+}
+
+const char *holt__uv_await_works(struct holt_uv *uv, uint64_t deadline_ns) {
+  HOLT_LIST_EACH(&uv->works, node, next) {
+    const struct uv_job *job = HOLT_CONTAINER(node, struct uv_job, node);
+    while (job->path != NULL && !job->has_run) {
+      if (uv_hrtime() >= deadline_ns) return job->path;
+      uv_sleep(1);
+    }
+  }
+  return NULL;
 }

@@ -356,8 +356,10 @@ static int load(struct holt_journal *j, struct holt_err *err) {
 
 /* The index of keys is the last thing that an opening writes: a journal that has it opens by reading. */
 static int look_obstacle(struct holt_journals *all, const char *name, struct holt_err *err) {
-  int rc = holt_kv_obstacle(all->kv);
+  const struct holt_err *stall = &all->checkup.stall;
+  int rc = stall->code != 0 ? stall->code : holt_kv_obstacle(all->kv);
   if (rc == 0 || holt_book_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE) return 0;
+  if (rc == HOLT_ESTALLED) return holt_err_set(err, HOLT_EBUSY, "%s", stall->message);
   if (rc == HOLT_EBUSY) return holt_err_set(err, rc, "the store in '%s' is being compacted", all->directory);
   return holt_err_set(err, HOLT_EAGAIN,
                       "cannot write to the store in '%s': another program holds its write lock; end that "

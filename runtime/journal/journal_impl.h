@@ -9,6 +9,7 @@
 #define HOLT_JOURNAL_IMPL_H
 
 #include "base/map.h"
+#include "cluster/health.h"
 #include "dag/dag.h"
 #include "dag/exchange.h"
 #include "journal/book.h"
@@ -260,6 +261,14 @@ struct holt_journal {
   struct holt_journal_status counts;
 };
 
+struct holt__journal_checkup {
+  struct holt_health_meter meter;
+  struct holt_timer timer;
+  uint64_t computed; /* Number of sealings and checks that have ended. */
+  uint64_t counted;  /* The same at the last sample without a write: they do not show that a write moves. */
+  struct holt_err stall; /* Its code is 0 unless the disk is stalled. */
+};
+
 struct holt_journals {
   struct holt_env *env;
   struct holt_links *links;
@@ -274,6 +283,7 @@ struct holt_journals {
   struct holt_map station_by_link;
   struct holt_list compactions; /* struct holt_journal_compaction: who waits for the one under way */
   bool is_compacting;
+  struct holt__journal_checkup checkup;
   bool is_damage_told;   /* of its pages */
   uint64_t bytes_before; /* it */
   uint64_t last_source;
@@ -308,6 +318,11 @@ void holt__journal_free(struct holt_journal *journal);
 /* Close a store whose pages are damaged, so that its next opening makes it anew; false: others use it, or it
  * is in order. */
 bool holt__journals_close_damaged(struct holt_journals *all);
+
+/* checkup.c */
+void holt__journals_checkup_init(struct holt_journals *all);
+/* Work has gone to a worker thread: watch it until it ends. */
+void holt__journals_checkup_start(struct holt_journals *all);
 
 /* write.c */
 uint32_t holt__entry_overhead(void);

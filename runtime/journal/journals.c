@@ -31,6 +31,7 @@ struct holt_journals *holt_journals_new(struct holt_env *env, struct holt_links 
   holt_list_init(&all->journals);
   holt_list_init(&all->stations);
   holt_list_init(&all->compactions);
+  holt__journals_checkup_init(all);
   return all;
 }
 
@@ -148,6 +149,7 @@ bool holt__journals_close_damaged(struct holt_journals *all) {
   bool is_damaged = holt_kv_is_damaged(all->kv); /* it is marked now */
   if (!is_damaged || !holt_kv_drop(all->kv)) return false;
   holt_signer_free(all->directory_key);
+  holt_timer_stop(&all->checkup.timer);
   all->directory_key = NULL;
   all->kv = NULL;
   return true;
@@ -350,6 +352,7 @@ void holt_journals_free(struct holt_journals *all) {
   all->end = (struct holt_env_end){.cb = on_end, .arg = all};
   holt_env_at_end(all->env, &all->end);
   HOLT_LIST_EACH(&all->journals, at, next) holt__journal_kill(HOLT_CONTAINER(at, struct holt_journal, node));
+  holt_timer_stop(&all->checkup.timer);
   all->is_dead = true;
   holt__journals_bury(all);
 }

@@ -269,6 +269,7 @@ static void begin_sealing(struct holt_journal *j) {
   }
   s->work = (struct holt_work){.run = seal, .done = sealed, .arg = s};
   holt_env_work(j->all->env, &s->work);
+  holt__journals_checkup_start(j->all);
 }
 
 /* --- What the index takes ---------------------------------------------------------------------------------
@@ -346,6 +347,7 @@ static void sealed(void *arg) {
   struct holt__batch *batch = s->batch;
   s->is_busy = false;
   s->batch = NULL;
+  j->all->checkup.computed++;
   if (j->is_dead) {
     holt__journal_bury(j);
     return;
@@ -444,6 +446,7 @@ static void checked(void *arg) {
   struct holt__checking *c = arg;
   struct holt_journal *j = c->journal;
   c->is_busy = false;
+  j->all->checkup.computed++;
   if (j->is_dead) {
     holt__journal_bury(j);
     return;
@@ -473,6 +476,7 @@ static void begin_checking(struct holt_journal *j) {
   c->journal = j;
   c->work = (struct holt_work){.run = check, .done = checked, .arg = c};
   holt_env_work(j->all->env, &c->work);
+  holt__journals_checkup_start(j->all);
 }
 
 /* --- Committing -------------------------------------------------------------------------------------------
@@ -631,6 +635,7 @@ static void committed(void *arg, int status, const struct holt_err *err) {
 /* An empty commit needs no room, so it does not tell that a full disk has some again. */
 const struct holt_err *holt_journal_problem(struct holt_journal *j) {
   if (j->is_broken || j->is_paused) return &j->failure;
+  if (j->all->checkup.stall.code != 0) return &j->all->checkup.stall;
   if (j->room_wanted > 0 && holt_kv_has_room(j->all->kv, j->room_wanted)) j->room_wanted = 0;
   return j->room_wanted > 0 ? &j->failure : NULL;
 }
@@ -667,6 +672,7 @@ static void begin_commit(struct holt_journal *j) {
   c->journal = j;
   c->job = (struct holt_kv_job){.write = commit_write, .done = committed, .arg = c};
   holt_kv_submit(j->all->kv, &c->job);
+  holt__journals_checkup_start(j->all);
 }
 
 /* --- Every turn -------------------------------------------------------------------------------------------

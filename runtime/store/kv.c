@@ -128,7 +128,8 @@ static void start_next(struct holt_kv *kv) {
   } else {
     return;
   }
-  kv->work = (struct holt_work){.run = work, .done = work_done, .arg = kv};
+  kv->work = (struct holt_work){
+      .run = work, .done = work_done, .arg = kv, .path = kv->dir != NULL ? kv->path : NULL};
   kv->began_ns = holt_env_clock_ns(kv->env);
   holt_env_work(kv->env, &kv->work);
 }
@@ -148,6 +149,7 @@ static void work_done(void *arg) {
   if (job == &kv->compaction) kv->is_compacting = false;
   struct holt_err err = job->err; /* the job's memory may be gone before the callback returns */
   kv->running = NULL;
+  kv->jobs_ended++;
   start_next(kv); /* the disk shall not wait for the callback */
   if (job->done != NULL) job->done(job->arg, err.code, &err);
 }
@@ -180,6 +182,15 @@ int holt_kv_compact(struct holt_kv *kv, holt_kv_done_cb done, void *arg) {
 int holt_kv_obstacle(struct holt_kv *kv) {
   if (kv->dir != NULL && kv->is_compacting) return HOLT_EBUSY;
   return holt__kv_has_other_writer(kv) ? HOLT_ELOCKED : 0;
+}
+
+bool holt_kv_is_writing(struct holt_kv *kv) {
+  if (kv->running == NULL || kv->running == &kv->compaction) return false;
+  return !holt__kv_has_other_writer(kv);
+}
+
+uint64_t holt_kv_jobs_ended(const struct holt_kv *kv) {
+  return kv->jobs_ended;
 }
 
 void holt_kv_compact_stop(struct holt_kv *kv) {

@@ -88,7 +88,7 @@ struct holt_kv {
   struct holt_list jobs; /* that wait */
   struct holt_kv_job *running, checkpoint, compaction;
   struct holt_work work;
-  uint64_t began_ns;
+  uint64_t began_ns, jobs_ended;
   bool is_compacting, is_closing, is_settled;
   atomic_bool stop; /* the compaction shall end soon */
   void (*closed)(void *arg);

@@ -1,4 +1,5 @@
 -- What a simulation cannot show of health: Lua that never returns, an idle disk, and a thread that hangs in a sync.
+local holt = require("holt")
 local test = require("holt.test")
 
 -- Each sync waits for as long as the file that HANG names exists.
@@ -10,6 +11,7 @@ int fdatasync(int fd) {
   while (access(getenv("HANG"), F_OK) == 0) usleep(10000);
   return (int)syscall(SYS_fdatasync, fd);
 }
+int fsync(int fd) { return fdatasync(fd); }
 ]]
 local MEMBER = "holt = require 'holt' node = holt.node { cluster = { members = %d } }"
 
@@ -43,5 +45,29 @@ describe("a real member", function()
     os.remove(flag)
     node:restart()
     node:wait_for("node:map('stock'):get('pear') == 1")
+  end)
+end)
+
+describe("a real node whose journal hangs in a sync", function()
+  it("fails its probes, keeps its loop free, and ends on a signal", function()
+    local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
+    local address = "127.0.0.1:" .. test.free_port()
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_DISK))))
+    local node = test.start({ name = "edge", flags = { "--data", test.folder() .. "/data", "--http", address },
+      script = "holt = require 'holt' node = holt.node { drain_timeout = 1 } log = assert(node:journal('sales'))",
+      env = { LD_PRELOAD = library, HANG = flag, ASAN_OPTIONS = "verify_asan_link_order=0" } })
+    local hash = node:eval("log:emit('Sale', 'fig')")
+    test.write("hang", "")
+    node:eval("holt.go(function() log:emit('Sale', 'pear') end) return true")
+    node:wait_for("log:stats().problem_code == 'stalled'", 60)
+    node:eval("holt.go(function() node:journal('other') end) holt.sleep(0.1)")
+    for _, path in ipairs({ "/health", "/ready" }) do
+      assert.equal(503, assert(holt.http.request("http://" .. address .. path, { proxy = "" })).status)
+    end
+    assert.equal(1, node:stop())
+    assert.matches("journal does not finish a write", node:output())
+    os.remove(flag)
+    node:restart()
+    assert.equal("fig", node:eval(("log:get(%q).payload"):format(hash)))
   end)
 end)

@@ -10,7 +10,7 @@ local M = {}
 
 local HOLD_MAX = 0.5 -- seconds that a closing node leaves events unhandled while it waits for a connected peer
 local LET_GO = 10 -- seconds until a folder that is not let go of is not waited for any longer
-local LET_GO_UNFIT = 1 -- the same at a stalled member, whose disk may hang
+local LET_GO_UNFIT = 1 -- the same at a stalled member or journal, whose disk may hang
 
 local Node = {}
 M.methods = Node
@@ -33,13 +33,25 @@ local function end_hold(node)
   core.node_hold(node, false)
 end
 
+---@param node table
+---@return boolean
+local function is_stalled(node)
+  for _, log in pairs(node.journals_open) do
+    local status = core.journal_status(log[1])
+    if status and status.problem_code == "stalled" then
+      return true
+    end
+  end
+  return core.cluster_is_unfit(node)
+end
+
 local function close(node, folders)
   local is_last = true
   for other in pairs(nodes.open) do
     is_last = is_last and (other == node or drain.is_draining(other))
   end
   local seconds = drain.node(node, is_last)
-  local let_go = core.cluster_is_unfit(node) and LET_GO_UNFIT or LET_GO
+  local let_go = is_stalled(node) and LET_GO_UNFIT or LET_GO
   local holding = core.go_quiet(end_hold, node)
   local is_closed, err = core.node_close(node, true, seconds)
   holding:cancel()

@@ -64,7 +64,8 @@ return {
     .. "affected entry; --accept takes a schema that reads all entries.",
   script_error = "The message names the file and the line.",
   self_connect = "The address is the node's own, and counts as reached.",
-  stalled = "The peer is overloaded or paused, or its handlers wait. Look at that node.",
+  stalled = "The peer is overloaded or paused, or its handlers wait. Look at that node. "
+    .. "As the problem of a journal or an offline copy, it means that the disk of this node hangs.",
   store_lost = "A remote map's store was wiped, or is an older copy. map:resume() continues with what it has; map:clear() empties it.",
   stuck = "The run has used up its attempts, its code does not fit its records, or it has passed a limit. "
     .. "`holt workflow get NAME ID` says why; then use `holt workflow retry` or `holt workflow cancel`.",

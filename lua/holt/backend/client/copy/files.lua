@@ -5,6 +5,7 @@
 -- wrong checksum always means damage, never a torn write. A log that is mostly outdated is written anew under the other name.
 -- @module holt.backend.client.copy.files
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
 local hex = require("holt.hex")
@@ -17,6 +18,7 @@ local VERSION = 1
 local FRAME, FRAME_BYTES = "<I4c8", 12 -- The length and checksum before each page, and before the head.
 local ENTRY_BYTES, SPARE_BYTES = 16, 64 << 10
 local READ_BYTES = 256 << 10
+local STALLED = 4 -- The seconds after which an operation counts as hanging, as a commit of a journal does.
 local DAMAGE = { end_of_stream = true, not_found = true, too_large = true }
 
 ---@class holt.CopyState
@@ -92,10 +94,30 @@ function Files:expect(is_sound, name)
   end
 end
 
+---Until the guard is closed, a disk that does not answer becomes the problem of the copy.
+---@return holt.Guard
+function Files:watch()
+  local copy, earlier, stall = self.copy, self.copy.problem, nil
+  local watcher = core.go_quiet(function()
+    for _ = 1, STALLED do -- A freeze of the process counts as one second.
+      core.sleep(1)
+    end
+    stall = errors.new("stalled", ("the disk of %s does not answer"):format(self.path))
+    copy:fail(stall)
+  end)
+  return defer(function()
+    watcher:cancel()
+    if stall and copy.problem == stall then
+      copy.problem = earlier
+    end
+  end)
+end
+
 ---@param operation string
 ---@param name string
 ---@return string
 function Files:run(operation, name, ...)
+  local _ <close> = self:watch()
   local bytes, err = self:folder().handle:run(operation, name, ...)
   if err then
     self:expect(not DAMAGE[err.code], name)
@@ -237,6 +259,7 @@ function Files:rewrite(state, tree)
   self:run("sync_dir", "")
   local is_written, err = pcall(self.append, self, state, log, 0, entries.pages(tree))
   if not self.is_unsure and not self.copy.is_closed then -- A failure to remove the unused log costs only its room.
+    local _ <close> = self:watch()
     self:folder().handle:run("unlink", self.id .. "." .. (is_written and 1 - log or log))
   end
   must(is_written or nil, err)

@@ -178,7 +178,9 @@ end
 function Copy:refusal()
   local lack = self.entries and "the offline copy lacks a write of this client" or "there is no offline copy yet"
   local code, reason = "no_quorum", "no member with a leader serves this client"
-  if self.problem then
+  if self.problem and self.problem.code == "stalled" then
+    code, reason = "timeout", self.problem.message
+  elseif self.problem then
     code, reason = self.problem.code, self.problem.message
   elseif self.tracker:contact() then
     code, reason = "timeout", "it is being fetched"
