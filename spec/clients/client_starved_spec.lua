@@ -26,8 +26,15 @@ describe("a busy process with clients", function()
       for i = 1, 150 do clients[i] = client("c" .. i) end
       local before = free_descriptor()
       for _, each in ipairs(clients) do each:connect(address) end
-      return free_descriptor() - before
+      local most = 0
+      for _ = 1, 5 do
+        holt.sleep(0)
+        local after = free_descriptor()
+        most, before = math.max(most, after - before), after
+      end
+      return most
     ]])
+    assert.is_true(begun > 0)
     assert.is_true(begun < 120, begun) -- On a loaded machine the watchdog adds some turns.
     fleet:eval("for _, each in ipairs(clients) do assert(each:ready { timeout = 600 }) end")
   end)
