@@ -95,6 +95,34 @@ for _, kind in ipairs { "sim", "real" } do
     assert.same({ "k", 3 }, s:eval(1, "redis:call('INCR', 'k')"))
   end)
 
+  scenario("a stand-in for Redis aborts a transaction after a write to a watched key", [[
+    redis, same, apart = holt.redis "redis://cache", holt.redis "redis://cache", holt.redis "redis://cache/1"
+    function commits_after(client, ...)
+      assert(redis:call("WATCH", "k"))
+      client:call(...)
+      assert(redis:call("MULTI"))
+      assert(redis:call("INCR", "k"))
+      local replies, err = redis:call("EXEC")
+      return err or replies ~= nil
+    end]], function(s)
+    local count = 0
+    s:stand_in("redis://cache", function(command)
+      if command == "LPUSH" then
+        return nil, "WRONGTYPE"
+      elseif command == "INCR" then
+        count = count + 1
+      end
+      return true
+    end)
+    for _, write in ipairs { "same, 'SET', 'k', 1", "redis, 'DEL', 'a', 'k'", "same, 'EVAL', '', 1, 'k'", "apart, 'FLUSHALL'" } do
+      assert.is_false(s:eval(1, "commits_after(" .. write .. ")"), write)
+    end
+    for _, other in ipairs { "same, 'GET', 'k'", "same, 'MSET', 'a', 'k'", "apart, 'SET', 'k', 1", "same, 'LPUSH', 'k', 1" } do
+      assert.is_true(s:eval(1, "commits_after(" .. other .. ")"), other)
+    end
+    assert.equal(4, count)
+  end)
+
   scenario("a stand-in for PostgreSQL commits, rolls back, refuses and notifies", [[
     db = holt.postgres "postgres://shop@db/shop"
     function add(id, is_regretted)

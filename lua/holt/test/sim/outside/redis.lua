@@ -1,10 +1,41 @@
 --- A stand-in for Redis. It reads RESP, answers the commands about the connection, and keeps those of MULTI until EXEC.
 -- @module holt.test.sim.outside.redis
 local core = require("holt.core")
+local redis_keys = require("holt.test.sim.outside.redis_keys")
 
 local M = { needs_function = true }
 
-local OF_CONNECTION = { AUTH = true, SELECT = true, CLIENT = true, WATCH = true, UNWATCH = true }
+local function ignore() end
+
+local OF_CONNECTION = { AUTH = ignore, CLIENT = ignore }
+
+function OF_CONNECTION.SELECT(line, database)
+  line.database = database
+end
+
+function OF_CONNECTION.WATCH(line, ...)
+  local database = line.database or "0"
+  line.watched = line.watched or {}
+  line.watched[database] = line.watched[database] or {}
+  for _, key in ipairs({ ... }) do
+    line.watched[database][key] = true
+  end
+end
+
+function OF_CONNECTION.UNWATCH(line)
+  line.watched, line.is_aborted = nil, false
+end
+
+-- Abort the transactions that watch a key which this command may change.
+local function abort_watchers(line, words)
+  for _, other in ipairs(line.service.lines) do
+    local keys = other.watched and other.watched[line.database or "0"]
+    local is_flushed = other.watched and words[1] == "FLUSHALL"
+    if is_flushed or (keys and redis_keys.may_change(words, keys)) then
+      other.is_aborted = true
+    end
+  end
+end
 
 local function encode(value, refusal)
   if value == nil and refusal then
@@ -25,11 +56,18 @@ end
 
 local function answer(line, command, ...)
   local queued = line.queued
-  if command == "MULTI" or command == "DISCARD" then
-    line.queued = command == "MULTI" and {} or nil
+  if command == "MULTI" then
+    line.queued = {}
     return encode(true)
-  elseif command == "EXEC" and queued then
+  elseif command == "DISCARD" then
     line.queued = nil
+    return answer(line, "UNWATCH")
+  elseif command == "EXEC" and queued then
+    local is_aborted = line.is_aborted
+    answer(line, "DISCARD")
+    if is_aborted then
+      return "*-1\r\n"
+    end
     for i, words in ipairs(queued) do
       queued[i] = answer(line, table.unpack(words))
     end
@@ -37,10 +75,17 @@ local function answer(line, command, ...)
   elseif queued then
     table.insert(queued, { command, ... })
     return "+QUEUED\r\n"
-  elseif command == "PING" or OF_CONNECTION[command] then
-    return command == "PING" and "+PONG\r\n" or encode(true)
+  elseif command == "PING" then
+    return "+PONG\r\n"
+  elseif OF_CONNECTION[command] then
+    OF_CONNECTION[command](line, ...)
+    return encode(true)
   end
-  return encode(line.service.f(command, ...))
+  local value, refusal = line.service.f(command, ...)
+  if value ~= nil or not refusal then
+    abort_watchers(line, { command, ... })
+  end
+  return encode(value, refusal)
 end
 
 ---@param bytes string
