@@ -431,11 +431,12 @@ describe("holt.postgres", function()
   end)
 
   -- Returns the store and the map, whose row is locked by a leader that does not read a large answer.
-  local function stall_leader(url)
+  local function stall_leader(url, preparation)
     local store = require("holt.remote_map.postgres").new(db)
     local map = { name = "stall", id = 1, sure = 0 }
     local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
     test.wait_until("it is set", function() return store:run(map, { set })[1] end)
+    server:psql("insert into holt_entries values ('stall', 'k', '') on conflict do nothing;" .. (preparation or ""))
     server:psql("update holt_entries set value = repeat('x', 16000000)::bytea where map = 'stall'")
     local script = test.write("leader.lua", [[
       local db = require("holt").postgres(..., { timeout = 100 })
@@ -474,6 +475,38 @@ describe("holt.postgres", function()
       test.wait_until("the map answers", function() return store:run(map, { { verb = "sync", texts = {}, step = 1 } })[1] end)
     end))
     assert.equal("1", numbers())
+  end)
+
+  it("spares a session that idles with a map's row, and one of another map, but ends a leader that stalls at a new map #slow", function()
+    local socket = ("postgres://holt@:%d/postgres?host=%s"):format(server.port, server.folder)
+    local store = require("holt.remote_map.postgres").new(client(nil, { timeout = 1 }))
+    local function answers(name)
+      return store:run({ name = name, id = 1, sure = 0 }, { { verb = "sync", texts = {}, step = 0 } })[1]
+    end
+    test.wait_until(function() return answers("held") end)
+    stall_leader(socket, "delete from holt_steps where map = 'stall'")
+    assert(client():transaction(function(operator)
+      assert(operator:execute("select from holt_steps where map = 'held' for update; insert into holt_steps values ('new', 0, 0, '')"))
+      test.wait_until("both have waited for long", function()
+        return db:query("select from pg_stat_activity where backend_xid is not null and state_change < now() - interval '5s'")[2]
+      end)
+      assert.same({}, { answers("held"), answers("new") })
+      assert.equal(1, #db:query("select from pg_stat_activity where wait_event = 'ClientWrite'"))
+    end))
+    test.wait_until("the new map answers", function() return answers("stall") end)
+  end)
+
+  it("tells a remote map that its entries are another cluster's", function()
+    local store = require("holt.remote_map.postgres").new(db)
+    local first, second = { name = "shared", id = 1, sure = 0 }, { name = "shared", id = 3, sure = 0 }
+    local set = { verb = "set", texts = { "k", "v" }, step = 1 }
+    finally(function() server:psql("delete from holt_entries where map = 'shared'") end)
+    test.wait_until("it is set", function() return store:run(first, { set })[1] end)
+    store:run(second, { set })
+    assert.same({ false, true }, { first.is_foreign, second.is_foreign })
+    first.sure = 1
+    assert.same({ {}, "lost" }, { store:run(first, { set }) })
+    assert.is_true(first.is_foreign)
   end)
 
   it("does what docs/use/postgres.md says", function()

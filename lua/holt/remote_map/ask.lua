@@ -15,8 +15,8 @@ local BUSY, WAITS = core.constants.remote_refusal.busy, core.constants.remote_re
 local WRITES, RESETS = core.constants.remote_flag.writes, core.constants.remote_flag.clears
 
 local function lost(self)
-  return object.fail(self, "store_lost", "its store has lost writes (wiped, an old copy, or another database); "
-    .. "resume continues with what the store has, clear empties it")
+  return object.fail(self, "store_lost", "its store has lost writes (wiped, an old copy, or another database), or another cluster "
+    .. "has taken it over; resume continues with what the store has, clear empties it")
 end
 
 -- Fetch a result from the cluster after its event was missed.

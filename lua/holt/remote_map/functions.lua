@@ -172,7 +172,7 @@ local function once(self, map, asked)
 end
 
 ---Run operations in order: see holt.remote_map.redis.
----@param map { name: string, id: integer, sure: integer }
+---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
 ---@return "lost"|"past"|holt.Error|nil stop

@@ -242,6 +242,19 @@ local function store_of(self, given, level)
   return functions.new(self, given)
 end
 
+---A handle without codecs and store, which can `sync` and `clear` any remote map through the leader.
+---@param node holt.Node
+---@param name string
+---@return holt.RemoteMap
+function M.by_name(node, name)
+  local self = object.new(node, RemoteMap, name, { kind = "remote_map", events = EVENTS, options = {} })
+  self.views, self.asked, self.agreement = { self[1] }, {}, ""
+  self[1] = object.view(self, codecs.raw, codecs.raw)
+  self.watched = self[1]
+  object.follow(self)
+  return self
+end
+
 ---Get or create; returns at once.
 ---@param node holt.Node
 ---@param name string

@@ -18,20 +18,25 @@ local LOCK = [[select id, step, answers, set_config('idle_in_transaction_session
   set_config('tcp_user_timeout', '5s', true) as user_timeout, set_config('tcp_keepalives_idle', '2', true) as keepalive,
   set_config('tcp_keepalives_interval', '1', true) as probes, set_config('lock_timeout', '6s', true)
   from holt_steps where map = $1 for update]]
-local ADD = "insert into holt_steps select $1, 0, 0, '' where set_config('lock_timeout', '6s', true) <> '' on conflict do nothing"
+-- Other sessions cannot see a row that is being added, so an advisory lock shows them who adds it.
+local ADD = [[insert into holt_steps select $1, 0, 0, '' from pg_advisory_xact_lock_shared(hashtext('holt_steps'), hashtext($1))
+  where set_config('lock_timeout', '6s', true) <> '' on conflict do nothing]]
 -- No time-out of the server covers a leader that is paused in the middle of a message, so the next leader ends that session.
--- `xmax` names the transaction that has locked the map's row. A row that is still being added cannot be seen.
+-- `xmax` names the transaction that has locked the map's row. A session that idles for so long is no leader's, and is spared.
 local EVICT = [[select pg_terminate_backend(a.pid) from pg_stat_activity a
   where datname = current_database() and usename = session_user and backend_xid is not null
-  and wait_event_type = 'Client' and state_change < now() - interval '5s'
+  and wait_event_type = 'Client' and state_change < now() - interval '5s' and (state = 'active' or wait_event = 'ClientWrite')
   and exists (select from pg_locks l where l.pid = a.pid and relation = 'holt_steps'::regclass and mode = 'RowShareLock')
-  and coalesce((select xmax = a.backend_xid from holt_steps where map = $1), true)]]
+  and coalesce((select xmax = a.backend_xid from holt_steps where map = $1),
+    exists (select from pg_locks l where l.pid = a.pid and locktype = 'advisory'
+      and classid = hashtext('holt_steps')::oid and objid = hashtext($1)::oid))]]
 local KEEP = "update holt_steps set id = $2, step = $3, answers = $4 where map = $1"
 local GET = "select key, value from holt_entries where " .. OF_KEYS
 local REMOVE = "delete from holt_entries where " .. OF_KEYS
 local SET = [[insert into holt_entries (map, key, value) select $1, * from unnest($2::bytea[], $3::bytea[])
   on conflict (map, digest) do update set value = excluded.value]]
 local CLEAR = "delete from holt_entries where map = $1"
+local ANY = "select from holt_entries where map = $1 limit 1"
 local SIZE = "select count(*) from holt_entries where map = $1"
 local PAGE = "select digest, key, case when $4 then value end as value from holt_entries where map = $1 and digest > $2 "
   .. "order by digest limit $3"
@@ -141,6 +146,7 @@ end
 ---@param id integer
 ---@return integer step
 ---@return table<integer, string> kept
+---@return boolean is_foreign Another map has written the entries.
 local function lock(batch, id)
   local row = query(batch, LOCK)[1]
   if not row then
@@ -152,16 +158,19 @@ local function lock(batch, id)
     local step, answer, behind = string.unpack("<i8s4", row.answers, at)
     kept[step], at = answer, behind
   end
-  return row.id == id and row.step or 0, kept
+  if row.id == id then
+    return row.step, kept, false
+  end
+  return 0, kept, row.id ~= 0 and query(batch, ANY)[1] ~= nil
 end
 
 ---@param batch holt.PostgresBatch
----@param map { name: string, id: integer, sure: integer }
+---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
 ---@return "lost"|"past"|nil stop
 local function run(batch, map, list)
-  local step, kept = lock(batch, map.id)
+  local step, kept, is_foreign = lock(batch, map.id)
   local answers, is_written, stop = {}, false, nil
   fetch(batch, list)
   for i, asked in ipairs(list) do
@@ -180,6 +189,7 @@ local function run(batch, map, list)
       break
     end
   end
+  map.is_foreign = is_foreign and (is_written or stop == "lost")
   if is_written then
     local parts = {}
     for number, answer in pairs(kept) do
@@ -192,7 +202,7 @@ local function run(batch, map, list)
 end
 
 ---Run operations in order: see holt.remote_map.redis.
----@param map { name: string, id: integer, sure: integer }
+---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
 ---@return "lost"|"past"|holt.Error|nil stop

@@ -21,8 +21,10 @@ local id, sure, step, begins, verb = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3
 local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full')
 local is_ours = kept[1] == id
 local at = is_ours and tonumber(kept[2]) or 0
-local is_gone = redis.call('EXISTS', entries) == 0 and is_ours and kept[5] == '1'
-if (at < sure or is_gone) and not begins then return {'lost'} end
+local is_empty = redis.call('EXISTS', entries) == 0
+local is_gone = is_empty and is_ours and kept[5] == '1'
+local foreign = kept[1] and not (is_ours or is_empty) and 'foreign' or nil
+if (at < sure or is_gone) and not begins then return {'lost', '', foreign} end
 
 local problem
 local function call(...)
@@ -96,7 +98,7 @@ for i = low, math.min(sure, step - 1) do redis.pcall('HDEL', steps, string.forma
 redis.pcall('HDEL', steps, '')
 low = string.format('%.0f', math.max(low, math.min(sure + 1, step)))
 redis.call('HSET', steps, 'id', id, 'at', ARGV[3], 'low', low, ARGV[3], answer(), 'full', redis.call('EXISTS', entries))
-return {'done', answer()}
+return {'done', answer(), foreign}
 ]]
 
 local function attempt(self, map, list)
@@ -128,7 +130,9 @@ local function attempt(self, map, list)
     if request.err then
       redis.is_forgetful = tostring(request.err.cause):find("^NOSCRIPT") ~= nil -- after a restart: the next attempt sends the script
       return answers, request.err
-    elseif reply[1] ~= "done" then
+    end
+    map.is_foreign = map.is_foreign or reply[3] == "foreign"
+    if reply[1] ~= "done" then
       return answers, reply[1] == "gap" and "past" or reply[1]
     end
     answers[i] = reply[2]
@@ -138,7 +142,7 @@ end
 
 ---Run operations in order. Each completed one has an answer; `stop` is the reason why the others have none: "lost", "past"
 ---(another leader is ahead), or an error after which they can be tried again.
----@param map { name: string, id: integer, sure: integer }
+---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
 ---@return "lost"|"past"|holt.Error|nil stop

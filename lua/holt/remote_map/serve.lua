@@ -17,6 +17,13 @@ local AT_ONCE, AT_ONCE_BYTES = 64, 1024 * 1024 -- operations that are sent to th
 local PAUSE_MIN, PAUSE_MAX = 0.02, 1 -- seconds
 local REPORT_TIMEOUT = 5
 
+---What the leader and the store tell each other about a map.
+---@class holt.RemoteState
+---@field name string
+---@field id integer The map's identity, which differs between clusters.
+---@field sure integer The last step that the store must have.
+---@field is_foreign? boolean Set by the store: a write or a loss has met the entries of a map with another identity.
+
 ---The state of the operations at the leader.
 ---@class holt.RemoteExecutor
 ---@field inbox table<integer, string> The waiting operations, by index.
@@ -102,9 +109,19 @@ local function complain(self, executor, err)
   end
 end
 
-local function lost(self, executor)
+local function warn_of_takeover(self)
+  local text = "%s: remote_map '%s' takes over the entries of another cluster, or of a destroyed map; "
+    .. "if that cluster still runs, it gets store_lost: give each cluster its own prefix or database"
+  core.log("warn", text:format(self.node.name, self.name))
+end
+
+local function lost(self, executor, is_foreign)
   local text = "%s: remote_map '%s' is stopped: its store has lost writes (wiped, an old copy, or another database); "
     .. "resume continues with what the store has, clear empties it"
+  if is_foreign then
+    text = "%s: remote_map '%s' is stopped: another cluster has taken its store over; "
+      .. "give each cluster its own prefix or database before you resume, since clear and destroy would remove the entries of both"
+  end
   core.log("error", text:format(self.node.name, self.name))
   object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { executor.next } }, function() end)
   executor.next = nil
@@ -139,14 +156,17 @@ function M.run(self)
       executor.gate:wait()
       executor.gate:shut()
     else
-      executor.batch = list
+      executor.batch, map.is_foreign = list, false
       local answers, stop = self.store:run(map, list)
+      if map.is_foreign and #answers > 0 then
+        warn_of_takeover(self)
+      end
       local is_reported = report(self, executor, map, list, answers)
       executor.batch = nil
       if not is_reported then
         executor.next = nil
       elseif stop == "lost" then
-        lost(self, executor)
+        lost(self, executor, map.is_foreign)
       elseif stop == "past" then
         executor.next = nil
       end

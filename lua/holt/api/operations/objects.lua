@@ -164,8 +164,8 @@ return {
   },
   object_destroy = {
     method = "destroy", verb = "destroy OBJECT", rights = { name = "write" }, errors = { "not_found", "locked" },
-    summary = "Remove an object of any kind. A lock exists only while it is held, and needs `is_forced`. A remote map that the script has "
-      .. "open clears its store first, unless `is_forced`.",
+    summary = "Remove an object of any kind. A lock exists only while it is held, and needs `is_forced`. A remote map that the leader "
+      .. "serves clears its store first, unless `is_forced`.",
     request = schema.object({ name = NAME, is_forced = schema.boolean("") }, "name"), answer = ANY,
     run = function(call, request)
       return (must(call:cluster():destroy(calls.name_of(request), { force = request.is_forced, timeout = call.timeout })))
