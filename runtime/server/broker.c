@@ -143,5 +143,6 @@ void holt_broker_free(struct holt_broker *broker) {
   holt_timer_stop(&broker->sweep);
   holt_timer_stop(&broker->roll_timer);
   free(broker->takers);
+  free(broker->picks);
   free(broker);
 }

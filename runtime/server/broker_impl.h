@@ -109,8 +109,8 @@ struct holt_broker {
   struct holt_party **takers;
   size_t taker_count, taker_cap;
   struct holt_topic *matched; /* the first of the topics without a group */
-  struct holt_pick picks[HOLT_WIRE_CHOICES_MAX];
-  size_t pick_count;
+  struct holt_pick *picks;
+  size_t pick_count, pick_cap;
   bool is_inherited;       /* an earlier start of this member has served the pools */
   struct holt_list recent; /* of all topics; oldest first */
   struct holt_list parked; /* those of them that were handed over */

@@ -50,6 +50,14 @@ static const struct holt_heir *heir_for(const struct holt_topic *topic, uint64_t
   return &topic->heirs[topic->heirs[0].boot == origin];
 }
 
+static void add_pick(struct holt_broker *broker, struct holt_pick chosen) {
+  if (broker->pick_count == broker->pick_cap) {
+    broker->pick_cap = 2 * broker->pick_cap + 8;
+    broker->picks = holt_realloc(broker->picks, broker->pick_cap * sizeof *broker->picks);
+  }
+  broker->picks[broker->pick_count++] = chosen;
+}
+
 static void pick(struct holt_broker *broker, struct holt_topic *topic, const struct holt_wire_event *wire) {
   struct holt_pick *known = pick_of(broker, topic->pool->group);
   struct holt_pick best = known != NULL ? *known : (struct holt_pick){topic, NULL};
@@ -64,8 +72,8 @@ static void pick(struct holt_broker *broker, struct holt_topic *topic, const str
   bool has_heir = heir_for(topic, wire->boot)->boot != 0 && (wire->choices.len > 0 || is_alone);
   if (known != NULL)
     *known = best;
-  else if ((best.want != NULL || has_heir) && broker->pick_count < HOLT_WIRE_CHOICES_MAX)
-    broker->picks[broker->pick_count++] = best;
+  else if (best.want != NULL || has_heir)
+    add_pick(broker, best);
 }
 
 static void consider(void *arg, struct holt_trie_item *item) {
@@ -111,7 +119,7 @@ static struct holt_msg *copy_for(struct holt_broker *broker, const struct holt_p
                                  const struct holt_wire_event *plain, struct holt_msg *shared) {
   uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   size_t len = 0;
-  for (size_t i = 0; i < broker->pick_count; i++) {
+  for (size_t i = 0; i < broker->pick_count && len < sizeof choices; i++) {
     struct holt_want *want = broker->picks[i].want;
     if (want == NULL || want->party != party) continue;
     holt_put_u64(choices + len, want->topic->pool->group);
