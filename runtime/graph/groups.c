@@ -107,11 +107,12 @@ struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wi
                                   bool is_heard_here,
                                   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {
   struct candidate best[HOLT_WIRE_CHOICES_MAX];
+  /* Flags take the room of one choice. The members of a group without a choice elect for themselves. */
   struct election election = {.graph = graph,
                               .event = event,
                               .is_heard_here = is_heard_here,
                               .best = best,
-                              .cap = HOLT_WIRE_CHOICES_MAX};
+                              .cap = event->flags != 0 ? HOLT_WIRE_CHOICES_MAX - 1 : HOLT_WIRE_CHOICES_MAX};
   HOLT_ASSERT(event->choices.len <= (size_t)HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES);
   for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
     best[election.count++] = (struct candidate){.group = holt_get_u64(event->choices.data + at),

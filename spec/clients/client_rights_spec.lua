@@ -57,6 +57,17 @@ describe("a client with rules", function()
     end
   end)
 
+  it("tells the exports of a far node from foreign messages, with no right but to use the cluster", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    local far = test.start { name = "far", script = "node = require('holt').node {}", connect = { hub }, flags = { keys("issue", "far") } }
+    hub:wait_links(1)
+    local poor = start("poor", hub, "is_echo = require('holt.connector.echoes').by_origin(node)", keys("issue", "poor", "use shop"))
+    poor:wait_for(("is_echo(%q)"):format(far:eval("node.boot")))
+    assert.is_false(poor:eval("is_echo(('1'):rep(16))"))
+    assert.not_matches("may not", hub:output())
+  end)
+
   it("completes the names that it may read, also behind many others", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

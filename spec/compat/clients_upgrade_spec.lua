@@ -15,6 +15,16 @@ local CLIENT = [[
 local BURST = 10
 
 describe("clients of two releases", function()
+  releases.one("HOLT_OLD", "tell their own exports from foreign messages at an older member", function(OLD, NEW)
+    local member = test.start { name = "m", program = OLD, script = "node = require('holt').node { cluster = { members = 1 } }" }
+    test.executable = NEW
+    local client = test.run(test.write("client.lua", CLIENT), { name = "c", client = true, connect = member })
+    client:wait_for("node:ready(1)")
+    assert.same({ false, true }, client:eval([[local echoes = require "holt.connector.echoes"
+      local is_echo = echoes.by_origin(node)
+      return { is_echo(("1"):rep(16)), is_echo(echoes.origin(node)) }]]))
+  end)
+
   releases.each("move between members of both, and are served and hear events at each", function(OLD, NEW)
     local member_script, client_script, members, clients = test.write("member.lua", MEMBER), test.write("client.lua", CLIENT), {}, {}
     test.executable = OLD

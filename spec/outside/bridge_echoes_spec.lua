@@ -18,8 +18,9 @@ local function scenario(name, options, f)
       local published = {}
       local broker = s:stand_in("mqtt://broker", function(message) table.insert(published, message.payload) end)
       local other = s:stand_in("mqtt://other")
+      local nats = s:stand_in("nats://bus")
       s:run(3)
-      f(s, broker, published, other)
+      f(s, broker, published, other, nats)
     end)
   end)
 end
@@ -64,6 +65,57 @@ describe("bridges", function()
     s:eval("c", "bridge('export') holt.sleep(0.1) node:emit('s.x', 'out')")
     s:run(5)
     assert.same({ { "out" }, { "out" } }, { published, s:eval("b", "got") })
+  end)
+
+  scenario("are not held up by ever new exporters", { nodes = chain }, function(s, _, _, _, nats)
+    s:eval("a", "assert(node:bridge(holt.nats 'nats://bus', { import = 's.*', codec = 'raw' }))")
+    s:delay(0.05, "a", "b")
+    s:run(1)
+    for i = 1, 200 do
+      nats:publish("s.x", "in", { headers = { ["Holt-Origin"] = ("%016x"):format(i) } })
+    end
+    s:run(3)
+    assert.equal(200, s:eval("a", "#got"))
+  end)
+
+  scenario("export no import that goes to more groups than an event can name", { nodes = 2 }, function(s, broker, published)
+    s:eval("n2", "bridge('export') runs = 0 for i = 1, 70 do node:on('s.*', function() runs = runs + 1 end, { group = 'g' .. i }) end")
+    s:eval("n1", "bridge('import')")
+    s:run(1)
+    broker:publish("s/raw", "in")
+    s:run(1)
+    assert.same({ {}, 70 }, { published, s:eval("n2", "runs") })
+  end)
+
+  scenario("reach all groups of the clients that share a member", { clients = 4 }, function(s, broker)
+    for i = 1, 4 do
+      s:eval("c" .. i, "runs = 0 for i = 1, 40 do node:on('s.*', function() runs = runs + 1 end, { group = node.name .. i }) end")
+    end
+    s:eval("n1", "bridge('import')")
+    s:run(1)
+    broker:publish("s/raw", "in")
+    s:run(1)
+    for i = 1, 4 do
+      assert.equal(40, s:eval("c" .. i, "runs"))
+    end
+  end)
+
+  scenario("at clients carry foreign requests, and let none loop", { clients = 2 }, function(s, _, _, _, nats)
+    s:eval("n1", "node:serve('q.double', function(n) return 2 * n end)")
+    s:eval("c1", "inward = assert(node:bridge(holt.nats 'nats://bus', { import_requests = 'q.*' }))")
+    s:eval("c2", "assert(node:bridge(holt.nats 'nats://bus', { export_requests = 'q.out' }))")
+    s:run(1)
+    assert.equal("4", nats:request("q.double", "2", { headers = { ["Holt-Origin"] = ("1"):rep(16) } }).payload)
+    assert.is_nil(s:eval("n2", "(node:call('q.out', 1, { timeout = 2 }))"))
+    assert.same({ 1, 1 }, s:eval("c1", "{ inward:status().imported, inward:status().echoes }"))
+  end)
+
+  scenario("take no message for the echo of another user's export with MQTT 3.1.1", { nodes = 1 }, function(s)
+    s:eval("n1", "bridge('export', '3.1.1', 'mqtt://ada@broker') bridge('import', '3.1.1', 'mqtt://bob@broker')")
+    s:run(1)
+    s:eval("n1", "node:emit('s.x', 'on')")
+    s:run(1)
+    assert.same({ "on" }, s:eval("n1", "got"))
   end)
 
   scenario("of one node know each other's exports with MQTT 3.1.1, for each broker", { nodes = 1 }, function(s, broker, _, other)

@@ -36,7 +36,7 @@ local M = {}
 ---@field kind string "mqtt"
 ---@field name string The client's name, for messages and metrics.
 ---@field syntax holt.Syntax
----@field place? any Equal for the clients of one broker; needed where one of them lacks `has_origin`.
+---@field place? any Equal for the clients that share their topics; needed where one of them lacks `has_origin`.
 ---@field has_origin boolean Its messages carry `origin`, in a header.
 ---Call `deliver` for each message that the filter covers: one at a time, in order, and as work. The subscription is a resource of the
 ---running code's scope, and outlasts broken connections.

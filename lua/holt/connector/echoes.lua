@@ -8,6 +8,8 @@ local M = {}
 local GRAPH_AGE = 0.01 -- seconds for which a look at the graph stands
 local CLIENT_GRAPH_AGE = 1 -- The same for a client, which must ask its member.
 local TIMEOUT, RETRY_AFTER = 1, 10 -- Seconds that an import waits for other nodes, and for which it does not wait after a time-out.
+local WAIT_SHARE = 0.1 -- The share of time that imports spend on waiting for new origins.
+local BOOT = "^" .. ("%x"):rep(16) .. "$"
 local KEPT_MAX, KEPT_SECONDS = 100000, 60 -- of each of two generations
 
 ---What the bridges of a node know about origins.
@@ -17,7 +19,8 @@ local KEPT_MAX, KEPT_SECONDS = 100000, 60 -- of each of two generations
 ---@field own string The origin of this node's exports.
 ---@field own_at number When `own` was checked.
 ---@field looked_at number
----@field retry_at number
+---@field retry_at number No import waits for other nodes before this time.
+---@field charged_at number Waits up to this time have moved `retry_at`.
 
 local by_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.Origins>
 
@@ -27,7 +30,8 @@ local function origins_of(node)
   local origins = by_node[node]
   if not origins or origins.count > KEPT_MAX then
     local never = -math.huge
-    origins = { kinds = { [node.boot] = "linked" }, count = 1, own = node.boot, own_at = never, looked_at = never, retry_at = never }
+    origins = { kinds = { [node.boot] = "linked" }, count = 1, own = node.boot, own_at = never, looked_at = never, retry_at = never,
+      charged_at = never }
     by_node[node] = origins
   end
   return origins
@@ -100,11 +104,22 @@ local function look(node, origins)
   origins.looked_at = core.now()
 end
 
+-- Each wait postpones later ones, so that ever new origins cannot hold the imports up. Waits that overlap count once.
+---@param origins holt.Origins
+---@param began number
+local function charge(origins, began)
+  local now = core.now()
+  local waited = now - math.max(began, origins.charged_at)
+  local retry_at = math.max(origins.retry_at, now - RETRY_AFTER) + waited / WAIT_SHARE
+  origins.retry_at, origins.charged_at = math.min(retry_at, now + RETRY_AFTER), now
+end
+
 -- The message of a new node can be faster through the broker than its advert through the graph. A flush fetches the advert.
 ---@param node holt.Node
 ---@param origins holt.Origins
 ---@param origin string
 local function classify(node, origins, origin)
+  local began = core.now()
   look(node, origins)
   if not origins.kinds[origin] and core.now() >= origins.retry_at then
     if not core.node_flush(node, TIMEOUT) then
@@ -112,6 +127,7 @@ local function classify(node, origins, origin)
     end
     look(node, origins)
   end
+  charge(origins, began)
   note(origins, origin, origins.kinds[origin] or "foreign")
 end
 
@@ -123,7 +139,7 @@ function M.by_origin(node)
   return function(origin)
     local origins = origins_of(node)
     local kind = origins.kinds[origin]
-    if not kind then
+    if not kind and origin:find(BOOT) then
       classify(node, origins, origin)
     elseif kind == "foreign" and core.now() >= origins.looked_at + age_max then
       look(node, origins)

@@ -176,7 +176,7 @@ function Client:broker()
     kind = "mqtt",
     name = self.settings.name,
     syntax = mapping.MQTT,
-    place = self.settings.place,
+    place = ("%s %s"):format(self.settings.place, self.settings.user or ""), -- A broker may give each user separate topics.
     has_origin = self.settings.version == "5",
     rules = { qos = QOS, retain = { "boolean" } },
     subscribe = function(filter, deliver, intake)
