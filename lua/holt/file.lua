@@ -3,17 +3,20 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local semaphore = require("holt.util.semaphore")
+local timed = require("holt.util.timed")
 
 local M = {}
 
 local PIECE, PIECE_MAX = 64 * 1024, 16 * 1024 * 1024
 local LINE_MAX = defaults.file_read.max_bytes
-local READ_RULES = { max_bytes = { "integer", min = 0 } }
+local READ_RULES = { max_bytes = { "integer", min = 0 }, timeout = { "seconds" } }
+local READS = lists.set({ "open", "read", "stat", "list" })
 local MODES = { r = "open", w = "create", a = "append" }
 
 local workers = semaphore.new(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
@@ -34,9 +37,85 @@ local function told(verb, path, result, ...)
   return result, ...
 end
 
+---A call with a time-out.
+---@class holt.FileAttempt
+---@field may_have_changed? boolean An operation that changes something has reached the disk.
+---@field is_at_disk? boolean A worker thread is busy with it.
+---@field is_abandoned? boolean Its caller waits no more.
+
+local attempts = setmetatable({}, { __mode = "k" }) ---@type table<thread, holt.FileAttempt>
+
+-- An abandoned attempt takes no further step, and its result is dropped. So a read that has timed out consumes nothing.
+local function call_for(attempt, operation, ...)
+  if not attempt.is_abandoned then
+    attempt.is_at_disk = true
+    attempt.may_have_changed = attempt.may_have_changed or not READS[operation]
+    local result, kind, size, modified, descriptor = core.fs(operation, ...)
+    attempt.is_at_disk = false
+    if not attempt.is_abandoned then
+      return result, kind, size, modified, descriptor
+    elseif descriptor then
+      descriptor:close()
+    end
+  end
+  return errors.fail("canceled", "the caller waits no more")
+end
+
 local function call(verb, path, ...)
   local _ <close> = workers:acquire()
+  local attempt = attempts[coroutine.running()]
+  if attempt then
+    return told(verb, path, call_for(attempt, ...))
+  end
   return told(verb, path, core.fs(...))
+end
+
+local function run_attempt(attempt, f, ...)
+  local thread = coroutine.running()
+  attempts[thread] = attempt
+  local _ <close> = defer(function() attempts[thread] = nil end)
+  return f(...)
+end
+
+-- An attempt that is at the disk keeps its permits after the time-out. So no later write overtakes it, and a disk that hangs takes no
+-- further threads.
+local function within(what, timeout, f, subject, argument)
+  local attempt = {}
+  local task = timed.start(run_attempt, attempt, f, subject, argument)
+  local _ <close> = defer(function()
+    attempt.is_abandoned = true
+    if not attempt.is_at_disk then
+      task:cancel()
+    end
+  end)
+  local results = timed.join(task, timeout)
+  if results then
+    return table.unpack(results, 1, results.n)
+  end
+  local path = type(subject) == "table" and subject.path or subject
+  local text = ("%s: the disk has not answered for %s within %g s"):format(what, path, timeout)
+  if attempt.may_have_changed then
+    return errors.fail("unknown", text .. "; the change may still take effect")
+  end
+  return errors.fail("timeout", text)
+end
+
+-- Let functions of one or two parameters take `{ timeout = seconds }` as their last argument.
+-- Without `needs_argument`, it may be the second.
+local function add_timeouts(class, prefix, names, needs_argument)
+  for name in names:gmatch("%S+") do
+    local f, what = class[name], prefix .. name
+    class[name] = function(subject, argument, opts)
+      if not needs_argument then
+        argument, opts = arguments.skip_optional(argument, opts)
+      end
+      local timeout = type(opts) == "table" and arguments.timeout_option(what, opts)
+      if timeout then
+        return within(what, timeout, f, subject, argument)
+      end
+      return f(subject, argument)
+    end
+  end
 end
 
 local function done(result, err)
@@ -101,11 +180,20 @@ function File:read_line()
       local line = table.concat(parts)
       return line:byte(-1) == 13 and line:sub(1, -2) or line
     end
+    local is_read, seeks = false, self.seeks
+    local _ <close> = defer(function() -- After a failure the next call gets the start of the line.
+      if not is_read and self.seeks == seeks then
+        self.buffer, self.at = table.concat(parts), 1
+      end
+    end)
     local piece, err = read_piece(self, PIECE)
-    self.buffer, self.at = piece or "", 1
+    if err then
+      return nil, err
+    end
+    self.buffer, self.at, is_read = piece or "", 1, true
     if not piece then
       local rest = table.concat(parts)
-      return not err and rest ~= "" and rest or nil, err
+      return rest ~= "" and rest or nil
     end
   end
   return errors.fail("too_large", ("%s has a line of more than %d bytes; read it in pieces"):format(self.path, LINE_MAX))
@@ -119,6 +207,7 @@ function File:seek(offset)
     error("file:seek: expected a number of bytes from the start of the file", 2)
   end
   self.offset, self.buffer, self.at = offset, "", 1
+  self.seeks = self.seeks + 1
 end
 
 function File:write(text)
@@ -158,15 +247,10 @@ function M.open(path, mode)
     return nil, err
   end
   return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = semaphore.new(1),
-    offset = 0, buffer = "", at = 1 }, File)
+    offset = 0, buffer = "", at = 1, seeks = 0 }, File)
 end
 
----@param path string
----@param opts? { max_bytes?: integer }
----@return string|nil, holt.Error?
-function M.read(path, opts)
-  check_path("read", path)
-  local most = options.check("holt.file.read", opts, READ_RULES).max_bytes or defaults.file_read.max_bytes
+local function read_whole(path, most)
   local _ <close> = descriptors:acquire()
   local file <close>, err = M.open(path)
   local parts = {}
@@ -182,6 +266,19 @@ function M.read(path, opts)
     parts[#parts + 1] = piece
   end
   return nil, err
+end
+
+---@param path string
+---@param opts? { max_bytes?: integer, timeout?: number }
+---@return string|nil, holt.Error?
+function M.read(path, opts)
+  check_path("read", path)
+  local given = options.check("holt.file.read", opts, READ_RULES)
+  local most = given.max_bytes or defaults.file_read.max_bytes
+  if given.timeout then
+    return within("holt.file.read", given.timeout, read_whole, path, most)
+  end
+  return read_whole(path, most)
 end
 
 ---@param path string
@@ -263,6 +360,10 @@ function M.rename(from, to)
   return done(call("rename", from .. " to " .. to, "rename", from, to))
 end
 
+add_timeouts(M, "holt.file.", "open stat list mkdir remove", false)
+add_timeouts(M, "holt.file.", "write append rename", true)
+add_timeouts(File, "file:", "read read_line sync", false)
+add_timeouts(File, "file:", "write", true)
 options.check_self(File, "file", "sync close")
 
 return M

@@ -67,9 +67,9 @@ function M:read_line(opts)
 end
 
 ---@return fun(): string|nil
-function M:lines()
+function M:lines(opts)
   check_self(self, "lines")
-  return loop.lines(self)
+  return loop.lines(self, opts)
 end
 
 return M

@@ -377,9 +377,9 @@ end
 
 -- Flags that several verbs take, with a verb that takes them all. The page describes each group once.
 local SHARED_FLAGS = {
-  { title = "Flags to ask a node", short = "node flags", verb = "get", "node", "control", "timeout" },
+  { title = "Flags to ask a node", short = "node flags", verb = "get", "node", "control", "timeout", "cluster" },
   { title = "Flags to dial a member", short = "dial flags", verb = "get",
-    "connect", "keys", "secret-file", "channel", "cluster", "transport" },
+    "connect", "keys", "secret-file", "channel", "transport" },
   { title = "Flags to find fewer nodes", short = "search flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
     "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain" },

@@ -1,24 +1,20 @@
 --- The calls that take no option `timeout`, by reason and class. "*" stands for all such calls of a class.
 return {
   { -- The last argument is a value.
-    Queue = "push", SharedEmitter = "publish notify update_meta", Node = "emit", Redis = "call send", Postgres = "query execute",
-    PostgresTransaction = "*", holt = "sleep",
+    Queue = "push", SharedEmitter = "publish notify update_meta", Node = "emit", Redis = "call", Postgres = "query execute",
+    PostgresTransaction = "query execute rows", TestNode = "emit", TestGroup = "emit",
   },
-  { -- The enclosing transaction, run or spec sets the limit.
-    Txn = "*", Run = "*", Scenario = "*", StandIn = "*", History = "*", Test = "*", TestProgram = "*", TestNode = "*", TestGroup = "*",
+  { -- They are parts of a transaction, a run or a simulation, which has the limit.
+    Txn = "*", Run = "*", Scenario = "*", StandIn = "*", History = "*", Test = "sim real",
   },
-  { -- They wait for the script's own work.
-    holt = "run require exit", Node = "close", Web = "close", Workflow = "close", Connection = "shutdown",
+  { -- They are the wait itself, or run the script or the process to its end.
+    holt = "sleep run require exit", Test = "stop_all",
   },
-  { -- The time-out of their handle or client applies.
-    Subscriptions = "*", Mqtt = "close", Nats = "feed close", NatsSubscription = "close", NatsFeed = "close", Node = "bridge",
-    WebSocket = "close",
+  { -- They only hand an order to a process of the test kit.
+    TestNode = "cut heal delay throttle", TestGroup = "cut heal delay throttle", TestProgram = "write close_input",
   },
-  { -- They are loops over a call that takes a time-out.
-    Stdin = "lines", Pipe = "lines", Connection = "lines", Server = "connections", WebSocket = "messages", Log = "read",
-  },
-  { -- They wait only for the local disk.
-    Files = "*", File = "*", Log = "get cursor verify compact close", Entry = "ack", Reader = "close", Node = "journal", Map = "copy",
+  { -- It is not for scripts.
+    Redis = "send",
   },
   { -- They do not wait.
     Crypto = "*", Hash = "*", Uuids = "*", Base64 = "*", Hex = "*", Time = "*", Logger = "*", Errors = "*", Json = "*", Schema = "*",
@@ -30,11 +26,14 @@ return {
     NodeEvents = "on", Service = "close", Office = "close", Schedule = "next close",
     Shared = "once off close", Map = "on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
     Queue = "attach on", Job = "is_held detach", Workers = "pause", Lock = "is_held on detach",
-    Log = "on once off skip register_codec heads stats known_peers", JournalEvents = "on",
+    Log = "on once off skip register_codec heads stats known_peers get cursor", Entry = "ack", Reader = "close", JournalEvents = "on",
     Http = "escape", HttpResponse = "json close", Web = "get post put patch delete any before files websocket events",
-    Mqtt = "status broker", MqttSubscription = "close", Nats = "subscribe broker status", NatsFeed = "status", Bridge = "status drop close",
-    Postgres = "status close", PostgresListener = "close", Redis = "status close",
-    Server = "close", Connection = "tls peer is_draining close", UdpSocket = "status close",
-    Processes = "spawn", Child = "kill close", Pipe = "close",
+    Mqtt = "status broker", MqttSubscription = "close", Nats = "subscribe broker status feed", NatsFeed = "status close",
+    NatsSubscription = "close", Bridge = "status drop close",
+    Postgres = "status", PostgresListener = "close", Redis = "status",
+    Server = "connections close", Connection = "tls peer is_draining close", UdpSocket = "status close",
+    Processes = "spawn", Child = "kill close", Pipe = "close", File = "seek close", Subscriptions = "on once off",
+    Test = "group folder write free_port free_ports program holt lua", TestProgram = "output is_running describe_end pause resume",
+    TestNode = "address holt", TestGroup = "pause resume",
   },
 }

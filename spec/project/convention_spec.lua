@@ -69,6 +69,8 @@ describe("every call", function()
     local mqtt <close> = holt.mqtt("mqtt://" .. server.address)
     local nats <close> = holt.nats("nats://" .. server.address)
     local db <close> = holt.postgres("postgres://" .. server.address)
+    local redis <close> = holt.redis("redis://" .. server.address)
+    local file <close> = assert(holt.file.open(test.write("file", "")))
     local process, web = test.start { name = "a" }, node:http { listen = "127.0.0.1:0" }
     local map, queue, log = node:map("m"), node:queue("q"), assert(node:journal("j"))
     local response <close> = assert(holt.http.request(web.url, { stream = true, proxy = "" }))
@@ -82,12 +84,15 @@ describe("every call", function()
       Udp = require("holt.net.udp"), UdpSocket = udp, Processes = holt.process, Child = child, Pipe = child.stdout,
       RemoteMap = node:remote_map("far", { store = store }), Workflow = node:workflow("w"), Test = test, TestProgram = process,
       Workers = node:queue("idle"):work(os.time), TestNode = process, TestGroup = test.group { process },
+      Web = web, Redis = redis, Files = holt.file, File = file, Subscriptions = node:emitter("e").subscriptions,
     }
     local by_name = { bytes = 1 << 20, address = server.address, url = web.url, command = { "true" }, ids = { "a" },
       channels = { "a" } }
     local function value_of(param, sample)
       if param.name == "given" then
         return sample:export()
+      elseif param.name == "client" then
+        return nats
       elseif param.type:find("^fun") and not param.type:find("%[%]$") then
         return os.time
       elseif param.type:find("^table") or param.type:find("^%S*%[%]$") or param.type:find("^holt") then
@@ -103,10 +108,18 @@ describe("every call", function()
     finally(function() options.warn = warn end)
     for _, call in ipairs(calls) do
       local declared, sample = options_of(call), samples[class_of(call)]
+      if call.name == "copy" then
+        sample = node:map("kept", { offline = true })
+      end
       if declared.timeout and not is_listed(call, NO_SAMPLE) then
         local values = { call.sign == ":" and sample or nil }
         for _, param in ipairs(call.params) do
           values[#values + 1] = param.name == "options" and { timeuot = 1 } or value_of(param, sample)
+        end
+        if sample == test and call.name == "start" then
+          values[1].name = "b"
+        elseif call.name == "bridge" then
+          declared.qos, declared.retain = nil, nil -- These are for MQTT.
         end
         local _, text = pcall(function() return sample[call.name](table.unpack(values)) end)
         for name in (tostring(text):match("unknown option 'timeuot'(.*)") or ""):gmatch("[%w_]+") do

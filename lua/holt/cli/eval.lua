@@ -23,6 +23,7 @@ local verb = {
   flags = {
     node_flag,
     control_flag,
+    asking.CLUSTER,
     { "timeout", value = "SECONDS", help = "cancel it after this time (never)", kind = "seconds" },
     { "json", help = "print values as JSON; what the code prints goes to standard error" },
   },

@@ -3,6 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
 local launched = require("holt.cli.lib.launched")
+local limit = require("holt.cli.lib.limit")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
@@ -19,6 +20,8 @@ local verb = {
   flags = {
     asking.TOPOLOGY,
     asking.SOCKETS,
+    asking.CLUSTER,
+    limit.flag("nodes"),
     { "json", help = "print JSON" },
     { "timeout", value = "SECONDS", help = "how long a node may take to answer (5)", kind = "seconds" },
   },
@@ -37,6 +40,8 @@ function verb.run(values)
   values.timeout = values.timeout or asking.TIMEOUT
   values.keeps_silent = true
   local list, running = launched.list(values)
+  local answered = lists.filter(list, function(node) return not node.silent end)
+  limit.cut(list, values)
   if values.json then
     term.print(assert(json.encode(json.array(list))))
   elseif running == 0 then
@@ -53,7 +58,6 @@ function verb.run(values)
         (node.topology or "-") .. mark))
     end
   end
-  local answered = lists.filter(list, function(node) return not node.silent end)
   return #answered > 0 and 0 or 1
 end
 

@@ -23,7 +23,8 @@ local function tell(folder, about)
 end
 
 local function run(values, arguments)
-  local folder = state.folder(values, arguments[1]) or term.stop(2, "recover: FOLDER is missing; usage: holt recover FOLDER [--yes]")
+  local folder = state.folder(values, arguments[1])
+    or term.stop(2, "recover: FOLDER is missing; usage: holt recover --data FOLDER [--yes]")
   state.check_above(values.above)
   if not paths.exists(folder .. "/identity") then -- opening it as a data folder would create it
     transfer.fail("%s is not the data folder of a member: it has no file 'identity'", folder)
@@ -40,7 +41,7 @@ local function run(values, arguments)
     tell(folder, about)
     term.print("")
     term.print("Nothing was changed. If most members are gone for good: stop the remaining members, then")
-    term.print(("  holt recover %s --yes"):format(folder))
+    term.print(("  holt recover --data %s --yes"):format(folder))
     return 0
   end
   transfer.must(held:settle(folder, about.cluster, false, values.above))
@@ -52,12 +53,12 @@ end
 
 return {
   name = "recover",
-  usage = "holt recover FOLDER [--yes]",
+  usage = "holt recover --data FOLDER [--yes]",
   summary = "Begin a new cluster from the folder of a stopped survivor, when the majority is gone for good. Without --yes it only shows "
     .. "what the folder holds.",
   examples = {
-    { "holt recover data/n1", "what does it hold, and what may be lost?" },
-    { "holt recover data/n1 --yes", "do it; start n1 again, and the others with empty folders" },
+    { "holt recover --data data/n1", "what does it hold, and what may be lost?" },
+    { "holt recover --data data/n1 --yes", "do it; start n1 again, and the others with empty folders" },
   },
   flags = { { "yes", help = "do it; the old files stay in the folder" }, state.DATA, state.ABOVE },
   arguments = { min = 0, max = 1, names = "FOLDER" },

@@ -19,6 +19,7 @@ local verb = {
   flags = {
     node_flag,
     control_flag,
+    asking.CLUSTER,
     { "timeout", value = "SECONDS", help = "how long a node may take to reload (35)", kind = "seconds" },
     { "all", help = "all nodes that run here, each when the previous node is ready again" },
     { "force", help = "accept workflows that do not fit their open runs; those wait for code that fits" },

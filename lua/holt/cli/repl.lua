@@ -19,7 +19,7 @@ local verb = {
     { "holt repl n1", "a prompt in the node n1; where one node runs here, it need not be named" },
     { "echo '=node.name' | holt repl n1", "the same without a terminal" },
   },
-  flags = { node_flag, control_flag },
+  flags = { node_flag, control_flag, asking.CLUSTER },
   arguments = { min = 0, max = 1, names = "[NODE]" },
 }
 
@@ -182,7 +182,7 @@ local function find_again(self)
   if client then
     return client
   end
-  local list = asking.running(self.name)
+  local list = asking.running(self.name, { cluster_name = self.cluster_name })
   for i = 2, #list do
     list[i].client:close()
   end
@@ -217,13 +217,13 @@ function Repl:follow()
   end
 end
 
-local function run_at_terminal(client)
+local function run_at_terminal(client, cluster_name)
   local status, err = client:request({ op = "status" }, 5)
   if not status then
     return term.stop(asking.EXIT[err.code] or 1, "no answer: %s [%s]", asking.BUSY, err.code)
   end
   local self = setmetatable({ name = status.name or "node", path = client.path, gate = core.gate() }, Repl)
-  self.session = sessions.new(client)
+  self.session, self.cluster_name = sessions.new(client), cluster_name
   local home = os.getenv("HOME")
   self.at_prompt = prompt.new({
     prompt = label(self.name, true),
@@ -265,7 +265,7 @@ function verb.run(values, arguments)
   values.node = arguments[1] or values.node
   local client = asking.connect(values)
   if core.is_terminal(0) and core.is_terminal(1) then
-    return run_at_terminal(client)
+    return run_at_terminal(client, values.cluster_name)
   end
   local session <close> = sessions.new(client)
   return run_piped(session)

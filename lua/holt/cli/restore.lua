@@ -55,11 +55,11 @@ end
 
 return {
   name = "restore",
-  usage = "holt restore FILE [FOLDER] [options]",
+  usage = "holt restore FILE [--data FOLDER] [options]",
   summary = "Turn a backup into the data folder of a new cluster's first member. Without a folder, check the file and list its content.",
   examples = {
     { "holt restore shop.backup", "is it whole, and what does it hold?" },
-    { "holt restore shop.backup data/n1", "then: holt run shop.lua --name n1 --data data/n1 …" },
+    { "holt restore shop.backup --data data/n1", "then: holt run shop.lua --name n1 --data data/n1 …" },
   },
   flags = {
     { "cluster", value = "NAME", help = "the new cluster's name (the name in the backup)" },

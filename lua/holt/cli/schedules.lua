@@ -1,5 +1,6 @@
 --- holt schedules: the schedules of a cluster, with their last and next run.
 local jobs = require("holt.cli.lib.jobs")
+local limit = require("holt.cli.lib.limit")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
 
@@ -27,8 +28,9 @@ return verbs.new("schedules", {
     { "holt schedules --node n1", "one line a schedule" },
     { "holt schedules --json --node n1 | jq 'select(.missed)'", "schedules that no node runs; times are seconds since 1970" },
   },
-  flags = { { "json", help = "one JSON object a schedule" } },
+  flags = { { "json", help = "one JSON object a schedule" }, limit.flag("schedules") },
   show = function(list, values)
+    limit.cut(list, values)
     if values.json then
       for _, one in ipairs(list) do
         verbs.print_json(one)

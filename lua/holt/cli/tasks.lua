@@ -1,6 +1,7 @@
 --- holt tasks: what each task of a node's process waits for, and where.
 local asking = require("holt.cli.lib.ask")
 local json = require("holt.json")
+local limit = require("holt.cli.lib.limit")
 local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
 
@@ -14,6 +15,7 @@ local verb = {
   },
   flags = asking.operator_flags(
     { "all", help = "also holt's own tasks and frames" },
+    limit.flag("groups of tasks"),
     { "json", help = "print one JSON object" }
   ),
   arguments = { min = 0, max = 1, names = "NODE" },
@@ -144,6 +146,9 @@ function verb.run(values, arguments)
   asking.name_node(values, arguments[1])
   asking.check_operator(values)
   local answer = ask(values)
+  while values.limit and #answer.groups > values.limit do
+    answer.unlisted = answer.unlisted + table.remove(answer.groups).count
+  end
   if values.json then
     term.print(assert(json.encode(json.keep_lists(answer))))
   else

@@ -3,6 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
 local layout = require("holt.cli.top.layout")
+local limit = require("holt.cli.lib.limit")
 local live = require("holt.cli.top.live")
 local term = require("holt.cli.lib.term")
 
@@ -23,6 +24,7 @@ local verb = {
     { "sort", value = "COLUMN", values = layout.ORDERS, default = "time",
       help = "sort by " .. table.concat(layout.ORDERS, ", ") .. " (time)" },
     { "interval", value = "SECONDS", kind = "seconds", default = 1, help = "the time between two readings (1)" },
+    limit.flag("handlers"),
     { "once", help = "print one table, also in a terminal" },
     { "json", help = "print JSON, once" }),
   arguments = { min = 0, max = 1, names = "NODE" },
@@ -51,6 +53,7 @@ function verb.run(values, arguments)
     return live.run(values, reading)
   end
   layout.sort(reading.handlers, values.sort)
+  limit.cut(reading.handlers, values)
   if values.json then
     reading.handlers = json.array(reading.handlers)
     term.print(assert(json.encode(reading)))

@@ -21,6 +21,7 @@ local verb = {
   flags = {
     node_flag,
     control_flag,
+    asking.CLUSTER,
     { "limit", "c", key = "count", value = "COUNT", help = "end after COUNT events or changes", kind = "integer", min = 1 },
     { "events", help = "events, even where an object has that name" },
     { "json", help = "an object a line" },

@@ -1,6 +1,7 @@
 --- holt why [ID]: the life of one event across nodes.
 local asking = require("holt.cli.lib.ask")
 local json = require("holt.json")
+local limit = require("holt.cli.lib.limit")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 local time = require("holt.time")
@@ -34,7 +35,7 @@ local verb = {
     { "holt why --node n1", "the latest events there, with their ids" },
     { "holt why 5f1c09a2b7e4d3c1-42 --node n1", "one event; n1 asks all other nodes" },
   },
-  flags = asking.flags({ "json", help = "print the steps as JSON" }),
+  flags = asking.flags({ "json", help = "print the steps as JSON" }, limit.flag("events or steps")),
   arguments = { min = 0, max = 1, names = "[ID]" },
 }
 
@@ -117,6 +118,9 @@ function verb.run(values, arguments)
   local answer, exit = asking.ask(values, { op = "why", event = arguments[1], own = true })
   if not answer then
     return exit
+  end
+  while values.limit and #answer.steps > values.limit do
+    table.remove(answer.steps, arguments[1] and #answer.steps or 1) -- Of a list of events, the latest stay.
   end
   if values.json then
     term.print(assert(json.encode(answer)))

@@ -3,6 +3,7 @@ local api = require("holt.api")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local limit = require("holt.cli.lib.limit")
 local objects = require("holt.cli.lib.objects")
 local runs = require("holt.cli.lib.runs")
 local schema = require("holt.api.schema")
@@ -109,8 +110,9 @@ texts.list = {
     { "holt workflow list --node n1", "one line a workflow" },
     { "holt workflow list booking --json --node n1 | jq .stuck", "for programs: one object a workflow" },
   },
-  flags = { { "json", help = "one JSON object a workflow" } },
+  flags = { { "json", help = "one JSON object a workflow" }, limit.flag("workflows") },
   show = function(answer, values)
+    limit.cut(answer.workflows, values)
     if not values.json and answer.workflows[1] then
       term.print(("%8s %8s %8s  %s"):format("running", "waiting", "stuck", "workflow"))
     elseif not values.json then

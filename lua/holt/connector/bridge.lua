@@ -66,6 +66,7 @@ local RULES = {
   codec = { "string|table", values = { "json", "raw" } },
   group = { "string" },
   name = { "string" },
+  timeout = { "seconds" },
 }
 local ROUTES_MAX = 10000 -- that a mapping remembers
 local BACKLOG_BYTES = 256 * 1024 -- of imported events that wait for this node's handlers
@@ -482,7 +483,11 @@ local function open(self)
     end
   end
   local intake = { node = self.node, options = self.options, settle = function() return await_handlers(self.node, 0) end }
+  local deadline = self.options.timeout and core.now() + self.options.timeout
   for index, import in ipairs(self.imports) do
+    if deadline then
+      intake.options = tables.merged(self.options, { timeout = math.max(0, deadline - core.now()) })
+    end
     local subscription, err = self.broker.subscribe(import.from, importer(self, index), intake)
     if not subscription then
       return nil, err

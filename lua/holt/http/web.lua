@@ -7,6 +7,7 @@
 -- A server on a shared port does not, since the system would go on giving it a share of the connections.
 -- @module holt.http.web
 local Server = require("holt.http.server")
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
@@ -159,13 +160,15 @@ function Web:events(path, given)
   return self
 end
 
-function Web:close()
+function Web:close(opts)
   check_self(self, "close")
-  close(self.server, drain.timeout_of(self.node))
+  close(self.server, arguments.timeout_option("web:close", opts) or drain.timeout_of(self.node))
   scope.remove(self)
 end
 
-Web.__close = Web.close
+function Web:__close()
+  self:close()
+end
 
 function Web:__tostring()
   return ("holt.web (%s)"):format(self.url)

@@ -13,6 +13,7 @@ local json = require("holt.json")
 local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 local semaphore = require("holt.util.semaphore")
+local timed = require("holt.util.timed")
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
 local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
@@ -111,9 +112,14 @@ function Socket:receive(opts)
   return message, is_binary
 end
 
-function Socket:messages()
+function Socket:messages(opts)
+  local timeout = arguments.timeout_option("socket:messages", opts)
   return function()
-    return self:receive()
+    local message, detail = self:receive(timeout)
+    if not message and detail.code == "timeout" then
+      error(detail, 0)
+    end
+    return message, detail
   end
 end
 
@@ -135,13 +141,19 @@ function Socket:send(value, is_binary, opts)
   return write(self, self.framer:frame(is_text and "text" or "binary", text), timeout)
 end
 
-function Socket:close(code, reason)
+function Socket:close(code, reason, opts)
+  reason, opts = arguments.skip_optional(reason, opts)
+  code, opts = arguments.skip_optional(code, opts)
+  local timeout = arguments.timeout_option("socket:close", opts)
   code, reason = code or NORMAL, reason or ""
   if math.type(code) ~= "integer" or code < 1000 or code > 4999 or #reason > 123 then
     error("socket:close: the code is from 1000 to 4999, and the reason has at most 123 bytes", 2)
   elseif not self.code then
     over(self, code)
-    write(self, self.framer:frame("close", reason, NEVER_SENT[code] and 0 or code))
+    local frame = self.framer:frame("close", reason, NEVER_SENT[code] and 0 or code)
+    if not timed.call("socket:close", timeout, write, self, frame) then
+      self.connection.stream:close(true)
+    end
   end
 end
 

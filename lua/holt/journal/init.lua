@@ -16,6 +16,7 @@ local scope = require("holt.script.scope")
 local settings = require("holt.journal.settings")
 local stalls = require("holt.journal.stalls")
 local tables = require("holt.util.tables")
+local timed = require("holt.util.timed")
 
 local M = {}
 
@@ -28,6 +29,7 @@ local RULES = {
   max_entry_bytes = { "integer", min = 8192, max = 4 * 1024 * 1024 },
   announce = { "boolean" },
   redial = { "boolean" },
+  timeout = { "seconds" },
 }
 local KEEP_RULES = {
   time = { "seconds" },
@@ -36,7 +38,7 @@ local KEEP_RULES = {
   confirmed_by = { "string|list" },
 }
 local EMIT_RULES = { holders = { "integer", min = 0, max = 1000 }, timeout = { "seconds" }, key = { "string" }, raw = { "boolean" } }
-local VERIFY_RULES = { progress = { "function" } }
+local VERIFY_RULES = { progress = { "function" }, timeout = { "seconds" } }
 local EVENTS = {
   "ready",
   "error",
@@ -205,7 +207,8 @@ end
 ---Look at every entry: bytes, hash, links to what came before, signatures. True and how many; nil and an error
 ---(`corrupt`) whose `damaged` lists the positions.
 function Log:verify(opts)
-  local progress = options.check("log:verify", opts, VERIFY_RULES).progress
+  local given = options.check("log:verify", opts, VERIFY_RULES)
+  local progress, deadline = given.progress, core.now() + (given.timeout or math.huge)
   local first, last = core.journal_bounds(self[1])
   if not first then
     return nil, last
@@ -227,6 +230,10 @@ function Log:verify(opts)
     end
     if is_end then
       break
+    elseif core.now() >= deadline then
+      local late = errors.new("timeout", ("log:verify has reached position %d of %d within %g s"):format(position, last, given.timeout))
+      late.cause = failure
+      return nil, late
     end
     core.sleep(0)
   end
@@ -242,8 +249,8 @@ end
 ---Give the disk back what deleted entries took: the file of all journals of this data directory is written anew, and
 ---needs room beside the old one meanwhile. Reading goes on, emits wait. How many bytes; or nil and an error: nothing was
 ---changed (`disk_full`: no room for the new file).
-function Log:compact()
-  return core.journal_compact(self[1])
+function Log:compact(opts)
+  return timed.call("log:compact", arguments.timeout_option("log:compact", opts), core.journal_compact, self[1])
 end
 
 ---Wait until the journal is open and live.
@@ -271,17 +278,22 @@ local function end_use(self)
 end
 
 ---Take nothing more, wait until what was emitted is answered, close. False when it was closed already.
-function Log:close()
+function Log:close(opts)
+  local timeout = arguments.timeout_option("log:close", opts)
   if self.closed then
     return false
   end
   end_use(self)
-  core.journal_close(self[1])
-  self.events:fire("closed")
-  return true
+  return timed.call("log:close", timeout, function()
+    core.journal_close(self[1])
+    self.events:fire("closed")
+    return true
+  end)
 end
 
-Log.__close = Log.close
+function Log:__close()
+  self:close()
+end
 
 function Log:__tostring()
   return ("holt.journal ('%s' of %s)"):format(self.name, self.node.name)
@@ -328,10 +340,13 @@ end
 -- Only this task waits for a compaction, or for another program's lock. Nothing if the journal is open, or another task opens it meanwhile.
 local function open_box(node, name, given)
   local deadline = core.now() + LOCK_WAIT
+  local began = core.now()
   while not node.journals_open[name] do
     local box, err = core.journal_open(node, settings.config(name, given))
     if box or (err.code ~= "busy" and err.code ~= "again") then
       return box, err
+    elseif given.timeout and core.now() - began >= given.timeout then
+      return errors.fail("timeout", ("the journal '%s' has not opened within %g s: %s"):format(name, given.timeout, err.message))
     elseif err.code == "busy" then
       deadline = core.now() + LOCK_WAIT
     elseif core.now() > deadline then
@@ -351,6 +366,8 @@ end
 function M.open(node, name, given, addresses)
   given = check(node, name, given)
   local box, err = open_box(node, name, given)
+  given = tables.merged(given) -- The script may change its table.
+  given.timeout = nil -- It belongs to this call, not to the journal.
   local log = node.journals_open[name]
   if log then
     return require("holt.journal.reopen")(log, given, addresses)
@@ -366,7 +383,7 @@ function M.open(node, name, given, addresses)
     handlers = {},
     cursors_used = {},
     closed = false,
-    given = tables.merged(given), -- a copy: the script may change its table
+    given = given,
     run = (scope.current() or scope.latest).number,
     is_of_top_level = (scope.context() or {}).role == "top",
     asked = setmetatable({}, { __mode = "k" }), -- The options that each later run of the script has given.

@@ -26,6 +26,7 @@ local RULES = {
   filter = { "string|list|function" },
   key = { "string" },
   raw = { "boolean" },
+  timeout = { "seconds" },
 }
 
 ---Raises if a key has a wrong length.
@@ -335,7 +336,7 @@ end
 ---decoded: `err.position` tells which, and the next call goes on behind it.
 ---@return holt.Entry|nil
 function Reader:next(opts)
-  local timeout = opts and arguments.timeout_option("reader:next", opts)
+  local timeout = opts and arguments.timeout_option("reader:next", opts) or self.timeout
   local deadline = timeout and core.now() + timeout
   if self.follow then
     scope.await_active()
@@ -409,7 +410,11 @@ function Reader:__call(_, control)
   if control == loop.FIRST then
     loop.enter(self, self)
   end
-  return self:next()
+  local entry, err = self:next()
+  if err then
+    error(err, 0)
+  end
+  return entry
 end
 
 Reader.__close = Reader.close
@@ -465,6 +470,7 @@ function M.new(log, given, what)
     log = log,
     follow = given.follow,
     raw = given.raw,
+    timeout = given.timeout,
     key = given.key,
     batch = {},
     index = 0,

@@ -237,12 +237,13 @@ CLIENT = scope.kind({
 })
 
 ---@return boolean was_open
-function Client:close()
+function Client:close(opts)
+  local timeout = arguments.timeout_option("mqtt:close", opts)
   if self.is_closed then
     return false
   end
   scope.remove(self)
-  close(self, self.settings.timeout)
+  close(self, timeout or self.settings.timeout)
   return true
 end
 
@@ -252,7 +253,9 @@ function Client:__tostring()
 end
 
 options.check_self(Client, "mqtt", "publish flush subscribe status close")
-Client.__close = Client.close
+function Client:__close()
+  self:close()
+end
 
 ---@param first? string|table
 ---@param second? table

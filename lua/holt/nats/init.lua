@@ -223,8 +223,8 @@ local function close(self, timeout)
   return true
 end
 
-function Client:close()
-  return close(self, self.connection.config.timeout)
+function Client:close(opts)
+  return close(self, arguments.timeout_option("nats:close", opts) or self.connection.config.timeout)
 end
 
 ---@param self table

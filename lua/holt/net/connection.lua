@@ -11,6 +11,7 @@ local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
+local timed = require("holt.util.timed")
 local tls = require("holt.net.tls")
 
 local M = {}
@@ -150,9 +151,10 @@ function Connection:read_all(timeout)
   return received(self, self.stream:read_between(0, self.max_bytes))
 end
 
-function Connection:lines()
+function Connection:lines(opts)
+  local timeout = arguments.timeout_option("connection:lines", opts)
   return function()
-    local line, err = self:read_line()
+    local line, err = self:read_line(timeout)
     if err and err.code ~= "end_of_stream" and err.code ~= "closed" then
       error(err, 0)
     end
@@ -184,7 +186,11 @@ function Connection:write(bytes, timeout)
   return true
 end
 
-function Connection:shutdown()
+function Connection:shutdown(opts)
+  local timeout = arguments.timeout_option("connection:shutdown", opts)
+  if timeout then
+    return timed.call("connection:shutdown", timeout, self.shutdown, self)
+  end
   local _ <close> = acquire(self.writing)
   local ok, err = self.stream:shutdown()
   if not ok then

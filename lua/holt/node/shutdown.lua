@@ -1,7 +1,9 @@
 --- The graceful shutdown of a node.
 -- @module holt.node.shutdown
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
+local errors = require("holt.errors")
 local fields = require("holt.node.fields")
 local nodes = require("holt.script.nodes")
 local scope = require("holt.script.scope")
@@ -66,7 +68,8 @@ end
 ---Take nothing new, let work under way end, give back jobs and locks, and wait until peers have acknowledged all events, including peers
 ---that are still being dialled or briefly away. When `drain_timeout` is over, each remaining step still gets a second. Then say goodbye,
 ---close, and release the data folder for the next node.
-function Node:close()
+function Node:close(opts)
+  local timeout = arguments.timeout_option("node:close", opts)
   local closing = self[fields.CLOSING]
   if closing and closing:status() == "done" then
     return true
@@ -78,8 +81,11 @@ function Node:close()
   elseif (scope.context() or {}).role ~= "work" then
     drain.hurry(self)
   end
-  local ok, is_closed, err = drain.join(closing)
-  if not ok then
+  local ok, is_closed, err = drain.join(closing, timeout)
+  local is_late = errors.is(is_closed) and is_closed.code == "timeout"
+  if timeout and is_late then
+    return errors.fail("timeout", ("node '%s' has not closed within %g s; it continues to close"):format(self.name, timeout))
+  elseif not ok then
     error(is_closed, 0)
   elseif not is_closed then
     return nil, err

@@ -362,7 +362,7 @@ function Map:watch(opts)
 end
 
 ---The state of the offline copy: see holt.objects.offline.
-function Map:copy()
+function Map:copy(_)
   error(("map:copy: map '%s' has no offline copy; open it with offline = true"):format(self.name), options.script_level())
 end
 

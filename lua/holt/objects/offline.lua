@@ -1,7 +1,7 @@
 --- The handle of `node:map(name, { offline = true })`. It writes as any map does, and passes each read to one of two inner handles:
 -- `whole` reads the cluster's map, and `nearby` the offline copy. A member has no copy, so there both read its own state.
 -- @module holt.objects.offline
-local check_timeout = require("holt.util.arguments").timeout
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -119,7 +119,7 @@ function Offline:ready(timeout)
   if not self.kept or self.closed then
     return self.base.ready(self, timeout)
   end
-  timeout = check_timeout("map:ready", timeout) or core.cap_timeout(self.timeout)
+  timeout = arguments.timeout("map:ready", timeout) or core.cap_timeout(self.timeout)
   local deadline = core.now() + timeout
   local size, err = self.nearby:size({ timeout = timeout })
   if not size then
@@ -131,9 +131,10 @@ function Offline:ready(timeout)
   return true
 end
 
-function Offline:copy()
+function Offline:copy(opts)
+  local timeout = arguments.timeout_option("map:copy", opts)
   if self.kept then
-    self.kept.loaded:wait(core.cap_timeout(self.timeout))
+    self.kept.loaded:wait(timeout or core.cap_timeout(self.timeout))
     return self.kept:status()
   end
   local cluster = core.cluster_status(self.node) or {}

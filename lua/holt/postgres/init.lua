@@ -1,6 +1,7 @@
 --- A client of PostgreSQL: `holt.postgres(url)`, `db:query("select …", …)`. It is also the store of a remote map.
 -- lua/holt/types/postgres.lua describes its methods.
 -- @module holt.postgres
+local arguments = require("holt.util.arguments")
 local connections = require("holt.postgres.connection")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -96,7 +97,8 @@ function Postgres:status()
     closed = pool.is_closed or false, error = pool.problem }
 end
 
-function Postgres:close()
+function Postgres:close(opts)
+  arguments.timeout_option("db:close", opts)
   if self.pool.is_closed then
     return false
   end
@@ -108,7 +110,9 @@ function Postgres:close()
   return true
 end
 
-Postgres.__close = Postgres.close
+function Postgres:__close()
+  self:close()
+end
 
 function Postgres:__tostring()
   return self.pool.target.label

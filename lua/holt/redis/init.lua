@@ -91,7 +91,8 @@ end
 
 ---Close the client; calls under way and later ones fail. False if it was already closed.
 ---@return boolean
-function Redis:close()
+function Redis:close(opts)
+  arguments.timeout_option("redis:close", opts)
   if self.pool.is_closed then
     return false
   end
@@ -99,7 +100,9 @@ function Redis:close()
   return true
 end
 
-Redis.__close = Redis.close
+function Redis:__close()
+  self:close()
+end
 
 ---@return string
 function Redis:__tostring()

@@ -317,15 +317,16 @@ end
 
 ---Wait for the task that closes a node. The running task is not waited for meanwhile, though it may be work under way.
 ---@param task holt.Task
+---@param timeout? number
 ---@return any ... As `task:join()`.
-function M.join(task)
+function M.join(task, timeout)
   local current = core.current()
   if not current then
-    return task:join()
+    return task:join(timeout)
   end
   closers[current] = true
   local _ <close> = defer(function() closers[current] = nil end)
-  return task:join()
+  return task:join(timeout)
 end
 
 local asked_at ---@type number|nil When the signal came, if Lua has computed since.

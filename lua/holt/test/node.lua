@@ -83,8 +83,8 @@ local function at_own_node(self, code)
 end
 
 ---Wait until the node answers on its control socket.
-function Node:wait_start()
-  local deadline = core.now() + waiting.timeout
+function Node:wait_start(timeout)
+  local deadline = core.now() + (timeout or waiting.timeout)
   while true do
     local client = control.connect(self.control, waiting.scaled(1))
     local status = client and client:request({ op = "status" }, waiting.scaled(5))
@@ -106,7 +106,7 @@ function Node:wait_start()
       self:wait()
       waiting.fail(("node %s %s before it was ready"):format(self.name, self:describe_end()))
     elseif core.now() > deadline then
-      waiting.fail(("node %s: waited %s for its start; %s"):format(self.name, waiting.seconds(),
+      waiting.fail(("node %s: waited %s for its start; %s"):format(self.name, waiting.seconds(timeout),
         status and "its script has not made a node" or "it does not answer"))
     end
     core.sleep(PAUSE)
@@ -129,12 +129,13 @@ function Node:ended()
 end
 
 ---Start it again after `kill` or `stop`, with the same name, address and options.
-function Node:restart()
+function Node:restart(opts)
+  local timeout = arguments.timeout_option("node:restart", opts)
   if self:is_running() then
-    self:stop()
+    self:stop(nil, { timeout = timeout })
   end
   self:relaunch()
-  self:wait_start()
+  self:wait_start(timeout)
 end
 
 ---The first half of `restart`: the process is there, the node does not answer yet.
@@ -158,8 +159,8 @@ end
 
 ---Where it serves HTTP by the option `http`.
 ---@return string
-function Node:http_address()
-  local address = self:eval(at_own_node(self, "node[require('holt.node.fields').HTTP_ADDRESS]").code)
+function Node:http_address(opts)
+  local address = self:eval(at_own_node(self, "node[require('holt.node.fields').HTTP_ADDRESS]").code, opts)
   if not address then
     waiting.fail(("node %s does not have the option http; set it in the topology, or in `options`"):format(self.name))
   end
@@ -238,8 +239,10 @@ end
 ---What `node:status()` gives there; nil while it does not answer.
 ---@return table|nil
 ---@return string? problem
-function Node:status()
-  local list, problem = self:request(at_own_node(self, "node:status()"), self.is_paused and 2 or waiting.scaled(2))
+function Node:status(opts)
+  local timeout = arguments.timeout_option("node:status", opts)
+  local usual = self.is_paused and 2 or waiting.scaled(2)
+  local list, problem = self:request(at_own_node(self, "node:status()"), timeout or usual)
   return list and list[1], problem
 end
 

@@ -239,21 +239,24 @@ function Program:ended() end
 ---End it at once (SIGKILL), as a crash would.
 ---@return integer code
 ---@return string? signal
-function Program:kill()
+function Program:kill(opts)
+  local timeout = arguments.timeout_option("program:kill", opts)
   self.process:kill("KILL")
-  return self:wait()
+  return self:wait(timeout)
 end
 
 ---Ask it to end (SIGTERM) and wait.
 ---@param signal? string Instead of TERM.
 ---@return integer code
 ---@return string? signal
-function Program:stop(signal)
+function Program:stop(signal, opts)
+  signal, opts = arguments.skip_optional(signal, opts)
+  local timeout = arguments.timeout_option("program:stop", opts)
   if self.is_paused then
     self:resume()
   end
   self.process:kill(signal or "TERM")
-  return self:wait()
+  return self:wait(timeout)
 end
 
 ---Freeze it (SIGSTOP), until `resume`.

@@ -33,12 +33,13 @@ local RUN_RULES = {
   env = { "table" },
   input = { "boolean" },
   options = { "table" },
+  timeout = { "seconds" },
 }
-local START_RULES = { options = { "table" } }
+local START_RULES = { options = { "table" }, timeout = { "seconds" } }
 for name in ("name script file listen connect flags args env input prefix program control"):gmatch("%S+") do
   START_RULES[name] = { "any" }
 end
-local UP_RULES = { args = { "list" }, env = { "table" }, options = { "table" } }
+local UP_RULES = { args = { "list" }, env = { "table" }, options = { "table" }, timeout = { "seconds" } }
 
 ---@class holt.test.RunOptions
 ---@field name? string Default n1, n2 and so on.
@@ -102,10 +103,11 @@ end
 ---@field input? boolean
 ---@field options? table Those that win over the topology and the script.
 ---@field own_options? table Those of the topology.
+---@field timeout? number
 ---@field topology? string The file that has more options for it.
 
 -- Start the processes of all plans, then wait until they answer. Doors come first, so that nodes can dial those that start later.
-local function start(plans)
+local function start(plans, timeout)
   local doors, list = {}, {}
   for _, other in ipairs(started()) do
     doors[other.name] = other.door
@@ -140,7 +142,7 @@ local function start(plans)
     list[i].wants, list[i].is_client = plan.wants, plan.is_client
   end
   for _, one in ipairs(list) do
-    one:wait_start()
+    one:wait_start(timeout)
   end
   return list
 end
@@ -196,9 +198,9 @@ function M.run(script, given)
     env = merged(given.env, { HOLT_TEST_LISTEN = "1" }),
     input = given.input,
     options = given.options,
-  } })[1]
+  } }, given.timeout)[1]
   if #wants > 0 then
-    settle.wait(M.running, nil, "links")
+    settle.wait(M.running, given.timeout, "links")
   end
   return one
 end
@@ -226,7 +228,8 @@ function M.direct(given)
     waiting.fail("test.start: connect is a list of nodes or addresses, such as connect = { b }")
   end
   local listen = IS_ANY_PORT[given.listen == nil or given.listen] and ports.address() or given.listen
-  local added = variables(options.tolerate("test.start", given, START_RULES).options or {})
+  local checked = options.tolerate("test.start", given, START_RULES)
+  local added = variables(checked.options or {})
   added.HOLT_DATA = added.HOLT_DATA or substitute_for_flags(given, merged(added, given.env))
   local command = setmetatable({ -- a spec may change `given` before a restart
     script = given.file or folder.write(given.name .. ".lua", given.script or BARE_SCRIPT),
@@ -236,7 +239,7 @@ function M.direct(given)
   }, { __index = given, __newindex = given })
   local one = node.launch(command)
   one._is_direct = true
-  one:wait_start()
+  one:wait_start(checked.timeout)
   return one
 end
 
@@ -287,7 +290,7 @@ end
 ---Start the nodes of a topology, as `holt up` does but on free ports, and wait until all have their links; those of a cluster, until it
 ---has a leader and serves its clients.
 ---@param what string|table Path of a topology file, or what such a file returns.
----@param given? { args?: string[], env?: table<string, string>, options?: table } For all nodes, besides what the topology says.
+---@param given? { args?: string[], env?: table<string, string>, options?: table, timeout?: number } For all nodes.
 ---@return holt.test.Group
 function M.up(what, given)
   given = options.check("test.up", given, UP_RULES)
@@ -324,8 +327,8 @@ function M.up(what, given)
       topology = path,
     }
   end
-  local list = start(plans)
-  settle.wait(M.running, nil, "start")
+  local list = start(plans, given.timeout)
+  settle.wait(M.running, given.timeout, "start")
   return group.new(list)
 end
 

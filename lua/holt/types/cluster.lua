@@ -511,8 +511,9 @@ function Map:touch(key, ttl, options) end
 function Map:ttl_of(key, options) end
 
 ---The revision and age of the offline copy. It needs the option `offline`.
+---@param options? { timeout?: number } How long to wait for the copy to load from the disk.
 ---@return holt.CopyStatus
-function Map:copy() end
+function Map:copy(options) end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
 ---`resync` it first returns the current entries instead.
@@ -727,33 +728,39 @@ local Subscriptions = {}
 ---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
 
 ---How many subscriptions there are.
+---@param options? { timeout?: number }
 ---@return integer|nil count
----@return holt.Error? err closed
-function Subscriptions:size() end
+---@return holt.Error? err closed, timeout
+function Subscriptions:size(options) end
 
 ---The events that members listen to.
+---@param options? { timeout?: number }
 ---@return string[]
-function Subscriptions:events() end
+function Subscriptions:events(options) end
 
 ---Iterate over events, names of members, and metadata.
+---@param options? { timeout?: number }
 ---@return fun(): string, string, any
-function Subscriptions:pairs() end
+function Subscriptions:pairs(options) end
 
 ---The metadata of an event's subscribers, by member.
 ---@param event string
+---@param options? { timeout?: number }
 ---@return table<string, any>
-function Subscriptions:get(event) end
+function Subscriptions:get(event, options) end
 
 ---Whether a member listens to an event.
 ---@param event string
 ---@param node? string Default: any.
+---@param options? { timeout?: number }
 ---@return boolean
-function Subscriptions:has(event, node) end
+function Subscriptions:has(event, node, options) end
 
 ---The names of the members that listen to an event.
 ---@param event? string Default: any.
+---@param options? { timeout?: number }
 ---@return string[]
-function Subscriptions:nodes(event) end
+function Subscriptions:nodes(event, options) end
 
 ---Run `f` at each such event.
 ---@param name holt.SubscriptionsEvent

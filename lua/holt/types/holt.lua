@@ -39,8 +39,9 @@ function stdin:read(most, options) end
 function stdin:read_line(options) end
 
 ---Iterate over the lines. Errors are raised.
+---@param options? { timeout?: number } For each line.
 ---@return fun(): string|nil
-function stdin:lines() end
+function stdin:lines(options) end
 
 holt.stdin = stdin
 

@@ -171,7 +171,8 @@ function Web:websocket(path, handler, options) end
 function Web:events(path, handler) end
 
 ---Take no more connections, and wait up to the node's `drain_timeout` for requests under way.
-function Web:close() end
+---@param options? { timeout?: number } In place of `drain_timeout`. Requests that take longer are canceled.
+function Web:close(options) end
 
 ---What the handler of a route gets.
 ---@class holt.HttpRequest
@@ -214,8 +215,9 @@ local Socket = {}
 function Socket:receive(options) end
 
 ---Iterate over the messages, until the socket is closed.
+---@param options? { timeout?: number } For each message; the loop raises `timeout`.
 ---@return fun(): string|nil
-function Socket:messages() end
+function Socket:messages(options) end
 
 ---Send a text, or any other value as JSON. Bytes that are not UTF-8 go as a binary message. Waits for a slow client.
 ---@param value any
@@ -228,7 +230,8 @@ function Socket:send(value, is_binary, options) end
 ---Close it.
 ---@param code? integer Default 1000.
 ---@param reason? string
-function Socket:close(code, reason) end
+---@param options? { timeout?: number } After this time the connection is cut.
+function Socket:close(code, reason, options) end
 
 ---Server-sent events to one client.
 ---@class holt.EventStream

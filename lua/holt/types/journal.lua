@@ -8,6 +8,7 @@
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
 ---@field authors? string[] Take only entries of this node and of these: names of nodes (with keys), or `log.id`s. Default: all.
+---@field timeout? number Seconds that this call waits for a compaction, or for another program's lock.
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
@@ -31,6 +32,7 @@
 ---@field filter? string|string[]|fun(entry: holt.Entry): boolean Only messages of these names, or entries for which this returns true.
 ---@field key? string Only entries with this key.
 ---@field raw? boolean Return payloads as bytes.
+---@field timeout? number Seconds to wait for each entry; the loop raises `timeout`.
 
 ---@class holt.HandlerOptions
 ---@field cursor? string Continue where the cursor of this name is. It moves when the handler has returned.
@@ -199,15 +201,16 @@ function Log:heads() end
 function Log:stats() end
 
 ---Check each entry: its bytes, hash, signature, and what it refers to. After `corrupt`, `err.damaged` lists positions.
----@param options? { progress?: fun(done: integer, total: integer) }
+---@param options? { timeout?: number, progress?: fun(done: integer, total: integer) }
 ---@return true|nil ok
 ---@return integer|holt.Error checked The number of checked entries.
 function Log:verify(options) end
 
 ---Shrink the file. Meanwhile reads continue, and emits wait. After a failure the journal is unchanged.
+---@param options? { timeout?: number }
 ---@return integer|nil bytes The number of bytes saved.
----@return holt.Error? err disk_full, corrupt, io, closed
-function Log:compact() end
+---@return holt.Error? err disk_full, corrupt, io, closed, timeout
+function Log:compact(options) end
 
 ---Wait until the journal is open.
 ---@param options? holt.Timeout
@@ -220,8 +223,10 @@ function Log:ready(options) end
 function Log:known_peers() end
 
 ---Wait until emitted entries are on the disk, and close the journal. False if already closed.
----@return boolean
-function Log:close() end
+---@param options? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err timeout
+function Log:close(options) end
 
 ---What `log:read` returns. Calling it returns the next entry.
 ---@class holt.Reader

@@ -78,8 +78,9 @@ function Mqtt:status() end
 function Mqtt:broker() end
 
 ---Send what is in the buffer, within `timeout`, and disconnect. False if already closed.
+---@param options? { timeout?: number } Default: the client's.
 ---@return boolean
-function Mqtt:close() end
+function Mqtt:close(options) end
 
 ---What `mqtt:subscribe` returns.
 ---@class holt.MqttSubscription
@@ -95,6 +96,7 @@ function MqttSubscription:close() end
 ---@field codec? "json"|"raw"|{ encode: function, decode: function } The codec of payloads. Default "json".
 ---@field group? string Bridges with the same group share the messages that they import. Default: none.
 ---@field name? string In messages and metrics. Default: the client's.
+---@field timeout? number Seconds that this call waits for the broker to confirm the imports. Default: the client's.
 ---@field qos? 0|1|2 MQTT only; imports take at most 1. Default 1.
 ---@field retain? boolean MQTT only: the broker retains what is exported. Default false.
 ---@field import_requests? string|table NATS only: its requests that become calls; patterns as for `import`.

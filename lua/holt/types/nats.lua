@@ -112,9 +112,10 @@ function Nats:status() end
 
 ---End its subscriptions and feeds, send what waits within `timeout`, and close. False if already closed.
 ---`unknown` means that the server has not confirmed all messages.
+---@param options? { timeout?: number } Default: the client's.
 ---@return boolean|nil ok
 ---@return holt.Error? err unknown
-function Nats:close() end
+function Nats:close(options) end
 
 ---A message of NATS.
 ---@class holt.NatsMessage

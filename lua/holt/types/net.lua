@@ -132,8 +132,9 @@ function Connection:read_until(delimiter, options) end
 function Connection:read_all(options) end
 
 ---Iterate over the lines. The loop ends at `end_of_stream` and `closed`, and raises other errors.
+---@param options? { timeout?: number } For each line.
 ---@return fun(): string|nil
-function Connection:lines() end
+function Connection:lines(options) end
 
 ---Send bytes, and wait until the system has taken them. A time-out resets the connection. Writes of several tasks are not interleaved.
 ---@param bytes string
@@ -143,9 +144,10 @@ function Connection:lines() end
 function Connection:write(bytes, options) end
 
 ---Close the sending half after earlier writes: the other side reads the end of the stream, and can still answer.
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err connection_reset, closed
-function Connection:shutdown() end
+---@return holt.Error? err connection_reset, closed, timeout
+function Connection:shutdown(options) end
 
 ---Begin TLS: as the client if this side has connected, else as the server. A failure closes the connection.
 ---@param tls? table The option `tls` of `connect` or of `listen`.

@@ -190,9 +190,10 @@ function Node:disconnect() end
 ---
 ---Calls on a closed node let other tasks run before they give `closed`, so a loop around them ends with its process. If a script raises
 ---`closed`, `unknown` or `no_quorum` while its node closes, that is logged at the level `info`, and is no failure.
+---@param options? { timeout?: number } After this time the call returns, and the node continues to close.
 ---@return true|nil ok
----@return holt.Error? err unreachable
-function Node:close() end
+---@return holt.Error? err unreachable, timeout
+function Node:close(options) end
 
 ---Open a journal. The same name gives the same journal.
 ---@param name string

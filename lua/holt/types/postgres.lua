@@ -88,8 +88,9 @@ function Postgres:listen(channels, f, options) end
 function Postgres:status() end
 
 ---Close the client and its listeners, and cancel its statements. False if already closed.
+---@param options? { timeout?: number } As for the other connectors; this call does not wait.
 ---@return boolean
-function Postgres:close() end
+function Postgres:close(options) end
 
 ---The argument of the function of `db:transaction`. Only that task may use it.
 ---@class holt.PostgresTransaction

@@ -57,8 +57,9 @@ function Redis:send(commands, database) end
 function Redis:status() end
 
 ---Close the client. False if already closed.
+---@param options? { timeout?: number } As for the other connectors; this call does not wait.
 ---@return boolean
-function Redis:close() end
+function Redis:close(options) end
 
 ---A store of your own, for remote maps. With `atomic` each operation runs exactly once.
 ---@class holt.StoreFunctions

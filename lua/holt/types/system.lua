@@ -95,8 +95,9 @@ function Pipe:read(most, options) end
 function Pipe:read_line(options) end
 
 ---Iterate over the lines. Errors are raised.
+---@param options? { timeout?: number } For each line.
 ---@return fun(): string|nil
-function Pipe:lines() end
+function Pipe:lines(options) end
 
 ---Write, and wait while the program does not read.
 ---@param text string
@@ -115,7 +116,7 @@ local file = {}
 
 ---The bytes of a file, of at most `max_bytes` (default 256 MiB).
 ---@param path string
----@param options? { max_bytes?: integer }
+---@param options? { max_bytes?: integer, timeout?: number }
 ---@return string|nil text
 ---@return holt.Error? err not_found, permission, too_large
 function file.read(path, options) end
@@ -124,54 +125,62 @@ function file.read(path, options) end
 ---permissions, and its owner, group and access list if the process may set them. Other hard links keep the old text.
 ---@param path string
 ---@param text string
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err not_found, permission, disk_full
-function file.write(path, text) end
+---@return holt.Error? err not_found, permission, disk_full, timeout, unknown
+function file.write(path, text, options) end
 
 ---Add to the end of a file, which is made if needed. It is not synced.
 ---@param path string
 ---@param text string
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err not_found, permission, disk_full
-function file.append(path, text) end
+---@return holt.Error? err not_found, permission, disk_full, timeout, unknown
+function file.append(path, text, options) end
 
 ---Open a file to read it, to write it from empty, or to append.
 ---@param path string
 ---@param mode? "r"|"w"|"a" Default "r".
+---@param options? { timeout?: number }
 ---@return holt.File|nil file
----@return holt.Error? err not_found, permission
-function file.open(path, mode) end
+---@return holt.Error? err not_found, permission, timeout, unknown
+function file.open(path, mode, options) end
 
 ---What is at a path, following symbolic links.
 ---@param path string
+---@param options? { timeout?: number }
 ---@return holt.FileStatus|nil status
----@return holt.Error? err not_found, permission
-function file.stat(path) end
+---@return holt.Error? err not_found, permission, timeout
+function file.stat(path, options) end
 
 ---The names in a folder, sorted.
 ---@param path string
+---@param options? { timeout?: number }
 ---@return string[]|nil names
----@return holt.Error? err not_found, permission
-function file.list(path) end
+---@return holt.Error? err not_found, permission, timeout
+function file.list(path, options) end
 
 ---Make a folder and those above it, unless they exist.
 ---@param path string
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err exists, permission
-function file.mkdir(path) end
+---@return holt.Error? err exists, permission, timeout, unknown
+function file.mkdir(path, options) end
 
 ---Remove a file, or an empty folder.
 ---@param path string
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err not_found, permission, exists
-function file.remove(path) end
+---@return holt.Error? err not_found, permission, exists, timeout, unknown
+function file.remove(path, options) end
 
 ---Rename within one file system; a file at `to` is replaced.
 ---@param from string
 ---@param to string
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err not_found, permission
-function file.rename(from, to) end
+---@return holt.Error? err not_found, permission, timeout, unknown
+function file.rename(from, to, options) end
 
 holt.file = file
 
@@ -189,18 +198,21 @@ local File = {}
 
 ---The next bytes; nil at the end.
 ---@param most? integer Default 65536.
+---@param options? { timeout?: number }
 ---@return string|nil piece
----@return holt.Error? err closed, io
-function File:read(most) end
+---@return holt.Error? err closed, io, timeout
+function File:read(most, options) end
 
 ---The next line without its LF or CR LF; nil at the end.
+---@param options? { timeout?: number }
 ---@return string|nil line
----@return holt.Error? err closed, io, too_large
-function File:read_line() end
+---@return holt.Error? err closed, io, too_large, timeout
+function File:read_line(options) end
 
 ---Iterate over the lines. Errors are raised.
+---@param options? { timeout?: number } For each line.
 ---@return fun(): string|nil
-function File:lines() end
+function File:lines(options) end
 
 ---Continue reading at this offset.
 ---@param offset integer
@@ -208,14 +220,16 @@ function File:seek(offset) end
 
 ---Write all of a text.
 ---@param text string
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err closed, disk_full
-function File:write(text) end
+---@return holt.Error? err closed, disk_full, timeout, unknown
+function File:write(text, options) end
 
 ---Wait until what was written is on the disk.
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err closed, disk_full, io
-function File:sync() end
+---@return holt.Error? err closed, disk_full, io, timeout, unknown
+function File:sync(options) end
 
 ---Close it. `<close>` does this too.
 function File:close() end

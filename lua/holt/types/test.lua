@@ -10,7 +10,7 @@ local test = {}
 ---Start the nodes of a topology on free ports, each in a process of its own. Wait until all links are up and each cluster has a leader.
 ---Each data folder of the topology is replaced by an empty one, unless the spec has chosen it. The whole topology file sees `env`.
 ---@param topology string|holt.TopologyFile Path of a topology file, or what such a file returns. A table needs no `base_port`.
----@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions } For all nodes; wins over the topology.
+---@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } Wins over the topology.
 ---@return holt.TestGroup
 function test.up(topology, options) end
 
@@ -97,6 +97,7 @@ function test.wait_until(what, check, options) end
 
 ---@class holt.TestRunOptions
 ---@field name? string Default: n1, n2 and so on.
+---@field timeout? number Seconds for each stage of the start.
 ---@field connect? holt.TestNode|holt.TestNode[]|string|string[] Nodes or addresses that it dials.
 ---@field listen? boolean `false`: the script says where the node listens. The spec cannot cut its links then. Default true.
 ---@field client? boolean Make the node a client of the members in `connect`, if its script does not say so.
@@ -107,6 +108,7 @@ function test.wait_until(what, check, options) end
 
 ---@class holt.TestStartOptions
 ---@field name string
+---@field timeout? number Seconds for each stage of the start.
 ---@field script? string The text of its script. Default: a script that only makes the global `node`.
 ---@field file? string Path of a Lua file, in place of `script`.
 ---@field listen? string|false Its address; `false`: none. Default: a free port of 127.0.0.1.
@@ -162,15 +164,17 @@ function Program:describe_end() end
 function Program:wait(options) end
 
 ---End it as a crash does (SIGKILL).
+---@param options? { timeout?: number }
 ---@return integer code
 ---@return string? signal
-function Program:kill() end
+function Program:kill(options) end
 
 ---End it cleanly, and wait for that.
 ---@param signal? string Default "TERM".
+---@param options? { timeout?: number }
 ---@return integer code
 ---@return string? signal
-function Program:stop(signal) end
+function Program:stop(signal, options) end
 
 ---Freeze the process.
 function Program:pause() end
@@ -191,15 +195,17 @@ function Program:wait_output(pattern, options) end
 local Node = {}
 
 ---Start it again after `kill` or `stop`, at the same address.
-function Node:restart() end
+---@param options? { timeout?: number }
+function Node:restart(options) end
 
 ---Where other nodes dial it.
 ---@return string
 function Node:address() end
 
 ---Where it serves HTTP by the option `http`, such as "127.0.0.1:8081". `test.up` replaces a port that is taken.
+---@param options? { timeout?: number }
 ---@return string
-function Node:http_address() end
+function Node:http_address(options) end
 
 ---Run Lua in the node. `node`, `holt` and the globals of the script are there.
 ---@param code string An expression, or statements.
@@ -213,9 +219,10 @@ function Node:eval(code, options) end
 function Node:emit(subject, ...) end
 
 ---What `node:status()` returns in the node; nil while it does not answer.
+---@param options? { timeout?: number }
 ---@return table|nil status
 ---@return string? problem
-function Node:status() end
+function Node:status(options) end
 
 ---Wait until Lua code in the node returns something true, and return that.
 ---@param condition string|fun(node: holt.TestNode): any Code as for `eval`, or a function that runs in the spec.
@@ -264,13 +271,15 @@ function Node:settle(options) end
 local Group = {}
 
 ---End all as a crash does.
+---@param options? { timeout?: number }
 ---@return table<string, integer> codes The exit codes by name.
-function Group:kill() end
+function Group:kill(options) end
 
 ---End all cleanly.
 ---@param signal? string Default "TERM".
+---@param options? { timeout?: number }
 ---@return table<string, integer> codes The exit codes by name.
-function Group:stop(signal) end
+function Group:stop(signal, options) end
 
 ---Freeze all.
 function Group:pause() end
@@ -279,7 +288,8 @@ function Group:pause() end
 function Group:resume() end
 
 ---Start all again.
-function Group:restart() end
+---@param options? { timeout?: number }
+function Group:restart(options) end
 
 ---Run Lua in each node.
 ---@param code string

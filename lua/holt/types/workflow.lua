@@ -227,8 +227,10 @@ function Workflow:configure(changes, options) end
 function Workflow:counts(options) end
 
 ---Stop this node's workers, and wait until the steps under way are recorded. False if already closed.
----@return boolean
-function Workflow:close() end
+---@param options? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err timeout
+function Workflow:close(options) end
 
 ---The same as `workflow:start`, together with the writes of this transaction.
 ---@param workflow holt.Workflow

@@ -9,6 +9,7 @@
 -- - A sweep runs a second after a loop began, after every few new loops, and when a caller needs what a loop may hold.
 -- - The collector releases an iterator that the script keeps in a variable or calls by hand.
 -- @module holt.util.loop
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 
 local M = {}
@@ -131,10 +132,13 @@ end
 
 ---An iterator over the lines of a file, a pipe or a connection. It raises the error of a read.
 ---@param reader table It has the method `read_line`.
+---@param opts? { timeout?: number } For each line.
 ---@return fun(): string|nil
-function M.lines(reader)
+function M.lines(reader, opts)
+  local timeout = arguments.timeout_option("lines", opts)
+  local each = timeout and { timeout = timeout }
   return function()
-    local line, err = reader:read_line()
+    local line, err = reader:read_line(each)
     return err and error(err, 0) or line
   end
 end

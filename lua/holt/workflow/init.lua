@@ -6,7 +6,9 @@ local arguments = require("holt.util.arguments")
 local attempts = require("holt.workflow.attempts")
 local audit = require("holt.workflow.audit")
 local controls = require("holt.workflow.controls")
+local core = require("holt.core")
 local defaults = require("holt.util.defaults")
+local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
@@ -50,19 +52,27 @@ tables.assign(Workflow, require("holt.workflow.steering").methods)
 tables.assign(Workflow, controls.methods)
 
 ---@return boolean
-function Workflow:close()
-  local was_open = not self.is_closed
+function Workflow:close(opts)
+  local timeout = arguments.timeout_option("workflow:close", opts)
+  local deadline = timeout and core.now() + timeout
+  local was_open, is_late = not self.is_closed, false
   self.is_closed = true
   if self.adoption then
     self.adoption:close()
   end
   for _, workers in ipairs(self.workers) do
-    workers:close()
+    local _, err = workers:close(deadline and { timeout = math.max(0, deadline - core.now()) })
+    is_late = is_late or err ~= nil
+  end
+  if is_late then
+    return errors.fail("timeout", ("workflow '%s': steps still run after %g s; no further run is taken"):format(self.name, timeout))
   end
   return was_open
 end
 
-Workflow.__close = Workflow.close
+function Workflow:__close()
+  self:close()
+end
 
 ---@return string
 function Workflow:__tostring()

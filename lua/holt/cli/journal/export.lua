@@ -1,5 +1,6 @@
 --- holt journal export: every entry as a line of JSON.
 local core = require("holt.core")
+local limit = require("holt.cli.lib.limit")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local open = require("holt.cli.journal.open")
@@ -23,13 +24,16 @@ local verb = {
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
     { "from", value = "HASH", help = "begin with this entry (the first one)" },
+    limit.flag("entries"),
   }),
 }
 
 -- The entries of a raw reader, decoded. After a rollback an entry may have fields that only an earlier schema knows.
-local function whole_entries(log, reader)
+local function whole_entries(log, reader, most)
+  local count = 0
   return function()
-    local entry = reader()
+    count = count + 1
+    local entry = count <= most and reader()
     if not entry then
       return nil
     end
@@ -47,7 +51,7 @@ local function export(log, from, values)
   local total, shows = stats.next - stats.first, not core.is_terminal(1)
   local reader <close> = log:read({ from = from, filter = names, key = values.key, raw = true })
   local count = 0
-  local bad = stream.print(whole_entries(log, reader), values, function(entry)
+  local bad = stream.print(whole_entries(log, reader, values.limit or math.huge), values, function(entry)
     count = count + 1
     if shows and count % 1000 == 0 then
       progress_bar("exporting", (entry.position - stats.first) / total)

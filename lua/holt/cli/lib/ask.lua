@@ -3,6 +3,7 @@
 local control = require("holt.control")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
@@ -18,12 +19,16 @@ local GRACE = 1 -- the same, where the user gave one and the node has shown that
 local CALL = 5 -- seconds until a node has taken a call
 local SLOW = 1 -- seconds without an answer until a verb looks for the reason
 
+M.CLUSTER = { "cluster", key = "cluster_name", value = "NAME",
+  help = "ask only a node of this cluster (when dialling a member: HOLT_CLUSTER_NAME)" }
+
 ---The flags of a verb that asks a node: the common ones and its own.
 function M.flags(...)
   local list = {
     { "node", "n", value = "NAME", help = "ask this node (HOLT_NAME); not needed where only one runs" },
     { "control", value = "PATH", help = "or the node with this control socket (HOLT_CONTROL)" },
     { "timeout", value = "SECONDS", help = "how long it may take (5)", kind = "seconds" },
+    M.CLUSTER,
   }
   return table.move({ ... }, 1, select("#", ...), #list + 1, list)
 end
@@ -35,7 +40,6 @@ M.REMOTE = {
   { "keys", value = "FILE", help = "with --connect: use TLS, with the keys in this PEM file (HOLT_KEYS)" },
   { "secret-file", value = "FILE", help = "with --connect: the secret that the nodes share (HOLT_SECRET)" },
   { "channel", value = "NAME", help = "with --connect: the channel of the nodes (HOLT_CHANNEL)" },
-  { "cluster", key = "cluster_name", value = "NAME", help = "with --connect: refuse any other cluster (HOLT_CLUSTER_NAME)" },
   { "transport", value = "NAME", help = "with --connect: tcp, tls or unix (HOLT_TRANSPORT)", values = { "tcp", "tls", "unix" } },
 }
 
@@ -126,7 +130,8 @@ end
 ---@return string
 function M.where(values)
   local folder, file = M.limits(values)
-  return "here" .. (file and " from " .. file or "") .. (folder and " with a socket in " .. folder or "")
+  local here = values.cluster_name and ("here in the cluster '%s'"):format(values.cluster_name) or "here"
+  return here .. (file and " from " .. file or "") .. (folder and " with a socket in " .. folder or "")
 end
 
 -- The topology file of a node. One of release 0.1 knows it only under `holt up`.
@@ -155,6 +160,53 @@ local function started_from(file, list, timeout, keeps_silent)
     end
   end
   return kept, has_doubt
+end
+
+---Why --cluster rules a node out; nil if it does not.
+---@param client holt.ControlClient
+---@param values table
+---@return holt.Error|nil err With the code `foreign` if the node has answered.
+local function check_cluster(client, values)
+  local status, err = client:request({ op = "status" }, values.timeout or CALL)
+  if err then
+    return errors.new(err.code, "the node does not tell its cluster: " .. err.message)
+  end
+  local name = status.cluster and status.cluster.name
+  if name ~= values.cluster_name then
+    local found = name and ("the cluster '%s'"):format(name) or "no cluster"
+    return errors.new("foreign", ("%s belongs to %s, but --cluster names '%s'"):format(status.name, found, values.cluster_name))
+  end
+end
+
+-- As `started_from`, for the cluster that --cluster names.
+local function of_cluster(list, values)
+  local tasks, kept, has_doubt = {}, {}, false
+  for i, found in ipairs(list) do
+    tasks[i] = core.go(check_cluster, found.client, values)
+  end
+  for i, found in ipairs(list) do
+    local _, err = tasks[i]:join()
+    if err then
+      found.client:close()
+    else
+      kept[#kept + 1] = found
+    end
+    if err and err.code ~= "foreign" then
+      term.say("%s is left out: %s", found.name, tostring(err))
+      has_doubt = true
+    end
+  end
+  return kept, has_doubt
+end
+
+-- The connection to a node that was not searched for, unless --cluster rules it out.
+local function if_of_cluster(values, client, ...)
+  local err = client and values.cluster_name and check_cluster(client, values)
+  if err then
+    client:close()
+    return nil, tostring(err), M.EXIT[err.code] or 1
+  end
+  return client, ...
 end
 
 ---@class holt.Running
@@ -187,6 +239,10 @@ function M.running(name, values)
   local has_doubt = false
   if file then
     list, has_doubt = started_from(file, list, values.timeout, values.keeps_silent)
+  end
+  if values.cluster_name then
+    local kept, is_unsure = of_cluster(list, values)
+    return kept, problem, has_doubt or is_unsure
   end
   return list, problem, has_doubt
 end
@@ -244,6 +300,9 @@ local function absence(name, values)
     names[i] = found.name
     found.client:close()
   end
+  if values.cluster_name then
+    return ("no node '%s' runs %s; holt status --node %s shows its cluster"):format(name, M.where(values), name)
+  end
   local near = options.nearest(name, names)
   return ("no node '%s' runs here; %s"):format(name, near and ("did you mean '%s'?"):format(near)
     or #list > 0 and "there are: " .. names_of(list)
@@ -292,11 +351,11 @@ function M.client(values, is_for_subjects)
   local addresses = values.connect and from_environment("HOLT_CONNECT")
   if values.via then
     local client, err = require("holt.cli.lib.operator").client(values, values.timeout or M.TIMEOUT)
-    return client, err and tostring(err), err and M.exit_of(err)
+    return if_of_cluster(values, client, err and tostring(err), err and M.exit_of(err))
   elseif values.connect and values.connect[1] then
     return client_by_address(values, table.concat(values.connect, ","), is_for_subjects)
   elseif path then
-    return client_by_path(path)
+    return if_of_cluster(values, client_by_path(path))
   elseif name then
     return client_by_name(name, values)
   end

@@ -5,6 +5,7 @@ local backlog = require("holt.jobs.counts")
 local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
+local limit = require("holt.cli.lib.limit")
 local listing = require("holt.jobs.listing")
 local objects = require("holt.cli.lib.objects")
 local results = require("holt.jobs.results")
@@ -58,8 +59,9 @@ M.list = {
     { "holt queue list --node n1", "one line a queue" },
     { "holt queue list mail --json --node n1 | jq .dead", "for programs: one object a queue" },
   },
-  flags = { { "json", help = "one JSON object a queue" } },
+  flags = { { "json", help = "one JSON object a queue" }, limit.flag("queues") },
   show = function(list, values)
+    limit.cut(list, values)
     if not values.json and #list > 0 then
       term.print(("%8s %8s %8s %8s %8s  %s"):format("ready", "leased", "delayed", "waiting", "dead", "queue"))
     end

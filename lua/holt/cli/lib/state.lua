@@ -53,7 +53,7 @@ function M.members(about)
 end
 
 ---@type holt.Flag
-M.DATA = { "data", value = "FOLDER", help = "the data folder, in place of the argument FOLDER" }
+M.DATA = { "data", value = "FOLDER", help = "the data folder of the member" }
 
 ---The data folder that the argument or --data names.
 ---@param values table

@@ -60,7 +60,8 @@ function View:draw()
   local width, height = screen:size()
   layout.sort(reading.handlers, order)
   self.first = math.max(1, math.min(self.first, #reading.handlers))
-  local lines = layout.lines(screen, table.move(reading.handlers, self.first, self.first + height, 1, {}), order, width)
+  local rows = math.min(height + 1, self.values.limit or math.maxinteger)
+  local lines = layout.lines(screen, table.move(reading.handlers, self.first, self.first + rows - 1, 1, {}), order, width)
   local title = ("%s  handlers %d  tasks %d  Lua %s  by %s"):format(reading.name, #reading.handlers, reading.tasks,
     sizes.text(reading.memory), order)
   if self.first > 1 then

@@ -1,5 +1,6 @@
 --- Who listens to what at a shared emitter: `emitter.subscriptions`.
 -- @module holt.objects.emitter.subscriptions
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local lists = require("holt.util.lists")
@@ -127,13 +128,27 @@ end
 
 --- For scripts ---------------------------------------------------------------------------------------------------------
 
+-- Give the next read the time-out among these options.
+local function limit(self, method, opts)
+  local timeout = arguments.timeout_option("subscriptions:" .. method, opts)
+  if timeout then
+    return object.prepare(self.emitter, method, { timeout = timeout })
+  end
+  return true
+end
+
 ---How many subscriptions there are: one for each event and node.
-function Subscriptions:size()
+function Subscriptions:size(opts)
+  local ok, err = limit(self, "size", opts)
+  if not ok then
+    return nil, err
+  end
   return object.count(self.emitter[1])
 end
 
 ---The events that somebody listens to.
-function Subscriptions:events()
+function Subscriptions:events(opts)
+  must(limit(self, "events", opts))
   local list, last = {}, nil
   for event in each(self, {}) do
     if event ~= last then
@@ -144,7 +159,8 @@ function Subscriptions:events()
 end
 
 ---For each event, node and metadata, as they were when the loop began.
-function Subscriptions:pairs()
+function Subscriptions:pairs(opts)
+  must(limit(self, "pairs", opts))
   local next_entry, view = must(open_view(self.emitter, { has_meta = true }))
   return loop.over(function()
     local event, _, name, meta = next_entry()
@@ -155,7 +171,8 @@ function Subscriptions:pairs()
 end
 
 ---Who listens to an event: metadata by node; holt.null where it has none.
-function Subscriptions:get(event)
+function Subscriptions:get(event, opts)
+  must(limit(self, "get", opts))
   local found = {}
   for its_event, _, name, meta in each(self, { event = type(event) == "string" and event or "", has_meta = true }) do
     if its_event == event then
@@ -169,7 +186,9 @@ function Subscriptions:get(event)
 end
 
 ---Whether anybody, or that node, listens to an event.
-function Subscriptions:has(event, node)
+function Subscriptions:has(event, node, opts)
+  node, opts = arguments.skip_optional(node, opts)
+  must(limit(self, "has", opts))
   local found = self:get(event)
   if node == nil then
     return next(found) ~= nil
@@ -178,7 +197,9 @@ function Subscriptions:has(event, node)
 end
 
 ---The nodes that listen to an event, or to anything at all.
-function Subscriptions:nodes(event)
+function Subscriptions:nodes(event, opts)
+  event, opts = arguments.skip_optional(event, opts)
+  must(limit(self, "nodes", opts))
   local seen = {}
   for name, node in self:pairs() do
     seen[node] = seen[node] or event == nil or name == event or nil

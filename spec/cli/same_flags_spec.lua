@@ -1,0 +1,108 @@
+-- Verbs take the same flag for the same thing: --cluster, --limit and --data, verb by verb.
+local args = require("holt.cli.lib.args")
+local cli = require("holt.cli")
+local json = require("holt.json")
+local lists = require("holt.util.lists")
+local test = require("holt.test")
+
+local function verbs_with(name)
+  local found = {}
+  for _, entry in ipairs(cli.entries()) do
+    found[entry.words] = lists.find_by(entry.verb.flags, 1, name) and true or nil
+  end
+  return found
+end
+
+local function holt(...)
+  local program = test.holt(...)
+  return program:wait(), program:output("stdout"), program:output("stderr")
+end
+
+describe("the flags of verbs", function()
+  it("have --cluster wherever a node is asked, run or restored", function()
+    local expected = verbs_with("control")
+    expected.ps, expected.restore = true, true
+    assert.same(expected, verbs_with("cluster"))
+  end)
+
+  it("have --limit wherever a list is printed", function()
+    assert.same(lists.set { "ps", "top", "tasks", "profile", "watch", "why", "journal tail", "journal log", "journal export", "queue list",
+      "queue peek", "queue jobs", "workflow list", "workflow runs", "schedules", "keys" }, verbs_with("limit"))
+  end)
+
+  it("have --data wherever a data folder is opened", function()
+    local expected = lists.set { "run", "restore", "recover", "journal" }
+    for _, word in ipairs(require("holt.cli.journal").verbs) do
+      expected["journal " .. word] = true
+    end
+    assert.same(expected, verbs_with("data"))
+  end)
+
+  it("show one spelling, and accept the others", function()
+    for other, usual in pairs(args.SYNONYMS) do
+      assert.same({}, verbs_with(other))
+      for _, entry in ipairs(cli.entries()) do
+        local flag = lists.find_by(entry.verb.flags, 1, usual)
+        if flag then
+          local values = assert(args.parse({ flags = entry.verb.flags }, { "--" .. other, "7" }))
+          assert.equal(7, tonumber(values[args.key(flag)]), entry.words)
+        end
+      end
+    end
+  end)
+
+  it("are all listed after an unknown one", function()
+    for _, entry in ipairs(cli.entries()) do
+      local _, problem = args.parse(entry.verb, { "--nonsense" })
+      for _, flag in ipairs(args.shown_flags(entry.verb)) do
+        assert.matches("--" .. flag[1] .. ",", problem, 1, true)
+      end
+    end
+  end)
+end)
+
+describe("at running nodes", function()
+  local function start(name, cluster)
+    local node = test.start { name = name, flags = { "--cluster", cluster, "--trace" }, script = [[
+      node = require("holt").node { cluster = { members = 1 } }
+      node:ready()
+      for _, name in ipairs { "a", "b" } do
+        node:queue(name):put(1)
+        node:workflow(name, function(w) w:sleep("rest", 600) end):start("r")
+        node:every("@daily", { id = name }, function() end)
+        node:on(name, function() end)
+        node:emit(name)
+      end
+      node:map("m"):set("k", node.name)
+      print("filled")
+    ]] }
+    node:wait_output("filled")
+    return node
+  end
+
+  it("--cluster chooses among them, and keeps a verb from the wrong one", function()
+    local live = start("n1", "live")
+    start("n2", "staging")
+    assert.same({ 0, "n2\n", "" }, { holt("get", "m", "k", "--cluster", "staging") })
+    for _, way in ipairs { "--node=n1", "--control=" .. live.control, "--connect=" .. live:address() } do
+      assert.equal(1, (holt("remove", "m", "k", way, "--cluster", "staging")))
+      assert.same({ 0, "n1\n", "" }, { holt("get", "m", "k", way, "--cluster", "live") })
+    end
+    for _, verb in ipairs { "ps", "status" } do
+      local _, text = holt(verb, "--json", "--cluster", "live")
+      assert.same({ "n1" }, lists.pluck(json.decode(text), "name"))
+    end
+  end)
+
+  it("--limit shortens lists", function()
+    start("n1", "live")
+    for _, words in ipairs { { "queue", "list" }, { "workflow", "list" }, { "schedules" } } do
+      local _, text = holt(lists.joined(words, { "--json", "--limit=1" }))
+      assert.equal(1, #lists.matches(text, "[^\n]+"), words[1])
+    end
+    for field, words in pairs { handlers = { "top" }, groups = { "tasks", "--all" }, steps = { "why" } } do
+      local _, text = holt(lists.joined(words, { "--json", "--limit=1" }))
+      assert.equal(1, #json.decode(text)[field], words[1])
+    end
+  end)
+end)
