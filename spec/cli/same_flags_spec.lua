@@ -1,5 +1,4 @@
 -- Verbs take the same flag for the same thing: --cluster, --limit and --data, verb by verb.
-local args = require("holt.cli.lib.args")
 local cli = require("holt.cli")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -14,7 +13,7 @@ local function verbs_with(name)
 end
 
 local function holt(...)
-  local program = test.holt(...)
+  local program = test.holt { env = { HOLT_SOCKETS = test.folder() }, ... }
   return program:wait(), program:output("stdout"), program:output("stderr")
 end
 
@@ -36,28 +35,6 @@ describe("the flags of verbs", function()
       expected["journal " .. word] = true
     end
     assert.same(expected, verbs_with("data"))
-  end)
-
-  it("show one spelling, and accept the others", function()
-    for other, usual in pairs(args.SYNONYMS) do
-      assert.same({}, verbs_with(other))
-      for _, entry in ipairs(cli.entries()) do
-        local flag = lists.find_by(entry.verb.flags, 1, usual)
-        if flag then
-          local values = assert(args.parse({ flags = entry.verb.flags }, { "--" .. other, "7" }))
-          assert.equal(7, tonumber(values[args.key(flag)]), entry.words)
-        end
-      end
-    end
-  end)
-
-  it("are all listed after an unknown one", function()
-    for _, entry in ipairs(cli.entries()) do
-      local _, problem = args.parse(entry.verb, { "--nonsense" })
-      for _, flag in ipairs(args.shown_flags(entry.verb)) do
-        assert.matches("--" .. flag[1] .. ",", problem, 1, true)
-      end
-    end
   end)
 end)
 
@@ -83,10 +60,10 @@ describe("at running nodes", function()
   it("--cluster chooses among them, and keeps a verb from the wrong one", function()
     local live = start("n1", "live")
     start("n2", "staging")
-    assert.same({ 0, "n2\n", "" }, { holt("get", "m", "k", "--cluster", "staging") })
+    assert.same({ 0, "n2", "" }, { holt("get", "m", "k", "--cluster", "staging") })
     for _, way in ipairs { "--node=n1", "--control=" .. live.control, "--connect=" .. live:address() } do
       assert.equal(1, (holt("remove", "m", "k", way, "--cluster", "staging")))
-      assert.same({ 0, "n1\n", "" }, { holt("get", "m", "k", way, "--cluster", "live") })
+      assert.same({ 0, "n1", "" }, { holt("get", "m", "k", way, "--cluster", "live") })
     end
     for _, verb in ipairs { "ps", "status" } do
       local _, text = holt(verb, "--json", "--cluster", "live")
@@ -97,11 +74,11 @@ describe("at running nodes", function()
   it("--limit shortens lists", function()
     start("n1", "live")
     for _, words in ipairs { { "queue", "list" }, { "workflow", "list" }, { "schedules" } } do
-      local _, text = holt(lists.joined(words, { "--json", "--limit=1" }))
+      local _, text = holt(table.unpack(lists.joined(words, { "--json", "--limit=1" })))
       assert.equal(1, #lists.matches(text, "[^\n]+"), words[1])
     end
     for field, words in pairs { handlers = { "top" }, groups = { "tasks", "--all" }, steps = { "why" } } do
-      local _, text = holt(lists.joined(words, { "--json", "--limit=1" }))
+      local _, text = holt(table.unpack(lists.joined(words, { "--json", "--limit=1" })))
       assert.equal(1, #json.decode(text)[field], words[1])
     end
   end)

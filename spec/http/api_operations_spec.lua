@@ -126,6 +126,23 @@ for _, place in ipairs { "member", "client" } do
       assert.equal(2, #reserve())
     end)
 
+    it("fences cancel and retry by the queue that is named, also for a dead letter", function()
+      local queue = member:queue("guarded", { attempts = 1 })
+      for _, id in ipairs { "a", "b", "c" } do
+        assert(queue:put(1, { id = id, fence = 9 }) and queue:reserve():fail("no"))
+      end
+      for _, case in ipairs { { "cancel", "a" }, { "retry", "b" }, { "retry_all" } } do
+        local path = "/queues/guarded/" .. case[1]
+        assert.same({ 409, "fenced" }, (refusal("POST", path, { job = case[2], fence = 8 })))
+        ok("POST", path, { job = case[2], fence = 9 })
+      end
+      assert.equal(2, queue:counts({ linearizable = true }).ready)
+    end)
+
+    it("lists all fields after a mistyped one", function()
+      assert.matches("fence, job, name", (select(2, refusal("POST", "/queues/q/cancel", { job = "a", fense = 1 }))))
+    end)
+
     it("cancels the job of a number, though a later job has its digits as an id", function()
       local number = ok("POST", "/queues/q/jobs", { jobs = { { body = "first" } } }).numbers[1]
       ok("POST", "/queues/q/jobs", { jobs = { { body = "second", id = tostring(number) } } })

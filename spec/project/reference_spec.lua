@@ -35,7 +35,7 @@ describe("docs/reference", function()
     assert.equal(1, select(2, page:gsub("or dial host:port of a member", "")))
     assert.matches("(#flags-to-dial-a-member)", page:match("## holt push .-\n(.-)\n## "), 1, true)
     assert.not_matches("(#flags-to-dial-a-member)", page:match("## holt backup .-\n(.-)\n## "), 1, true)
-    assert.matches("[`--node`, `--control`](#flags-to-ask-a-node)", page:match("## holt repl .-\n(.-)\n## "), 1, true)
+    assert.matches("[`--node`, `--control`, `--cluster`](#flags-to-ask-a-node)", page:match("## holt repl .-\n(.-)\n## "), 1, true)
   end)
 
   it("names the flags of all verbs of holt queue once, at that word", function()

@@ -169,7 +169,8 @@ local function suggestion(name, properties)
   end
   table.sort(known)
   local near = options.nearest(name, known)
-  return near and ("did you mean '%s'?"):format(near) or "there are: " .. table.concat(known, ", ")
+  local opening = near and ("did you mean '%s'? There"):format(near) or "there"
+  return ("%s are: %s"):format(opening, table.concat(known, ", "))
 end
 
 local prepare_check ---@type fun(schema: holt.api.Schema, is_lenient?: boolean): holt.api.Check

@@ -286,6 +286,17 @@ function M.steer(node, name, method, id)
   return steer(node, name, OP[method], id, node.cluster_settings.request_timeout)
 end
 
+---As `queue:cancel` with checked options. The fence may guard another queue.
+---@param queue holt.Queue
+---@param number integer
+---@param opts { timeout?: number, keep_origin?: boolean }
+---@param fence? holt.QueueFence
+---@return boolean|nil done
+---@return holt.Error? err
+function M.cancel_fenced(queue, number, opts, fence)
+  return steer(queue.node, queue.name, OP.cancel, number, opts.timeout or core.cap_timeout(queue.timeout), opts.keep_origin, fence)
+end
+
 ---Add the methods for operators to a class of queues.
 ---@param Queue table
 function M.extend(Queue)

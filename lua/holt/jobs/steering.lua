@@ -139,7 +139,15 @@ end
 ---with an `id`. Returns how many. Each is moved atomically.
 function M.retry(self, opts)
   opts = options.check("queue:retry", opts, RETRY_RULES)
-  local wanted, fence = wanted_origins(opts.from), backlog.fence_of(self, opts)
+  return M.retry_fenced(self, opts, backlog.fence_of(self, opts))
+end
+
+---As `retry` with checked options. The fence may guard another queue.
+---@param self holt.Queue
+---@param opts table
+---@param fence? holt.QueueFence
+function M.retry_fenced(self, opts, fence)
+  local wanted = wanted_origins(opts.from)
   if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   elseif opts.id then

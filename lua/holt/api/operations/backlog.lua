@@ -1,6 +1,7 @@
 --- The operations of operators on queues: looking at jobs, and steering them. They work whatever the queue's codec.
 -- A search among a queue's dead letters needs the right to read each queue that holds some, with a token as with a certificate.
 -- @module holt.api.operations.backlog
+local admin = require("holt.jobs.admin")
 local backlog = require("holt.jobs.counts")
 local calls = require("holt.api.call")
 local json = require("holt.json")
@@ -9,6 +10,7 @@ local listing = require("holt.jobs.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
+local steering = require("holt.jobs.steering")
 local tables = require("holt.util.tables")
 local tenants = require("holt.jobs.tenants")
 local workflow_store = require("holt.workflow.store")
@@ -20,6 +22,7 @@ local QUEUE = { kinds = { "queue" }, any_codec = true }
 local NAME, COUNT = schema.text("The name of the queue.", 255), schema.integer("At most this many.", 1, 1000)
 local ID = tables.merged(schema.bytes("Its id; for a job without one, its number.", 1024), { type = { "string", "integer" } })
 local ONE_JOB = schema.object({ name = NAME, job = ID }, "name", "job")
+local FENCED_JOB = schema.object({ name = NAME, job = ID, fence = schema.FENCE }, "name", "job")
 local RETRIED = schema.object({ count = schema.integer("How many were put back.") }, "count")
 local JOB = schema.object({
   id = schema.bytes("The id that it was put with, else its number."), number = schema.integer("Its number in its queue."),
@@ -97,10 +100,11 @@ end
 ---@param request table
 ---@return holt.JobInfo job
 local function cancel(call, request)
-  local job = find_job(call, request)
+  local job, queue = find_job(call, request)
   call:reach("dead_letters", job.queue)
   local options = { timeout = call.timeout, keep_origin = not (job.from and call:may("origin", job.from)) }
-  if not must(call:find({ name = job.queue }, QUEUE):cancel(job.number, options)) then
+  local holder = call:find({ name = job.queue }, QUEUE)
+  if not must(admin.cancel_fenced(holder, job.number, options, admin.fence_of(queue, request))) then
     fail("not_found", "job '%s' has just left queue '%s'", job.id, request.name)
   end
   return job
@@ -129,13 +133,15 @@ end
 ---@param request table
 ---@return table answer
 local function retry_job(call, request)
-  local job = find_job(call, request)
+  local job, queue = find_job(call, request)
   if not job.from then
     fail("not_found", "job '%s' of queue '%s' is not a dead letter; it is %s", job.id, request.name, job.state)
   end
   call:reach("dead_letters", job.queue)
   call:reach("origin", job.from)
-  if must(call:find({ name = job.queue }, QUEUE):retry({ id = job.number, from = job.from, timeout = call.timeout })) == 0 then
+  local holder = call:find({ name = job.queue }, QUEUE)
+  local options = { id = job.number, from = job.from, timeout = call.timeout }
+  if must(steering.retry_fenced(holder, options, admin.fence_of(queue, request))) == 0 then
     if job.delay then
       fail("not_found", "dead letter '%s' is delayed in '%s'; the job of a workflow cannot be retried while its run is open", job.id,
         job.queue)
@@ -198,7 +204,8 @@ local function retry_all(call, request)
     end
   end
   for name, from in pairs(moves) do
-    count = count + must(call:find({ name = name }, QUEUE):retry({ from = from, timeout = call.timeout }))
+    local holder = call:find({ name = name }, QUEUE)
+    count = count + must(steering.retry_fenced(holder, { from = from, timeout = call.timeout }, admin.fence_of(queue, request)))
   end
   return { count = count }
 end
@@ -245,10 +252,10 @@ return {
     end,
   },
   job_cancel = {
-    route = "POST /v1/queues/{name}/cancel", method = "queue_cancel", verb = "queue cancel QUEUE ID", errors = { "not_found" },
+    route = "POST /v1/queues/{name}/cancel", method = "queue_cancel", verb = "queue cancel QUEUE ID", errors = { "not_found", "fenced" },
     rights = MOVES,
     summary = "Remove one job, in any state, or its dead letter. Gives the job as it was before.",
-    request = ONE_JOB, answer = JOB, run = cancel,
+    request = FENCED_JOB, answer = JOB, run = cancel,
   },
   job_promote = {
     route = "POST /v1/queues/{name}/promote", method = "queue_promote", verb = "queue promote QUEUE ID", errors = { "not_found" },
@@ -258,15 +265,15 @@ return {
   },
   job_retry = {
     route = "POST /v1/queues/{name}/retry", method = "queue_retry_job", result = "count", rights = MOVES,
-    errors = { "not_found", "contended" },
+    errors = { "not_found", "contended", "fenced" },
     summary = "Put back one dead letter that came from this queue, or that this queue holds. Gives 1.",
-    request = ONE_JOB, answer = RETRIED, run = retry_job,
+    request = FENCED_JOB, answer = RETRIED, run = retry_job,
   },
   job_retry_all = {
     route = "POST /v1/queues/{name}/retry_all", method = "queue_retry", result = "count", verb = "queue retry QUEUE [ID]", rights = MOVES,
-    errors = { "not_found" },
+    errors = { "not_found", "fenced" },
     summary = "Put back the dead letters that came from this queue, and the dead letters that it holds. Gives how many.",
-    request = schema.object({ name = NAME }, "name"), answer = RETRIED, run = retry_all,
+    request = schema.object({ name = NAME, fence = schema.FENCE }, "name"), answer = RETRIED, run = retry_all,
   },
   object_queues = {
     method = "queues", verb = "queue list [QUEUE]", rights = { name = "read", listed = "read" }, errors = { "not_found" },

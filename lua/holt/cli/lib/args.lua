@@ -62,9 +62,7 @@ end
 
 local function unknown(verb, shown, name)
   local near = #name > 1 and options.nearest(name, lists.joined({ "help" }, lists.pluck(M.shown_flags(verb), 1)))
-  local hint = near and (", did you mean --" .. near .. "?") or (" (see: holt " .. verb.name .. " --help)")
-  local all = lists.joined(lists.pluck(M.shown_flags(verb), 1), { "help" })
-  return ("unknown option %s%s\n      it takes: --%s"):format(shown, hint, table.concat(all, ", --"))
+  return ("unknown option %s%s"):format(shown, near and (", did you mean --" .. near .. "?") or (" (see: holt " .. verb.name .. " --help)"))
 end
 
 local function convert(flag, shown, text)

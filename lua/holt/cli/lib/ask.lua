@@ -20,7 +20,7 @@ local CALL = 5 -- seconds until a node has taken a call
 local SLOW = 1 -- seconds without an answer until a verb looks for the reason
 
 M.CLUSTER = { "cluster", key = "cluster_name", value = "NAME",
-  help = "ask only a node of this cluster (when dialling a member: HOLT_CLUSTER_NAME)" }
+  help = "ask no node of any other cluster (when dialling a member: HOLT_CLUSTER_NAME)" }
 
 ---The flags of a verb that asks a node: the common ones and its own.
 function M.flags(...)
