@@ -38,7 +38,7 @@ describe("the flags of verbs", function()
   end)
 end)
 
-describe("at running nodes", function()
+describe("at running nodes #slow", function()
   local function start(name, cluster)
     local node = test.start { name = name, flags = { "--cluster", cluster, "--trace" }, script = [[
       node = require("holt").node { cluster = { members = 1 } }
