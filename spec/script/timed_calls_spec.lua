@@ -61,7 +61,7 @@ end)
 describe("with a time-out", function()
   it("a wrong argument names the script's line", function()
     local _, text = pcall(function() holt.file.stat(7, LONG) end)
-    assert.matches("timeouts_spec.lua:%d+: holt.file.stat: the path", text)
+    assert.matches("timed_calls_spec.lua:%d+: holt.file.stat: the path", text)
   end)
 
   it("node:close returns, and the handler under way still ends", function()
