@@ -142,7 +142,7 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal("wait", offered("holt", "run", "--overflow", "=", "w"))
     assert.equal("", offered("holt", "run", "--buffer-max", ""))
     assert.equal("tail", offered("holt", "journal", "ta"))
-    assert.equal("--node --control --timeout --seconds --tenant --connect --keys --secret-file --channel --cluster --transport --help",
+    assert.equal("--node --control --timeout --cluster --seconds --tenant --connect --keys --secret-file --channel --transport --help",
       offered("holt", "queue", "pause", "--"))
     assert.equal("runs retry result resume", offered("holt", "workflow", "r"))
     assert.equal("failed failing", offered("holt", "workflow", "runs", "--state", "f"))
