@@ -147,6 +147,16 @@ void holt__authors_forget(struct holt_journal *j) {
   holt_map_free(&j->known_authors);
 }
 
+void holt__authors_report_again(struct holt_journal *j) {
+  size_t cursor = 0;
+  uint64_t key;
+  void *value;
+  while (holt_map_next(&j->known_authors, &cursor, &key, &value)) {
+    struct holt__author *author = value;
+    author->was_refused = false;
+  }
+}
+
 const char *holt__author_name(struct holt__author *author) {
   if (!author->is_disputed && author->node[0] != '\0') return author->node;
   size_t len = strlen(author->node);

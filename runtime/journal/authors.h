@@ -43,6 +43,8 @@ struct holt__author {
 /* Never NULL. Valid until holt__authors_forget. */
 struct holt__author *holt__author(struct holt_journal *j, uint32_t number);
 void holt__authors_forget(struct holt_journal *j);
+/* The next refusal of each author is reported, even if an earlier one was. */
+void holt__authors_report_again(struct holt_journal *j);
 /* Its opening has been admitted, and is not in the store yet. */
 void holt__author_opened(struct holt_journal *j, uint32_t number, const struct holt_dag_certificate *opening);
 const char *holt__author_name(struct holt__author *author);

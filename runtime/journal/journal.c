@@ -278,6 +278,7 @@ void holt_journal_configure(struct holt_journal *j, const struct holt_journal_co
   take_authors(j, config);
   if (!was_selective && j->author_count == 0) return;
   holt_dag_set_authors(j->dag, &j->options);
+  holt__authors_report_again(j);
   if (had_folders && j->options.author_count == 0) holt__exchange_warn_of_lists(j);
   holt__exchange_restart(j);
   holt__journal_stir(j);

@@ -8,7 +8,7 @@ local test = require("holt.test")
 local SCRIPT = [[
   core = require "holt.core"
   node = require("holt").node { backoff_max = 1 }
-  local options = load("return " .. arg[1])()
+  local options = require("holt").stash.options or load("return " .. arg[1])()
   options.codec, options.redial = "json", false
   log = assert(node:journal("sales", options))
   refused = {}
@@ -82,6 +82,24 @@ describe("a journal with keys", function()
     keys("init")
   end)
   after_each(test.stop_all)
+
+  it("follows the names in authors through reloads", function()
+    issue("centre", "till")
+    local centre = start("centre", { options = "{ authors = { 'other' } }" })
+    local till = start("till", { to = centre })
+    local function allow(name)
+      centre:eval(("require('holt').stash.options = { authors = { %q } }"):format(name))
+      centre:eval("assert(require('holt.script.reload').run())")
+    end
+    till:eval("write(1)")
+    centre:wait_for("#refused > 0")
+    allow("till")
+    assert.equal("till proven", author(centre, 1))
+    allow("other")
+    till:eval("write(2)")
+    centre:wait_for("#refused > 0 or seen()[2] ~= nil")
+    assert.same({ "till proven" }, centre:eval("seen()"))
+  end)
 
   it("proves an offline entry to a third holder, which shows that without keys too", function()
     issue("shop", "office", "third")

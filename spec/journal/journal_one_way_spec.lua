@@ -134,6 +134,7 @@ describe("keep.confirmed_by", function()
       assert.same(range(1, 300), numbers(s, "other"))
       assert.same(range(101, 300), numbers(s, "a"))
       s:restart("centre")
+      -- The gateway's wait between two dials has grown towards backoff_max.
       s:wait_until("the gateway has dialled again", function() return s:eval("centre", "log and #log.node:peers() > 0") end, 60)
       s:run(15)
       assert.same(range(1, 300), numbers(s, "centre"))

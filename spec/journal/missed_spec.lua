@@ -117,4 +117,82 @@ describe("a group that has passed a gap", function()
       end)
     end)
   end
+
+  it("acknowledges each entry once over a reload among the late entries", function()
+    simulate(function(s, step)
+      overtake(s, step)
+      step("n2", "serve(10)")
+      s:reload("n2")
+      step("n2", "log = node:journal('j') log:off('E') serve()")
+      s:run(1100)
+      assert.equal(true, s:eval("n2", "once(41)"))
+    end)
+  end)
+
+  it("writes nothing while it is idle, although no member has the entries", function()
+    simulate(function(s, step)
+      overtake(s, step)
+      step("n3", "open({ entries = 5 }) holt.sleep(4) serve()")
+      step("n2", "write(1)")
+      s:run(30)
+      assert.is_table(s:eval("n1", "node:map('holt.places'):get('j/g/E%-')"))
+      local before = assert(s:eval("n1", "node:status().cluster.commit"))
+      s:run(120)
+      assert.equal(before, s:eval("n1", "node:status().cluster.commit"))
+    end)
+  end)
+
+  it("gives the run of a late entry the keys that it has in order", function()
+    simulate(function(s, step)
+      overtake(s, step)
+      step("n1", "log:off('E')")
+      step("n2", [[
+        keys = {}
+        local flow = node:workflow("flow", { keep = 1 }, function(w) w:step("pay", function(step) table.insert(keys, step.key) end) end)
+        function begin(n, entry)
+          assert(node:txn(function(t)
+            if n == 2 then t:start(flow, "run") end
+            t:ack(entry)
+          end))
+        end
+        log:on("E", begin, { group = "g" })]])
+      step("n2", "log:off('E')")
+      step("n2", "assert(log:drop_place('E', { group = 'g' })) log:on('E', begin, { group = 'g' })")
+      local keys = s:eval("n2", "keys")
+      assert.same({ assert(keys[1]), keys[1] }, keys)
+    end)
+  end)
+
+  it("goes back for an old author without a record in a place of many authors #slow", function()
+    simulate(function(s, step)
+      step("n1", "open() serve()")
+      step("n1", "log:off('E')")
+      step("n2", "open() write(20)")
+      for _ = 1, 256 do
+        s:restart("n3")
+        s:wait_until("n3 runs", function() return s:eval("n3", "once ~= nil") end, 60)
+        s:eval("n3", "open() assert(log:emit('Other', 0))")
+      end
+      s:run(30)
+      step("n2", [[
+        for _, head in ipairs(log:heads()) do
+          if head.node == "n3" then assert(node:map("holt.places"):set("j/g/E#" .. head.author, { head.sequence, 1 })) end
+        end
+        write(5)]])
+      step("n1", "log:close() open({ entries = 5 })")
+      step("n1", "serve()")
+      assert.equal(5, s:eval("n1", "calls"))
+      step("n2", "serve()")
+      assert.equal(true, s:eval("n2", "once(25)"))
+      assert.is_true(s:eval("n1", "lacked >= 20"))
+    end)
+  end)
+
+  it("remembers the newest 256 gaps", function()
+    local missed, ranges = require("holt.journal.missed"), {}
+    for n = 1, 257 do
+      ranges = missed.with(ranges, { author = "a", from = 10 * n, to = 10 * n + 5 })
+    end
+    assert.same({ 256, 20, 2570 }, { #ranges, ranges[1].from, ranges[256].from })
+  end)
 end)

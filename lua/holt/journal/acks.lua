@@ -70,13 +70,10 @@ local function ack_late(t, offer)
   t:set(map, key, missed.without(stored.value, offer.late))
 end
 
----@param t any The transaction.
----@param entry holt.Entry One that is offered.
-function M.ack(t, entry)
-  local offer = offers[entry]
-  if offer.late then
-    return ack_late(t, offer)
-  end
+---@param t any
+---@param offer holt.EntryOffer
+---@param entry holt.Entry
+local function ack_in_order(t, offer, entry)
   local map, key = offer.place:ack_key(offer.author)
   local stored = t:entry(map, key)
   local is_committed = stored and stored.revision -- What this body has written has no revision yet.
@@ -91,6 +88,17 @@ function M.ack(t, entry)
   end
   t:fence(map, offer.fence)
   t:set(map, key, offer.sequence)
+end
+
+---@param t any The transaction.
+---@param entry holt.Entry One that is offered.
+function M.ack(t, entry)
+  local offer = offers[entry]
+  if offer.late then
+    ack_late(t, offer)
+  else
+    ack_in_order(t, offer, entry)
+  end
   t.delivery = offer.place.id .. entry.hash
   for _, listener in ipairs(t.ack_listeners or {}) do
     listener(t.delivery)

@@ -58,7 +58,9 @@ local function beyond(log, place)
   for index, head in ipairs(heads) do
     local author = head.author
     local done = math.max(place:done(author), told[author] or 0)
-    local may_have_missed = head.horizon > done and (done > 0 or index > forgotten)
+    local is_long_gone = index <= forgotten and head.sequence <= head.horizon
+    local seems_retired = done == 0 and is_long_gone
+    local may_have_missed = head.horizon > done and not seems_retired
     local last = may_have_missed and noted(log, "dropped/" .. author) or 0
     if last > done then
       table.insert(list, { group = place.group, author = author, node = head.node, sequence = last, count = last - math.max(done, 1) })

@@ -392,7 +392,6 @@ function M.open(node, name, given, addresses)
     skipped_to = 0,
     events = emitter.new("log.events", EVENTS),
   }, Log)
-  settings.apply(log, log.given) -- The runtime keeps a closed journal, with its former options.
   local ok
   ok, log.codecs, err = pcall(require("holt.journal.payloads").new, box, name, given)
   if not ok or not log.codecs then
@@ -402,6 +401,7 @@ function M.open(node, name, given, addresses)
     end
     return nil, err
   end
+  settings.open(log)
   log.messages = log.codecs.messages
   node.journals_open[name] = log
   peers.redial(log)

@@ -461,7 +461,7 @@ function Place:cover(entries)
   end
 end
 
----The index in `heads` up to which an author without a record counts as retired when gaps are looked for.
+---The index in `heads` up to which an author without a record and without entries counts as retired when gaps are looked for.
 ---@param heads holt.Head[] In the order of their arrival.
 ---@return integer
 function Place:last_forgotten(heads)

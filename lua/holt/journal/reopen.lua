@@ -10,6 +10,9 @@ local tables = require("holt.util.tables")
 local versioned = require("holt.script.versioned")
 
 local OTHER = "'%s' is open already, with another option '%s'"
+local LIFTED = "journal '%s' takes the entries of all authors, because the script leaves out the option '%s'"
+local UNCHANGED = "journal '%s' still has the option '%s', because the script gives it no options; to lift it, give %s = %s"
+local DEFAULTS = { authors = {}, fetch = true, keep = {} }
 
 -- Whether the calls of this run decide the settings: its top level does, or its tasks if a task has opened the journal.
 ---@param log table
@@ -47,6 +50,42 @@ local function check(log, given, run)
 end
 
 ---@param log table
+---@param asked table
+---@param run holt.Scope
+---@param addresses string[]
+local function change(log, asked, run, addresses)
+  local wanted = settings.wanted(log, asked)
+  if log.closed or reload.is_alike(log.settings, wanted) then
+    return
+  end
+  local is_left_out = wanted.authors == nil and wanted.fetch == nil
+  if is_left_out and settings.is_selective(log.settings) then
+    table.insert(run.notes, LIFTED:format(log.name, log.settings.authors and "authors" or "fetch"))
+  end
+  local has_dialled = log.redials
+  settings.apply(log, wanted)
+  peers.announce(log, addresses)
+  if not has_dialled then
+    peers.redial(log)
+  end
+end
+
+-- Report the options that stay because the top level of a reload gives none at all.
+---@param log table
+---@param run holt.Scope
+local function note_unchanged(log, run)
+  if log.asked[run] then
+    return
+  end
+  log.asked[run] = {}
+  for _, name in ipairs({ "authors", "fetch", "keep" }) do
+    if log.settings[name] ~= nil and not reload.is_alike(log.settings[name], DEFAULTS[name]) then
+      table.insert(run.notes, UNCHANGED:format(log.name, name, name, name == "fetch" and "true" or "{}"))
+    end
+  end
+end
+
+---@param log table
 ---@param given table
 ---@param run holt.Scope
 ---@param addresses string[]
@@ -67,13 +106,7 @@ local function open_in_new_run(log, given, run, addresses)
   tables.assign(asked, given)
   log.asked[run] = asked
   if is_deciding then
-    versioned.when_active(function()
-      local wanted = settings.wanted(log, asked)
-      if not log.closed and not reload.is_alike(log.settings, wanted) then
-        settings.apply(log, wanted)
-        peers.announce(log, addresses)
-      end
-    end)
+    versioned.when_active(function() change(log, asked, run, addresses) end)
   end
   return log
 end
@@ -87,6 +120,8 @@ return function(log, given, addresses)
   local run = scope.current() or scope.latest
   if next(given) and run.number ~= log.run then
     return open_in_new_run(log, given, run, addresses)
+  elseif log.is_of_top_level and run.number ~= log.run then
+    scope.before_active(function() note_unchanged(log, run) end)
   end
   for name, value in pairs(given) do
     if not rawequal(log.given[name], value) then

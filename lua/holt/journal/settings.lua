@@ -5,10 +5,14 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local versioned = require("holt.script.versioned")
 
 local M = {}
 
 M.NAMES = { announce = true, authors = true, fetch = true, keep = true, max_entry_bytes = true, redial = true }
+
+---@type table<holt.Node, table<string, table>> The options that the runtime has, by journal. It keeps them after a close.
+local configured = setmetatable({}, { __mode = "k" })
 
 ---The names of `keep.confirmed_by` as a list.
 ---@param keep table|nil
@@ -38,12 +42,26 @@ function M.config(name, given)
   }
 end
 
+-- What `given` leaves out stays. `authors` and `fetch = false` replace each other.
+---@param former table
+---@param given table
+---@return table
+local function changed(former, given)
+  local all = tables.merged(former, given)
+  if given.fetch == false then
+    all.authors = nil
+  elseif given.authors then
+    all.fetch = given.fetch
+  end
+  return all
+end
+
 ---The options after a run has asked for these. Tasks may come in any order, so what a task leaves out stays.
 ---@param log table
 ---@param asked table
 ---@return table
 function M.wanted(log, asked)
-  return log.is_of_top_level and asked or tables.merged(log.settings, asked)
+  return log.is_of_top_level and asked or changed(log.settings, asked)
 end
 
 ---The options that hold for the running code. Those of a reload take effect when it succeeds.
@@ -59,11 +77,50 @@ end
 
 ---@param log table
 ---@param given table
-function M.apply(log, given)
-  log.settings = given
+local function set_peer_options(log, given)
   log.announces = given.announce ~= false
   log.redials = given.redial ~= false and not log.node.backend.has_one_link
+end
+
+---@param log table
+---@param given table
+function M.apply(log, given)
+  log.settings = given
+  set_peer_options(log, given)
+  configured[log.node][log.name] = {
+    authors = given.authors,
+    fetch = given.fetch,
+    keep = given.keep and tables.merged(given.keep),
+    max_entry_bytes = given.max_entry_bytes,
+  }
   core.journal_configure(log[1], M.config(log.name, given))
+end
+
+---Give a journal the options of its opening. One that was open before keeps the others, and changes only if a reload succeeds.
+---@param log table
+function M.open(log)
+  configured[log.node] = configured[log.node] or {}
+  local former = configured[log.node][log.name]
+  if not former then
+    M.apply(log, log.given)
+    return
+  end
+  local wanted = changed(former, log.given)
+  log.settings = former
+  log.asked[scope.current() or scope.latest] = wanted
+  set_peer_options(log, wanted)
+  versioned.when_active(function()
+    if not log.closed then
+      M.apply(log, wanted)
+    end
+  end)
+end
+
+---Whether these options exclude the entries of some author.
+---@param given table
+---@return boolean
+function M.is_selective(given)
+  return given.fetch == false or #(given.authors or {}) > 0
 end
 
 return M
