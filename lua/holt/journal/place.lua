@@ -29,7 +29,7 @@ local BUCKETS = 32 -- in one read or transaction
 ---@field private log holt.Log
 ---@field group? string Its name.
 ---@field prefix string
----@field private id string
+---@field id string
 ---@field private cluster any The id of the cluster that it was loaded from.
 ---@field private recalled table<string, integer> By retired author. Another member may have raised it since an earlier turn.
 ---@field private is_current table<string, true> The authors that were recalled in this turn.

@@ -133,6 +133,7 @@ function Connection:read_until(delimiter, timeout)
   return received(self, self.stream:read_until(delimiter, self.max_bytes, seconds("read_until", timeout, self.read_timeout)))
 end
 
+---@param timeout? number|holt.Timeout
 function Connection:read_line(timeout)
   local line, err = received(self, self.stream:read_until("\n", self.max_bytes, seconds("read_line", timeout, self.read_timeout)))
   if not line then

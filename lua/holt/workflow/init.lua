@@ -51,7 +51,8 @@ tables.assign(Workflow, (require("holt.workflow.starting")))
 tables.assign(Workflow, require("holt.workflow.steering").methods)
 tables.assign(Workflow, controls.methods)
 
----@return boolean
+---@return boolean|nil
+---@return holt.Error? err
 function Workflow:close(opts)
   local timeout = arguments.timeout_option("workflow:close", opts)
   local deadline = timeout and core.now() + timeout

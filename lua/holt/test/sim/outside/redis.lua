@@ -7,6 +7,7 @@ local M = { needs_function = true }
 
 local function ignore() end
 
+---@type table<string, function>
 local OF_CONNECTION = { AUTH = ignore, CLIENT = ignore }
 
 function OF_CONNECTION.SELECT(line, database)
