@@ -2,12 +2,23 @@
  *
  * - The meter gets samples only while work is under way or the disk is stalled: an idle node has no timer.
  * - The disk is stalled: the log says so once, and each journal has that problem. Emits keep waiting.
+ * - A compaction may take any time. It counts as a write once it has made no progress for a while.
  * - Sealing and checking count as work, because hanging syncs can occupy all worker threads. */
 #include "base/log.h"
 #include "journal/journal_impl.h"
 
 /* The unit is twice that of a member, since a commit does more than a sync. */
 enum { UNIT_MS = 1000, SAMPLE_MS = UNIT_MS / 4 };
+enum { COMPACT_GRACE_MS = 16000 }; /* One sync of a compaction may cover the whole file. */
+
+static bool is_compaction_stuck(struct holt_journals *all) {
+  struct holt__journal_checkup *k = &all->checkup;
+  uint64_t steps = holt_kv_compact_steps(all->kv);
+  bool is_still = all->is_compacting && steps == k->compact_steps;
+  k->compact_steps = steps;
+  k->compact_still_ms = is_still ? k->compact_still_ms + SAMPLE_MS : 0;
+  return k->compact_still_ms >= COMPACT_GRACE_MS;
+}
 
 static struct holt_health_sample take_sample(struct holt_journals *all, bool *has_work) {
   struct holt__journal_checkup *k = &all->checkup;
@@ -17,9 +28,9 @@ static struct holt_health_sample take_sample(struct holt_journals *all, bool *ha
     is_computing |= j->sealing.is_busy || j->checking.is_busy;
     is_committing |= j->commit.is_busy;
   }
-  bool is_writing = holt_kv_is_writing(all->kv);
+  bool is_writing = is_compaction_stuck(all) || holt_kv_is_writing(all->kv);
   if (!is_writing) k->counted = k->computed;
-  *has_work = is_writing || is_computing || is_committing;
+  *has_work = is_writing || is_computing || is_committing || all->is_compacting;
   return (struct holt_health_sample){.now_ms = holt_env_now_ms(all->env),
                                      .syncs = holt_kv_jobs_ended(all->kv) + k->counted,
                                      .is_syncing = is_writing || is_computing};

@@ -31,6 +31,7 @@ int holt_journal_compact(struct holt_journal *j, struct holt_journal_compaction 
   all->is_compacting = true;
   all->bytes_before = holt_kv_size_bytes(all->kv);
   int rc = holt_kv_compact(all->kv, compacted, all);
+  holt__journals_checkup_start(all);
   if (rc == 0) return 0;
   all->is_compacting = false;
   holt_list_remove(&compaction->node);

@@ -266,7 +266,8 @@ struct holt__journal_checkup {
   struct holt_timer timer;
   uint64_t computed; /* Number of sealings and checks that have ended. */
   uint64_t counted;  /* The same at the last sample without a write: they do not show that a write moves. */
-  struct holt_err stall; /* Its code is 0 unless the disk is stalled. */
+  uint64_t compact_steps, compact_still_ms; /* The progress of a compaction, and the time without any. */
+  struct holt_err stall;                    /* Its code is 0 unless the disk is stalled. */
 };
 
 struct holt_journals {

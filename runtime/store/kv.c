@@ -94,7 +94,9 @@ static void run(struct holt_kv *kv, struct holt_kv_job *job) {
   job->err = kv->failed;
   int rc = job->err.code != 0 ? 0 : holt__kv_wal_enter(kv);
   if (job->err.code == 0 && rc == 0) {
+    if (job == &kv->compaction) holt__kv_writeback_count(&kv->steps);
     rc = carry_out(kv, job);
+    holt__kv_writeback_count(NULL);
     holt__kv_wal_leave(kv);
   }
   if (rc == HOLT_ENOSPC && job == &kv->compaction)
@@ -191,6 +193,10 @@ bool holt_kv_is_writing(struct holt_kv *kv) {
 
 uint64_t holt_kv_jobs_ended(const struct holt_kv *kv) {
   return kv->jobs_ended;
+}
+
+uint64_t holt_kv_compact_steps(const struct holt_kv *kv) {
+  return kv->jobs_ended + atomic_load(&kv->steps);
 }
 
 void holt_kv_compact_stop(struct holt_kv *kv) {

@@ -84,6 +84,8 @@ int holt_kv_obstacle(struct holt_kv *kv);
 /* Whether a job is under way that a sound disk ends soon: no compaction, and no wait for another program. */
 bool holt_kv_is_writing(struct holt_kv *kv);
 uint64_t holt_kv_jobs_ended(const struct holt_kv *kv);
+/* A number that changes whenever a compaction makes progress, or a job before it ends. */
+uint64_t holt_kv_compact_steps(const struct holt_kv *kv);
 /* Whether the files could grow by so many bytes now. Tries it with a file of its own, without a sync. */
 bool holt_kv_has_room(struct holt_kv *kv, size_t bytes);
 

@@ -90,7 +90,8 @@ struct holt_kv {
   struct holt_work work;
   uint64_t began_ns, jobs_ended;
   bool is_compacting, is_closing, is_settled;
-  atomic_bool stop; /* the compaction shall end soon */
+  atomic_bool stop;  /* the compaction shall end soon */
+  atomic_uint steps; /* It grows while a compaction makes progress. */
   void (*closed)(void *arg);
   void *closed_arg;
   /* Of the thread that holds the lock; the loop reads them between jobs. */
@@ -192,5 +193,7 @@ bool holt__kv_has_other_writer(struct holt_kv *kv);
 
 /* kv_writeback.c: the name of the VFS for real disks. */
 const char *holt__kv_writeback_vfs(void);
+/* Count the writes and syncs of this thread in `steps`, until the call with NULL. */
+void holt__kv_writeback_count(atomic_uint *steps);
 
 #endif /* HOLT_STORE_KV_IMPL_H */

@@ -9,7 +9,9 @@
 enum { STEP_PAGES = 256, STEP_INSTRUCTIONS = 10000 };
 
 static int shall_stop(void *arg) {
-  return atomic_load(&((struct holt_kv *)arg)->stop);
+  struct holt_kv *kv = arg;
+  atomic_fetch_add(&kv->steps, 1);
+  return atomic_load(&kv->stop);
 }
 
 static int copy_back(struct holt_kv *kv, const sqlite3_vfs *vfs, const char *path) {

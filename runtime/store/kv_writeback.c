@@ -16,6 +16,15 @@ struct writeback {
 };
 
 static sqlite3_vfs vfs, *inner_vfs;
+static _Thread_local atomic_uint *counter;
+
+void holt__kv_writeback_count(atomic_uint *steps) {
+  counter = steps;
+}
+
+static void count_step(void) {
+  if (counter != NULL) atomic_fetch_add(counter, 1);
+}
 
 static struct writeback *writeback_of(sqlite3_file *file) {
   return (struct writeback *)((char *)file + inner_vfs->szOsFile);
@@ -23,6 +32,7 @@ static struct writeback *writeback_of(sqlite3_file *file) {
 
 static int on_write(sqlite3_file *file, const void *data, int len, sqlite3_int64 offset) {
   struct writeback *w = writeback_of(file);
+  count_step();
   if ((w->waiting_bytes += len) > STEP_BYTES) {
     w->waiting_bytes = 0;
     if (w->fd < 0) w->fd = open(w->path, O_RDONLY | O_CLOEXEC);
@@ -32,6 +42,7 @@ static int on_write(sqlite3_file *file, const void *data, int len, sqlite3_int64
 }
 
 static int on_sync(sqlite3_file *file, int flags) {
+  count_step();
   writeback_of(file)->waiting_bytes = 0;
   return writeback_of(file)->inner->xSync(file, flags);
 }
