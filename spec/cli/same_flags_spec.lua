@@ -20,7 +20,7 @@ end
 describe("the flags of verbs", function()
   it("have --cluster wherever a node is asked, run or restored", function()
     local expected = verbs_with("control")
-    expected.ps, expected.restore = true, true
+    expected.ps, expected.down, expected.restore = true, true, true
     assert.same(expected, verbs_with("cluster"))
   end)
 
@@ -69,6 +69,36 @@ describe("at running nodes #slow", function()
       local _, text = holt(verb, "--json", "--cluster", "live")
       assert.same({ "n1" }, lists.pluck(json.decode(text), "name"))
     end
+    local client = test.start { name = "c1", listen = false, connect = { live }, flags = { "--client" } }
+    client:wait_for("node:status().cluster.via")
+    assert.same({ 0, "n1", "" }, { holt("get", "m", "k", "--node=c1", "--cluster", "live") })
+  end)
+
+  it("--cluster keeps holt down from other clusters", function()
+    test.write("m.lua", [[
+      node = require("holt").node { cluster = { members = 1, name = arg[1] } }
+      print(node:ready(60) and arg[1] .. " is ready")
+    ]])
+    local function up(...)
+      local nodes = {}
+      for i, name in ipairs { ... } do
+        nodes[i] = ("{ name = %q, args = { %q }, listen = '127.0.0.1:%d', connect = {} }"):format(name, name, test.free_port())
+      end
+      local file = test.write(... .. ".lua", ("return { script = 'm.lua', nodes = { %s } }"):format(table.concat(nodes, ", ")))
+      local program = test.holt { env = { HOLT_SOCKETS = test.folder() }, "up", file }
+      for _, name in ipairs { ... } do
+        program:wait_output(name .. " is ready")
+      end
+      return program
+    end
+    local mixed, staging = up("live", "demo"), up("staging")
+    assert.equal(1, (holt("down", "--cluster", "absent")))
+    assert.matches("live is not in the cluster 'demo'", (select(3, holt("down", "--cluster", "demo"))))
+    assert.equal(0, (holt("down", "--cluster", "staging")))
+    staging:wait()
+    local code, text = holt("status", "--digests", "--json", "--cluster", "live", "--topology", test.folder() .. "/live.lua")
+    assert.same({ 0, { "live" } }, { code, lists.pluck(json.decode(text), "name") })
+    mixed:stop()
   end)
 
   it("--limit shortens lists", function()

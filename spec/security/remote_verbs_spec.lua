@@ -148,6 +148,7 @@ describe("remote verbs", function()
     local expected = { { name = "office", digest = office:status().script.digest }, { name = "shop", digest = digest },
       { name = "till", digest = digest } }
     assert.same(expected, ask("status", "--digests", "--json"))
+    assert.same({ expected[1], expected[3] }, ask("status", "--digests", "--json", "--cluster", office:status().cluster.name))
     shop:kill()
     local file = test.write("all.lua", "return { script = 'x.lua', base_port = 1, nodes = { 'never' } }")
     local code, out = as("ops", "status", "--digests", "--topology", file, "--timeout=5")

@@ -3,6 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local launched = require("holt.cli.lib.launched")
 local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 
 local GRACE = 10 -- seconds beyond the longest drain_timeout; holt up gives its nodes 5
@@ -19,6 +20,7 @@ local verb = {
   flags = {
     asking.TOPOLOGY,
     asking.SOCKETS,
+    { "cluster", key = "cluster_name", value = "NAME", help = "only the topologies that run this cluster" },
     { "timeout", value = "SECONDS", help = "how long a node may take to say who started it (5)", kind = "seconds" },
   },
   arguments = { min = 0, max = 1, names = "FILE" },
@@ -52,9 +54,23 @@ local function launchers(values)
   return list
 end
 
+-- Those of them that run the cluster of --cluster. A `holt up` ends all its nodes, so none of these may be in another cluster.
+local function launchers_of_cluster(values)
+  local own, anywhere = launched.list(values), tables.merged(values, { cluster_name = false })
+  for _, node in ipairs(launched.list(anywhere)) do
+    local would_end = node.up and lists.find_by(own, "up", node.up)
+    local is_foreign = node.kind and not lists.find_by(own, "pid", node.pid)
+    if would_end and is_foreign then
+      term.stop(1, "nothing was stopped: %s is not in the cluster '%s', but would end too; holt down %s ends all nodes of that file",
+        node.name, values.cluster_name, node.topology)
+    end
+  end
+  return lists.filter(launchers(anywhere), function(up) return lists.find_by(own, "up", up.pid) ~= nil end)
+end
+
 function verb.run(values, arguments)
   values.topology = arguments[1] or values.topology
-  local list = launchers(values)
+  local list = values.cluster_name and launchers_of_cluster(values) or launchers(values)
   if #list == 0 then
     term.stop(1, "no running node of holt up was found %s; holt ps lists what runs", asking.where(values))
   end

@@ -326,8 +326,6 @@ function verb.run(values, arguments)
   local is_for_one = values.node or values.control or values.clients
   if values.digests and is_for_one then
     term.stop(2, "status: --digests lists all nodes; the status of one node shows its digest")
-  elseif values.digests and values.via and values.cluster_name then
-    term.stop(2, "status: --digests with --connect lists all linked nodes, also those without a cluster; leave out --cluster")
   elseif values.digests then
     return require("holt.cli.lib.digests").run(values)
   end

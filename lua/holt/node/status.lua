@@ -53,6 +53,10 @@ local function add_cluster(node, status)
   for _, name in ipairs({ "role", "term", "leader", "commit", "applied", "state_hash" }) do
     status[name] = found[name]
   end
+  local told_name = core.client_cluster_name(node) -- A client that names no cluster learns the name from its member.
+  if not found.name and told_name ~= "" then
+    found.name = told_name
+  end
   status.cluster = found
   if node.backend.holds_state(node) then
     found.objects = select(2, core.probe_objects(node, 0))

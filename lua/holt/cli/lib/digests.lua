@@ -8,6 +8,7 @@ local json = require("holt.json")
 local lists = require("holt.util.lists")
 local remote = require("holt.cli.lib.remote")
 local session = require("holt.admin.session")
+local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 local topology = require("holt.topology") --[[@as table]]
 
@@ -16,7 +17,7 @@ local M = {}
 local PARALLEL = 64 -- nodes that are asked at a time
 local ABSENT = "it is not running, or no link leads to it"
 
----@alias holt.DigestRows table<string, { name: string, digest?: string, problem?: string }>
+---@alias holt.DigestRows table<string, { name: string, digest?: string, problem?: string, is_foreign?: boolean }>
 
 ---A field of another node's answer, if it has this type.
 ---@param value any
@@ -42,6 +43,17 @@ local function note(rows, name, answer, problem)
   end
 end
 
+---Whether --cluster rules out the node that has this status.
+---@param status any
+---@param cluster_name? string
+---@return boolean
+local function is_foreign(status, cluster_name)
+  if not (status and cluster_name) then
+    return false
+  end
+  return field(field(status, "cluster", "table"), "name", "string") ~= cluster_name
+end
+
 ---@generic T
 ---@param list T[] It is emptied.
 ---@param f fun(item: T)
@@ -62,7 +74,7 @@ end
 ---@param rows holt.DigestRows
 ---@param values table
 local function ask_here(rows, values)
-  local running, problem = asking.running(nil, values)
+  local running, problem = asking.running(nil, tables.merged(values, { cluster_name = false }))
   if problem then
     term.say("%s", problem)
   end
@@ -72,13 +84,15 @@ local function ask_here(rows, values)
     seen[name] = true
     local answer, why = asking.question(found.client, values, { op = "status" })
     note(rows, name, answer, why)
+    rows[name].is_foreign = is_foreign(answer, values.cluster_name)
   end)
 end
 
 ---@param rows holt.DigestRows
 ---@param node holt.Node
 ---@param timeout number
-local function ask_over_links(rows, node, timeout)
+---@param cluster_name? string
+local function ask_over_links(rows, node, timeout, cluster_name)
   local targets, clients = {}, {}
   local members_seen, expected = {}, {} -- Nodes of the topology and present members are expected.
   for name in pairs(rows) do
@@ -97,7 +111,15 @@ local function ask_over_links(rows, node, timeout)
   local function ask(target)
     local answer
     local opened, err = session.open(node, target, timeout)
-    if opened then
+    if opened and cluster_name and not target.client then -- A client is in the cluster of its member.
+      local status
+      status, err = opened:request({ op = "node_status" }, timeout)
+      if is_foreign(status, cluster_name) then
+        rows[target.name] = { name = target.name, is_foreign = true }
+        return
+      end
+    end
+    if opened and not err then
       answer, err = opened:request({ op = "node_digest" }, timeout)
     end
     local may_be_verb = target.name:sub(1, #own_prefix) == own_prefix and not rows[target.name] -- Verbs do not answer.
@@ -166,10 +188,13 @@ function M.run(values)
     if not link then
       return term.stop(asking.exit_of(assert(err)), "%s", tostring(err))
     end
-    ask_over_links(rows, link.node, values.timeout)
+    ask_over_links(rows, link.node, values.timeout, values.cluster_name)
     link:close()
   else
     ask_here(rows, values)
+  end
+  for name, row in pairs(rows) do
+    rows[name] = not row.is_foreign and { name = name, digest = row.digest, problem = row.problem } or nil
   end
   local list, exit = json.array(), next(rows) and 0 or 1
   for i, name in ipairs(lists.keys(rows)) do
@@ -179,6 +204,8 @@ function M.run(values)
     term.print(assert(json.encode(list)))
   elseif list[1] then
     print_rows(list)
+  elseif values.cluster_name then
+    term.say("no node of the cluster '%s' was found", values.cluster_name)
   else
     term.say("no node was found; --connect ADDRESS asks those of other machines")
   end
