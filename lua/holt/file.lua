@@ -17,6 +17,7 @@ local PIECE, PIECE_MAX = 64 * 1024, 16 * 1024 * 1024
 local LINE_MAX = defaults.file_read.max_bytes
 local READ_RULES = { max_bytes = { "integer", min = 0 }, timeout = { "seconds" } }
 local READS = lists.set({ "open", "read", "stat", "list" })
+local CHANGES = lists.set({ "write", "append", "rename", "remove", "mkdir" })
 local MODES = { r = "open", w = "create", a = "append" }
 
 local workers = semaphore.new(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
@@ -42,8 +43,11 @@ end
 ---@field may_have_changed? boolean An operation that changes something has reached the disk.
 ---@field is_at_disk? boolean A worker thread is busy with it.
 ---@field is_abandoned? boolean Its caller waits no more.
+---@field paths table<string, true> The files that it changes.
+---@field ended holt.Gate
 
 local attempts = setmetatable({}, { __mode = "k" }) ---@type table<thread, holt.FileAttempt>
+local overdue = {} ---@type table<holt.FileAttempt, true> The abandoned attempts that are still at the disk.
 
 -- An abandoned attempt takes no further step, and its result is dropped. So a read that has timed out consumes nothing.
 local function call_for(attempt, operation, ...)
@@ -70,21 +74,49 @@ local function call(verb, path, ...)
   return told(verb, path, core.fs(...))
 end
 
+-- The paths, as the script spells them, that a call of this name changes.
+local function changed_paths(name, subject, argument)
+  local opens_to_write = name == "open" and tostring(argument):find("^[wa]")
+  if not (CHANGES[name] or opens_to_write) then
+    return {}
+  elseif type(subject) == "table" then
+    return lists.set({ subject.path, subject.given_path })
+  end
+  return lists.set({ tostring(subject), name == "rename" and tostring(argument) or nil })
+end
+
+local function await_overdue(paths)
+  for attempt in pairs(overdue) do
+    for path in pairs(paths) do
+      if attempt.paths[path] then
+        attempt.ended:wait()
+        return await_overdue(paths)
+      end
+    end
+  end
+end
+
 local function run_attempt(attempt, f, ...)
   local thread = coroutine.running()
   attempts[thread] = attempt
-  local _ <close> = defer(function() attempts[thread] = nil end)
+  local _ <close> = defer(function()
+    attempts[thread], overdue[attempt] = nil, nil
+    attempt.ended:open()
+  end)
+  await_overdue(attempt.paths)
   return f(...)
 end
 
--- An attempt that is at the disk keeps its permits after the time-out. So no later write overtakes it, and a disk that hangs takes no
--- further threads.
-local function within(what, timeout, f, subject, argument)
-  local attempt = {}
+-- An attempt that is at the disk keeps its permits after the time-out, so a disk that hangs takes no further threads. Later changes of
+-- its files wait for it.
+local function within(what, timeout, paths, f, subject, argument)
+  local attempt = { paths = paths, ended = core.gate() }
   local task = timed.start(run_attempt, attempt, f, subject, argument)
   local _ <close> = defer(function()
     attempt.is_abandoned = true
-    if not attempt.is_at_disk then
+    if attempt.is_at_disk then
+      overdue[attempt] = true
+    else
       task:cancel()
     end
   end)
@@ -111,7 +143,9 @@ local function add_timeouts(class, prefix, names, needs_argument)
       end
       local timeout = type(opts) == "table" and arguments.timeout_option(what, opts)
       if timeout then
-        return within(what, timeout, f, subject, argument)
+        return within(what, timeout, changed_paths(name, subject, argument), f, subject, argument)
+      elseif next(overdue) then
+        await_overdue(changed_paths(name, subject, argument))
       end
       return f(subject, argument)
     end
@@ -247,7 +281,7 @@ function M.open(path, mode)
     return nil, err
   end
   return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = semaphore.new(1),
-    offset = 0, buffer = "", at = 1, seeks = 0 }, File)
+    offset = 0, buffer = "", at = 1, seeks = 0, given_path = path }, File)
 end
 
 local function read_whole(path, most)
@@ -276,7 +310,7 @@ function M.read(path, opts)
   local given = options.check("holt.file.read", opts, READ_RULES)
   local most = given.max_bytes or defaults.file_read.max_bytes
   if given.timeout then
-    return within("holt.file.read", given.timeout, read_whole, path, most)
+    return within("holt.file.read", given.timeout, {}, read_whole, path, most)
   end
   return read_whole(path, most)
 end

@@ -46,6 +46,24 @@ describe("a disk that hangs", function()
     assert.equal("13", holt.file.read(path))
   end)
 
+  for name, change in pairs {
+    remove = function(path) return holt.file.remove(path, SHORT) end,
+    rename = function(path) return holt.file.rename(test.write("b", "old"), path, SHORT) end,
+    open = function(path) return holt.file.open(path, "w", SHORT) end,
+  } do
+    it("lets no late " .. name .. " undo a later write", function()
+      local path = test.write("a", "")
+      disk:shut()
+      assert.equal("unknown", code_of(change(path)))
+      core.fs = fs
+      assert.equal("timeout", code_of(holt.file.write(path, "early", SHORT)))
+      assert(holt.file.write(path .. ".other", "free"))
+      holt.after(0.01, function() disk:open() end)
+      assert(holt.file.write(path, "new"))
+      assert.equal("new", holt.file.read(path))
+    end)
+  end
+
   it("loses no part of a line", function()
     local long = ("x"):rep(100000)
     local file <close> = assert(holt.file.open(test.write("a", "first\n" .. long .. "\nlast"), LONG))
@@ -94,6 +112,34 @@ describe("with a time-out", function()
     assert.equal(503, select(2, asking:join()).status)
   end)
 
+  it("a WebSocket gives up on a peer that neither sends nor reads", function()
+    local node <close> = holt.node { transport = "memory" }
+    local web, ended, codes = node:http { listen = "127.0.0.1:0" }, core.gate(), {}
+    web:websocket("/", function(socket)
+      codes.messages = code_of(pcall(socket:messages(SHORT)))
+      local sender = holt.go(socket.send, socket, ("x"):rep(16 << 20), true)
+      holt.sleep(0.01)
+      codes.send = code_of(socket:send("behind", SHORT))
+      socket:close(SHORT)
+      codes.sender = code_of(select(2, sender:join()))
+      ended:open()
+    end)
+    local peer <close> = assert(net.connect(web.url:match("//([^/]+)")))
+    assert(peer:write("GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
+      .. "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"))
+    ended:wait(20)
+    assert.same({ messages = "timeout", send = "timeout", sender = "closed" }, codes)
+  end)
+
+  it("a connection gives up behind another task's write", function()
+    local server <close> = assert(net.listen("127.0.0.1:0"))
+    local connection <close> = assert(net.connect(server.address))
+    holt.go(connection.write, connection, ("x"):rep(16 << 20), 20)
+    holt.sleep(0.01)
+    assert.equal("timeout", code_of(connection:shutdown(SHORT)))
+    assert.equal("timeout", code_of(connection:write("behind", SHORT)))
+  end)
+
   it("connectors close although their server is silent", function()
     local server <close> = assert(net.listen("127.0.0.1:0"))
     local mqtt = holt.mqtt { url = "mqtt://" .. server.address, timeout = 600 }
@@ -124,6 +170,18 @@ describe("with a time-out", function()
     assert(log:verify(LONG))
     assert(log:compact(LONG))
     assert.is_true(log:close(LONG))
+  end)
+
+  it("a compaction that fails later says so in the log", function()
+    local node = test.start { name = "a", script = [[
+      local holt = require("holt")
+      require("holt.core").journal_compact = function()
+        holt.sleep(0.05)
+        return require("holt.errors").fail("disk_full", "no room")
+      end
+      holt.node():journal("j"):compact { timeout = 0.001 }
+    ]] }
+    node:wait_output("log:compact has failed after its time")
   end)
 
   it("workflow:close returns while a step runs", function()

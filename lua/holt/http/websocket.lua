@@ -38,7 +38,10 @@ local function closed(self)
 end
 
 local function write(self, bytes, timeout)
-  local _ <close> = self.turns:acquire()
+  local turn <close> = self.turns:acquire(timeout and core.now() + timeout)
+  if not turn then
+    return errors.fail("timeout", ("an earlier message has not gone out within %g s; this one was not sent"):format(timeout))
+  end
   local ok, is_sent = pcall(self.connection.write, self.connection, bytes, timeout)
   if ok and is_sent then
     return true

@@ -6,6 +6,7 @@
 -- - A connection of a run of the script closes with that run, unless `holt.stash` holds it.
 -- @module holt.net.connection
 local arguments = require("holt.util.arguments")
+local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
@@ -50,10 +51,10 @@ function WriteLock:__close()
 end
 
 ---@param lock holt.WriteLock
----@return holt.WriteLock
-local function acquire(lock)
-  lock.permit:acquire()
-  return lock
+---@param timeout? number
+---@return holt.WriteLock|nil
+local function acquire(lock, timeout)
+  return lock.permit:acquire(timeout and core.now() + timeout) and lock
 end
 
 ---@param name string
@@ -169,9 +170,14 @@ function Connection:write(bytes, timeout)
   if type(bytes) ~= "string" then
     arguments.refuse("connection:write", "expected a string, got %s", type(bytes))
   end
+  local turn_timeout = type(timeout) == "table" and seconds("write", timeout) or nil
   timeout = seconds("write", timeout, self.write_timeout)
   local stream = self.stream
-  local lock <close> = acquire(self.writing)
+  local lock <close> = acquire(self.writing, turn_timeout)
+  if not lock then
+    stream:close(true)
+    return fail(self, errors.new("timeout", ("an earlier write has not ended within %g s"):format(turn_timeout)))
+  end
   for at = 1, math.max(#bytes, 1), PIECE do
     local ok, err = stream:write(#bytes <= PIECE and bytes or bytes:sub(at, at + PIECE - 1), timeout)
     if ok then

@@ -222,9 +222,9 @@ function Socket:messages(options) end
 ---Send a text, or any other value as JSON. Bytes that are not UTF-8 go as a binary message. Waits for a slow client.
 ---@param value any
 ---@param is_binary? boolean
----@param options? { timeout?: number } It replaces the server's `write_timeout`.
+---@param options? { timeout?: number } It replaces the server's `write_timeout`. Behind another task's message it gives `timeout`.
 ---@return true|nil ok
----@return holt.Error? err closed, codec
+---@return holt.Error? err closed, codec, timeout
 function Socket:send(value, is_binary, options) end
 
 ---Close it.

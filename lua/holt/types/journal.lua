@@ -8,7 +8,7 @@
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
 ---@field authors? string[] Take only entries of this node and of these: names of nodes (with keys), or `log.id`s. Default: all.
----@field timeout? number Seconds that this call waits for a compaction, or for another program's lock.
+---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }

@@ -28,7 +28,19 @@ function M.join(task, timeout)
   return table.pack(table.unpack(outcome, 3, outcome.n))
 end
 
----The results of `f(...)`; or nil and the error `timeout`, while `f` continues.
+local function log_failure(what, task)
+  local _, has_returned, result, err = task:join()
+  local failure = has_returned and err
+  if has_returned == false then
+    failure = result
+  end
+  local is_closed = errors.is(failure) and failure.code == "closed"
+  if failure and not is_closed then
+    core.log("warn", ("%s has failed after its time-out: %s"):format(what, tostring(failure)))
+  end
+end
+
+---The results of `f(...)`; or nil and the error `timeout`, while `f` continues. A later failure goes to the log.
 ---@param what string The call, for the message.
 ---@param timeout number|nil Without one, `f` runs in the caller's task.
 ---@param f function
@@ -38,8 +50,10 @@ function M.call(what, timeout, f, ...)
   if not timeout then
     return f(...)
   end
-  local results = M.join(M.start(f, ...), timeout)
+  local task = M.start(f, ...)
+  local results = M.join(task, timeout)
   if not results then
+    core.go_quiet(log_failure, what, task)
     return errors.fail("timeout", ("%s has not ended within %g s; it continues"):format(what, timeout))
   end
   return table.unpack(results, 1, results.n)
