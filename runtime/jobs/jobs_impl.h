@@ -373,8 +373,8 @@ void holt__result_restored(struct holt_collections *c, struct holt_object *queue
 
 /* The number of the job that may run; HOLT_JOB_NONE: the key has no job, or a hold. */
 uint64_t holt__key_owner(const struct holt_object *queue, struct holt_buf key);
-/* Whether another job waits for the key of this ready job. */
-bool holt__key_has_follower(const struct holt_object *queue, const struct holt__job *job);
+/* The number of the next job of this job's key, or HOLT_JOB_NONE. */
+uint64_t holt__key_follower(const struct holt_object *queue, const struct holt__job *job);
 /* Whether a job of its key stands behind the number of `job`, which is not in the queue. */
 bool holt__key_has_job_after(const struct holt_object *queue, const struct holt__job *job);
 void holt__key_join(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);

@@ -50,12 +50,14 @@ bool holt__key_has_job_after(const struct holt_object *queue, const struct holt_
   return holt__seek(&queue->sides[HOLT__KEYS], entry_of(room, job), job->key.len + 1) != NULL;
 }
 
-bool holt__key_has_follower(const struct holt_object *queue, const struct holt__job *job) {
-  if (!holt__job_is_ordered(job)) return false;
+uint64_t holt__key_follower(const struct holt_object *queue, const struct holt__job *job) {
+  if (!holt__job_is_ordered(job)) return HOLT_JOB_NONE;
   uint8_t room[ENTRY_BYTES_MAX + 1];
   size_t len = entry_of(room, job).len;
   room[len] = 0; /* This is the first place behind the job's own entry. */
-  return holt__seek(&queue->sides[HOLT__KEYS], holt_buf(room, len + 1), job->key.len + 1) != NULL;
+  const struct holt_item *next =
+      holt__seek(&queue->sides[HOLT__KEYS], holt_buf(room, len + 1), job->key.len + 1);
+  return next ? number_in(next) : HOLT_JOB_NONE;
 }
 
 void holt__key_join(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {

@@ -16,7 +16,7 @@
 
 enum {
   NAME_BYTES = 256,
-  DEFERRED_MAX = 1024, /* One reserve delays at most so many jobs. */
+  VISITS_MAX = 1024, /* One reserve reads about so many jobs at most. */
   DELAY_MS = 1000,
   JOBS_PER_MS = 10, /* A long queue has a longer delay, which bounds the moves in a second. */
 };
@@ -63,13 +63,28 @@ uint64_t holt__overdraft_limit(struct holt_collections *c, const struct holt__jo
   return yields(c, job) ? ceiling - (ceiling - c->quota.max_bytes) / 4 : ceiling;
 }
 
-/* A finishing run may need a later job of the same key, so a job that blocks one is not delayed. */
-static bool defer_next(struct holt__run *run, struct holt_object *queue) {
+/* A finishing run may need a later job of the same key. `visits` counts the jobs that were read. */
+static bool followers_yield(struct holt_collections *c, const struct holt_object *queue,
+                            const struct holt__job *job, int *visits) {
+  uint64_t number = holt__key_follower(queue, job);
+  for (int i = 0; i < VISITS_MAX && number != HOLT_JOB_NONE; i++) {
+    struct holt__job follower;
+    bool is_there = holt__job_load(queue, number, &follower);
+    bool is_yielding = is_there && yields(c, &follower);
+    if (is_yielding) number = holt__key_follower(queue, &follower);
+    holt__job_close(&follower);
+    if (!is_yielding) return false;
+    ++*visits;
+  }
+  return number == HOLT_JOB_NONE;
+}
+
+static bool defer_next(struct holt__run *run, struct holt_object *queue, int *visits) {
   struct holt_item *first = holt__turn_next(queue);
   if (!first) return false;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
-  bool is_deferred = yields(run->c, &job) && !holt__key_has_follower(queue, &job);
+  bool is_deferred = yields(run->c, &job) && followers_yield(run->c, queue, &job, visits);
   if (is_deferred) {
     job.due_ms = holt__job_after(run, DELAY_MS + queue->sides[HOLT__JOBS].count / JOBS_PER_MS);
     holt__job_move(run, queue, &job, HOLT__MOVE_DEFER);
@@ -80,7 +95,7 @@ static bool defer_next(struct holt__run *run, struct holt_object *queue) {
 
 bool holt__overdraft_defer(struct holt__run *run, struct holt_object *queue) {
   if (run->c->version < 5 || holt__quota_fits_half_overdraft(run->c, 0)) return true;
-  for (int i = 0; i < DEFERRED_MAX; i++)
-    if (!defer_next(run, queue)) return true;
+  for (int visits = 0; visits < VISITS_MAX; visits++)
+    if (!defer_next(run, queue, &visits)) return true;
   return false;
 }

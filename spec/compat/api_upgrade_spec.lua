@@ -65,3 +65,32 @@ describe("a worker at a client", function()
     assert.same({ rate = 1, visibility = 6 }, client:eval("queue:options()"))
   end)
 end)
+
+describe("a worker at an older client", function()
+  releases.one("HOLT_OLD", "keeps the result of a run's job until the state has room", function(old, new)
+    test.executable = new
+    local member = test.start { name = "m", script = [[
+      node = require("holt").node { request_timeout = 60, cluster = { members = 1 } }
+      renders = node:queue("renders")
+      flow = node:workflow("flow", function(w) return #w:job("render", renders, 1) end)
+      assert(node:ready(600) and flow:start("a"))
+    ]] }
+    member:wait_for("renders and renders:size() == 1")
+    member:eval("for i = 1, 9 do assert(node:map('ballast'):set(i, ('x'):rep(500000))) end assert(node:set_quota(256 << 10))")
+    test.executable = old
+    local client = test.start { name = "c", connect = { member }, listen = false, script = [[
+      node, calls = require("holt").node { request_timeout = 60, cluster = { client = true } }, 0
+      node:queue("renders"):work(function()
+        calls = calls + 1
+        return ("x"):rep(60000)
+      end)
+    ]] }
+    test.executable = new
+    client:wait_for("calls == 1")
+    holt.sleep(1)
+    assert.equal(1, member:eval("renders:counts().leased"))
+    member:eval("assert(node:map('ballast'):clear())")
+    assert.equal(60000, member:wait_for("flow:get('a').result"))
+    assert.equal(1, client:eval("calls"))
+  end)
+end)

@@ -254,7 +254,9 @@ function M.ack_when_room(job, result, timeout)
   local ok, err = ack_with(job, result, timeout)
   if ok or not quota.is_refusal(err) then
     return ok, err
-  elseif failures.is_news(job.queue, "unrecorded") then
+  end
+  job.lacks_room = true
+  if failures.is_news(job.queue, "unrecorded") then
     local text = "%s: queue '%s': the cluster's state is full, so job %s waits with its result; "
       .. "free some room or raise the quota before you stop this node"
     core.log("warn", text:format(job.queue.node.name, job.queue.name, job.id))

@@ -303,6 +303,13 @@ local function fail(self, worker, job, outcome, err)
     records.count_error(job.failed_record or self.record, err)
     tell_raised(self.queue, job, err)
   end
+  local holds_result = job.lacks_room and not job.is_over
+  if holds_result and not is_cut then -- The function has failed in or after its `job:ack`, so the job itself is done.
+    settle(self, job, "done", job.given_result)
+    if not job.is_acknowledged then
+      return
+    end
+  end
   if job.is_acknowledged then
     tell_too_late(self.queue, job, err)
   elseif job.is_over then -- The function has reported the outcome itself, or the lease is lost.
