@@ -42,6 +42,26 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
       end)
     end
 
+    local REMOVALS = { "replies:clear()", "node:destroy(replies.name)", "node:queue('workflow.flow.jobs'):clear()",
+      "node:queue('workflow.flow.jobs'):destroy()", "node:queue('workflow.flow.jobs'):cancel('r')" }
+    for _, removal in ipairs(REMOVALS) do
+      it("is stuck although its node dies right after " .. removal .. " #slow", function()
+        scenario(SCRIPT, function(s, at)
+          s:eval(at, "flow:start('r', 'late')")
+          s:eval(at, removal:find("replies") and "replies:pause() holt.sleep(12)" or "holt.sleep(5)")
+          s:eval(at, "require('holt.workflow.orphans').collect = function() holt.sleep(1000) end assert(" .. removal .. ")")
+          s:crash(at)
+          s:restart(at)
+          s:ready()
+          s:run(45)
+          local counts = s:eval(at, "flow:counts()")
+          assert.same({ 1, 0, 0 }, { counts.stuck, counts.running, counts.waiting })
+          assert.equal(1, s:eval(at, "replies:resume() return flow:retry()"))
+          flows.await(s, at, "r", "done")
+        end)
+      end)
+    end
+
     for _, destroy in ipairs({ "assert(node:queue(...):destroy())", "assert(node:destroy(...))" }) do
       it("is stuck after " .. destroy, function()
         scenario(SCRIPT, function(s, at)

@@ -276,15 +276,13 @@ object.finish(Queue, "queue", "kind")
 -- A job of a workflow stands for a run, which must stay visible when an operator removes the job.
 ---@param self table
 local function report_removals(self)
-  local function noted(result, ...)
-    local err = ...
-    if result or err and err.code == "unknown" then
-      require("holt.workflow.orphans").note_removal(self.node, self.name)
-    end
-    return result, ...
-  end
-  for _, method in ipairs({ "clear", "cancel", "pop", "destroy" }) do
-    rawset(self, method, function(...) return noted(Queue[method](...)) end)
+  for method, options_at in pairs({ clear = 2, cancel = 3, pop = 2, destroy = 2 }) do
+    rawset(self, method, function(...)
+      local opts = select(options_at, ...)
+      local timeout = type(opts) == "table" and tonumber(opts.timeout) or nil
+      local finish = require("holt.workflow.orphans").begin_removal(self.node, self.name, timeout)
+      return finish(Queue[method](...))
+    end)
   end
 end
 

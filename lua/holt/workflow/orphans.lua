@@ -11,6 +11,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
 local registry = require("holt.objects.registry")
+local reminders = require("holt.workflow.reminders")
 local revival = require("holt.workflow.revival")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -168,17 +169,32 @@ function M.collect(self)
   timers.restore(self)
 end
 
-local searches = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, "due"|"running">> By workflow.
+---@param self holt.workflow.Store
+---@return boolean is_done
+local function try_collect(self)
+  local _, err = object.caught(pcall(M.collect, self))
+  if err then
+    local text = "%s: workflow '%s': runs may have lost their jobs, and the search for them failed: %s; holt workflow retry finds them"
+    core.log("warn", text:format(self.node.name, self.name, err.message))
+  end
+  return not err
+end
+
+---The searches under way, by workflow. `due` has the reminders of the removals that need a further search.
+---@type table<holt.Node, table<string, { due?: holt.workflow.Reminder[] }>>
+local searches = setmetatable({}, { __mode = "k" })
 
 ---@param node holt.Node
 ---@param name string
 local function search(node, name)
-  while searches[node][name] == "due" do
-    searches[node][name] = "running"
-    local _, err = object.caught(pcall(M.collect, store.open(node, name)))
-    if err then
-      local text = "%s: workflow '%s': runs may have lost their jobs, and the search for them failed: %s; holt workflow retry finds them"
-      core.log("warn", text:format(node.name, name, err.message))
+  local state = searches[node][name]
+  while state.due do
+    local covered = state.due
+    state.due = nil
+    if try_collect(store.open(node, name)) then
+      for _, reminder in ipairs(covered) do
+        reminders.cancel(node, reminder)
+      end
     end
   end
   searches[node][name] = nil
@@ -187,16 +203,49 @@ end
 ---Jobs may have left this queue without a worker. If it is a workflow's, collect the orphans in the background.
 ---@param node holt.Node
 ---@param queue_name string
-function M.note_removal(node, queue_name)
+---@param reminder? holt.workflow.Reminder
+function M.note_removal(node, queue_name, reminder)
   local name = store.workflow_of(queue_name)
   if not name then
     return
   end
   searches[node] = searches[node] or {}
-  local is_under_way = searches[node][name] ~= nil
-  searches[node][name] = "due"
-  if not is_under_way then
+  local under_way = searches[node][name]
+  local state = under_way or {}
+  searches[node][name], state.due = state, state.due or {}
+  state.due[#state.due + 1] = reminder
+  if not under_way then
     core.go(search, node, name)
+  end
+end
+
+---Call this before a removal from a queue. A reminder that cannot be put does not prevent the removal, which may have to make room.
+---@param node holt.Node
+---@param queue_name string
+---@param timeout? number
+---@return fun(result: any, ...: any): any, ... finish It takes the results of the removal, and returns them.
+function M.begin_removal(node, queue_name, timeout)
+  local reminder
+  if store.workflow_of(queue_name) then
+    reminder = object.caught(pcall(reminders.put, node, queue_name, timeout))
+  end
+  return function(result, ...)
+    local err = ...
+    if result or err and err.code == "unknown" then
+      M.note_removal(node, queue_name, reminder)
+    elseif reminder then
+      core.go(reminders.cancel, node, reminder)
+    end
+    return result, ...
+  end
+end
+
+---A worker has got a reminder: do the search that its node has not finished.
+---@param self holt.workflow.Store
+---@param job holt.Job
+function M.take_over(self, job)
+  if not try_collect(self) then
+    job:snooze(reminders.DELAY)
   end
 end
 

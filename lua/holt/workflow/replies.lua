@@ -1,11 +1,13 @@
---- The worker of a workflow's queue of replies. The queue has the ends of the jobs that runs have put, their timers, and orders to
--- settle their dead letters.
+--- The worker of a workflow's queue of replies. The queue has the ends of the jobs that runs have put, their timers, orders to
+-- settle their dead letters, and reminders.
 -- @module holt.workflow.replies
 local admin = require("holt.jobs.admin")
 local core = require("holt.core")
 local links = require("holt.workflow.branches.links")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
+local orphans = require("holt.workflow.orphans")
+local reminders = require("holt.workflow.reminders")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local timers = require("holt.workflow.branches.timers")
@@ -109,6 +111,9 @@ end
 ---@return any ...
 function M.take(workflow, body, job)
   if type(body) == "number" then
+    if reminders.is_reminder(job) then
+      return orphans.take_over(workflow.store, job)
+    end
     return expire(workflow.store, timers.job_of(job.id))
   elseif body.letter then
     return settle(workflow.store, body)

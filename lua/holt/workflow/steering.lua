@@ -180,7 +180,7 @@ local function retry(self, id, opts)
   end)
 end
 
--- A node that stops right after a purge leaves unreported orphans. The search reads all open runs, so known stuck runs go first.
+-- The search after a purge may still be outstanding. The search reads all open runs, so known stuck runs go first.
 ---@param self holt.workflow.Handle
 ---@param timeout? number
 local function find_unreported(self, timeout)
