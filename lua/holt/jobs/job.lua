@@ -250,7 +250,7 @@ end
 ---@param timeout? number
 ---@return true|nil
 ---@return holt.Error? err
-function M.ack_when_room(job, result, timeout)
+local function ack_when_room(job, result, timeout)
   local ok, err = ack_with(job, result, timeout)
   if ok or not quota.is_refusal(err) then
     return ok, err
@@ -271,7 +271,7 @@ end
 -- If the function of a worker overlooks a failure of this call, the worker sends the result again.
 local function ack_at_work(job, opts)
   job.given_result = opts.result
-  return M.ack_when_room(job, opts.result, opts.timeout)
+  return ack_when_room(job, opts.result, opts.timeout)
 end
 
 local function ack_by_options(job, given)
@@ -565,6 +565,7 @@ function M.attach(queue, lease)
 end
 
 M.class = Job
+M.ack_when_room = ack_when_room
 M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds
 
 object.finish(Job, "job", "fence")

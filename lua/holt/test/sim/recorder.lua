@@ -99,6 +99,8 @@ function on_job.ack(name, own, job, ...)
   return job_answered(name, id, own(job, ...))
 end
 
+on_job.ack_when_room = on_job.ack
+
 function on_job.nack(name, own, job, ...)
   tell("job", name, "released", core.now(), job.number, job.fence)
   return own(job, ...)
