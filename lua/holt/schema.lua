@@ -72,6 +72,7 @@ end
 ---@class holt.Schema
 ---@field messages table<string, holt.Message> By full name, or its end where only one message ends so; pairs() goes
 --- over those that stand on the outermost level, imported ones included, google's not.
+---@field is_from_text? boolean Its name is not that of a file.
 ---@field private handle userdata
 local Schema = {}
 M.Schema = Schema
@@ -285,6 +286,7 @@ function M.new(source, opts)
   elseif folders[1] then -- A schema without files is a part of the script's text, or data.
     digest.add_schema(schema:bytes())
   end
+  schema.is_from_text = is_text(source)
   return schema
 end
 

@@ -57,6 +57,17 @@ for work, begin in pairs({
   end)
 end
 
+scenario("the status of a holder whose disk hangs does not say that it is in step", "cursor", function(s)
+  local line = "local journals = require('holt.monitor.journals') return journals.line(journals.of(node)[1])"
+  s:hang_disk("c1")
+  s:eval("n1", EMIT)
+  s:run(20)
+  assert.matches("entries, may be behind its %d linked holders; NOT WRITABLE", s:eval("c1", line))
+  s:heal_disk("c1")
+  s:run(10)
+  assert.matches("(%d) of %1 linked holders in step", s:eval("c1", line))
+end)
+
 scenario("a slow disk that is always busy is no problem", "cursor", function(s)
   s:slow_disk("c1", 2)
   for _ = 1, 20 do

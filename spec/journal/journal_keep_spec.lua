@@ -46,6 +46,16 @@ local function reboot(s, downtime, time)
   s:run(1)
 end
 
+describe("stats().entries", function()
+  it("counts the record of a drop, which outlasts the user's entries", function()
+    simulate(1, "{ time = 3600 }", function(s)
+      s:eval(1, "sell(5)")
+      s:run(DAY)
+      assert.same({ 0, 1 }, { kept(s), s:eval(1, "return log:stats().entries") })
+    end)
+  end)
+end)
+
 describe("unshared entries", function()
   it("are counted over all boots, offline too, until another holder has them", function()
     simulate(2, "nil", function(s)

@@ -19,8 +19,8 @@ local function set_clock(offset)
   assert(os.rename(nodes.folder() .. "/clock.new", nodes.folder() .. "/clock"))
 end
 
-local function start(name, file, connect, offset)
-  local given = { name = name, script = SCRIPT, connect = connect, flags = { "--log-level=info", "--keys=" .. file } }
+local function start(name, file, connect, offset, script)
+  local given = { name = name, script = script or SCRIPT, connect = connect, flags = { "--log-level=info", "--keys=" .. file } }
   if offset then
     set_clock(offset)
     given.env = {
@@ -68,6 +68,17 @@ describe("a node with keys and a wrong clock", function()
       assert.is_nil(shop:eval("return node:status().certificate.problem"))
     end)
   end
+
+  it("blames its clock, not the network, when it reaches no majority", function()
+    local script = "node = require('holt').node { cluster = { members = 2 } }"
+    local office = start("office", authority:issue("office"), nil, nil, script)
+    local shop = start("shop", authority:issue("shop"), { office }, 0, script)
+    shop:eval("assert(node:ready()) map = node:map('m') assert(map:set('k', 1))")
+    set_clock(60 - os.time())
+    office:kill()
+    shop:wait_output("reaches no majority[^\n]*not connected: office; [^\n]*correct the clock")
+    shop:wait_for("select(2, map:set('k', 2, { timeout = 0.1 })).message:find('not connected: office.*correct the clock')")
+  end)
 
   it("accepts no link either", function()
     local shop = start("shop", authority:issue("shop", 10), nil, 20 * DAY)

@@ -39,7 +39,7 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
       it("keeps to its limit, and lets items pass a slow one", function()
         started("items = { 8, 3, -2, 1 }, failures = 1", function(s, at)
           assert.same({ begun = 2, done = 0, failed = 0, total = 4 }, s:eval(at, "holt.sleep(1) return flow:get('r').steps[1].counts"))
-          assert.matches("1$", s:eval(at, "flow:get('r').held_by.id"))
+          assert.equal(target == "child" and "flow/r/all/1" or "flow/r/all%00-1", s:eval(at, "flow:get('r').held_by.id"))
           assert.same({ done = 3, failed = 1, errors = { "item 3: negative" } }, flows.await(s, at, "r", "done").result)
           assert.same({ 12, { 3, -2, 1, 8 } }, { s:eval(at, "sum:get(), seen:export().items") })
         end)

@@ -121,8 +121,13 @@ function M.tells.quorum_lost(node)
     log(node, "warn", "no member of the cluster '%s' serves this client: %s", status.problem)
   elseif node:is_open() and not has_left then
     local names = missing(node)
-    local what = names and "; not connected: " .. names .. "; start them, or repair the network" or ""
-    log(node, "warn", "the cluster '%s' has lost its majority and takes no writes%s", what)
+    local _, certificate_problem = core.node_certificate(node)
+    if names and certificate_problem then
+      log(node, "warn", "this node reaches no majority of the cluster '%s'; not connected: %s; %s", names, certificate_problem)
+    else
+      local what = names and "; not connected: " .. names .. "; start them, or repair the network" or ""
+      log(node, "warn", "the cluster '%s' has lost its majority and takes no writes%s", what)
+    end
   end
   node.events:fire("quorum_lost")
 end

@@ -2,7 +2,7 @@
 --
 -- - `schema` is the current schema.
 -- - `schema.earlier` lists the earlier schemas that know more than the current one. They say what its unused numbers have meant.
--- - `schema.replaced` has the digest of each replaced schema, with the position from which entries may be too new for it.
+-- - `schema.replaced` has the digest of each replaced schema, with the position at which that happened.
 -- @module holt.journal.history
 local compatible = require("holt.journal.compatible")
 local core = require("holt.core")
@@ -83,16 +83,16 @@ function History:misreading(schema)
   end
 end
 
--- Describe the first entry from `position` on that is misread. A damaged entry is judged when it is read after its repair.
+-- Describe the first entry that is misread. It can be anywhere, because an entry may arrive before its schema does.
+-- A damaged entry is judged when it is read after its repair.
 ---@param box userdata
----@param position integer
 ---@param misreading holt.Misreading
 ---@param may_yield boolean
 ---@return string|nil
-local function find_misread(box, position, misreading, may_yield)
-  local _, limit = core.journal_bounds(box)
+local function find_misread(box, misreading, may_yield)
+  local position, limit = core.journal_bounds(box)
   while true do
-    local entries, after = core.journal_read(box, position, BATCH, nil, limit --[[@as integer]])
+    local entries, after = core.journal_read(box, position --[[@as integer]], BATCH, nil, limit --[[@as integer]])
     for _, entry in ipairs(entries or {}) do
       local text = misreading(entry.name, entry.payload)
       if text then
@@ -116,11 +116,10 @@ function History:conflict(schema, may_yield)
   for _, old in ipairs(self.schemas) do
     local problems = compatible.conflicts(old, schema, self.current)
     if problems and problems ~= compatible.conflicts(old, self.schemas[1], self.current) then
-      local position = self:replaced_at(schema)
-      if not position then
+      if not self:replaced_at(schema) then
         return problems
       end
-      return find_misread(self.box, position, assert(self:misreading(schema)), may_yield)
+      return find_misread(self.box, assert(self:misreading(schema)), may_yield)
     end
   end
   return nil

@@ -46,13 +46,18 @@ end
 -- A schema is refused where entries that are here could be read wrongly with it.
 local function conflict(past, name, schema, may_yield)
   local problems = past:conflict(schema, may_yield)
-  if problems then
-    return errors.new("schema_conflict", ("journal '%s': the schema %s conflicts with the schema that its entries were "
-      .. "written with: %s"):format(name, schema.name, problems), {
-        hint = ("`holt journal check %s --data FOLDER --name %s` names the first entry concerned; with --accept it takes the schema, if "
-          .. "that reads all entries"):format(schema.name, name),
-      })
+  if not problems then
+    return nil
   end
+  local title, file, first_step = schema.name, schema.name, ""
+  if schema.is_from_text then
+    title, file, first_step = "given as text", "NEW.proto", "save the text as NEW.proto; then "
+  end
+  return errors.new("schema_conflict", ("journal '%s': the schema %s conflicts with the schema that its entries were "
+    .. "written with: %s"):format(name, title, problems), {
+      hint = ("%s`holt journal check %s --data FOLDER --name %s` names the first entry concerned; with --accept it takes the schema, if "
+        .. "that reads all entries"):format(first_step, file, name),
+    })
 end
 
 local function set_note(box, key, value)

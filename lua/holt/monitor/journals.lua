@@ -11,7 +11,7 @@ local M = {}
 ---Of each journal: the name without holt_, the field that has the value, the help.
 M.METRICS = {
   { "journal_writable", "writable", "Whether the journal can write." },
-  { "journal_entries", "entries", "Entries that this holder keeps." },
+  { "journal_entries", "entries", "Entries that this holder keeps, including holt's own." },
   { "journal_unshared", "unshared", "Entries of this node that no other holder has confirmed." },
   { "journal_dropped_unshared_total", "dropped_unshared", "Entries of this node that keep dropped before another holder had them." },
   { "journal_emitted_total", "emitted", "Entries that this node wrote." },
@@ -87,6 +87,9 @@ end
 function M.line(journal)
   local line = ("%s: %d entries, %d of %d linked holders in step"):format(journal.name, journal.entries, journal.holders_in_step,
     journal.holders)
+  if journal.problem and journal.holders > 0 then -- It stores nothing that they send, so "in step" would mislead.
+    line = ("%s: %d entries, may be behind its %d linked holders"):format(journal.name, journal.entries, journal.holders)
+  end
   if (journal.unshared or 0) > 0 then
     line = ("%s, %d unshared"):format(line, journal.unshared)
   end

@@ -63,7 +63,7 @@
 ---@field id string The same as `log.id`.
 ---@field first integer Position of the oldest entry.
 ---@field next integer Position of the next entry.
----@field entries integer The events, and one opening entry for each author. Keys do not count.
+---@field entries integer Your kept events and holt's own entries: openings, announcements and records of `keep`. Keys do not count.
 ---@field bytes integer On the disk, of all journals of the data folder.
 ---@field bytes_free integer The unused part, which `log:compact()` returns to the disk.
 ---@field emitted integer This and the following counters begin at the node's start.
@@ -80,7 +80,7 @@
 ---@field unshared integer Kept entries that this node has emitted, at any start, and that no other holder has confirmed.
 ---@field dropped_unshared integer Entries of this node that `keep` dropped before another holder had confirmed them.
 ---@field holders integer Currently linked.
----@field holders_in_step integer Linked holders that have all of this holder's entries.
+---@field holders_in_step integer Linked holders that have all of this holder's entries. They may have more.
 ---@field authors integer
 ---@field disk_full boolean
 ---@field writable boolean False after a failed commit, until its cause has gone, and while the disk hangs.

@@ -27,9 +27,19 @@ static void say_health(const struct holt_cluster_status *status, char *out, size
            holt_health_reason(worst->diagnosis));
 }
 
+/* Write what to do about members that are not linked. No link is possible without a valid certificate. */
+static void say_remedy(lua_State *L, struct lua_node *node, char *out, size_t cap) {
+  const struct holt_identity *identity = holt_node_identity(node->node);
+  int64_t now_s = (int64_t)holt_env_wall_s(holt_script_env(holt_script_of(L)));
+  struct holt_err err;
+  bool is_invalid = identity != NULL && holt_tls_check_dates(identity, now_s, &err) != 0;
+  snprintf(out, cap, "; %s", is_invalid ? err.message : "start them, or repair the network");
+}
+
 /* Why there is no quorum: what keeps this node out, or the members that are not linked; and a full disk.
  * Returns whether this node is a client that no member serves. */
-static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t cap) {
+static bool say_more(lua_State *L, struct lua_node *node, struct holt_cluster *cluster, int code, char *out,
+                     size_t cap) {
   struct holt_cluster_status *status = holt_alloc(sizeof *status);
   holt_cluster_status(cluster, status);
   bool is_unserved = strcmp(status->state, "connecting") == 0;
@@ -54,7 +64,7 @@ static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t c
                             member->name, (double)member->last_heard_ms / 1000);
     is_first = false;
   }
-  if (!is_first && len < cap) snprintf(out + len, cap - len, "; start them, or repair the network");
+  if (!is_first && len < cap) say_remedy(L, node, out + len, cap - len);
   if (strcmp(status->disk, "full") != 0) say_health(status, out, cap);
   free(status);
   return is_unserved;
@@ -79,7 +89,7 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
   bool is_waiting = code == HOLT_ENOLEADER || code == HOLT_EUNKNOWN || code == HOLT_ETIMEOUT;
   bool is_sick = cluster != NULL && holt_cluster_health(cluster).health != HOLT_HEALTHY;
   is_waiting |= code == HOLT_EBUSY && is_sick;
-  bool is_unserved = is_waiting && cluster != NULL && say_more(cluster, code, more, sizeof more);
+  bool is_unserved = is_waiting && cluster != NULL && say_more(L, node, cluster, code, more, sizeof more);
   /* In a busy process a task runs long after its time-out. */
   bool has_recovered = code == HOLT_ENOLEADER && cluster != NULL && is_led(cluster);
   const char *then = "";

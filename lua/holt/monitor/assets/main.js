@@ -96,7 +96,8 @@ function showJournals(journals) {
   $("of-journals").hidden = journals.length === 0;
   table("journals", ["journal", "state", "entries", "emitted", "received", "holders in step", "damaged"], journals.map(journal => [
     journal.name, journal.writable ? marked("good", "writable") : marked("error", journal.problem_code), journal.entries, journal.emitted,
-    journal.received, `${journal.holders_in_step} of ${journal.holders}`, journal.damaged > 0 ? marked("warning", journal.damaged) : 0]));
+    journal.received, `${journal.writable ? journal.holders_in_step : "?"} of ${journal.holders}`,
+    journal.damaged > 0 ? marked("warning", journal.damaged) : 0]));
 }
 
 function showState(state) {
