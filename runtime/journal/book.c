@@ -511,18 +511,52 @@ static int read_state(struct holt_book *book, struct holt_kv_txn *txn) {
   return now->first == 0 || now->first > now->next ? HOLT_ECORRUPT : 0;
 }
 
-int holt__book_open_tables(struct holt_book *book, const char *name, struct holt_err *err) {
+static void name_tables(struct holt_book *book, const char *name, char full[4][HOLT_BOOK_NAME_MAX + 8],
+                        struct holt_kv_table_spec specs[4]) {
   static const char *const suffixes[] = {"log", "runs", "hash", "state"};
   uint32_t *const tables[] = {&book->log, &book->runs, &book->hash, &book->state};
-  char full[4][HOLT_BOOK_NAME_MAX + 8];
-  struct holt_kv_table_spec specs[4];
   HOLT_ASSERT(strlen(name) <= HOLT_BOOK_NAME_MAX);
   for (int i = 0; i < 4; i++) {
     snprintf(full[i], sizeof full[i], "%s/%s", name, suffixes[i]);
     bool is_list = tables[i] == &book->log || tables[i] == &book->hash;
     specs[i] = (struct holt_kv_table_spec){.name = full[i], .is_list = is_list, .table = tables[i]};
   }
+}
+
+int holt__book_open_tables(struct holt_book *book, const char *name, struct holt_err *err) {
+  char full[4][HOLT_BOOK_NAME_MAX + 8];
+  struct holt_kv_table_spec specs[4];
+  name_tables(book, name, full, specs);
   return holt_kv_tables(book->kv, specs, 4, err);
+}
+
+struct holt_book *holt_book_plan(struct holt_kv *kv, const char *name) {
+  char full[4][HOLT_BOOK_NAME_MAX + 8];
+  struct holt_kv_table_spec specs[4];
+  struct holt_kv_txn *txn;
+  if (holt_kv_begin(kv, &txn) != 0) return NULL;
+  struct holt_book *book = holt_alloc(sizeof *book);
+  book->kv = kv;
+  book->now = (struct holt_book_state){.first = 1, .next = 1, .keyed = 1};
+  name_tables(book, name, full, specs);
+  bool is_new = true;
+  for (int i = 0; i < 4 && is_new; i++)
+    is_new = holt_kv_find_table(txn, full[i]) == HOLT_ENOTFOUND && holt_kv_number_table(kv, &specs[i]) == 0;
+  holt_kv_end(txn);
+  if (is_new) return book;
+  holt_book_close(book);
+  return NULL;
+}
+
+int holt_book_create(struct holt_book *book, struct holt_kv_txn *txn) {
+  int rc = holt_kv_create_table(txn, book->log);
+  if (rc == HOLT_EEXISTS) return 0;
+  if (rc == 0) rc = holt_kv_create_table(txn, book->runs);
+  if (rc == 0) rc = holt_kv_create_table(txn, book->hash);
+  if (rc == 0) rc = holt_kv_create_table(txn, book->state);
+  if (rc == 0) rc = holt_kv_keys_reset(txn, book->log, book->now.first);
+  holt_book_begin(book, txn);
+  return rc == 0 ? holt__book_put_state(book) : rc;
 }
 
 enum holt_kv_keys_state holt_book_keys_state(struct holt_kv *kv, const char *name) {

@@ -52,6 +52,11 @@ enum holt_kv_keys_state holt_book_keys_state(struct holt_kv *kv, const char *nam
 /* Complete the index of keys. Holds the loop up for as long as it takes to read what the index lacks. After
  * an error of the store the book works all the same, and its next commits go on with it. */
 int holt_book_index_keys(struct holt_book *book, struct holt_err *err);
+
+/* A book for holt_book_create and holt_book_close only. NULL: the store has it already, or cannot take it. */
+struct holt_book *holt_book_plan(struct holt_kv *kv, const char *name);
+/* In a job: write all that the first opening would. It changes nothing if the book exists by now. */
+int holt_book_create(struct holt_book *book, struct holt_kv_txn *txn);
 /* After the store was made anew (holt_kv_rebuilds), before holt_book_open: records of the log may be missing;
  * the indexes over it are made anew from what is there. Holds the loop up for as long as it takes to read
  * all. As holt_book_open. */

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "env/hang.h"
 #include "journal/authors.h"
 #include "journal/journal_impl.h"
 
@@ -228,6 +229,7 @@ static void take_limits(struct holt_journal *j, const struct holt_journal_config
   j->keep_ms = config->keep_ms;
   j->keep_entries = config->keep_entries;
   j->keep_bytes = config->keep_bytes;
+  j->is_keep_suspended = config->is_keep_suspended;
   free(j->confirmers);
   j->confirmers = NULL;
   j->confirmer_count = config->confirmer_count;
@@ -370,8 +372,12 @@ static int look_obstacle(struct holt_journals *all, const char *name, struct hol
 
 static int open_new(struct holt_journals *all, const struct holt_journal_config *config,
                     struct holt_journal **out, struct holt_err *err) {
-  int rc = holt__journals_open_store(all, err);
+  bool can_wait = config->can_retry && all->directory != NULL;
+  bool uses_worker = can_wait && config->has_timeout;
+  int rc = uses_worker ? holt__creation_probe(all, err) : 0;
+  if (rc == 0) rc = holt__journals_open_store(all, err);
   if (rc == 0 && config->can_retry) rc = look_obstacle(all, config->name, err);
+  if (rc == 0 && uses_worker) rc = holt__creation_write(all, config->name, err);
   if (rc != 0) return rc;
   struct holt_journal *j = *out = journal_new(all, config);
   rc = load(j, err);
@@ -382,6 +388,17 @@ static int open_new(struct holt_journals *all, const struct holt_journal_config 
   holt_post_cancel(&j->turn);
   holt__journal_free(j);
   return rc;
+}
+
+static struct holt_hang_alarm *start_alarm(const struct holt_journals *all, const char *name) {
+  enum { ALARM_MS = 10000 };
+  char text[HOLT_LOG_BYTES];
+  if (all->directory == NULL) return NULL;
+  snprintf(text, sizeof text,
+           "%s: opening the journal '%s' has held up the process for %d s: the disk of '%s' hangs, or there "
+           "is much to read",
+           all->node_name, name, ALARM_MS / 1000, all->directory);
+  return holt_hang_alarm_start(all->env, ALARM_MS, text);
 }
 
 int holt_journal_open(struct holt_journals *all, const struct holt_journal_config *config,
@@ -395,8 +412,10 @@ int holt_journal_open(struct holt_journals *all, const struct holt_journal_confi
     return holt_err_set(err, HOLT_EINVAL, "max_entry_bytes may be %u at most", HOLT_JOURNAL_ENTRY_MAX);
   struct holt_journal *j = find(all, config->name);
   if (j == NULL) {
+    struct holt_hang_alarm *alarm = start_alarm(all, config->name);
     int rc = open_new(all, config, &j, err);
     if (rc == HOLT_ECORRUPT && holt__journals_close_damaged(all)) rc = open_new(all, config, &j, err);
+    holt_hang_alarm_stop(alarm);
     if (rc != 0) return rc;
   }
   if (j->opens++ == 0)

@@ -102,6 +102,9 @@ struct holt_journal_config {
   size_t confirmer_count;
   bool is_one_way; /* send entries and take none; `authors` is ignored */
   bool can_retry;  /* the caller would rather try again later than have the loop wait for the store */
+  /* With `can_retry`: a worker makes a new journal, and the opening gives HOLT_EBUSY until it is done. */
+  bool has_timeout;
+  bool is_keep_suspended; /* Entries age, but none is dropped. */
 };
 
 /* Open, or make, the journal; the same name gives the same one, counted: each open needs its close. Blocks

@@ -223,6 +223,7 @@ struct holt_journal {
   _Atomic uint32_t emit_bytes_max; /* entries of others may have HOLT_JOURNAL_ENTRY_MAX */
   char (*confirmers)[HOLT_NAME_MAX + 1];
   size_t confirmer_count;
+  bool is_keep_suspended;
   struct holt_dag *dag;
   unsigned reloads; /* how often the index was made anew */
   struct holt_book *book;
@@ -270,6 +271,17 @@ struct holt__journal_checkup {
   struct holt_err stall;                    /* Its code is 0 unless the disk is stalled. */
 };
 
+/* The writes of an opening that run off the loop: see create.c. */
+struct holt__creation {
+  struct holt_work probe;
+  struct holt_kv_job job;
+  bool is_probing, is_writing;
+  char name[HOLT_BOOK_NAME_MAX + 1];
+  struct holt_book *book;
+  struct holt_writer view;
+  uint64_t trusted_until_ms; /* Until then one opening may write on the loop: the disk has just answered. */
+};
+
 struct holt_journals {
   struct holt_env *env;
   struct holt_links *links;
@@ -285,6 +297,7 @@ struct holt_journals {
   struct holt_list compactions; /* struct holt_journal_compaction: who waits for the one under way */
   bool is_compacting;
   struct holt__journal_checkup checkup;
+  struct holt__creation creation;
   bool is_damage_told;   /* of its pages */
   uint64_t bytes_before; /* it */
   uint64_t last_source;
@@ -461,7 +474,14 @@ int holt__journals_open_store(struct holt_journals *all, struct holt_err *err);
 struct holt_signer *holt__journals_new_chain(struct holt_journals *all);
 void holt__journals_bury(struct holt_journals *all);
 
+/* create.c. 0: the opening can go on; HOLT_EBUSY: ask again later. */
+int holt__creation_probe(struct holt_journals *all, struct holt_err *err);
+int holt__creation_write(struct holt_journals *all, const char *name, struct holt_err *err);
+void holt__creation_clear(struct holt__creation *creation);
+
 /* view.c */
+#define HOLT__VIEW "events"
+int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct holt_err *err);
 void holt__view_update(struct holt_journal *j); /* when it is opened */
 int holt__view_proven(const struct holt_journals *all, struct holt_kv_txn *txn, const char *author_hex,
                       uint64_t proven_to, bool is_disputed);

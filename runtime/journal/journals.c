@@ -322,6 +322,7 @@ static void free_all(struct holt_journals *all) {
     free(station);
   }
   holt_map_free(&all->station_by_link);
+  holt__creation_clear(&all->creation);
   holt_signer_free(all->directory_key);
   free(all->node_name);
   free(all->directory);
@@ -360,6 +361,7 @@ void holt_journals_free(struct holt_journals *all) {
 /* Once the last worker has let go. */
 void holt__journals_bury(struct holt_journals *all) {
   if (!all->is_dead || !holt_list_is_empty(&all->journals)) return;
+  if (all->creation.is_probing) return;
   if (all->kv != NULL) {
     holt_kv_close(all->kv, on_closed, all);
     return;

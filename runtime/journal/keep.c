@@ -145,6 +145,7 @@ static bool has_limit(const struct holt_journal *j) {
 }
 
 static bool may_drop(const struct holt_journal *j) {
+  if (j->is_keep_suspended) return false;
   return has_limit(j) || j->confirmer_count > 0;
 }
 

@@ -102,19 +102,25 @@ static void write_log(void *arg, const char *journal) {
   }
 }
 
-static int define(struct holt_journals *all, struct holt_err *err) {
-  struct holt_writer sql = {0};
+int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct holt_err *err) {
   char digits[3];
-  write_text(&sql, "WITH logs AS (SELECT *, x'");
+  write_text(sql, "WITH logs AS (SELECT *, x'");
   for (unsigned byte = 1; byte <= UINT8_MAX; byte++) {
     snprintf(digits, sizeof digits, "%02x", byte);
-    write_text(&sql, digits);
+    write_text(sql, digits);
   }
-  write_text(&sql, "' AS bytes\n  FROM (SELECT * FROM (");
-  int rc = holt_journals_each(all, write_log, &(struct logs){.all = all, .sql = &sql}, err);
-  write_text(&sql, ")))\n");
-  holt_write_bytes(&sql, EVENTS, sizeof EVENTS);
-  if (rc == 0) rc = holt_kv_view(all->kv, "events", (const char *)sql.data, err);
+  write_text(sql, "' AS bytes\n  FROM (SELECT * FROM (");
+  int rc = holt_journals_each(all, write_log, &(struct logs){.all = all, .sql = sql}, err);
+  write_text(sql, ")))\n");
+  holt_write_bytes(sql, EVENTS, sizeof EVENTS);
+  return rc;
+}
+
+static int define(struct holt_journals *all, struct holt_err *err) {
+  if (all->creation.is_writing) return 0; /* The creation ends by bringing the view up to date. */
+  struct holt_writer sql = {0};
+  int rc = holt__view_query(all, &sql, err);
+  if (rc == 0) rc = holt_kv_view(all->kv, HOLT__VIEW, (const char *)sql.data, err);
   holt_writer_free(&sql);
   return rc;
 }

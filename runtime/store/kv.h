@@ -111,6 +111,15 @@ const char *holt_kv_sql_name(const char *name, char out[HOLT_KV_SQL_NAME]);
 /* Make or replace a view, for other programs. As holt_kv_run. */
 int holt_kv_view(struct holt_kv *kv, const char *name, const char *query, struct holt_err *err);
 
+/* The same in steps, so that a job does the writing. These two are for the loop, and write nothing. */
+int holt_kv_number_table(struct holt_kv *kv, const struct holt_kv_table_spec *spec); /* HOLT_EFULL */
+bool holt_kv_has_view(struct holt_kv *kv, const char *name, const char *query);
+/* In any transaction. 0: the table is there; HOLT_ENOTFOUND: it is not. */
+int holt_kv_find_table(struct holt_kv_txn *txn, const char *name);
+/* In a job. HOLT_EEXISTS: the table is there already. */
+int holt_kv_create_table(struct holt_kv_txn *txn, uint32_t table);
+int holt_kv_put_view(struct holt_kv_txn *txn, const char *name, const char *query);
+
 /* The name of every table there is but the store's own ones, sorted; `name` is borrowed until `each`
  * returns, which changes nothing. Holds the loop up: for start. Errors: HOLT_ECORRUPT, HOLT_EIO. */
 int holt_kv_each_table(struct holt_kv *kv, void (*each)(void *arg, const char *name), void *arg);

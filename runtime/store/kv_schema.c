@@ -152,21 +152,49 @@ int holt_kv_list(struct holt_kv *kv, const char *name, uint32_t *table, struct h
   return holt_kv_tables(kv, &(struct holt_kv_table_spec){name, true, table}, 1, err);
 }
 
+int holt_kv_number_table(struct holt_kv *kv, const struct holt_kv_table_spec *spec) {
+  return number_of(kv, spec->name, spec->is_list, spec->table);
+}
+
+int holt_kv_find_table(struct holt_kv_txn *txn, const char *name) {
+  char sql_name[HOLT_KV_SQL_NAME];
+  int64_t is_there;
+  int rc = holt__kv_ask(txn, &is_there, "SELECT 1 FROM sqlite_schema WHERE name = %Q",
+                        holt_kv_sql_name(name, sql_name));
+  return rc == 0 && !is_there ? HOLT_ENOTFOUND : rc;
+}
+
+int holt_kv_create_table(struct holt_kv_txn *txn, uint32_t table) {
+  char sql_name[HOLT_KV_SQL_NAME];
+  const char *name = txn->kv->tables[table].name;
+  int rc = holt_kv_find_table(txn, name);
+  if (rc != HOLT_ENOTFOUND) return rc == 0 ? HOLT_EEXISTS : rc;
+  return holt__kv_exec(txn, SQL[txn->kv->tables[table].is_list].create, holt_kv_sql_name(name, sql_name));
+}
+
+int holt_kv_put_view(struct holt_kv_txn *txn, const char *name, const char *query) {
+  return holt__kv_exec(txn, "DROP VIEW IF EXISTS %s; CREATE VIEW %s AS %s", name, name, query);
+}
+
+bool holt_kv_has_view(struct holt_kv *kv, const char *name, const char *query) {
+  int64_t is_there;
+  holt__kv_ask(&kv->reader, &is_there, "SELECT 1 FROM sqlite_schema WHERE sql = 'CREATE VIEW %s AS %q'", name,
+               query);
+  return is_there != 0;
+}
+
 struct view {
   const char *name, *query;
 };
 
 static int write_view(void *arg, struct holt_kv_txn *txn) {
   const struct view *view = arg;
-  return holt__kv_exec(txn, "DROP VIEW IF EXISTS %s; CREATE VIEW %s AS %s", view->name, view->name,
-                       view->query);
+  return holt_kv_put_view(txn, view->name, view->query);
 }
 
 int holt_kv_view(struct holt_kv *kv, const char *name, const char *query, struct holt_err *err) {
-  int64_t is_there;
-  holt__kv_ask(&kv->reader, &is_there, "SELECT 1 FROM sqlite_schema WHERE sql = 'CREATE VIEW %s AS %q'", name,
-               query);
-  return is_there ? 0 : holt_kv_run(kv, write_view, &(struct view){name, query}, err);
+  if (holt_kv_has_view(kv, name, query)) return 0;
+  return holt_kv_run(kv, write_view, &(struct view){name, query}, err);
 }
 
 /* --- Using ---------------------------------------------------------------------------------------- */

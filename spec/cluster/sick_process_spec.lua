@@ -71,3 +71,32 @@ describe("a real node whose journal hangs in a sync", function()
     assert.equal("fig", node:eval(("log:get(%q).payload"):format(hash)))
   end)
 end)
+
+describe("a real node that opens a journal on a hanging disk", function()
+  local function start()
+    local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_DISK))))
+    return test.start({ name = "edge", flags = { "--data", test.folder() .. "/data" }, script = "holt = require 'holt' node = holt.node {}",
+      env = { LD_PRELOAD = library, HANG = flag, ASAN_OPTIONS = "verify_asan_link_order=0" } })
+  end
+
+  it("keeps the time-out, for the first journal and for a further one", function()
+    local node = start()
+    for _, name in ipairs({ "first", "second" }) do
+      local flag = test.write("hang", "")
+      assert.equal("timeout", node:eval(("select(2, node:journal(%q, { timeout = 0.1 })).code"):format(name)))
+      os.remove(flag)
+      node:eval(("assert(node:journal(%q, { timeout = 60 }):emit('Sale', 'fig'))"):format(name))
+    end
+  end)
+
+  it("warns while an opening without a time-out holds it up #slow", function()
+    local node = start()
+    local flag = test.folder() .. "/hang"
+    node:eval(("holt.go(function() repeat holt.sleep(0.01) until io.open(%q) log = node:journal('sales') end) return true"):format(flag))
+    test.write("hang", "")
+    node:wait_output("opening the journal 'sales' has held up the process", 60)
+    os.remove(flag)
+    node:wait_for("log ~= nil")
+  end)
+end)

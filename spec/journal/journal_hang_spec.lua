@@ -113,3 +113,31 @@ scenario("a close that has timed out spares the journal's next opening", "cursor
   s:run(5)
   assert.same({ 1, 2 }, s:eval("n1", "require('holt').stash.got"))
 end)
+
+local OPEN = "local _, err = node:journal(..., { timeout = 1 }) return err and err.code"
+
+scenario("openings give up on a disk whose hang is not reported yet, and work afterwards", "cursor", function(s)
+  s:hang_disk("c1")
+  assert.equal("timeout", s:eval("c1", OPEN, "one"))
+  assert.equal("timeout", s:eval("c1", OPEN, "two"))
+  s:run(10)
+  assert.equal("stalled", s:eval("c1", PROBLEM))
+  s:heal_disk("c1")
+  s:run(10)
+  for _, name in ipairs({ "one", "two" }) do
+    assert.is_nil(s:eval("c1", OPEN, name))
+    s:eval("c1", "assert(node:journal(...):emit('Sale', 'fig', { key = 'k' }))", name)
+    assert.equal("fig", s:eval("c1", "return node:journal(...):read { key = 'k' }:next().payload", name))
+  end
+end)
+
+scenario("a late creation spares the journal that another opening has made", "cursor", function(s)
+  s:hang_disk("c1")
+  assert.equal("timeout", s:eval("c1", OPEN, "one"))
+  s:eval("c1", "one = assert(node:journal('one'))")
+  s:heal_disk("c1")
+  local hash = s:eval("c1", "one:emit('Sale', 'fig')")
+  s:restart("c1")
+  s:run(10)
+  assert.equal("fig", s:eval("c1", "return node:journal('one'):get(...).payload", hash))
+end)

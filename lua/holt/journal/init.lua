@@ -337,12 +337,12 @@ local function check(node, name, given)
   return given
 end
 
--- Only this task waits for a compaction, or for another program's lock. Nothing if the journal is open, or another task opens it meanwhile.
+-- Only this task waits for the store, or for another program's lock. Nothing if the journal is open, or another task opens it meanwhile.
 local function open_box(node, name, given)
   local deadline = core.now() + LOCK_WAIT
   local began = core.now()
   while not node.journals_open[name] do
-    local box, err = core.journal_open(node, settings.config(name, given))
+    local box, err = core.journal_open(node, settings.config(name, given, true))
     if box or (err.code ~= "busy" and err.code ~= "again") then
       return box, err
     elseif given.timeout and core.now() - began >= given.timeout then

@@ -25,8 +25,9 @@ end
 ---The options as the runtime takes them.
 ---@param name string
 ---@param given table
+---@param is_tentative boolean|nil The opening or its reload may still fail, so no entry is dropped yet.
 ---@return table
-function M.config(name, given)
+function M.config(name, given, is_tentative)
   local keep = given.keep or {}
   local ids, names = authors.split(given.authors)
   return {
@@ -39,6 +40,8 @@ function M.config(name, given)
     keep_bytes = keep.bytes,
     confirmers = M.confirmers(keep),
     one_way = given.fetch == false,
+    has_timeout = given.timeout ~= nil,
+    is_keep_suspended = is_tentative,
   }
 end
 
@@ -84,7 +87,7 @@ end
 
 ---@param log table
 ---@param given table
-function M.apply(log, given)
+local function record(log, given)
   log.settings = given
   set_peer_options(log, given)
   configured[log.node][log.name] = {
@@ -93,22 +96,36 @@ function M.apply(log, given)
     keep = given.keep and tables.merged(given.keep),
     max_entry_bytes = given.max_entry_bytes,
   }
+end
+
+---@param log table
+---@param given table
+function M.apply(log, given)
+  record(log, given)
   core.journal_configure(log[1], M.config(log.name, given))
 end
 
 ---Give a journal the options of its opening. One that was open before keeps the others, and changes only if a reload succeeds.
+---At the first opening only `keep` waits for that.
 ---@param log table
 function M.open(log)
   configured[log.node] = configured[log.node] or {}
   local former = configured[log.node][log.name]
-  if not former then
-    M.apply(log, log.given)
+  local wanted = log.given
+  if former then
+    wanted = changed(former, log.given)
+    log.settings = former
+    log.asked[scope.current() or scope.latest] = wanted
+    set_peer_options(log, wanted)
+  elseif not wanted.keep or (scope.current() or {}).state ~= "preparing" then
+    M.apply(log, wanted)
     return
+  else
+    local without_keep = tables.merged(wanted)
+    without_keep.keep = nil
+    record(log, without_keep)
+    core.journal_configure(log[1], M.config(log.name, wanted, true))
   end
-  local wanted = changed(former, log.given)
-  log.settings = former
-  log.asked[scope.current() or scope.latest] = wanted
-  set_peer_options(log, wanted)
   versioned.when_active(function()
     if not log.closed then
       M.apply(log, wanted)

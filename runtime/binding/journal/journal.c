@@ -177,6 +177,10 @@ static struct holt_journal_config read_config(lua_State *L) {
   read_confirmers(L, &config);
   lua_getfield(L, 2, "one_way");
   config.is_one_way = lua_toboolean(L, -1);
+  lua_getfield(L, 2, "has_timeout");
+  config.has_timeout = lua_toboolean(L, -1);
+  lua_getfield(L, 2, "is_keep_suspended");
+  config.is_keep_suspended = lua_toboolean(L, -1);
   return config;
 }
 
