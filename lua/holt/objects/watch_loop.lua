@@ -225,6 +225,9 @@ end
 ---A reload closes the watch: warn of the changes that neither script gets. It does not wait.
 ---@param watch table
 function M.warn_of_unread(watch)
+  if not watch.began then -- Its opening has failed, or still waits for a member.
+    return
+  end
   local run = watch.family.watches[watch]
   local is_finished = watch.is_over or watch.ends_with_loop or watch.is_replaced
   if is_finished or watch.is_accounted_for or not run then
