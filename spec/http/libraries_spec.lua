@@ -86,25 +86,6 @@ for language, driver in pairs(DRIVERS) do
       assert.equal(0, (worker:stop()))
     end)
 
-    it("holds a run's result until the state has room, and finishes other jobs meanwhile", function()
-      open("held")
-      nodes.n1:eval([[
-        holding = node:workflow("holding", function(w) return #w:job("render", node:queue("held"), { size = 50000 }).text end)
-        assert(holding:start("r"))
-        repeat require("holt").sleep(0.01) until left("held") == 1
-        assert(node:queue("held"):put({ size = 1 }))
-        for i = 1, 9 do assert(node:map("ballast"):set(i, ("x"):rep(500000))) end
-        assert(node:set_quota(256 << 10))]])
-      local worker = start("work", "held", { workers = 2 })
-      worker:wait_output("job holding/r/render waits with its result")
-      nodes.n1:eval([[
-        repeat require("holt").sleep(0.01) until left("held") == 1
-        assert(node:map("ballast"):clear() and node:set_quota())]])
-      assert.same({ true, 50000 }, { nodes.n1:eval(("holding:result('r', { wait = %g })"):format(PATIENCE)) })
-      assert.equal(1, select(2, worker:output():gsub("began holding/r/render", "")))
-      assert.equal(0, (worker:stop()))
-    end)
-
     it("keeps the result of a job that began before `keep`, and fails none for a result that nobody asked for", function()
       local go = test.folder() .. "/go"
       put("late", "plain", { size = 3, ["until"] = go })
@@ -170,6 +151,25 @@ for language, driver in pairs(DRIVERS) do
       assert.same(wanted, answers)
       answers = call("workflow", "order", { { "get", { id }, {} }, { "runs", holt.json.array(), { state = "done", count = 5 } } })
       assert.same({ "review", id }, { answers[1].value.steps[1].name, answers[2].value[1].id })
+    end)
+
+    it("holds a run's result until the state has room, and finishes other jobs meanwhile", function()
+      open("held")
+      nodes.n1:eval([[
+        holding = node:workflow("holding", function(w) return #w:job("render", node:queue("held"), { size = 50000 }).text end)
+        assert(holding:start("r"))
+        repeat require("holt").sleep(0.01) until left("held") == 1
+        assert(node:queue("held"):put({ size = 1 }))
+        for i = 1, 9 do assert(node:map("ballast"):set(i, ("x"):rep(500000))) end
+        assert(node:set_quota(256 << 10))]])
+      local worker = start("work", "held", { workers = 2 })
+      worker:wait_output("job holding/r/render waits with its result")
+      nodes.n1:eval([[
+        repeat require("holt").sleep(0.01) until left("held") == 1
+        assert(node:map("ballast"):clear() and node:set_quota())]])
+      assert.same({ true, 50000 }, { nodes.n1:eval(("holding:result('r', { wait = %g })"):format(PATIENCE)) })
+      assert.equal(1, select(2, worker:output():gsub("began holding/r/render", "")))
+      assert.equal(0, (worker:stop()))
     end)
 
     it("lists and steers the runs of a tenant in pages", function()
