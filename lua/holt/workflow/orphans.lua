@@ -189,7 +189,7 @@ local searches = setmetatable({}, { __mode = "k" })
 local function search(node, name)
   local state = searches[node][name]
   while state.due do
-    local covered = state.due
+    local covered = assert(state.due)
     state.due = nil
     if try_collect(store.open(node, name)) then
       for _, reminder in ipairs(covered) do

@@ -5,9 +5,8 @@ local redis_keys = require("holt.test.sim.outside.redis_keys")
 
 local M = { needs_function = true }
 
-local function ignore() end
+local function ignore(...) end -- luacheck: ignore 212
 
----@type table<string, function>
 local OF_CONNECTION = { AUTH = ignore, CLIENT = ignore }
 
 function OF_CONNECTION.SELECT(line, database)
