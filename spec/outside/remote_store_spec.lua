@@ -40,7 +40,7 @@ describe("the store of a remote map", function()
     end)
   end)
 
-  it("makes both clusters log a takeover, which the next life of a destroyed map is not", function()
+  it("makes both clusters log a takeover, which the next life of a destroyed map is not #slow", function()
     local script = ([[
       node = require("holt").node { cluster = { members = 1 } }
       users = node:remote_map("users", { store = %s })]]):format(redis.start():store("timeout = 30"))
