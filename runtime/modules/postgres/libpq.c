@@ -270,7 +270,11 @@ static int l_watch(lua_State *L) {
 /* conn:is_quiet() -> whether nothing has arrived, not the end of the stream either */
 static int l_is_quiet(lua_State *L) {
   struct pollfd socket = {.fd = PQsocket(check_connection(L)->conn), .events = POLLIN};
-  lua_pushboolean(L, socket.fd >= 0 && poll(&socket, 1, 0) == 0);
+  int count;
+  do { /* A signal interrupts even a poll that does not wait. */
+    count = poll(&socket, 1, 0);
+  } while (count < 0 && errno == EINTR);
+  lua_pushboolean(L, socket.fd >= 0 && count == 0);
   return 1;
 }
 
