@@ -59,8 +59,10 @@ static int read_choices(struct holt_wire_event *event, struct holt_err *err) {
   if (in.failed || count == 0 || count > HOLT_WIRE_CHOICES_MAX)
     return holt_err_set(err, HOLT_EPROTOCOL, "an event message came with malformed choices");
   event->payload = holt_buf(event->choices.data + event->choices.len, holt_reader_left(&in));
-  if (holt_get_u64(event->choices.data) == 0) {
-    event->flags = (uint8_t)holt_get_u64(event->choices.data + 8);
+  uint64_t flags = holt_get_u64(event->choices.data + 8);
+  bool are_flags_valid = flags > 0 && flags <= UINT8_MAX;
+  if (holt_get_u64(event->choices.data) == 0 && are_flags_valid) {
+    event->flags = (uint8_t)flags;
     event->choices.data += HOLT_WIRE_CHOICE_BYTES;
     event->choices.len -= HOLT_WIRE_CHOICE_BYTES;
   }
