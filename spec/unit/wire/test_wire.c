@@ -127,6 +127,26 @@ static void choices_lie_between_subject_and_payload(void **state) {
   assert_int_equal(holt_wire_event_read(holt_buf(bytes, sizeof bytes), &back, NULL), HOLT_EPROTOCOL);
 }
 
+static void a_choice_for_group_0_is_passed_on_unchanged(void **state) {
+  (void)state;
+  const uint64_t members[] = {0, 1, 255, 256, 257, UINT64_MAX};
+  for (size_t i = 0; i < sizeof members / sizeof *members; i++) {
+    uint8_t choice[HOLT_WIRE_CHOICE_BYTES] = {0}, sent[40], passed_on[40];
+    holt_put_u64(choice + 8, members[i]);
+    struct holt_wire_event back, event = {.boot = 1,
+                                          .sequence = 2,
+                                          .origin = holt_buf_text("n"),
+                                          .subject = holt_buf_text("s"),
+                                          .payload = holt_buf_text("p"),
+                                          .choices = holt_buf(choice, sizeof choice)};
+    holt_wire_event_write(sent, &event);
+    assert_int_equal(holt_wire_event_read(holt_buf(sent, sizeof sent), &back, NULL), 0);
+    assert_int_equal(holt_wire_event_size(&back), sizeof sent);
+    holt_wire_event_write(passed_on, &back);
+    assert_memory_equal(passed_on, sent, sizeof sent);
+  }
+}
+
 static void ranges_come_back_one_by_one(void **state) {
   (void)state;
   struct holt_writer w = {0};
@@ -200,6 +220,7 @@ int main(void) {
       cmocka_unit_test(an_event_comes_back_as_it_was),
       cmocka_unit_test(an_event_without_number_or_subject_is_refused),
       cmocka_unit_test(choices_lie_between_subject_and_payload),
+      cmocka_unit_test(a_choice_for_group_0_is_passed_on_unchanged),
       cmocka_unit_test(ranges_come_back_one_by_one),
       cmocka_unit_test(a_range_that_runs_backwards_is_refused),
       cmocka_unit_test(resume_acknowledge_and_reason_come_back),
