@@ -113,8 +113,10 @@ local function error_of(connection, call, answer, may_commit)
   local is_partial = failure and may_commit and not BEFORE_WORK[failure.sqlstate:sub(1, 2)] and sql_text.commits_on_its_way(call.sql)
   local remains = "may have committed a part" .. (is_partial and call.sql:lower():find("index") and ", such as an invalid index" or "")
   if stop == "copy" then -- With standard_conforming_strings off, a text can hide its COPY from the check in `run`.
-    local may_have_run = may_commit and answer.is_copying_out -- the server does not wait for the reader
-    return new(may_have_run and "unknown" or "unsupported", NO_COPY .. (may_have_run and "; the statement may have run" or ""))
+    if may_commit and answer.is_copying_out then -- The server does not wait for the reader.
+      return new("unknown", NO_COPY .. "; the statement may have run")
+    end
+    return new("unsupported", NO_COPY)
   elseif failure and failure.sqlstate == QUERY_CANCELED and is_partial then
     local reason = stop and reason_of(call, stop) or failure.message
     return new("unknown", reason .. "; the statement was canceled, and " .. remains, { sqlstate = QUERY_CANCELED })
