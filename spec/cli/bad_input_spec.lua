@@ -54,7 +54,7 @@ describe("bad input", function()
 
     it("an unknown flag, verb or value is told with exit code 2", function()
       local code, said = run("x.lua", "--lissten", ":1")
-      assert.same({ 2, "holt: run: unknown option --lissten, did you mean --listen?" }, { code, said })
+      assert.same({ 2, "holt: run: unknown option --lissten, did you mean --listen?" }, { code, said:match("^(.*) There are: ") })
       code, said = run("x.lua", "--timeout=soon")
       assert.same({ 2, "holt: run: --timeout takes a number of seconds, not 'soon'" }, { code, said })
       local program = nodes.holt("rum")

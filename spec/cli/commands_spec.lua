@@ -26,7 +26,7 @@ describe("the command line", function()
       ["there is no verb 'demoo', did you mean: holt demo"] = { "demoo" },
       ["there is no verb 'frobnicate'; see: holt --help"] = { "frobnicate" },
       ["there is no verb '--vresion', did you mean: holt --version"] = { "--vresion" },
-      ["run: unknown option --naem, did you mean --name?"] = { "run", "--naem", "x", "a.lua" },
+      ["man: unknown option --hlep, did you mean --help? There are: --help"] = { "man", "--hlep" },
       ["run: '--timeout' must be at least 0.001, but it is 0"] = { "run", "--timeout=0", "a.lua" },
       ["bench: --failovers must be at least 1, not 0"] = { "bench", "cluster", "--failovers", "0" },
       ["bench: --seconds must be at least 0.1, not 0"] = { "bench", "bus", "--seconds", "0" },

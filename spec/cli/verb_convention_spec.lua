@@ -2,6 +2,7 @@
 local args = require("holt.cli.lib.args")
 local cli = require("holt.cli")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 
@@ -22,6 +23,27 @@ local function is_about(flag, thing)
 end
 
 describe("every verb", function()
+  it("lists the flags of its help when it gets an unknown one", function()
+    local verbs = lists.pluck(cli.entries(), "verb")
+    for _, word in ipairs { "init", "issue", "renew", "revoke", "show" } do
+      verbs[#verbs + 1] = require("holt.cli.keys").find { "keys", word }
+    end
+    for _, verb in ipairs(verbs) do
+      local flags = lists.matches(args.help(verb):match("\nOptions:.*"), "\n  ....(%-%-%S+)")
+      table.sort(flags)
+      for _, wrong in ipairs { "--zzzzzz", "--zzzzzz=1", "-Z", "--hlep" } do
+        local _, problem = args.parse(verb, { wrong })
+        assert.equal(table.concat(flags, ", "), problem:match("here are: ([^;]*)"), verb.name)
+      end
+    end
+  end)
+
+  it("with inner verbs names them when a flag comes first", function()
+    local program = test.holt("queue", "--node", "n1", "list")
+    assert.equal(2, (program:wait()))
+    assert.matches("further options follow a verb: list, put", program:output("stderr"), 1, true)
+  end)
+
   for _, thing in ipairs(THINGS) do
     it(("takes --%s and its other spellings, if it has a flag for that"):format(thing[1]), function()
       local count = 0

@@ -25,6 +25,7 @@ local M = {}
 ---@field summary string
 ---@field examples string[][] Command and what it does; `group` is a heading above it.
 ---@field find? fun(argv: string[]): holt.Verb|nil The inner verb that the arguments of the program mean.
+---@field verbs? string[] The names of its inner verbs.
 ---@field inner? fun(word: string): holt.Verb Makes an inner verb that has no file.
 ---@field flags holt.Flag[]
 ---@field arguments? { min: integer, max: integer, names: string }
@@ -61,8 +62,17 @@ function M.key(flag)
 end
 
 local function unknown(verb, shown, name)
-  local near = #name > 1 and options.nearest(name, lists.joined({ "help" }, lists.pluck(M.shown_flags(verb), 1)))
-  return ("unknown option %s%s"):format(shown, near and (", did you mean --" .. near .. "?") or (" (see: holt " .. verb.name .. " --help)"))
+  local names = lists.joined(lists.pluck(M.shown_flags(verb), 1), { "help" })
+  local near = #name > 1 and options.nearest(name, names)
+  table.sort(names)
+  local all = "--" .. table.concat(names, ", --")
+  if verb.verbs then
+    all = ("%s; further options follow a verb: %s"):format(all, table.concat(verb.verbs, ", "))
+  end
+  if near then
+    return ("unknown option %s, did you mean --%s? There are: %s"):format(shown, near, all)
+  end
+  return ("unknown option %s (see: holt %s --help); there are: %s"):format(shown, verb.name, all)
 end
 
 local function convert(flag, shown, text)
