@@ -4,10 +4,13 @@ if _VERSION ~= "Lua 5.4" then -- for this message, the whole file keeps to the s
   error("holt needs Lua 5.4, and this is " .. _VERSION .. ". Run scripts with lua5.4, and specs with: busted --lua=lua5.4", 0)
 end
 
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local reload = require("holt.script.reload")
 local tasks = require("holt.script.tasks")
+
+local IDLE_CHECK_INTERVAL = 0.02 -- seconds
 
 -- A function of a module that is loaded on first use: a node pays no memory for what it does not call.
 local function lazy(module, name)
@@ -84,8 +87,20 @@ end
 
 ---Run what is left to do until nothing is: the last line of a script for plain lua5.4. Under `holt run` the
 ---runtime does this by itself.
-function M.run()
-  while core.turn(true) do -- luacheck: ignore 542
+---@param opts? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err
+function M.run(opts)
+  local timeout = arguments.timeout_option("holt.run", opts)
+  local deadline = timeout and core.now() + timeout
+  while core.turn(not deadline) do
+    if deadline then
+      local left = deadline - core.now()
+      if left <= 0 then
+        return M.errors.fail("timeout", ("holt.run: work is left after %g s"):format(timeout))
+      end
+      core.sleep(math.min(left, IDLE_CHECK_INTERVAL)) -- Tasks run meanwhile. One long timer would itself count as work that is left.
+    end
   end
   if not core.exit_code() then
     drain.idle()
@@ -94,6 +109,7 @@ function M.run()
   if code then -- a task called holt.exit
     os.exit(code, true)
   end
+  return true
 end
 
 return M

@@ -3,15 +3,19 @@ return {
   { -- The last argument is a value.
     Queue = "push", SharedEmitter = "publish notify update_meta", Node = "emit", Redis = "call", Postgres = "query execute",
     PostgresTransaction = "query execute rows", TestNode = "emit", TestGroup = "emit",
+    Scenario = "eval each count",
   },
-  { -- They are parts of a transaction, a run or a simulation, which has the limit.
-    Txn = "*", Run = "*", Scenario = "*", StandIn = "*", History = "*", Test = "sim real",
+  { -- The transaction has the limit.
+    Txn = "*",
   },
-  { -- They are the wait itself, or run the script or the process to its end.
-    holt = "sleep run require exit", Test = "stop_all",
+  { -- The job or the child has the limit.
+    Run = "start join",
   },
-  { -- They only hand an order to a process of the test kit.
-    TestNode = "cut heal delay throttle", TestGroup = "cut heal delay throttle", TestProgram = "write close_input",
+  { -- Their argument is the time to wait.
+    holt = "sleep", Run = "sleep", Scenario = "run away",
+  },
+  { -- It stands in for Lua's own function.
+    holt = "require",
   },
   { -- It is not for scripts.
     Redis = "send",
@@ -19,7 +23,7 @@ return {
   { -- They do not wait.
     Crypto = "*", Hash = "*", Uuids = "*", Base64 = "*", Hex = "*", Time = "*", Logger = "*", Errors = "*", Json = "*", Schema = "*",
     Schemas = "*", Codecs = "*", Metric = "*", Shapes = "*", Timer = "*", Emitter = "*", Peer = "*", HttpRequest = "*",
-    holt = "now mark go after every on_stop event array metric", Task = "cancel status",
+    holt = "now mark go after every on_stop event array metric exit", Task = "cancel status",
     Node = [[join members leader is_leader role on_leader map record emitter counter remote_map presence every http on once off
       serve listen connect
       disconnect is_open peers stats status settings]],
@@ -33,7 +37,11 @@ return {
     Postgres = "status", PostgresListener = "close", Redis = "status",
     Server = "connections close", Connection = "tls peer is_draining close", UdpSocket = "status close",
     Processes = "spawn", Child = "kill close", Pipe = "close", File = "seek close", Subscriptions = "on once off",
-    Test = "group folder write free_port free_ports program holt lua", TestProgram = "output is_running describe_end pause resume",
+    Test = "group folder write free_port free_ports program holt lua sim real",
+    TestProgram = "output is_running describe_end pause resume close_input",
     TestNode = "address holt", TestGroup = "pause resume",
+    Run = "has again", History = "check", StandIn = "lose stop start publish notify",
+    Scenario = [[now at random note go output state address always history stand_in cut heal delay throttle throttle_uplink bytes drop
+      crash pause resume skew set_clock slow_disk hang_disk heal_disk replace add]],
   },
 }

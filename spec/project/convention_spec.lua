@@ -86,11 +86,13 @@ describe("every call", function()
       Workers = node:queue("idle"):work(os.time), TestNode = process, TestGroup = test.group { process },
       Web = web, Redis = redis, Files = holt.file, File = file, Subscriptions = node:emitter("e").subscriptions,
     }
-    local by_name = { bytes = 1 << 20, address = server.address, url = web.url, command = { "true" }, ids = { "a" },
+    local by_name = { bytes = 1 << 20, rate = 0, address = server.address, url = web.url, command = { "true" }, ids = { "a" },
       channels = { "a" } }
     local function value_of(param, sample)
       if param.name == "given" then
         return sample:export()
+      elseif param.name == "other" then
+        return "b"
       elseif param.name == "client" then
         return nats
       elseif param.type:find("^fun") and not param.type:find("%[%]$") then

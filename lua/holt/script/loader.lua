@@ -3,6 +3,7 @@
 -- @module holt.script.loader
 local core = require("holt.core")
 local digest = require("holt.script.digest")
+local options = require("holt.util.options")
 local paths = require("holt.util.paths")
 local text = require("holt.util.text")
 
@@ -66,11 +67,14 @@ end
 
 ---Like Lua's own, but the module's top level may wait.
 ---@param name string
+---@param surplus? any
 ---@return any module
 ---@return any? data
-function M.require(name)
+function M.require(name, surplus)
   if type(name) ~= "string" then
     error(("bad argument #1 to 'require' (string expected, got %s)"):format(type(name)), 2)
+  elseif type(surplus) == "table" and rawget(surplus, "timeout") then
+    options.warn("require: the option 'timeout' is ignored; call require within holt.all, which takes it")
   end
   while true do
     local present = package.loaded[name]

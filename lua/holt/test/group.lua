@@ -1,5 +1,6 @@
 --- Several nodes of a spec at once: `nodes.ada`, `nodes[1]`, and the verbs of a node for all of them.
 -- @module holt.test.group
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local links = require("holt.test.links")
@@ -24,9 +25,9 @@ local M = {}
 ---@field emit fun(self: holt.test.Group, subject: string, ...: any)
 ---@field wait_for fun(self: holt.test.Group, condition: string|function, timeout?: number): table<string, any>
 ---@field wait_output fun(self: holt.test.Group, pattern: string, timeout?: number): table<string, string>
----@field cut fun(self: holt.test.Group, other?: holt.test.Others, how?: { silent?: boolean })
----@field heal fun(self: holt.test.Group, other?: holt.test.Others)
----@field delay fun(self: holt.test.Group, seconds: number, other?: holt.test.Others)
+---@field cut fun(self: holt.test.Group, other?: holt.test.Others, how?: { silent?: boolean, timeout?: number })
+---@field heal fun(self: holt.test.Group, other?: holt.test.Others, opts?: { timeout?: number })
+---@field delay fun(self: holt.test.Group, seconds: number, other?: holt.test.Others, opts?: { timeout?: number })
 ---@field settle fun(self: holt.test.Group, timeout?: number)
 local Group = {}
 M.Group = Group
@@ -82,9 +83,9 @@ end
 
 for _, verb in ipairs({ "kill", "stop", "pause", "resume", "restart", "eval", "emit", "wait_for", "wait_output" }) do
   Group[verb] = function(self, ...)
-    local arguments = table.pack(...)
+    local values = table.pack(...)
     return each(self, function(member)
-      return member[verb](member, table.unpack(arguments, 1, arguments.n))
+      return member[verb](member, table.unpack(values, 1, values.n))
     end)
   end
 end
@@ -110,32 +111,48 @@ local function names_of(what)
   return names
 end
 
+-- The options may stand in the place of the other nodes. Unlike a list of nodes, they have only named fields.
+local function skip_others(other, opts)
+  local is_plain = type(other) == "table" and not getmetatable(other)
+  if is_plain and type(next(other)) == "string" and other[1] == nil then
+    return arguments.skip_optional(other, opts)
+  end
+  return other, opts
+end
+
 ---Cut the links to other nodes. They end at once, and new ones are refused until `heal`.
 ---@param other? holt.test.Others Default all others.
----@param how? { silent?: boolean } silent: links stay, and bytes are held up.
+---@param how? { silent?: boolean, timeout?: number } silent: links stay, and bytes are held up.
 local function cut(self, other, how)
-  how = options.check("cut", how, { silent = { "boolean" } })
-  links.ask("cut", names_of(self), names_of(other), { is_hard = not how.silent })
+  other, how = skip_others(other, how)
+  how = options.check("cut", how, { silent = { "boolean" }, timeout = { "seconds" } })
+  links.ask_within(how.timeout, "cut", names_of(self), names_of(other), { is_hard = not how.silent })
 end
 
 ---Let bytes pass again.
 ---@param other? holt.test.Others Default all others.
-local function heal(self, other)
-  links.ask("heal", names_of(self), names_of(other))
+---@param opts? { timeout?: number }
+local function heal(self, other, opts)
+  other, opts = skip_others(other, opts)
+  links.ask_within(arguments.timeout_option("heal", opts), "heal", names_of(self), names_of(other))
 end
 
 ---Make all bytes take this long, each way.
 ---@param seconds number 0 ends the delay.
 ---@param other? holt.test.Others Default all others.
-local function delay(self, seconds, other)
-  links.ask("delay", names_of(self), names_of(other), seconds)
+---@param opts? { timeout?: number }
+local function delay(self, seconds, other, opts)
+  other, opts = skip_others(other, opts)
+  links.ask_within(arguments.timeout_option("delay", opts), "delay", names_of(self), names_of(other), seconds)
 end
 
 ---Limit the bandwidth of each link, each way.
 ---@param rate number Bytes a second; 0 ends the limit.
 ---@param other? holt.test.Others Default all others.
-local function throttle(self, rate, other)
-  links.ask("throttle", names_of(self), names_of(other), links.rate(rate))
+---@param opts? { timeout?: number }
+local function throttle(self, rate, other, opts)
+  other, opts = skip_others(other, opts)
+  links.ask_within(arguments.timeout_option("throttle", opts), "throttle", names_of(self), names_of(other), links.rate(rate))
 end
 
 for _, class in ipairs({ node.Node, Group }) do

@@ -67,8 +67,9 @@ function M.lua(code)
 end
 
 ---End all programs and nodes that the kit has started, and remove the folder.
-function M.stop_all()
-  program.stop_after(0)
+---@param opts? { timeout?: number }
+function M.stop_all(opts)
+  program.stop_after(0, arguments.timeout_option("test.stop_all", opts))
   if not guard.is_in_spec() then
     ports.release_after(0)
   end

@@ -19,13 +19,22 @@ node = require("holt").node { transport = "memory" }
 local network
 
 ---Run a method of holt.test.Network, if a node has needed the network.
+---@param timeout number|nil
+---@param method string
+---@param ... any
+---@return any
+function M.ask_within(timeout, method, ...)
+  if network and network:is_running() then
+    return network:eval(("return network:%s(%s)"):format(method, literal.list(...)), timeout)
+  end
+end
+
+---As `ask_within`, with the kit's default time-out.
 ---@param method string
 ---@param ... any
 ---@return any
 function M.ask(method, ...)
-  if network and network:is_running() then
-    return network:eval(("return network:%s(%s)"):format(method, literal.list(...)))
-  end
+  return M.ask_within(nil, method, ...)
 end
 
 ---@class holt.test.Door

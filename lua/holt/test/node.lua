@@ -22,10 +22,10 @@ local PAUSE = 0.005 -- seconds between two attempts to reach a new node
 ---@field listen string[] Where it listens.
 ---@field is_client? boolean It was started as a client of a cluster.
 ---@field client holt.ControlClient|nil While it runs.
----@field cut fun(self: holt.test.Node, other?: holt.test.Others, how?: { silent?: boolean })
----@field heal fun(self: holt.test.Node, other?: holt.test.Others)
----@field delay fun(self: holt.test.Node, seconds: number, other?: holt.test.Others)
----@field throttle fun(self: holt.test.Node, rate: number, other?: holt.test.Others)
+---@field cut fun(self: holt.test.Node, other?: holt.test.Others, how?: { silent?: boolean, timeout?: number })
+---@field heal fun(self: holt.test.Node, other?: holt.test.Others, opts?: { timeout?: number })
+---@field delay fun(self: holt.test.Node, seconds: number, other?: holt.test.Others, opts?: { timeout?: number })
+---@field throttle fun(self: holt.test.Node, rate: number, other?: holt.test.Others, opts?: { timeout?: number })
 ---@field settle fun(self: holt.test.Node, timeout?: number)
 ---@field package data_variables table<string, string> Fixed at the first start, so that a restart finds the same data.
 ---@field protected given holt.test.Command

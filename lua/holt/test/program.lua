@@ -149,11 +149,16 @@ end
 
 ---Write to its standard input; it was started with `input = true`.
 ---@param text string
-function Program:write(text)
+---@param opts? { timeout?: number }
+function Program:write(text, opts)
+  local timeout = arguments.timeout_option("program:write", opts)
   if not self.process.stdin then
     waiting.fail(("%s reads nothing from the spec; start it with input = true"):format(self.name))
   end
-  local ok, err = self.process.stdin:write(text)
+  local ok, err = self.process.stdin:write(text, timeout)
+  if ok and timeout then
+    ok, err = self.process.stdin:write("", timeout) -- A write waits only for the text before it.
+  end
   if not ok then
     waiting.fail(("%s takes no input: %s"):format(self.name, err.message))
   end
@@ -309,7 +314,8 @@ end
 
 ---End all programs but the first `count`, the newest first, and forget them.
 ---@param count integer
-function M.stop_after(count)
+---@param timeout? number Seconds for the end of each.
+function M.stop_after(count, timeout)
   while #started > count do
     local program = table.remove(started)
     if program:is_running() then
@@ -317,7 +323,7 @@ function M.stop_after(count)
       program.process:kill("KILL")
     end
     program.is_listed = false
-    program:wait(waiting.scaled(30))
+    program:wait(timeout or waiting.scaled(30))
   end
 end
 

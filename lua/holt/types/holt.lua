@@ -116,7 +116,10 @@ function holt.exit(code) end
 ---
 ---In plain Lua the host program handles signals. Require holt before any module that saves `coroutine.resume` or `coroutine.wrap`:
 ---otherwise links and heartbeats stand still while the coroutines of that module compute.
-function holt.run() end
+---@param options? { timeout?: number } After a time-out, the next `holt.run` continues the work. Stop hooks have their own limit.
+---@return true|nil ok
+---@return holt.Error? err timeout
+function holt.run(options) end
 
 ---Where an event or a request came from. A request has no `id`, `sequence`, `age` or `late`.
 ---@class holt.Event

@@ -67,7 +67,8 @@ function Scenario:run(seconds) end
 function Scenario:at(time, f) end
 
 ---Wait until each running node is ready, and has announced its subscriptions.
-function Scenario:ready() end
+---@param options? { timeout?: number } The run fails if the wait for a node to be ready takes longer.
+function Scenario:ready(options) end
 
 ---As `math.random`, from the seed.
 ---@param low? integer
@@ -207,7 +208,8 @@ function Scenario:bytes(from, to) end
 function Scenario:drop(a, b) end
 
 ---End all drawn faults, wait for the end of a drawn change under way, and draw no more.
-function Scenario:calm() end
+---@param options? { timeout?: number } The run fails if the wait takes longer.
+function Scenario:calm(options) end
 
 ---Cut the power of a node: writes that were not synced are lost, torn or kept, as the seed decides.
 ---@param node string|integer
@@ -215,18 +217,19 @@ function Scenario:crash(node) end
 
 ---End a node as SIGTERM does, and wait for that.
 ---@param node string|integer
-function Scenario:stop(node) end
+---@param options? { timeout?: number } A node that has not ended within `timeout`, or else 120 s, is crashed.
+function Scenario:stop(node, options) end
 
 ---Start a node again with its disk; a running node is stopped first.
 ---@param node string|integer
----@param options? { args?: string[] }
+---@param options? { args?: string[], timeout?: number } `timeout` is as for `s:stop`.
 function Scenario:restart(node, options) end
 
 ---Reload the script of a node as `holt reload` does, and wait until its top level has ended. `script`: the text of this file takes its
 ---place, also at later starts. `fail`: the script raises an error at the end of its top level, so the node refuses it.
 ---`force`: as `holt reload --force`.
 ---@param node string|integer
----@param options? { script?: string, fail?: boolean, force?: boolean }
+---@param options? { script?: string, fail?: boolean, force?: boolean, timeout?: number } The reload continues after a time-out.
 ---@return string[]|nil notes What the reload could not change.
 ---@return holt.Error? err script_error, unsupported, timeout, limit, closed, unreachable
 function Scenario:reload(node, options) end
@@ -274,13 +277,15 @@ function Scenario:add(node) end
 
 ---Let a node leave its cluster, and stop it for good.
 ---@param node string|integer
-function Scenario:remove(node) end
+---@param options? { timeout?: number } As for `s:stop`.
+function Scenario:remove(node, options) end
 
 ---Options of `s:deploy` and `s:rollback`.
 ---@class holt.RolloutOptions
 ---@field by? "reload"|"restart" Default "reload".
 ---@field nodes? string|string[] In this order. Default all.
 ---@field pause? number Seconds between two nodes. Default 1.
+---@field timeout? number Seconds for the reload or stop of each node, and again until it is ready, in place of 120.
 
 ---Give one node after the other a script, with the modules beside it, and wait until each is ready. A node that is down gets the script
 ---at its next start. The deploy stops at a node that refuses the reload, exits, or is not ready within 120 s; `err.node` names it.

@@ -84,7 +84,8 @@ function test.holt(...) end
 function test.lua(code) end
 
 ---End all nodes and programs that the kit has started, and remove the folder. A script that runs without busted calls this at its end.
-function test.stop_all() end
+---@param options? { timeout?: number } The time-out is for the end of each process.
+function test.stop_all(options) end
 
 ---Wait until `check()` returns something true, and return that.
 ---In `test.wait_until(check, timeout, describe)`, the optional function `describe` returns the message of the failure.
@@ -148,7 +149,8 @@ function Program:is_running() end
 
 ---Write to its standard input. It needs `input = true`.
 ---@param text string
-function Program:write(text) end
+---@param options? { timeout?: number } With a time-out, the spec fails if the pipe stays full for that long.
+function Program:write(text, options) end
 
 ---Close its standard input.
 function Program:close_input() end
@@ -243,22 +245,29 @@ function Node:holt(verb, ...) end
 
 ---End the links to other nodes, and refuse new ones until `heal`. A client that is cut from one member moves to another.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param how? { silent?: boolean } `silent`: links stay, and their bytes are held up.
-function Node:cut(other, how) end
+---@param options? { silent?: boolean, timeout?: number } `silent`: links stay, and their bytes are held up.
+---@overload fun(self: holt.TestNode, options: { silent?: boolean, timeout?: number })
+function Node:cut(other, options) end
 
 ---Allow links again.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
-function Node:heal(other) end
+---@param options? { timeout?: number } Default time-out: 10.
+---@overload fun(self: holt.TestNode, options: { timeout: number })
+function Node:heal(other, options) end
 
 ---Delay all bytes, each way.
 ---@param seconds number 0 ends the delay.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
-function Node:delay(seconds, other) end
+---@param options? { timeout?: number } Default time-out: 10.
+---@overload fun(self: holt.TestNode, seconds: number, options: { timeout: number })
+function Node:delay(seconds, other, options) end
 
 ---Limit the bandwidth of each link, each way.
 ---@param rate number Bytes a second, at least 1,000. 0 ends the limit.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
-function Node:throttle(rate, other) end
+---@param options? { timeout?: number } Default time-out: 10.
+---@overload fun(self: holt.TestNode, rate: number, options: { timeout: number })
+function Node:throttle(rate, other, options) end
 
 ---The same as `test.settle`.
 ---@param options? holt.Timeout Default time-out: 10.
@@ -316,22 +325,29 @@ function Group:wait_output(pattern, options) end
 
 ---End the links between this group and other nodes, and refuse new ones until `heal`.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param how? { silent?: boolean } `silent`: links stay, and their bytes are held up.
-function Group:cut(other, how) end
+---@param options? { silent?: boolean, timeout?: number } `silent`: links stay, and their bytes are held up.
+---@overload fun(self: holt.TestGroup, options: { silent?: boolean, timeout?: number })
+function Group:cut(other, options) end
 
 ---Allow links again.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
-function Group:heal(other) end
+---@param options? { timeout?: number } Default time-out: 10.
+---@overload fun(self: holt.TestGroup, options: { timeout: number })
+function Group:heal(other, options) end
 
 ---Delay all bytes, each way.
 ---@param seconds number 0 ends the delay.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
-function Group:delay(seconds, other) end
+---@param options? { timeout?: number } Default time-out: 10.
+---@overload fun(self: holt.TestGroup, seconds: number, options: { timeout: number })
+function Group:delay(seconds, other, options) end
 
 ---Limit the bandwidth of each link, each way.
 ---@param rate number Bytes a second, at least 1,000. 0 ends the limit.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
-function Group:throttle(rate, other) end
+---@param options? { timeout?: number } Default time-out: 10.
+---@overload fun(self: holt.TestGroup, rate: number, options: { timeout: number })
+function Group:throttle(rate, other, options) end
 
 ---The same as `test.settle`.
 ---@param options? holt.Timeout Default time-out: 10.

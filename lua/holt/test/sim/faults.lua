@@ -1,6 +1,7 @@
 --- What can happen to the nodes of a run, and the schedule that a seed draws of it. Times are microseconds.
 -- @module holt.test.sim.faults
 local dice = require("holt.test.sim.dice")
+local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
 
@@ -169,7 +170,8 @@ end
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node
 ---@param is_for_good? boolean It leaves its cluster first.
-function M.stop(run, node, is_for_good)
+---@param timeout? integer
+function M.stop(run, node, is_for_good, timeout)
   if node.state == "down" then
     return
   end
@@ -177,7 +179,7 @@ function M.stop(run, node, is_for_good)
   M.pause(run, node, false)
   node.is_stopping, run.is_disturbed = true, true
   run.machines:send(node.name, parcel.to_node("stop", is_for_good or false))
-  run:wait(run.machines.now + PATIENCE, function() return node.state == "down" or node.starts ~= starts end)
+  run:wait(run.machines.now + (timeout or PATIENCE), function() return node.state == "down" or node.starts ~= starts end)
   if node.starts == starts then
     M.crash(run, node)
   end
@@ -189,13 +191,21 @@ end
 ---@param source string
 ---@param is_bad? boolean The script raises an error at the end of its top level.
 ---@param is_forced? boolean
+---@param timeout? integer With it, a node that stays up and does not answer gives the error `timeout`.
 ---@return string[]|nil notes nil without an error: the node has not answered.
 ---@return holt.Error? err
-function M.reload(run, node, source, is_bad, is_forced)
+---@return boolean? is_under_way The time is over, and the node may still accept the script.
+function M.reload(run, node, source, is_bad, is_forced, timeout)
   disturb(run, node.name .. (is_bad and " reloads a script with an error" or " reloads"))
-  local result = run:ask(node, PATIENCE, function(id)
+  local starts = node.starts
+  local result = run:ask(node, timeout or PATIENCE, function(id)
     return parcel.to_node("reload", id, is_bad and BAD_SCRIPT:format(source, PLANTED) or source, node.script, is_forced)
   end)
+  local has_stayed_up = node.state ~= "down" and node.starts == starts
+  if timeout and not result and has_stayed_up then
+    local message = ("the reload of %s has not ended within %g s; it continues"):format(node.name, timeout / 1e6)
+    return nil, errors.new("timeout", message), true
+  end
   local ok, notes, err = table.unpack(result or { true })
   if not ok then
     run:fail(("the reload of %s raises: %s"):format(node.name, notes))

@@ -48,6 +48,11 @@ local function after(run, seconds)
   return run.machines.now + microseconds(seconds)
 end
 
+-- The option `timeout` in microseconds, or nil.
+local function limit_of(seconds)
+  return seconds and microseconds(seconds)
+end
+
 local function node_of(run, name)
   run:begin()
   if name == runs.OUTSIDE and not run.nodes[name] then
@@ -131,7 +136,7 @@ function methods.go(run, name, code, ...)
   return true
 end
 
-function methods.eval(run, name, code, ...)
+local function eval_within(run, seconds, name, code, ...)
   local node = node_of(run, name)
   if run.checking and node.state == "running" then
     return peeked(run, node, code, parcel.open(run.machines:ask(node.name, request(code, "peek", code, ...))))
@@ -139,28 +144,36 @@ function methods.eval(run, name, code, ...)
     return unreachable(node)
   end
   local starts, values = node.starts, table.pack(...)
-  local result = run:ask(node, microseconds(patience(run)), function(id)
+  local result = run:ask(node, microseconds(seconds), function(id)
     return request(code, "eval", id, code, table.unpack(values, 1, values.n))
   end)
   if result then
     return returned(node, table.unpack(result, 1, result.n))
   elseif node.state ~= "down" and node.starts == starts then
-    refuse("%s, which is %s, has not returned from s:eval within %d s; s:go does not wait", node.name, node.state, patience(run))
+    refuse("%s, which is %s, has not returned from s:eval within %g s; s:go does not wait", node.name, node.state, seconds)
   end
   return unreachable(node, "has ended before it answered")
 end
 
-function methods.each(run, code, ...)
+function methods.eval(run, ...)
+  return eval_within(run, patience(run), ...)
+end
+
+local function each_within(run, seconds, code, ...)
   local results, peek = {}, run.checking and request(code, "peek", code, ...)
   run:begin()
   for _, node in ipairs(run.settings.changes[1] and lists.joined(run.nodes) or run.nodes) do -- a change may remove a node meanwhile
     if node.state == "running" and peek then
       results[node.name] = peeked(run, node, code, parcel.open(run.machines:ask(node.name, peek)))
     elseif node.state == "running" then
-      results[node.name] = methods.eval(run, node.name, code, ...)
+      results[node.name] = eval_within(run, seconds, node.name, code, ...)
     end
   end
   return setmetatable(results, run.in_order)
+end
+
+function methods.each(run, ...)
+  return each_within(run, patience(run), ...)
 end
 
 function methods.count(run, ...)
@@ -223,8 +236,9 @@ function methods.wait_output(run, name, pattern, within)
   end, arguments.unwrap_timeout("s:wait_output", within))
 end
 
-function methods.ready(run)
-  methods.each(run, "if node then assert(node:ready(...)) node:flush() end", patience(run) - 10)
+function methods.ready(run, given)
+  local timeout = arguments.timeout_option("s:ready", given) or patience(run) - 10
+  each_within(run, timeout + 10, "if node then assert(node:ready(...)) node:flush() end", timeout)
 end
 
 function methods.history(run, name, given)
@@ -340,9 +354,13 @@ function methods.drop(run, a, b)
   faults.drop(run, sides(run, a, b))
 end
 
-function methods.calm(run)
+function methods.calm(run, given)
+  local timeout = arguments.timeout_option("s:calm", given)
   run.is_calm = true
-  run:wait(math.maxinteger, function() return run.striking == 0 end)
+  run:wait(timeout and after(run, timeout) or math.maxinteger, function() return run.striking == 0 end)
+  if timeout and run.striking > 0 then
+    refuse("s:calm: a drawn fault or change has not ended within %g s", timeout)
+  end
 end
 
 -- --- Processes ----------------------------------------------------------------------------------------------------
@@ -357,29 +375,33 @@ function methods.crash(run, name)
   faults.crash(run, take_over(run, name))
 end
 
-function methods.stop(run, name)
-  faults.stop(run, take_over(run, name))
+function methods.stop(run, name, given)
+  local timeout = arguments.timeout_option("s:stop", given)
+  faults.stop(run, take_over(run, name), false, limit_of(timeout))
 end
 
 function methods.restart(run, name, given)
   local node = take_over(run, name)
-  node.args = options.check("s:restart", given, { args = { "list" } }).args or node.args
-  faults.stop(run, node)
+  given = options.check("s:restart", given, { args = { "list" }, timeout = { "seconds" } })
+  node.args = given.args or node.args
+  faults.stop(run, node, false, limit_of(given.timeout))
   if node.state == "down" then
     faults.restart(run, node)
   end
 end
 
 function methods.reload(run, name, given)
-  given = options.check("s:reload", given, { script = { "string" }, fail = { "boolean" }, force = { "boolean" } })
+  given = options.check("s:reload", given, { script = { "string" }, fail = { "boolean" }, force = { "boolean" }, timeout = { "seconds" } })
   local node = node_of(run, name)
   local source = given.script and settings.read(given.script) or node.source
   if node.state == "down" then
     return unreachable(node)
   end
-  local notes, err = faults.reload(run, node, source, given.fail, given.force)
-  if notes then
+  local notes, err, is_under_way = faults.reload(run, node, source, given.fail, given.force, limit_of(given.timeout))
+  if notes or is_under_way then
     node.source = source -- for the next start, too
+  end
+  if notes then
     return notes
   elseif err then
     return nil, err
@@ -453,17 +475,19 @@ function methods.add(run, what)
   return plan.name
 end
 
-function methods.remove(run, name)
+function methods.remove(run, name, given)
+  local timeout = arguments.timeout_option("s:remove", given)
   local node = take_over(run, name)
   run:tell(node.name .. " is removed")
-  faults.stop(run, node, true)
+  faults.stop(run, node, true, limit_of(timeout))
   lists.remove(run.nodes, node)
   lists.remove(run.scenario.nodes, node.name)
 end
 
 -- --- Deploys and workers ------------------------------------------------------------------------------------------
 
-local ROLLOUT = { by = { "string", values = { "reload", "restart" } }, nodes = { "string|table" }, pause = { "number", min = 0 } }
+local ROLLOUT = { by = { "string", values = { "reload", "restart" } }, nodes = { "string|table" }, pause = { "number", min = 0 },
+  timeout = { "seconds" } }
 
 local function nodes_of(run, what)
   local nodes = {}
@@ -476,7 +500,7 @@ end
 local function rollout_of(run, method, given)
   given = options.check(method, given, ROLLOUT)
   return { nodes = nodes_of(run, given.nodes or run.scenario.nodes), by = given.by or "reload",
-    pause = microseconds(given.pause or defaults.rollout.pause), wait = operator.await }
+    pause = microseconds(given.pause or defaults.rollout.pause), timeout = limit_of(given.timeout), wait = operator.await }
 end
 
 function methods.deploy(run, script, given)

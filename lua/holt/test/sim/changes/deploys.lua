@@ -15,6 +15,7 @@ local M = {}
 ---@field nodes holt.test.sim.Node[]
 ---@field by "reload"|"restart"
 ---@field pause integer Microseconds between two nodes.
+---@field timeout? integer Microseconds for the reload or stop of a node, and again until it is ready.
 ---@field wait function `await` or `insist` of the operator.
 
 ---@param node holt.test.sim.Node
@@ -28,12 +29,14 @@ local function install(node, version)
 end
 
 -- The files change first, so a node that crashes during the reload starts with the new script.
-local function reload(run, node, version)
+local function reload(run, node, version, timeout)
   local before = version_of(node)
   install(node, version)
-  local _, err = faults.reload(run, node, node.source)
+  local _, err, is_under_way = faults.reload(run, node, node.source, nil, nil, timeout)
   if err and err.code ~= "closed" then
-    install(node, before)
+    if not is_under_way then
+      install(node, before)
+    end
     return err
   end
 end
@@ -43,18 +46,18 @@ local function update(run, rollout, node, version)
   if node.state == "down" or node.is_stopping then
     install(node, version)
   elseif rollout.by == "reload" then
-    local err = reload(run, node, version)
+    local err = reload(run, node, version, rollout.timeout)
     if err then
       return err
     end
   else
     install(node, version)
-    operator.restart(run, { node })
+    operator.restart(run, { node }, nil, rollout.timeout)
   end
   if node.state == "down" then
     return nil
   end
-  local problem = operator.ready(run, node, rollout.wait).problem
+  local problem = operator.ready(run, node, rollout.wait, rollout.timeout).problem
   if problem then
     return errors.new("timeout", problem)
   elseif operator.is_gone(node) and (node.code or 0) ~= 0 then

@@ -47,16 +47,18 @@ function M.retry(run, step, is_over)
   return answer
 end
 
----Repeat a step of the scenario for two minutes at most.
+---Repeat a step of the scenario until it succeeds, or the time is over.
 ---@param run holt.test.sim.Run
 ---@param goal string
 ---@param step fun(): holt.test.sim.Answer
+---@param timeout? integer Default: two minutes.
 ---@return holt.test.sim.Answer last
-function M.await(run, goal, step)
-  local deadline = run.machines.now + STEP_TIMEOUT
+function M.await(run, goal, step, timeout)
+  timeout = timeout or STEP_TIMEOUT
+  local deadline = run.machines.now + timeout
   local answer = M.retry(run, step, function() return run.machines.now >= deadline end)
   if answer.problem then
-    answer.problem = ("'%s' has not come true within %g s: %s"):format(goal, STEP_TIMEOUT / 1e6, answer.problem)
+    answer.problem = ("'%s' has not come true within %g s: %s"):format(goal, timeout / 1e6, answer.problem)
   end
   return answer
 end
@@ -99,25 +101,27 @@ end
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node
 ---@param wait function `await` or `insist`.
+---@param timeout? integer For `await`.
 ---@return holt.test.sim.Answer status
-function M.ready(run, node, wait)
+function M.ready(run, node, wait, timeout)
   return wait(run, node.name .. " is ready", function()
     local status = M.ask(run, node, "status")
     local has_ended = M.is_gone(node) or status.is_closed and node.made == node.starts
     return has_ended and {} or status
-  end)
+  end, timeout)
 end
 
 ---Stop nodes at the same time, and start them when `last()` has returned. A node that the scenario has taken over is left alone.
 ---@param run holt.test.sim.Run
 ---@param nodes holt.test.sim.Node[]
 ---@param last? function
-function M.restart(run, nodes, last)
+---@param timeout? integer For the stop.
+function M.restart(run, nodes, last, timeout)
   local owner, stopping = {}, #nodes
   for _, node in ipairs(nodes) do
     node.fault = owner
     run:spawn(run.machines.now, function()
-      faults.stop(run, node)
+      faults.stop(run, node, false, timeout)
       stopping = stopping - 1
     end)
   end
