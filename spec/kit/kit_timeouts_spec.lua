@@ -10,7 +10,7 @@ describe("a time-out in the kit", function()
     assert.error_matches(function() deaf:write(("x"):rep(8 << 20), { timeout = 0.01 }) end, "sleep takes no input")
   end)
 
-  it("fails a link fault that is not confirmed, and may stand in the place of the other nodes", function()
+  it("fails a link fault that is not confirmed, and may stand in the place of the other nodes #slow", function()
     local script = test.write("node.lua", "node = require('holt').node {}")
     local a = test.run(script, { name = "a" })
     local b = test.run(script, { name = "b", connect = { a } })
@@ -18,7 +18,7 @@ describe("a time-out in the kit", function()
     a:cut { timeout = 600 }
     b:wait_output("no link to")
     a:throttle(0, { b }, { timeout = 600 })
-    a:heal { timeout = 600 }
+    a:heal(b, { timeout = 600 })
     b:wait_links(1)
 
     local network = lists.find_by(program.all(), "name", "network")

@@ -338,7 +338,7 @@ function Network:heal(from, to)
     self.cuts = {}
   else
     each_way(from, to, false, function(a, b)
-      set(self.cuts, a, b, (a ~= ANYBODY and b ~= ANYBODY) and false or nil)
+      set(self.cuts, a, b, false) -- Unlike nil, it overrides a cut of all links of a node.
     end)
   end
   self.held:wake_all()
