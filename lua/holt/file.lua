@@ -17,7 +17,7 @@ local PIECE, PIECE_MAX = 64 * 1024, 16 * 1024 * 1024
 local LINE_MAX = defaults.file_read.max_bytes
 local READ_RULES = { max_bytes = { "integer", min = 0 }, timeout = { "seconds" } }
 local READS = lists.set({ "open", "read", "stat", "list" })
-local CHANGES = lists.set({ "write", "append", "rename", "remove", "mkdir" })
+local DESTRUCTIVE = lists.set({ "create", "replace", "rename", "remove" })
 local MODES = { r = "open", w = "create", a = "append" }
 
 local workers = semaphore.new(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
@@ -38,7 +38,7 @@ local function told(verb, path, result, ...)
   return result, ...
 end
 
----A call with a time-out.
+---A call in a task of its own, which outlives a time-out or a cancel.
 ---@class holt.FileAttempt
 ---@field may_have_changed? boolean An operation that changes something has reached the disk.
 ---@field is_at_disk? boolean A worker thread is busy with it.
@@ -74,20 +74,9 @@ local function call(verb, path, ...)
   return told(verb, path, core.fs(...))
 end
 
--- The paths, as the script spells them, that a call of this name changes.
-local function changed_paths(name, subject, argument)
-  local opens_to_write = name == "open" and tostring(argument):find("^[wa]")
-  if not (CHANGES[name] or opens_to_write) then
-    return {}
-  elseif type(subject) == "table" then
-    return lists.set({ subject.path, subject.given_path })
-  end
-  return lists.set({ tostring(subject), name == "rename" and tostring(argument) or nil })
-end
-
 local function await_overdue(paths)
   for attempt in pairs(overdue) do
-    for path in pairs(paths) do
+    for _, path in ipairs(paths) do
       if attempt.paths[path] then
         attempt.ended:wait()
         return await_overdue(paths)
@@ -103,14 +92,13 @@ local function run_attempt(attempt, f, ...)
     attempts[thread], overdue[attempt] = nil, nil
     attempt.ended:open()
   end)
-  await_overdue(attempt.paths)
   return f(...)
 end
 
 -- An attempt that is at the disk keeps its permits after the time-out, so a disk that hangs takes no further threads. Later changes of
 -- its files wait for it.
-local function within(what, timeout, paths, f, subject, argument)
-  local attempt = { paths = paths, ended = core.gate() }
+local function within(what, timeout, f, subject, argument)
+  local attempt = { paths = {}, ended = core.gate() }
   local task = timed.start(run_attempt, attempt, f, subject, argument)
   local _ <close> = defer(function()
     attempt.is_abandoned = true
@@ -132,6 +120,19 @@ local function within(what, timeout, paths, f, subject, argument)
   return errors.fail("timeout", text)
 end
 
+-- As `call`, for an operation that changes these paths. A cancel does not stop a worker thread, so an operation that could undo a later
+-- write is always an attempt.
+local function change(paths, verb, path, operation, subject, argument)
+  local attempt = attempts[coroutine.running()]
+  if attempt then
+    attempt.paths = lists.set(paths)
+  elseif DESTRUCTIVE[operation] then
+    return within(verb, nil, function() return change(paths, verb, path, operation, subject, argument) end)
+  end
+  await_overdue(paths)
+  return call(verb, path, operation, subject, argument)
+end
+
 -- Let functions of one or two parameters take `{ timeout = seconds }` as their last argument.
 -- Without `needs_argument`, it may be the second.
 local function add_timeouts(class, prefix, names, needs_argument)
@@ -143,9 +144,7 @@ local function add_timeouts(class, prefix, names, needs_argument)
       end
       local timeout = type(opts) == "table" and arguments.timeout_option(what, opts)
       if timeout then
-        return within(what, timeout, changed_paths(name, subject, argument), f, subject, argument)
-      elseif next(overdue) then
-        await_overdue(changed_paths(name, subject, argument))
+        return within(what, timeout, f, subject, argument)
       end
       return f(subject, argument)
     end
@@ -248,7 +247,7 @@ function File:write(text)
   check_mode(self, "write", false)
   arguments.expect("file:write", text, "string", "a string to write")
   local _ <close> = self.turns:acquire()
-  return done(call("write", self.path, "write", self.descriptor, text))
+  return done(change({ self.path, self.given_path }, "write", self.path, "write", self.descriptor, text))
 end
 
 function File:sync()
@@ -276,7 +275,8 @@ File.__close = File.close
 function M.open(path, mode)
   check_path("open", path)
   mode = tostring(mode or "r"):match("^([rwa])b?$") or error('holt.file.open: the mode is "r", "w" or "a"', 2)
-  local real, err, size, modified, descriptor = call("open", path, MODES[mode], path)
+  local changed = mode == "r" and {} or { path }
+  local real, err, size, modified, descriptor = change(changed, "open", path, MODES[mode], path)
   if not real then
     return nil, err
   end
@@ -310,7 +310,7 @@ function M.read(path, opts)
   local given = options.check("holt.file.read", opts, READ_RULES)
   local most = given.max_bytes or defaults.file_read.max_bytes
   if given.timeout then
-    return within("holt.file.read", given.timeout, {}, read_whole, path, most)
+    return within("holt.file.read", given.timeout, read_whole, path, most)
   end
   return read_whole(path, most)
 end
@@ -322,7 +322,7 @@ function M.write(path, text)
   check_path("write", path)
   arguments.expect("holt.file.write", text, "string", "a string to write")
   local _ <close> = turn_to_write(path)
-  return done(call("write", path, "replace", path, text))
+  return done(change({ path }, "write", path, "replace", path, text))
 end
 
 ---@param path string
@@ -370,7 +370,7 @@ function M.mkdir(path)
   check_path("mkdir", path)
   for ends in path:gmatch("[^/]+()") do
     local part = path:sub(1, ends - 1)
-    local ok, err = call("make the folder", part, "mkdir", part)
+    local ok, err = change({ part }, "make the folder", part, "mkdir", part)
     if not ok and (M.stat(part) or {}).kind ~= "folder" then
       return nil, err
     end
@@ -382,7 +382,7 @@ end
 ---@return true|nil, holt.Error?
 function M.remove(path)
   check_path("remove", path)
-  return done(call("remove", path, "remove", path))
+  return done(change({ path }, "remove", path, "remove", path))
 end
 
 ---@param from string
@@ -391,7 +391,7 @@ end
 function M.rename(from, to)
   check_path("rename", from)
   check_path("rename", to)
-  return done(call("rename", from .. " to " .. to, "rename", from, to))
+  return done(change({ from, to }, "rename", from .. " to " .. to, "rename", from, to))
 end
 
 add_timeouts(M, "holt.file.", "open stat list mkdir remove", false)

@@ -64,6 +64,46 @@ describe("a disk that hangs", function()
     end)
   end
 
+  for name, change in pairs {
+    write = function(path) return holt.file.write(path, "old") end,
+    remove = holt.file.remove,
+    rename = function(path) return holt.file.rename(test.write("b", "old"), path) end,
+    open = function(path) return holt.file.open(path, "w") end,
+  } do
+    it("lets no canceled " .. name .. " undo a later write", function()
+      local path, hanging, begun, worker = test.write("a", ""), core.fs, core.gate(), nil
+      core.fs = function(...) -- Like a worker thread, it outlives a cancel.
+        core.fs, worker = fs, holt.go(hanging, ...)
+        begun:open()
+        return select(2, worker:join())
+      end
+      disk:shut()
+      local task = holt.go(change, path)
+      begun:wait()
+      task:cancel()
+      task:join()
+      local later = holt.go(holt.file.write, path, "new")
+      later:join(0.1)
+      disk:open()
+      assert(worker:join() and later:join())
+      assert.equal("new", holt.file.read(path))
+    end)
+  end
+
+  it("closes a file behind a write that waits for a late one", function()
+    local path = test.write("a", "")
+    local file = assert(holt.file.open(path, "a"))
+    disk:shut()
+    assert.equal("unknown", code_of(file:write("1", SHORT)))
+    local second = holt.go(file.write, file, "2")
+    holt.sleep(0.01)
+    file:close()
+    holt.sleep(0.01)
+    disk:open()
+    second:join()
+    assert.equal("12", holt.file.read(path))
+  end)
+
   it("loses no part of a line", function()
     local long = ("x"):rep(100000)
     local file <close> = assert(holt.file.open(test.write("a", "first\n" .. long .. "\nlast"), LONG))

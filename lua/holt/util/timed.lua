@@ -15,7 +15,7 @@ end
 
 ---Wait for a task of `start`. What it raises is raised at the script's line.
 ---@param task holt.Task
----@param timeout number
+---@param timeout number|nil
 ---@return table|nil results As of `table.pack`; nil if the task still runs.
 function M.join(task, timeout)
   local outcome = table.pack(task:join(timeout))
