@@ -56,13 +56,14 @@ end
 
 -- Those of them that run the cluster of --cluster. A `holt up` ends all its nodes, so none of these may be in another cluster.
 local function launchers_of_cluster(values)
-  local own, anywhere = launched.list(values), tables.merged(values, { cluster_name = false })
+  local own, anywhere = launched.list(values), tables.merged(values, { cluster_name = false, keeps_silent = true })
   for _, node in ipairs(launched.list(anywhere)) do
     local would_end = node.up and lists.find_by(own, "up", node.up)
-    local is_foreign = node.kind and not lists.find_by(own, "pid", node.pid)
-    if would_end and is_foreign then
-      term.stop(1, "nothing was stopped: %s is not in the cluster '%s', but would end too; holt down %s ends all nodes of that file",
-        node.name, values.cluster_name, node.topology)
+    local may_have_cluster = node.kind or node.silent
+    local may_be_foreign = may_have_cluster and not lists.find_by(own, "pid", node.pid)
+    if would_end and may_be_foreign then
+      local why = node.silent and "does not tell its cluster" or ("is not in the cluster '%s'"):format(values.cluster_name)
+      term.stop(1, "nothing was stopped: %s %s, but would end too; holt down %s ends all nodes of that file", node.name, why, node.topology)
     end
   end
   return lists.filter(launchers(anywhere), function(up) return lists.find_by(own, "up", up.pid) ~= nil end)
