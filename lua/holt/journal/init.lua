@@ -385,7 +385,6 @@ function M.open(node, name, given, addresses)
     closed = false,
     given = given,
     run = (scope.current() or scope.latest).number,
-    is_of_top_level = (scope.context() or {}).role == "top",
     asked = setmetatable({}, { __mode = "k" }), -- The options that each later run of the script has given.
     stalls = {},
     stalled_handlers = {},

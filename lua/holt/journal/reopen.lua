@@ -106,6 +106,7 @@ local function open_in_new_run(log, given, run, addresses)
   tables.assign(asked, given)
   log.asked[run] = asked
   if is_deciding then
+    settings.note_opener(log)
     versioned.when_active(function() change(log, asked, run, addresses) end)
   end
   return log

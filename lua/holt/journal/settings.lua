@@ -64,7 +64,16 @@ end
 ---@param asked table
 ---@return table
 function M.wanted(log, asked)
-  return log.is_of_top_level and asked or changed(log.settings, asked)
+  return log.is_of_top_level == false and changed(log.settings, asked) or asked
+end
+
+---Note whether a top level or a task has opened the journal. A refused reload does not count: `is_of_top_level` stays nil.
+---@param log table
+function M.note_opener(log)
+  if log.is_of_top_level == nil then
+    local is_top = (scope.context() or {}).role == "top"
+    versioned.when_active(function() log.is_of_top_level = is_top end)
+  end
 end
 
 ---The options that hold for the running code. Those of a reload take effect when it succeeds.
@@ -109,6 +118,7 @@ end
 ---At the first opening only `keep` waits for that.
 ---@param log table
 function M.open(log)
+  M.note_opener(log)
   configured[log.node] = configured[log.node] or {}
   local former = configured[log.node][log.name]
   local wanted = log.given
