@@ -191,7 +191,7 @@ static bool send_if_changed(struct holt_graph *graph, struct holt_vertex *vertex
   holt__route_write(&now, vertex, phase, !graph->is_client);
   bool is_same = last->len == now.len && memcmp(last->data, now.data, now.len) == 0;
   holt_writer_free(&now);
-  if (is_same) return false;
+  if (is_same && !graph->own.must_repeat_route) return false;
   vertex->lsa[HOLT_LSA_ROUTE].version++;
   last->len = 0;
   holt__route_write(last, vertex, phase, !graph->is_client);
@@ -214,6 +214,7 @@ void holt__announce_route(struct holt_graph *graph) {
   holt__due_set(graph, HOLT_DUE_ROUTE, HOLT_GRAPH_NEVER);
   list_links(graph, &graph->self->lsa[HOLT_LSA_ROUTE].links);
   bool has_sent = send_if_changed(graph, graph->self, graph->phase);
+  graph->own.must_repeat_route = false;
   for (size_t i = 0; i < graph->own.annex_count; i++) {
     struct holt_vertex *annex = graph->own.annexes[i];
     if (annex->has_changed && send_if_changed(graph, annex, HOLT_PHASE_OPEN)) has_sent = true;

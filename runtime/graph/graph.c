@@ -53,6 +53,7 @@ void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms) {
     holt__expire(graph, HOLT_LSA_ROUTE);
     holt__expire(graph, HOLT_LSA_INTEREST);
     holt__neighbours_review(graph);
+    holt__duplicates_review(graph);
   }
 }
 

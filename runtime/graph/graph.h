@@ -91,6 +91,10 @@ struct holt_vertex {
   struct holt_writer route; /* the encoding of its last ROUTE */
   size_t offered_bytes;     /* of a local vertex: the texts of its offers */
   bool has_changed;         /* of an annex: since its last ROUTE */
+  struct {
+    uint64_t version; /* of its ROUTE when it was found; 0: it is no duplicate */
+    bool is_reported;
+  } duplicate; /* see duplicates.c */
 };
 
 /* What the certificate of a node limits. The node announces these numbers as keys, which match no subject. */
@@ -171,6 +175,8 @@ struct holt_graph_ops {
   /* Whether it allows both receiving and sending the calls or events that such an offer attracts. */
   bool (*may_relay)(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
                     struct holt_buf subject);
+  /* Another running node has this node's name and is in one of its groups. Called once for each such node. */
+  void (*on_duplicate)(void *arg);
 };
 
 /* `name` is copied; `ops` is borrowed until holt_graph_free, which expects that all neighbours are removed. A

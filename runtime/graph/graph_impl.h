@@ -8,6 +8,7 @@
  *   groups.c    the choice in a group
  *   announce.c  the LSAs of this node
  *   limited.c   neighbours that may not emit everything
+ *   duplicates.c  two nodes of one name in a group
  *   expiry.c    LSAs that no way leads to
  *   gossip.c    neighbours: the exchange at a link's start, and LSAs that arrive
  *   graph.c     life, time, and the invariant */
@@ -86,7 +87,8 @@ struct holt_graph {
     unsigned depth;            /* words that a key has at most */
     unsigned limits;           /* a sum of enum holt_limits */
     bool has_news, has_new_links;
-    uint64_t paid_ms; /* ROUTEs are paced up to this time */
+    bool must_repeat_route; /* the next ROUTE is sent even if nothing has changed */
+    uint64_t paid_ms;       /* ROUTEs are paced up to this time */
     struct holt_vertex **annexes;
     size_t annex_count;
   } own;
@@ -178,10 +180,11 @@ void holt__announce_route(struct holt_graph *graph);
 void holt__announce_interest(struct holt_graph *graph, bool may_wait);
 void holt__announce_sweep(struct holt_graph *graph, bool may_linger);
 
-/* --- limited.c, expiry.c, gossip.c ---------------------------------------------------------------- */
+/* --- limited.c, duplicates.c, expiry.c, gossip.c -------------------------------------------------- */
 
 /* Call after links or limits have changed anywhere in the graph. */
 void holt__bypasses_review(struct holt_graph *graph);
+void holt__duplicates_review(struct holt_graph *graph);
 void holt__strays_mark(struct holt_graph *graph, enum holt_lsa_kind kind);
 void holt__expire(struct holt_graph *graph, enum holt_lsa_kind kind);
 void holt__neighbours_review(struct holt_graph *graph);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 #include "base/mem.h"
 
 enum {
@@ -366,6 +367,14 @@ static bool may_relay(void *overlay, const struct holt_neighbour *neighbour, enu
          holt_link_may(holt_edge_of(neighbour)->link, right, (const char *)subject.data, subject.len);
 }
 
+static void on_duplicate(void *arg) {
+  const struct holt_overlay *overlay = arg;
+  holt_log(HOLT_LOG_WARN,
+           "two nodes of one group are named '%s', so both handle the same events; give each node a name of "
+           "its own",
+           overlay->name);
+}
+
 void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rules *rules) {
   unsigned limits = 0;
   if (!holt_rules_allow_all(rules, HOLT_MAY_EMIT) || !holt_rules_allow_all(rules, HOLT_MAY_HEAR))
@@ -381,7 +390,7 @@ void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rule
 struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *links,
                                       const struct holt_links_config *config) {
   static const struct holt_graph_ops ops = {on_send, set_timer,   on_news, on_reshape, on_routes,
-                                            on_sync, is_expected, may,     may_relay};
+                                            on_sync, is_expected, may,     may_relay,  on_duplicate};
   struct holt_overlay *overlay = holt_alloc(sizeof *overlay);
   *overlay = (struct holt_overlay){.env = env,
                                    .links = links,
