@@ -73,6 +73,28 @@ describe("a listener", function()
     assert.same({ 1, 2 }, s:eval("ear", "heard"))
   end)
 
+  for _, case in ipairs({
+    { name = "half full", bytes = 2 << 20, answers = { 1 } },
+    { name = "full", bytes = 4 << 20, answers = {} },
+    { name = "full, with a flush", bytes = 4 << 20, flushes = true, answers = { 1 } },
+  }) do
+    chain(("needs a flush for an answer only if unanswered calls fill the window: %s"):format(case.name), "", function(s)
+      prepare(s, "relay", "node:on('ask', function() send('inbox.1', 1) end) node:serve('scan', function() end)")
+      s:delay(0.1)
+      -- The small calls take the room that the large call leaves, so the last subscription waits behind them.
+      s:eval("ear", [[
+        local bytes, flushes = ...
+        holt.go(node.call, node, "scan", ("x"):rep(bytes - 2000))
+        for _ = 1, 100 do holt.go(call, "scan") end
+        holt.sleep(0.01)
+        for n = 20, 1, -1 do hear("inbox." .. n) end
+        if flushes then assert(node:flush()) end
+        send("ask", 1)]], case.bytes, case.flushes)
+      s:run(10)
+      assert.same(case.answers, s:eval("ear", "heard"))
+    end)
+  end
+
   chain("learns nothing of the events and pending reports of a killed node", "buffer_max = 2", function(s)
     prepare(s, "ear", "hear 'order'")
     s:cut("source")
@@ -172,6 +194,14 @@ describe("a node that stops", function()
     assert.same({ 1, 2, 3 }, s:eval("source", "heard"))
   end)
 
+  chain("counts events as undelivered that a slow peer has received", "drain_timeout = 1", function(s)
+    prepare(s, "relay", "hear 'order'")
+    s:pause("relay", 4)
+    assert.equal(3, s:eval("ear", "send('order', 3) return select(2, node:close()).undelivered"))
+    s:run(5)
+    assert.same({ 1, 2, 3 }, s:eval("relay", "heard"))
+  end)
+
   fleet("waits three seconds for a client in a group that cannot move", function(s)
     prepare(s, "w1", "hear('order', { group = 'billing' })")
     s:cut("w1", { "m2", "m3" })
@@ -193,6 +223,55 @@ describe("the events of a group", function()
     s:eval("m2", "send('order', 3)")
     s:crash("m1")
     assert.near(5.5, seconds_until(s, "m2", "missed >= 3"), 0.55)
+  end)
+end)
+
+describe("two nodes of one name at different neighbours", function()
+  local NODES = { { name = "left" }, { name = "right", connect = { "left" } }, { name = "a" }, { name = "b" } }
+
+  local function open_twin(s, host, neighbour, group)
+    local OPEN = [[
+      local address, group = ...
+      node = holt.node { name = "twin", connect = address }
+      hear("order", { group = group })]]
+    s:eval(host, OPEN, s:address(neighbour), group)
+    s:run(1)
+  end
+
+  local function count_warnings(s)
+    local WARNING = "two nodes of one group are named 'twin'"
+    local _, at_a = s:output("a"):gsub(WARNING, "")
+    local _, at_b = s:output("b"):gsub(WARNING, "")
+    return { at_a, at_b }
+  end
+
+  scenario("handle the same events of their group, and each warns once", NODES, "", function(s)
+    open_twin(s, "a", "left", "billing")
+    open_twin(s, "b", "right", "billing")
+    s:eval("left", "send('order', 3)")
+    s:run(1)
+    assert.same({ { 1, 2, 3 }, { 1, 2, 3 } }, { s:eval("a", "heard"), (s:eval("b", "heard")) })
+    assert.same({ 1, 1 }, count_warnings(s))
+    s:drop("a")
+    s:run(60)
+    assert.same({ 1, 1 }, count_warnings(s))
+  end)
+
+  scenario("warn only once they share a group", NODES, "", function(s)
+    open_twin(s, "a", "left", "billing")
+    open_twin(s, "b", "right", "shipping")
+    assert.same({ 0, 0 }, count_warnings(s))
+    prepare(s, "b", "hear('order', { group = 'billing' })")
+    assert.same({ 1, 1 }, count_warnings(s))
+  end)
+
+  scenario("do not warn if the first has died unnoticed", NODES, "", function(s)
+    open_twin(s, "a", "left", "billing")
+    s:cut("a")
+    s:crash("a")
+    open_twin(s, "b", "right", "billing")
+    s:run(60)
+    assert.same({ 0, 0 }, count_warnings(s))
   end)
 end)
 

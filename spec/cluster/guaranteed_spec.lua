@@ -31,13 +31,65 @@ local function has_successor(s)
   return s:eval("n2", "node:is_leader()") or s:eval("n3", "node:is_leader()")
 end
 
+local PROXY = [[
+  local holt = require "holt"
+  local function copy(from, to)
+    repeat
+      local bytes = from:read()
+    until not bytes or not to:write(bytes)
+    to:close()
+  end
+  assert(holt.net.listen("0.0.0.0:9000", function(near)
+    local far = holt.net.connect("n1:7000")
+    if far then
+      holt.go(copy, far, near)
+      copy(near, far)
+    end
+  end, { insecure = true }))
+]]
+
+-- Three members with the leader n1, whose links all pass a TCP proxy. The others advertise closed ports, so n1 cannot dial them.
+local function story(name, f)
+  it(name, function()
+    local nodes = {
+      { name = "proxy", script = test.write("proxy.lua", PROXY), listen = false },
+      { name = "n1", options = { advertise = "proxy:9000" } },
+      { name = "n2", connect = { "n3" }, options = { advertise = "n2:1" } },
+      { name = "n3", options = { advertise = "n3:1" } },
+    }
+    test.sim(name, { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = 2 }, function(s)
+      s:go("n2", "node:connect('proxy:9000')")
+      s:go("n3", "node:connect('proxy:9000')")
+      s:run(5)
+      assert(s:eval("n1", "node:is_leader() or node:transfer('n1')"))
+      s:run(1)
+      f(s)
+    end)
+  end)
+end
+
+-- Only the beginning of the election has a bound, since each split vote costs a further time-out.
+local function assert_election_after_timeout(s)
+  local function has_begun()
+    return s:eval("n2", "node:status().leader ~= 'n1'") or s:eval("n3", "node:status().leader ~= 'n1'")
+  end
+  s:run(0.8 * T) -- The time counts from the last heartbeat.
+  assert.is_false(has_begun())
+  s:run(1.3 * T)
+  assert.is_true(has_begun())
+  s:run(10 * T)
+  assert.is_true(has_successor(s))
+end
+
 describe("a leader", function()
-  scenario("that falls silent is replaced after one to two time-outs", function(s)
+  scenario("that falls silent causes an election after one to two time-outs", function(s)
     s:pause("n1", 10)
-    s:run(0.8 * T) -- The time counts from its last heartbeat.
-    assert.is_false(has_successor(s))
-    s:run(1.3 * T)
-    assert.is_true(has_successor(s))
+    assert_election_after_timeout(s)
+  end)
+
+  story("that dies behind a proxy causes an election after one to two time-outs", function(s)
+    s:crash("n1")
+    assert_election_after_timeout(s)
   end)
 
   scenario("that stops tries to hand over for two time-outs at most", function(s)
@@ -48,27 +100,22 @@ describe("a leader", function()
     assert.near(1.5 * T, s:now() - began, 0.6 * T)
   end)
 
-  it("that dies without a known address is replaced after one to two time-outs", function()
+  it("that dies without a known address causes an election after one to two time-outs", function()
     local nodes = { { name = "n1", connect = { "n2", "n3" }, listen = false }, { name = "n2", connect = { "n3" } }, { name = "n3" } }
     test.sim("no address", { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = 2 }, function(s)
       s:run(3)
       assert(s:eval("n1", "node:is_leader() or node:transfer('n1')"))
       s:run(1)
       s:crash("n1")
-      s:run(0.8 * T)
-      assert.is_false(has_successor(s))
-      s:run(1.3 * T)
-      assert.is_true(has_successor(s))
+      assert_election_after_timeout(s)
     end)
   end)
 
-  scenario("that refuses a majority is replaced at once, and serves nothing while it believes that it leads", function(s)
-    s:drop("n1")
+  story("that refuses a majority is replaced at once, and serves nothing while it believes that it leads", function(s)
+    s:crash("proxy") -- Its port refuses connections, as a firewall does.
     s:go("n1", "written = stock:set('apple', 1, { timeout = 1 }) or false")
     s:go("n1", "read_error = select(2, stock:get('apple', { linearizable = true, timeout = 1 })).code")
-    s:run(0.1 * T)
-    s:cut("n1") -- The others have been refused; now it cannot dial them either.
-    s:run(0.3 * T)
+    s:run(0.5 * T) -- No time-out has passed yet.
     assert.same({ true, true }, { has_successor(s), (s:eval("n1", "node:is_leader()")) })
     s:run(2 * T)
     assert.same({ false, false, "no_quorum" }, { s:eval("n1", "node:is_leader(), written, read_error") })
