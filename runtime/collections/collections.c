@@ -10,6 +10,7 @@
 #include "collections/catalog.h"
 #include "collections/kind.h"
 #include "collections/range_read.h"
+#include "collections/suspects.h"
 #include "collections/workflow.h"
 
 /* Only the epoch of a restore leads to such a revision. A state before version 5 has no other trace of it. */
@@ -33,6 +34,10 @@ void holt_collections_set_version(struct holt_collections *c, uint8_t version) {
   c->version = version;
   if (is_fifth) holt__quota_recount(c);
   if (is_fifth && c->revision >= RESTORED_REVISION) holt__floors_raise_all(&c->floors, c->revision);
+  if (is_fifth) {
+    holt__suspect_all(c);
+    holt__kind(HOLT_KIND_QUEUE)->judge_suspects(&(struct holt__run){.c = c, .revision = c->revision});
+  }
   if (!is_third) return;
   c->version_3_at = c->fences.last = c->revision;
   for (size_t i = 0; i < c->count; i++)
@@ -57,6 +62,7 @@ bool holt_collections_free_some(struct holt_collections *c) {
   holt_tree_bury(&c->watches, &c->grave);
   holt_tree_bury(&c->catalog, &c->grave);
   holt_tree_bury(&c->origins, &c->grave);
+  holt_tree_bury(&c->suspects, &c->grave);
   holt_tree_bury(&c->floors.by_name, &c->grave);
   if (c->grave.count > 0) return true;
   holt__fences_free(&c->fences);
@@ -166,6 +172,7 @@ void holt__run_put(struct holt__run *run, struct holt_object *object, struct hol
                    struct holt_buf value) {
   struct holt_item *now = holt_item_new(key, value, run->revision);
   struct holt_item *old = put(run, object, -1, now);
+  if (!old && object->kind == HOLT_KIND_MAP) holt__suspect_key(run->c, object, key);
   holt__run_tell(run, object, old ? HOLT_CHANGE_UPDATE : HOLT_CHANGE_INSERT, old, now);
   holt_item_drop(old);
 }
@@ -460,4 +467,5 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   if (run.may_overdraw) holt__quota_note_overdraft(c, before_bytes);
   if (c->version >= 3) end_unused(&run, &view);
   if (run.has_batch) holt__finalizer_run(&run);
+  if (c->suspects.count > 0) holt__kind(HOLT_KIND_QUEUE)->judge_suspects(&run);
 }

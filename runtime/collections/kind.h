@@ -85,6 +85,8 @@ struct holt__kind {
   void (*begin)(struct holt__run *run, struct holt_object *object);
   /* All items are about to be removed: remove what the machine has derived from them. NULL: nothing. */
   void (*emptying)(struct holt_collections *c, const struct holt_object *object);
+  /* An entry of the log has left suspects (suspects.h): take them all. Only the kind queue has this. */
+  void (*judge_suspects)(struct holt__run *run);
   /* A member was removed from the cluster. `id`: eight bytes, big-endian. */
   void (*member_left)(struct holt__run *run, struct holt_object *object, const uint8_t id[8]);
 };

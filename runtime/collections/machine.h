@@ -66,7 +66,8 @@ struct holt_collections {
   struct holt_tree watches;    /* name of an absent object -> the number of its watchers u32 */
   struct holt_tree catalog;    /* this and the next two: catalog.c */
   struct holt_list busy, idle;
-  struct holt_tree origins; /* which queues hold the dead letters of which: jobs/origins.c */
+  struct holt_tree origins;  /* which queues hold the dead letters of which: jobs/origins.c */
+  struct holt_tree suspects; /* of the command that is being applied: suspects.h */
   holt_change_cb on_change;
   void *arg;
   const char *(*name_of)(void *arg, uint64_t id); /* see holt_collections_name_by */

@@ -20,6 +20,7 @@
 
 #include "base/rand.h"
 #include "collections/estimate.h"
+#include "collections/suspects.h"
 #include "jobs/lists.h"
 #include "jobs/origins.h"
 #include "jobs/tenant.h"
@@ -206,8 +207,11 @@ void holt__index_emptying(struct holt_collections *c, const struct holt_object *
   struct holt_cursor cursor;
   const struct holt_item *item;
   holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BY_ORIGIN}, 1));
-  while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN)
-    holt__origins_note(c, queue, holt_buf(item->bytes + 1, item->key_len - 1), false);
+  while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN) {
+    struct holt_buf from = holt_buf(item->bytes + 1, item->key_len - 1);
+    holt__origins_note(c, queue, from, false);
+    holt__suspect_add(c, HOLT__SUSPECT_QUEUE, from, holt_buf(NULL, 0));
+  }
 }
 
 /* --- Records ------------------------------------------------------------------------------------------- */

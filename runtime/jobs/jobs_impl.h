@@ -6,7 +6,7 @@
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c, admission.c
  *   life cycle  hold.c, state.c, hold_end.c, overdraft.c, reply.c, options.c, park.c, end.c
- *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
+ *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c, reminder.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
 #define HOLT_JOBS_JOBS_IMPL_H
@@ -352,6 +352,10 @@ struct holt_job_result holt__result_trim(const struct holt_collections *c, struc
 /* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result, bool is_revoked);
+/* Whether a job's body begins like a reply. */
+bool holt__is_reply(struct holt_buf body);
+/* The queue `name` for the replies of `queue`, which is created if need be. NULL: the name is not usable. */
+struct holt_object *holt__replies_open(struct holt__run *run, const char *queue, struct holt_buf name);
 /* Whether the reply to a cancel or purge of this job waits until its worker has stopped. */
 bool holt__terms_await_worker(const struct holt__job *job);
 /* The worker has stopped: make the reply with this id in the queue `reply` ready. */

@@ -2,9 +2,11 @@
  *
  * Its cost depends on the jobs that run, not on the backlog. Options, pauses and holds outlast it. The
  * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
+#include "collections/suspects.h"
 #include "jobs/park.h"
 
 static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  holt__suspect_add(run->c, HOLT__SUSPECT_QUEUE, holt_buf_text(queue->name), holt_buf(NULL, 0));
   holt__park_end_all(run, queue);
   struct holt_tree index = holt_tree_share(&queue->index);
   struct holt_tree records = holt_tree_share(&queue->sides[HOLT__JOBS]);

@@ -2,8 +2,10 @@
 #include <string.h>
 
 #include "collections/queue_kind.h"
+#include "collections/suspects.h"
 #include "jobs/admission.h"
 #include "jobs/park.h"
+#include "jobs/reminder.h"
 #include "jobs/tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
@@ -121,6 +123,7 @@ static bool is_hold(const struct holt_item *item) {
 }
 
 static void destroying(struct holt__run *run, struct holt_object *queue) {
+  holt__suspect_add(run->c, HOLT__SUSPECT_QUEUE, holt_buf_text(queue->name), holt_buf(NULL, 0));
   holt__park_end_all(run, queue);
   holt__holds_orphan(run, queue);
 }
@@ -193,6 +196,7 @@ const struct holt__kind holt_queue_kind = {
     .due = holt__queue_due,
     .restored = restored,
     .emptying = holt__index_emptying,
+    .judge_suspects = holt__reminders_put,
     .has_work = has_work,
     .weigh = weigh,
 };

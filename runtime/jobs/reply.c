@@ -45,7 +45,12 @@ static void pack_reply(struct holt_writer *out, const char *queue, const struct 
   holt_write_bytes(out, result->value.data, result->value.len);
 }
 
-static struct holt_object *open_replies(struct holt__run *run, const char *queue, struct holt_buf name) {
+bool holt__is_reply(struct holt_buf body) {
+  static const uint8_t FIRST_KEY[] = {FIXSTR | 2, 'i', 'd'};
+  return body.len > sizeof FIRST_KEY && memcmp(body.data + 1, FIRST_KEY, sizeof FIRST_KEY) == 0;
+}
+
+struct holt_object *holt__replies_open(struct holt__run *run, const char *queue, struct holt_buf name) {
   static const uint8_t CODECS[] = {HOLT_REPLY_KEY_CODEC, HOLT_REPLY_VALUE_CODEC};
   struct holt_buf options = holt_buf(CODECS, sizeof CODECS);
   return holt__other_queue(run, queue, name, &options);
@@ -63,7 +68,7 @@ static void delay(struct holt__run *run, struct holt_object *replies, struct hol
 
 void holt__reply_release(struct holt__run *run, const char *queue, struct holt_buf reply,
                          struct holt_buf id) {
-  struct holt_object *replies = open_replies(run, queue, reply);
+  struct holt_object *replies = holt__replies_open(run, queue, reply);
   if (!replies) return;
   struct holt__job job;
   if (holt__job_find(replies, id, HOLT_JOB_NONE, &job) && holt__job_can_move(&job, HOLT__MOVE_PROMOTE)) {
@@ -81,7 +86,7 @@ void holt_collections_on_lost_reply(struct holt_collections *c, holt_lost_reply_
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
                       struct holt_job_result result, bool is_revoked) {
   if (job->reply.len == 0) return;
-  struct holt_object *replies = open_replies(run, queue, job->reply);
+  struct holt_object *replies = holt__replies_open(run, queue, job->reply);
   uint8_t digits[HOLT__DIGITS_BYTES];
   result.id = holt__job_worker_id(job, digits);
   if (!replies) {

@@ -26,7 +26,7 @@ slow=(
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'
-  'spec/workflow/workflow_(operations|overdraft|generated|planted|races)_spec.lua'
+  'spec/workflow/workflow_(operations|orphans|overdraft|generated|planted|races)_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
 

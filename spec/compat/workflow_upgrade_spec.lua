@@ -63,3 +63,42 @@ describe("stuck runs at a member of the previous release", function()
     assert.same({ "a", 3, "signal" }, { run.tenant, run.priority, run.held_by.kind })
   end)
 end)
+
+describe("a run whose job the previous release has purged", function()
+  local script = [[
+    node = require("holt").node { request_timeout = 60, cluster = { members = 1 } }
+    flow = node:workflow("flow", function(w) w:wait("go") end)
+    replies = node:queue("workflow.flow.replies")]]
+
+  local function purge(member, remover)
+    member:wait_for("replies and node:ready(1)")
+    member:eval("assert(flow:start('r'))")
+    member:wait_for("flow:counts().waiting == 1")
+    remover:wait_for("node:barrier(1)")
+    remover:eval("assert(node:queue('workflow.flow.jobs'):clear())")
+    remover:stop()
+  end
+
+  local function await_stuck(member)
+    member:wait_for("replies and node:ready(1)")
+    member:wait_for("replies:promote('(search after a purge) 1') or flow:counts().stuck == 1")
+    member:wait_for("flow:counts().stuck == 1")
+  end
+
+  releases.one("HOLT_OLD", "is stuck after the upgrade", function(old, new)
+    test.executable = old
+    local member = test.start { name = "m", script = script, flags = { "--data", test.folder() .. "/data" } }
+    purge(member, member)
+    test.executable = new
+    member:restart()
+    await_stuck(member)
+  end)
+
+  releases.one("HOLT_OLD", "is stuck if that was a client", function(old, new)
+    test.executable = new
+    local member = test.start { name = "m", script = script }
+    test.executable = old
+    purge(member, test.start { name = "c", script = CLIENT, connect = { member }, listen = false })
+    await_stuck(member)
+  end)
+end)

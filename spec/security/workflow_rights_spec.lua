@@ -146,3 +146,14 @@ for _, right in ipairs({ "produce", "read" }) do
     end)
   end)
 end
+
+describe("a purge by a client that may write nothing else of the workflow #slow", function()
+  it("leaves its runs stuck", function()
+    local hub, client = start("write workflow.order.jobs")
+    hub:eval("assert(order:start('r'))")
+    hub:wait_for("order:counts().waiting == 1")
+    client:eval("assert(node:queue('workflow.order.jobs'):clear())")
+    hub:eval("node:queue('workflow.order.replies'):promote('(search after a purge) 1')")
+    hub:wait_for("order:counts().stuck == 1")
+  end)
+end)

@@ -350,7 +350,7 @@ function Import:write(carrier)
     end
   end
   for _, of in ipairs(worked) do
-    pcall(carrier.ask, carrier, "find_orphans", { name = of.name }) -- An older node cannot. A retry finds these runs too.
+    pcall(carrier.ask, carrier, "find_orphans", { name = of.name }) -- An older node cannot. A worker finds these runs too.
   end
 end
 

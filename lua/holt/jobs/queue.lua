@@ -276,12 +276,9 @@ object.finish(Queue, "queue", "kind")
 -- A job of a workflow stands for a run, which must stay visible when an operator removes the job.
 ---@param self table
 local function report_removals(self)
-  for method, options_at in pairs({ clear = 2, cancel = 3, pop = 2, destroy = 2 }) do
+  for _, method in ipairs({ "clear", "cancel", "pop", "destroy" }) do
     rawset(self, method, function(...)
-      local opts = select(options_at, ...)
-      local timeout = type(opts) == "table" and tonumber(opts.timeout) or nil
-      local finish = require("holt.workflow.orphans").begin_removal(self.node, self.name, timeout)
-      return finish(Queue[method](...))
+      return require("holt.workflow.orphans").after_removal(self.node, self.name, Queue[method](...))
     end)
   end
 end

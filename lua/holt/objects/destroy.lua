@@ -60,7 +60,6 @@ return function(node, request)
       return nil, err
     end
   end
-  local finish = kind == "queue" and require("holt.workflow.orphans").begin_removal(node, name, timeout)
   if served then
     ok, err = served:destroy({ timeout = math.max(0, deadline - core.now()) })
   else
@@ -68,8 +67,8 @@ return function(node, request)
     ok, err = object.submit(node, deadline, false, { box }, {}, { 1, object.ops(kind).destroy, false, false, false })
     core.object_close(box)
   end
-  if finish then
-    finish(ok ~= nil, ok == nil and err or nil)
+  if kind == "queue" then
+    require("holt.workflow.orphans").after_removal(node, name, ok ~= nil, ok == nil and err or nil)
   end
   if ok == nil then
     return nil, err

@@ -76,6 +76,13 @@ function M.merge(self, role, items)
   return function() must(self.runs:remove(key)) end
 end
 
+---Whether an import has paused the workflow, and has not finished. Raises error tables.
+---@param self holt.workflow.Store
+---@return boolean
+function M.is_held(self)
+  return must(self.runs:get(M.PREFIX .. "jobs")) ~= nil and must(self.jobs:counts()).is_paused
+end
+
 ---An operator pauses the workflow. If an import is under way, let the pause outlast it.
 ---@param self holt.workflow.Store
 ---@param opts { seconds?: number, timeout?: number }

@@ -1,8 +1,12 @@
 --- Open runs whose jobs an operator has removed from the workflow's queues. Each gets a dead letter. So it is counted, listed and
 -- reported like any stuck run, and a retry or cancel reaches it. So does a run that waits for a missing branch.
+--
+-- The cluster answers each such removal with a *reminder*, a job that makes one worker search: see runtime/jobs/reminder.c.
+-- The removing node also searches if it can, so that its operator sees the stuck runs at once, and without a worker.
 -- @module holt.workflow.orphans
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
+local import_pause = require("holt.workflow.import_pause")
 local links = require("holt.workflow.branches.links")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
@@ -11,7 +15,6 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
 local registry = require("holt.objects.registry")
-local reminders = require("holt.workflow.reminders")
 local revival = require("holt.workflow.revival")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -23,6 +26,8 @@ M.ERROR = "its job was removed from the queue; a retry puts it back"
 
 local READ_ENTRIES, TXN_RUNS = 256, 8
 local LETTER_VERSION = 4
+local REMINDER = "(search after a purge) " -- The id of a reminder begins so.
+local SEARCH_AGAIN = 20 -- seconds
 local NO_RUN = ("-"):rep(core.constants.limit.job_text) -- Only a child has so long an id, and that has a slash.
 
 ---@param self holt.workflow.Store
@@ -174,28 +179,23 @@ end
 local function try_collect(self)
   local _, err = object.caught(pcall(M.collect, self))
   if err then
-    local text = "%s: workflow '%s': runs may have lost their jobs, and the search for them failed: %s; holt workflow retry finds them"
+    local text = "%s: workflow '%s': runs may have lost their jobs, and the search for them failed: %s; a worker will repeat it"
     core.log("warn", text:format(self.node.name, self.name, err.message))
   end
   return not err
 end
 
----The searches under way, by workflow. `due` has the reminders of the removals that need a further search.
----@type table<holt.Node, table<string, { due?: holt.workflow.Reminder[] }>>
+---The searches under way, by workflow. `is_due`: a removal needs a further search.
+---@type table<holt.Node, table<string, { is_due: boolean }>>
 local searches = setmetatable({}, { __mode = "k" })
 
 ---@param node holt.Node
 ---@param name string
 local function search(node, name)
   local state = searches[node][name]
-  while state.due do
-    local covered = assert(state.due)
-    state.due = nil
-    if try_collect(store.open(node, name)) then
-      for _, reminder in ipairs(covered) do
-        reminders.cancel(node, reminder)
-      end
-    end
+  while state.is_due do
+    state.is_due = false
+    try_collect(store.open(node, name))
   end
   searches[node][name] = nil
 end
@@ -203,49 +203,46 @@ end
 ---Jobs may have left this queue without a worker. If it is a workflow's, collect the orphans in the background.
 ---@param node holt.Node
 ---@param queue_name string
----@param reminder? holt.workflow.Reminder
-function M.note_removal(node, queue_name, reminder)
+function M.note_removal(node, queue_name)
   local name = store.workflow_of(queue_name)
   if not name then
     return
   end
   searches[node] = searches[node] or {}
-  local under_way = searches[node][name]
-  local state = under_way or {}
-  searches[node][name], state.due = state, state.due or {}
-  state.due[#state.due + 1] = reminder
-  if not under_way then
+  if searches[node][name] then
+    searches[node][name].is_due = true
+  else
+    searches[node][name] = { is_due = true }
     core.go(search, node, name)
   end
 end
 
----Call this before a removal from a queue. A reminder that cannot be put does not prevent the removal, which may have to make room.
+---Pass on the results of a removal from a queue, and note it if it may have happened.
 ---@param node holt.Node
 ---@param queue_name string
----@param timeout? number
----@return fun(result: any, ...: any): any, ... finish It takes the results of the removal, and returns them.
-function M.begin_removal(node, queue_name, timeout)
-  local reminder
-  if store.workflow_of(queue_name) then
-    reminder = object.caught(pcall(reminders.put, node, queue_name, timeout))
+---@param result any
+---@return any ...
+function M.after_removal(node, queue_name, result, ...)
+  local err = ...
+  if result or err and err.code == "unknown" then
+    M.note_removal(node, queue_name)
   end
-  return function(result, ...)
-    local err = ...
-    if result or err and err.code == "unknown" then
-      M.note_removal(node, queue_name, reminder)
-    elseif reminder then
-      core.go(reminders.cancel, node, reminder)
-    end
-    return result, ...
-  end
+  return result, ...
 end
 
----A worker has got a reminder: do the search that its node has not finished.
+---@param job holt.Job Of the queue of replies.
+---@return boolean
+function M.is_reminder(job)
+  return tostring(job.id):sub(1, #REMINDER) == REMINDER
+end
+
+---A worker has got a reminder. It waits for the end of an import, which may still bring what a run lacks.
 ---@param self holt.workflow.Store
 ---@param job holt.Job
-function M.take_over(self, job)
-  if not try_collect(self) then
-    job:snooze(reminders.DELAY)
+function M.heed_reminder(self, job)
+  local is_importing, err = lookup.try(import_pause.is_held, self)
+  if is_importing or err or not try_collect(self) then
+    job:snooze(SEARCH_AGAIN)
   end
 end
 

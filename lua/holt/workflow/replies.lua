@@ -7,7 +7,6 @@ local links = require("holt.workflow.branches.links")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local orphans = require("holt.workflow.orphans")
-local reminders = require("holt.workflow.reminders")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local timers = require("holt.workflow.branches.timers")
@@ -110,10 +109,9 @@ end
 ---@param job holt.Job
 ---@return any ...
 function M.take(workflow, body, job)
-  if type(body) == "number" then
-    if reminders.is_reminder(job) then
-      return orphans.take_over(workflow.store, job)
-    end
+  if orphans.is_reminder(job) then
+    return orphans.heed_reminder(workflow.store, job)
+  elseif type(body) == "number" then
     return expire(workflow.store, timers.job_of(job.id))
   elseif body.letter then
     return settle(workflow.store, body)

@@ -15,10 +15,8 @@ local crashes = require("holt.workflow.crashes")
 local defer = require("holt.util.defer")
 local fit = require("holt.workflow.fit")
 local jobs = require("holt.jobs.job")
-local orphans = require("holt.workflow.orphans")
 local queue_options = require("holt.jobs.options")
 local rehearsal = require("holt.workflow.rehearsal")
-local reminders = require("holt.workflow.reminders")
 local replay_cache = require("holt.workflow.replay_cache")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
@@ -94,10 +92,6 @@ end
 ---@param job holt.Job
 ---@return any ...
 local function set_aside(workflow, job)
-  if reminders.is_reminder(job) then
-    workers.stop_timeout(workers.current())
-    return orphans.take_over(workflow.store, job)
-  end
   local head, err = store.find(workflow.store, job.id)
   if err or head and head.state then
     return nil, err

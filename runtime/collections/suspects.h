@@ -1,0 +1,35 @@
+/* suspects.h - the changes of one command that may have left a run of a workflow without its job or reply.
+ *
+ * A later operation of the command may make up for such a change. So it is only noted here, and
+ * jobs/reminder.c judges it after the command. No suspect outlasts its entry of the log. */
+#ifndef HOLT_COLLECTIONS_SUSPECTS_H
+#define HOLT_COLLECTIONS_SUSPECTS_H
+
+#include "collections/machine.h"
+
+enum holt__suspicion {
+  HOLT__SUSPECT_JOB,     /* A job or its dead letter has ended. */
+  HOLT__SUSPECT_QUEUE,   /* A queue has lost all its jobs, or all its dead letters. */
+  HOLT__SUSPECT_HEAD,    /* A map has got the head of an open run. */
+  HOLT__SUSPECT_UPGRADE, /* The map comes from a version that has noted no suspects. */
+};
+
+struct holt__suspect {
+  enum holt__suspicion why;
+  struct holt_item *item; /* The caller drops it. The fields below point into it. */
+  struct holt_buf base;   /* The start of the object's name: "workflow." NAME. */
+  const char *suffix;     /* The rest of it, such as ".jobs". */
+  struct holt_buf id;
+};
+
+/* It ignores an object of no workflow, and does nothing before version 5. `name` and `id` are copied. */
+void holt__suspect_add(struct holt_collections *c, enum holt__suspicion why, struct holt_buf name,
+                       struct holt_buf id);
+/* A key is new in the tree of an object. */
+void holt__suspect_key(struct holt_collections *c, const struct holt_object *object, struct holt_buf key);
+/* Suspect every workflow, at the upgrade to version 5. */
+void holt__suspect_all(struct holt_collections *c);
+/* Remove one suspect. False: there is none. */
+bool holt__suspect_take(struct holt_collections *c, struct holt__suspect *out);
+
+#endif /* HOLT_COLLECTIONS_SUSPECTS_H */
