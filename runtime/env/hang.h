@@ -14,4 +14,11 @@ struct holt_hang_alarm *holt_hang_alarm_start(const struct holt_env *env, uint64
                                               const char *text);
 void holt_hang_alarm_stop(struct holt_hang_alarm *alarm);
 
+/* Around a read of a file by the loop's thread. A thread warns while the read hangs. `path` is borrowed until
+ * the end. Pairs do not nest, and the end leaves errno as it is. */
+void holt_hang_read_begin(const char *path);
+void holt_hang_read_end(void);
+/* Nanoseconds since the end of the last read that was logged as slow; UINT64_MAX if there was none. */
+uint64_t holt_hang_since_slow_read_ns(void);
+
 #endif /* HOLT_ENV_HANG_H */

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "env/hang.h"
 #include "script/inspect.h"
 #include "script/script_impl.h"
 #include "script/urgent.h"
@@ -107,6 +108,8 @@ static void find_where(lua_State *L, char out[128]) {
 
 static void warn(struct holt_script *script, lua_State *L, uint64_t held_ns) {
   struct holt__watch *watch = &script->watch;
+  uint64_t since_read_ns = holt_hang_since_slow_read_ns();
+  if (since_read_ns < held_ns) held_ns = since_read_ns; /* The script is not to blame for a slow disk. */
   if (watch->limit_ms == 0 || held_ns < watch->limit_ms * 1000000) return;
   if (watch->is_hot && held_ns < watch->warn_again_ns) return;
   if (!watch->is_hot) watch->counts.slow++;

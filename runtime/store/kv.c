@@ -221,6 +221,7 @@ int holt_kv_open(struct holt_env *env, const struct holt_kv_options *options, st
   holt_list_init(&kv->jobs);
   holt_post_init(&kv->turn_over, end_reading, kv);
   pthread_mutex_init(&kv->lock, NULL);
+  holt__kv_watch_reads();
   int rc = options->path == NULL ? open_memory(kv, &why) : holt__kv_open_folder(kv, options, &why);
   if (rc == 0) {
     *out = kv;

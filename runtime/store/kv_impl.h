@@ -195,5 +195,7 @@ bool holt__kv_has_other_writer(struct holt_kv *kv);
 const char *holt__kv_writeback_vfs(void);
 /* Count the writes and syncs of this thread in `steps`, until the call with NULL. */
 void holt__kv_writeback_count(atomic_uint *steps);
+/* From now on the log warns when a read of this thread hangs. */
+void holt__kv_watch_reads(void);
 
 #endif /* HOLT_STORE_KV_IMPL_H */

@@ -1,8 +1,10 @@
-/* kv_writeback.c - the VFS of kv_locks.c with one addition: during a long run of writes the disk starts on
- * the first ones, so that the sync at the end has less to wait for. Durability rests on that sync alone. */
+/* kv_writeback.c - the VFS of kv_locks.c with two additions. During a long run of writes the disk starts on
+ * the first ones, so that the sync at the end has less to wait for. Durability rests on that sync alone.
+ * And the reads of the loop's thread are watched, since a hanging one holds up the process. */
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "env/hang.h"
 #include "store/kv_impl.h"
 
 enum { STEP_BYTES = 512 * 1024 };
@@ -17,6 +19,11 @@ struct writeback {
 
 static sqlite3_vfs vfs, *inner_vfs;
 static _Thread_local atomic_uint *counter;
+static _Thread_local bool watches_reads;
+
+void holt__kv_watch_reads(void) {
+  watches_reads = true;
+}
 
 void holt__kv_writeback_count(atomic_uint *steps) {
   counter = steps;
@@ -28,6 +35,15 @@ static void count_step(void) {
 
 static struct writeback *writeback_of(sqlite3_file *file) {
   return (struct writeback *)((char *)file + inner_vfs->szOsFile);
+}
+
+static int on_read(sqlite3_file *file, void *into, int len, sqlite3_int64 offset) {
+  struct writeback *w = writeback_of(file);
+  if (!watches_reads) return w->inner->xRead(file, into, len, offset);
+  holt_hang_read_begin(w->path);
+  int result = w->inner->xRead(file, into, len, offset);
+  holt_hang_read_end();
+  return result;
 }
 
 static int on_write(sqlite3_file *file, const void *data, int len, sqlite3_int64 offset) {
@@ -62,6 +78,7 @@ static int on_open(sqlite3_vfs *self, const char *path, sqlite3_file *file, int 
   int result = inner_vfs->xOpen(inner_vfs, path, file, flags, out_flags);
   if (result != SQLITE_OK || path == NULL) return result;
   *w = (struct writeback){.methods = *file->pMethods, .inner = file->pMethods, .path = path, .fd = -1};
+  w->methods.xRead = on_read;
   w->methods.xWrite = on_write;
   w->methods.xSync = on_sync;
   w->methods.xClose = on_close;

@@ -100,3 +100,39 @@ describe("a real node that opens a journal on a hanging disk", function()
     node:wait_for("log ~= nil")
   end)
 end)
+
+describe("a real node whose journal hangs in a read", function()
+  local HANGING_READ = [[
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t pread(int fd, void *into, size_t len, off_t offset) {
+  while (access(getenv("HANG"), F_OK) == 0) usleep(10000);
+  return syscall(SYS_pread64, fd, into, len, offset);
+}
+ssize_t pread64(int fd, void *into, size_t len, off_t offset) { return pread(fd, into, len, offset); }
+]]
+  local SCRIPT = [[
+holt = require "holt"
+log = assert(holt.node {}:journal("sales"))
+function read_when(path)
+  repeat holt.sleep(0.01) until io.open(path)
+  io.open(os.getenv("HANG"), "w"):close()
+  payload = log:read { filter = "Sale" }:next().payload
+end
+]]
+
+  it("names the file while it hangs, and does not blame the script #slow", function()
+    local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_READ))))
+    local node = test.start({ name = "edge", flags = { "--data", test.folder() .. "/data" }, script = SCRIPT,
+      env = { LD_PRELOAD = library, HANG = flag, ASAN_OPTIONS = "verify_asan_link_order=0" } })
+    node:eval(("assert(log:emit('Sale', 'fig')) holt.go(read_when, %q) return true"):format(test.folder() .. "/go"))
+    test.write("go", "")
+    node:wait_output("a read of '[^']*/data/[^']*journal%.db[^']*' has held up the process", 30)
+    os.remove(flag)
+    node:wait_for("payload == 'fig'")
+    node:wait_output("the disk took [%d.]+ s to answer a read")
+    assert.not_matches("edge%.lua:6 has held the loop for [1-9]", node:output())
+  end)
+end)
