@@ -130,8 +130,17 @@ end
 ---@return string
 function M.where(values)
   local folder, file = M.limits(values)
-  local here = values.cluster_name and ("here in the cluster '%s'"):format(values.cluster_name) or "here"
-  return here .. (file and " from " .. file or "") .. (folder and " with a socket in " .. folder or "")
+  local text = "here"
+  if values.cluster_name then
+    text = ("here in the cluster '%s'"):format(values.cluster_name)
+  end
+  if file then
+    text = text .. " from " .. file
+  end
+  if folder then
+    text = text .. " with a socket in " .. folder
+  end
+  return text
 end
 
 -- The topology file of a node. One of release 0.1 knows it only under `holt up`.
