@@ -97,12 +97,25 @@ static void note_truncated(struct holt_journal *j, const char *author, uint64_t 
   holt__numbers_save(j, key, (const uint64_t[]){horizon, times}, 2);
 }
 
+/* The same for entries that no later entry of their author follows here. Another holder may yet send them. */
+static void note_absent(struct holt_journal *j, const char *author, uint64_t number) {
+  char key[sizeof "absent/" + 2 * (size_t)HOLT_DAG_KEY];
+  uint64_t before = 0;
+  uint64_t changes = holt__numbers_load(j, "absent", &before, 1) ? before + 1 : 1;
+  snprintf(key, sizeof key, "absent/%s", author);
+  holt__numbers_save(j, key, &number, 1);
+  holt__numbers_save(j, "absent", &changes, 1);
+}
+
 void holt__journal_tell_cut(struct holt_journal *j, uint32_t author_number, bool is_excused) {
   struct holt_dag_author author;
   char text[2 * HOLT_DAG_KEY + 1];
   holt_dag_author(j->dag, author_number, &author);
   name_author(j, author_number, text);
-  if (!is_excused) note_truncated(j, text, author.horizon);
+  if (is_excused)
+    note_absent(j, text, author.excused);
+  else
+    note_truncated(j, text, author.horizon);
   holt__journal_tell(j, HOLT_JOURNAL_TRUNCATED, text, is_excused ? author.excused : author.horizon, NULL);
 }
 

@@ -66,6 +66,10 @@ describe("a journal", function()
       function take_turn()
         calls = 0
         log:off(entries[1].name)
+        local lock <close> = assert(node:lock("holt.group.shop/g/" .. entries[1].name, { wait = 30 }))
+        for _, entry in ipairs(entries) do -- A crash before the save leaves the place like this.
+          node:map("holt.places"):remove("shop/g/" .. entry.name .. "%%!" .. entry.hash, { fence = lock.fence })
+        end
         log:on(entries[1].name, function(_, entry)
           local ok, err = node:txn(function(t)
             t:set(counts, entry.sequence, (t:get(counts, entry.sequence) or 0) + 1)
@@ -83,6 +87,58 @@ describe("a journal", function()
       assert.is_true(a:eval("return counts:size() < #entries"))
     end
     assert.matches("its author has forked", a:output())
+  end)
+
+  -- Two members that have both histories. The third result has the name of each entry of the forked author.
+  local function forked_members()
+    local script = SCRIPT:gsub("holt.node {}", "holt.node { cluster = { members = 2 } }") .. [[
+      calls = 0
+      function serve(name)
+        log:on(name, function(payload)
+          if payload == node.name then is_drained = true else calls = calls + 1 end
+        end, { group = "g" })
+        assert(log:emit(name, node.name))
+      end
+    ]]
+    local a = nodes.start({ name = "a", script = script })
+    local b = nodes.start({ name = "b", script = script })
+    local author = fork_between(a, b)
+    b:eval(("node:connect(%q)"):format(a:address()))
+    a:wait_for("#forked > 0 and node:ready(0)")
+    wait_in_step({ a, b })
+    local names = a:eval(([[local names = {}
+      for entry in log:read() do
+        if entry.author == %q then table.insert(names, entry.name) end
+      end
+      return names]]):format(author))
+    return a, b, names
+  end
+
+  -- The number of entries that a member handles before one that it writes now.
+  local function take_over(member, name)
+    member:eval(("serve(%q)"):format(name))
+    member:wait_for("is_drained")
+    return member:eval(("log:off(%q) return calls"):format(name))
+  end
+
+  it("repeats no entry of a forked author when a group is handed over", function()
+    local a, b, names = forked_members()
+    assert.equal(#names, take_over(a, names[1]))
+    assert.equal(0, take_over(b, names[1]))
+    b:wait_for(("log:drop_place(%q, { group = 'g' })"):format(names[1]))
+    assert.equal(0, b:eval("node:map('holt.places'):size()"))
+  end)
+
+  it("warns when a group has no room to remember the entries of a forked author", function()
+    local a, b, names = forked_members()
+    a:eval(([[for batch = 0, 99 do
+      local keys = {}
+      for n = 1, 100 do keys[%q .. 100 * batch + n] = true end
+      assert(node:map("holt.places"):set_all(keys))
+    end]]):format("shop/g/" .. names[1] .. "%!"))
+    assert.equal(#names, take_over(a, names[1]))
+    assert.equal(#names, take_over(b, names[1]))
+    b:wait_output("remembers only 10000 entries of forked authors")
   end)
 
   it("gives a group the entries of both histories", function()
@@ -104,6 +160,7 @@ describe("a journal", function()
     a:wait_for("has_all()")
     b:eval(("node:connect(%q)"):format(a:address()))
     a:wait_for("#forked > 0 and has_all()")
+    a:wait_output("handled before the fork was known come once more")
   end)
 
   it("keeps both histories of who wrote two, and every holder tells it with the proof", function()

@@ -3,8 +3,10 @@
 -- With each cut runtime/journal/keep.c notes the last user's entry that it drops: its position under "dropped", and for each author
 -- its sequence under "dropped/AUTHOR". So the loss of holt's own entries is no gap.
 -- "truncated/AUTHOR" has the last sequence that never came here because a neighbour had dropped it, and how often that has happened.
+-- "absent/AUTHOR" has that sequence if no later entry of the author has come either, and "absent" counts the changes of those notes.
 -- @module holt.journal.gaps
 local core = require("holt.core")
+local quota = require("holt.cluster.quota")
 
 local M = {}
 
@@ -17,6 +19,8 @@ local warned_at = setmetatable({}, { __mode = "k" })
 local reported = setmetatable({}, { __mode = "k" })
 ---@type table<holt.Log, table<string, integer>> The sequence of each truncated author that the next warning covers.
 local gathered = setmetatable({}, { __mode = "k" })
+---@type table<holt.Place, integer> The note "absent" at the last complete check.
+local checked = setmetatable({}, { __mode = "k" })
 
 local function warn(log, text, details)
   local times = warned_at[log] or {}
@@ -69,15 +73,21 @@ local function beyond(log, place)
   return list
 end
 
-local function report_to_group(log, place, list)
+local function fire_gaps(log, place, list)
   local counts = {}
   for _, gap in ipairs(list) do
-    reported[place][gap.author] = gap.sequence
     if not log.events:fire("gap", gap) then
       counts[gap.node] = (counts[gap.node] or 0) + gap.count
     end
   end
   warn_of_nodes(log, overtaken(("group '%s'"):format(place.group)), counts)
+end
+
+local function report_to_group(log, place, list)
+  for _, gap in ipairs(list) do
+    reported[place][gap.author] = gap.sequence
+  end
+  fire_gaps(log, place, list)
 end
 
 -- The name of each author's node.
@@ -139,9 +149,55 @@ function M.lacking(log, place, range)
   end
   if to > told then
     local count = to - math.max(from - 1, told)
-    report_to_group(log, place, { { group = place.group, author = author, node = nodes_of(log)[author], sequence = to, count = count } })
+    local gap = { group = place.group, author = author, node = nodes_of(log)[author], sequence = to, count = count }
+    gap.may_be_more = true -- The neighbour that has dropped these entries may have dropped whole authors, and does not name those.
+    report_to_group(log, place, { gap })
   end
   return { author = author, from = from, to = to }
+end
+
+-- The authors whose last entries never came here and lie beyond the place.
+local function absent_authors(log, place)
+  local list = {}
+  for _, head in ipairs(core.journal_authors(log[1]) or {}) do
+    local last = noted(log, "absent/" .. head.author)
+    if last > math.max(head.sequence, place:done(head.author)) then
+      table.insert(list, { author = head.author, node = head.node, sequence = last, held = head.sequence })
+    end
+  end
+  return list
+end
+
+---Report, once for the whole group, the gaps that no later entry of their author reveals. The place does not pass them, so the
+---entries are handled if they still come. It may wait, and raise an error table.
+---@param log holt.Log
+---@param place table A holt.Place.
+function M.check_absent(log, place)
+  local changes = noted(log, "absent")
+  if changes == (checked[place] or 0) then
+    return
+  end
+  local authors, list = absent_authors(log, place), {}
+  place:recall(authors)
+  for _, last in ipairs(authors) do
+    local map, key = place:absent_key(last.author)
+    local count = last.sequence - math.max(place:done(last.author), last.held, map:get(key) or 1)
+    if count > 0 then
+      list[#list + 1] = { group = place.group, author = last.author, node = last.node, sequence = last.sequence, count = count,
+        may_be_more = true }
+    end
+  end
+  if place.is_marked then
+    fire_gaps(log, place, list)
+  end
+  checked[place] = changes
+  local _ <close> = quota.use_reserve()
+  for _, gap in ipairs(list) do
+    local map, key = place:absent_key(gap.author)
+    if not map:set(key, gap.sequence) then -- Another member may then report the rest again.
+      return
+    end
+  end
 end
 
 ---The group has read all before `position`. Dropped entries that it has seen and did not want are no gap.

@@ -12,8 +12,8 @@
 -- - A save fails: it is repeated while the lock is held.
 -- - Its journal cannot write, so new entries reach only the others: it handles what it has, and leaves the lock to them.
 -- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
--- - The group has missed entries: turns end even while entries keep coming, so that a member that has them gets the lock.
--- - An author has forked: each turn would repeat that author's entries, so the member keeps the lock while it is idle.
+-- - The group has missed entries: a member that holds them requests a turn, and turns then end even while entries keep coming.
+-- - An author has forked: each turn reads the whole journal, so the member keeps the lock while it is idle.
 -- - Its Lua does not return: the lock is not renewed. If it does return, later turns allow twice that time, so a long entry gets done.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
@@ -39,7 +39,8 @@ local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
 local ALONE = 2 -- seconds that a client may lack a linked holder, as in a move
 local IDLE_AFTER = 2 -- seconds without an entry until a turn ends
-local SHORT_TURN = 10 -- Seconds until a turn ends if the group has missed entries.
+local SHORT_TURN = 10 -- Seconds until a turn ends if another member requests one.
+local REQUEST_EVERY, REQUEST_TTL = 3, 8 -- Seconds between two requests for a turn, and until one expires.
 local PATIENCE = 8 -- Seconds that Lua may compute before the lock is left to expire.
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 
@@ -208,7 +209,7 @@ local function handle_window(self, lock)
       return
     elseif is_active(handler) then
       handler.entry, entry.fence = entry, lock.fence
-      local author, sequence, position = entry.author, entry.sequence, entry.position -- the handler may change its table
+      local author, sequence, position, hash = entry.author, entry.sequence, entry.position, entry.hash -- the handler may change its table
       local late = self.place:late_range(author, sequence)
       acks.offer(entry, self.place, late)
       local is_handled = self.handle(log, handler, entry)
@@ -219,7 +220,7 @@ local function handle_window(self, lock)
       elseif late then
         self.place:recover(late)
       end
-      self.place:advance(author, sequence)
+      self.place:mark_handled(author, sequence, hash)
       self.position, self.unsaved, self.save_at = position + 1, self.unsaved + 1, math.min(self.save_at, core.now() + SAVE_AFTER)
       handler.is_off = handler.is_off or handler.is_once
       if not handler.is_off and save_due(self, lock) then
@@ -290,12 +291,6 @@ local function may_idle(self)
   return self.position >= status.next
 end
 
----@param place holt.Place
----@return boolean
-local function should_yield(place)
-  return place:has_missed() and not place:has_fork()
-end
-
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
 local function follow(self, lock)
@@ -317,7 +312,7 @@ local function follow(self, lock)
       look_at, self.is_stuck = core.now() + LOOK, is_stuck(self)
       if self.is_stuck or (idle_alone(self) or 0) >= ALONE then
         return
-      elseif core.now() >= yield_at and should_yield(self.place) then
+      elseif core.now() >= yield_at and self.place:is_turn_requested() then
         return
       end
     end
@@ -331,6 +326,16 @@ local function follow(self, lock)
   end
 end
 
+-- This runs beside the wait for the lock, until it is canceled.
+---@param self holt.GroupMember
+local function request_turns(self)
+  while true do
+    core.sleep(REQUEST_EVERY)
+    local is_position_valid = self.idle_in ~= nil and self.idle_in == cluster_id(self)
+    self.place:request_turn(is_position_valid and self.position or 0, REQUEST_TTL)
+  end
+end
+
 -- If the last turn has ended at an unreadable entry, that stall stays listed until another member gets past the entry.
 ---@param self holt.GroupMember
 ---@return holt.Lock
@@ -341,6 +346,8 @@ local function await_lock(self)
     place:load()
     return not place:is_new(entry)
   end)
+  local requester = core.go_quiet(request_turns, self)
+  local _ <close> = defer(function() requester:cancel() end)
   return (must(log.node:lock("holt.group." .. self.id, LOCK)))
 end
 

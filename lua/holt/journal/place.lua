@@ -4,13 +4,14 @@
 -- The shared map `holt.places` has `{ sequence, round }` under `ID#AUTHOR`, and `true` under `ID#` once the group has begun. A save
 -- writes only the authors that have moved, and `round` counts the saves.
 --
--- - An author has forked: a sequence names several entries, so all its entries count as new.
+-- - An author has forked: a sequence names several entries, so holt.journal.forks tells which of its entries are new.
 -- - Retention has dropped the entries of an author: after a margin its record moves to holt.journal.retired. That is read
 --   only for an author without a record whose entries would otherwise count as new.
 -- - This member lacks entries that the place passes: they are saved in holt.journal.missed before a later entry is handled.
 -- - The cluster is restored: the place goes back with the handlers' writes, so a member discards what it remembers.
 -- @module holt.journal.place
 local core = require("holt.core")
+local forks = require("holt.journal.forks")
 local gaps = require("holt.journal.gaps")
 local missed = require("holt.journal.missed")
 local must = require("holt.util.must")
@@ -39,6 +40,7 @@ local BUCKETS = 32 -- in one read or transaction
 ---@field private moved table<string, true> The authors that the next save writes.
 ---@field private dropped string[] The authors that the next save retires.
 ---@field private forked table<string, true>
+---@field private forks holt.ForkedEntries
 ---@field private missed holt.SequenceRange[]
 ---@field private lacked holt.SequenceRange[] What the next save adds to the missed entries.
 ---@field private recovered holt.SequenceRange[] What it removes from them.
@@ -52,7 +54,8 @@ Place.__index = Place
 ---@return holt.Place
 function M.new(log, id, group)
   return setmetatable({ log = log, prefix = id .. "#", sequences = {}, rounds = {}, round = 1, moved = {}, dropped = {}, forked = {},
-    is_marked = false, group = group, id = id, recalled = {}, is_current = {}, missed = {}, lacked = {}, recovered = {} }, Place)
+    is_marked = false, group = group, id = id, recalled = {}, is_current = {}, missed = {}, lacked = {}, recovered = {},
+    forks = forks.new(log, MAP, id, group) }, Place)
 end
 
 ---Read the place from the cluster; what this member could not save stays. Raises an error table.
@@ -74,7 +77,9 @@ function Place:load()
   local was_dropped = self.is_marked and not is_marked
   if cluster ~= self.cluster or was_dropped then
     self.moved, self.recalled, self.lacked, self.recovered = {}, {}, {}, {}
+    self.forks = forks.new(self.log, MAP, self.id, self.group)
   end
+  self.forks:invalidate()
   for _, range in ipairs(self.recovered) do
     self.missed = missed.without(self.missed, range)
   end
@@ -89,7 +94,7 @@ end
 ---Whether the cluster has all that is known here.
 ---@return boolean
 function Place:is_saved()
-  if self.lacked[1] or self.recovered[1] then
+  if self.lacked[1] or self.recovered[1] or not self.forks:is_saved() then
     return false
   end
   return self.is_marked and not next(self.moved) and not self.dropped[1]
@@ -224,7 +229,7 @@ end
 ---@return boolean was_there
 function Place:drop(opts)
   local map, keys = self.log.node:map(MAP), {}
-  for _, kind in ipairs({ "#", "%#", "%@", "%-" }) do
+  for _, kind in ipairs({ "#", "%#", "%@", "%-", "%!", "%?", "%~" }) do
     for key in map:pairs({ prefix = self.id .. kind, linearizable = true, timeout = opts.timeout }) do
       keys[#keys + 1] = key
     end
@@ -259,6 +264,8 @@ function Place:save(opts)
     local ok, err
     if authors[1] then
       ok, err = map:set_all(records, opts)
+    elseif not self.forks:is_saved() then
+      ok, err = self.forks:save(opts)
     elseif not self.is_marked then
       ok, err = map:set(self.prefix, true, opts)
       self.is_marked = ok == true
@@ -291,16 +298,12 @@ function Place:is_new(entry)
   if not self.sequences[entry.author] then
     self:recall({ entry })
   end
-  if entry.sequence > self:done(entry.author) or self.forked[entry.author] then
+  if self.forked[entry.author] then
+    return self.forks:is_new(entry)
+  elseif entry.sequence > self:done(entry.author) then
     return true
   end
   return missed.find(self.missed, entry.author, entry.sequence) ~= nil
-end
-
----Whether the group has passed entries that some member may still have.
----@return boolean
-function Place:has_missed()
-  return self.missed[1] ~= nil
 end
 
 ---The missed entries that are dealt with once this entry is. Nil if it is not a missed one.
@@ -357,6 +360,17 @@ function Place:advance(author, sequence)
   end
 end
 
+---The handler is done with an entry.
+---@param author string
+---@param sequence integer
+---@param hash string
+function Place:mark_handled(author, sequence, hash)
+  self:advance(author, sequence)
+  if self.forked[author] then
+    self.forks:add(hash)
+  end
+end
+
 -- A position before which this holder has no entry of an author between two sequences. Nil if it has none at all.
 ---@param log holt.Log
 ---@param head holt.Head
@@ -377,6 +391,47 @@ local function start_of(log, head, from, to)
     return (core.journal_bounds(log[1]))
   end
   return position
+end
+
+-- Whether this holder may have entries of a range at `position` or behind it.
+---@param log holt.Log
+---@param head holt.Head
+---@param range holt.SequenceRange
+---@param position integer
+---@return boolean
+local function may_fill(log, head, range, position)
+  local behind = core.journal_find_number(log[1], head.author, math.max(range.to, head.horizon) + 1)
+  if behind and behind < position then
+    return false
+  end
+  return start_of(log, head, range.from, range.to) ~= nil
+end
+
+---Ask the handling member for a turn if this member holds entries that the group has missed. The caller repeats it, also after a failure.
+---@param position integer This member has dealt with all before it.
+---@param ttl number Seconds for which the request stands.
+function Place:request_turn(position, ttl)
+  local map, key = self:missed_key()
+  local ranges, heads = map:get(key), {}
+  if not ranges then
+    return
+  end
+  for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
+    heads[head.author] = head
+  end
+  for _, range in ipairs(ranges) do
+    if heads[range.author] and may_fill(self.log, heads[range.author], range, position) then
+      local _ <close> = quota.use_reserve()
+      map:set(self.id .. "%?", true, { ttl = ttl })
+      return
+    end
+  end
+end
+
+---Whether a member that holds missed entries waits for a turn.
+---@return boolean
+function Place:is_turn_requested()
+  return self.missed[1] ~= nil and self.log.node:map(MAP):get(self.id .. "%?") == true
 end
 
 ---The position of this holder before which no entry is new. It takes a few look-ups for each author that has new entries.
@@ -474,10 +529,19 @@ function Place:last_forgotten(heads)
   return known >= MARGIN and last or 0
 end
 
+---Where the sequence is stored up to which the absent entries of an author were reported.
+---@param author string
+---@return holt.Map map
+---@return string key
+function Place:absent_key(author)
+  return self.log.node:map(MAP), self.id .. "%~" .. author
+end
+
 ---All before this position is dealt with, also the entries that the handler does not want: a successor need not read them.
 ---@param position integer
 ---@return boolean has_new_fork Entries before the position may be new: find the start again.
 function Place:pass(position)
+  gaps.check_absent(self.log, self)
   gaps.pass(self.log, self, position)
   local horizons, passed, has_new_fork = {}, {}, false
   for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do

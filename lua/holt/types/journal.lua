@@ -104,7 +104,7 @@ local Log = {}
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
----| "gap" # (gap) `keep` dropped unread entries: `{ cursor, from, to }` in positions, or `{ group, author, node, sequence, count }`.
+---| "gap" # (gap) Unread entries are gone: positions `{ cursor, from, to }`, or `{ group, author, node, sequence, count, may_be_more }`.
 ---| "damaged" # (position) An entry is damaged on the disk. Linked holders give it back.
 ---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.
