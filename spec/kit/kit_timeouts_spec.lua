@@ -10,6 +10,21 @@ describe("a time-out in the kit", function()
     assert.error_matches(function() deaf:write(("x"):rep(8 << 20), { timeout = 0.01 }) end, "sleep takes no input")
   end)
 
+  it("fails test.stop_all if a program outlasts its signal", function()
+    local hung = test.program { "sleep", "600" }
+    local process = hung.process
+    finally(function()
+      hung.process = process
+      hung:stop("KILL")
+    end)
+    hung.process = { -- No signal ends it, as with a process that waits for a hanging disk.
+      kill = function() end,
+      is_running = function() return process:is_running() end,
+      wait = function(_, seconds) return process:wait(seconds) end,
+    }
+    assert.error_matches(function() test.stop_all { timeout = 0.01 } end, "waited 0.01 s for its end")
+  end)
+
   it("fails a link fault that is not confirmed, and may stand in the place of the other nodes #slow", function()
     local script = test.write("node.lua", "node = require('holt').node {}")
     local a = test.run(script, { name = "a" })
