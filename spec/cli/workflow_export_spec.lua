@@ -175,3 +175,25 @@ describe("the shell and the jobs of runs #slow", function()
     assert.matches("1 begun, 0 done, 1 failed", said(target, 0, "workflow", "get", "round", "r"))
   end)
 end)
+
+describe("an export of a run in a join with a time-out #slow", function()
+  it("has the outcome of the earlier join, and the deadline", function()
+    local script = [[
+      node = require("holt").node { cluster = { members = 1 } }
+      part = node:workflow("part", function(w) w:wait("go") end)
+      whole = node:workflow("whole", function(w)
+        local child = w:start("a", part)
+        local _, why = w:join(child, { timeout = 0 })
+        return { why.code, w:join(child, { timeout = 9000 }) }
+      end)
+      is_up = node:ready(600)]]
+    local path, source, target = test.folder() .. "/timed.ndjson", start("a", script), start("b", script)
+    source:eval("assert(whole:start('r'))")
+    local due = source:wait_for("whole:get('r').steps[3]").due
+    shell(source, "export", "--output", path)
+    shell(target, "import", path)
+    target:eval("assert(part:signal('whole/r/a', 'go'))")
+    assert.same({ "timeout", true }, target:wait_for("whole:get('r').result"))
+    assert.near(due, target:eval("whole:get('r').steps[3].due"), 0.001)
+  end)
+end)

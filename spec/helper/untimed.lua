@@ -8,9 +8,6 @@ return {
   { -- The transaction has the limit.
     Txn = "*",
   },
-  { -- The job or the child has the limit.
-    Run = "start join",
-  },
   { -- Their argument is the time to wait.
     holt = "sleep", Run = "sleep", Scenario = "run away",
   },
@@ -40,7 +37,7 @@ return {
     Test = "group folder write free_port free_ports program holt lua sim real",
     TestProgram = "output is_running describe_end pause resume close_input",
     TestNode = "address holt", TestGroup = "pause resume",
-    Run = "has again", History = "check", StandIn = "lose stop start publish notify",
+    Run = "has again start", History = "check", StandIn = "lose stop start publish notify",
     Scenario = [[now at random note go output state address always history stand_in cut heal delay throttle throttle_uplink bytes drop
       crash pause resume skew set_clock slow_disk hang_disk heal_disk replace add]],
   },

@@ -260,7 +260,7 @@ export type RunSummary = {
 };
 export type RunStep = {
     name: string;
-    kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "undo";
+    kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "deadline" | "undo";
     began: number;
     ended?: number;
     value?: any;

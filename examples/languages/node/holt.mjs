@@ -1412,7 +1412,8 @@ export class Queue {
  * @typedef {"running" | "waiting" | "stuck" | "done" | "failed" | "canceled"} RunState
  * @typedef {{ name: string, running: number, waiting: number, stuck: number, failing: number }} RunCounts
  * @typedef {{ id: string, state: RunState, tenant?: string, started: number, ended?: number, error?: string }} RunSummary
- * @typedef {{ name: string, kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "undo", began: number, ended?: number,
+ * @typedef {{ name: string, kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "deadline" | "undo",
+ *   began: number, ended?: number,
  *   value?: any, counts?: { begun: number, done: number, failed: number, total?: number },
  *   error?: string, due?: number, signals?: string[], signal?: string, target?: string, id?: string }} RunStep
  * @typedef {RunSummary & { workflow: string, version?: number, input?: any, result?: any, attempts?: number, is_canceled?: boolean,

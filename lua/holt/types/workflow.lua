@@ -120,12 +120,12 @@ function Node:workflows(options) end
 
 ---@class holt.StepInfo
 ---@field name string
----@field kind "step"|"txn"|"sleep"|"wait"|"child"|"job"|"each"|"undo"
+---@field kind "step"|"txn"|"sleep"|"wait"|"child"|"job"|"each"|"deadline"|"undo"
 ---@field began number
 ---@field ended? number
 ---@field value? any Its first result, while the run is open.
----@field error? string Why the child or job failed, or the transaction was aborted.
----@field due? number When the sleep ends, or the wait times out.
+---@field error? string Why the child or job failed, the join timed out, or the transaction was aborted.
+---@field due? number When the sleep ends, or the wait or join times out.
 ---@field signals? string[] What the wait is for.
 ---@field signal? string The signal that arrived.
 ---@field target? string The workflow of the child, or the queue of the job.
@@ -276,7 +276,10 @@ local Run = {}
 ---@field backoff? number|{ min?: number, max?: number } Replaces the queue's option for this job.
 ---@field timeout? number Seconds from when the job is due until it is canceled, and has failed. It covers all attempts.
 
----The options of `w:start` or `w:put` apply to each item.
+---@class holt.JoinOptions
+---@field timeout? number Seconds until the join returns `nil` and an error with the code `timeout`. The children and jobs continue.
+
+---The options of `w:start` or `w:put` apply to each item. So does `timeout`, which cancels a late child as it does a late job.
 ---@class holt.EachOptions: holt.BranchJobOptions
 ---@field limit? integer Items that are open at once, up to 1000. Default 100.
 ---@field failures? number Items that may fail before the call fails. Default 0.
@@ -366,9 +369,10 @@ function Run:put(name, queue, body, options) end
 ---Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. With a table, waits for all, and returns
 ---their results under the same keys, or `nil` and the first error: in the order of numeric keys, and then of the branches' names.
 ---@param branches holt.Branch|table<any, holt.Branch>
+---@param options? holt.JoinOptions
 ---@return any result
----@return string? why
-function Run:join(branches) end
+---@return string|holt.Error|nil why
+function Run:join(branches, options) end
 
 ---The same as `w:join(w:put(…))`.
 ---@param name string

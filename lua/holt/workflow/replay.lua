@@ -31,7 +31,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field target? any A workflow or a queue.
 ---@field input? any
 ---@field options? any Of a child, a job or a fan-out.
----@field branches? holt.workflow.Call[] The calls that began children and jobs which have not ended.
+---@field branches? holt.workflow.Call[] The calls that began children and jobs which have not ended. A `deadline` has all of its join.
 ---@field state? "done"|"failed"|"canceled"
 ---@field value? string
 ---@field error? any

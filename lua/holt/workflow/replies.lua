@@ -36,7 +36,7 @@ end
 ---@return holt.workflow.Outcome
 local function outcome_of(reply, record)
   if record and record.is_late and reply.error == CANCELED then
-    return { error = ("it did not end within %g s (option 'timeout')"):format(record.timeout) }
+    return { error = timers.words(record) }
   elseif reply.state ~= "done" then
     return { error = reply.error or "no reason was given" }
   elseif reply.error then

@@ -197,6 +197,19 @@ function M.snooze(t, run, due)
   end
 end
 
+-- Whether the time `due` of a record has come. If the clocks were set back to before its start, the time of day says nothing about a
+-- duration. The run's job has then become ready because the duration has elapsed.
+---@param record holt.workflow.Record
+---@param now number
+---@return boolean
+function M.is_over(record, now)
+  if not record.due then
+    return false
+  end
+  local is_set_back = not record.is_at and now < record.began - M.SET_BACK
+  return now >= record.due or is_set_back
+end
+
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@return holt.workflow.Record

@@ -32,7 +32,7 @@ class RunSummary(TypedDict):
 
 class RunStep(TypedDict):
     name: str
-    kind: Literal["step", "txn", "sleep", "wait", "child", "job", "each", "undo"]
+    kind: Literal["step", "txn", "sleep", "wait", "child", "job", "each", "deadline", "undo"]
     began: float
     ended: NotRequired[float]
     value: NotRequired[Any]

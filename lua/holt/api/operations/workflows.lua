@@ -55,7 +55,8 @@ local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."),
 local RESULT = { description = "What the function of a run that is done has returned." }
 
 local STEP = schema.object({
-  name = schema.bytes(""), kind = { type = "string", enum = { "step", "txn", "sleep", "wait", "child", "job", "each", "undo" } },
+  name = schema.bytes(""),
+  kind = { type = "string", enum = { "step", "txn", "sleep", "wait", "child", "job", "each", "deadline", "undo" } },
   began = time("When it began."), ended = time("When it ended."), due = time("When the sleep ends, or the wait times out."),
   value = { description = "Its first result, while the run is open." },
   error = schema.bytes("The child or job has failed, or the transaction was aborted."),

@@ -95,6 +95,8 @@ end
 local function awaited(run, step)
   if step.kind == "sleep" then
     return "sleeps until " .. time_text(step.due)
+  elseif step.kind == "deadline" then
+    return "joins until " .. time_text(step.due)
   elseif step.kind == "wait" then
     local names = {}
     for i, name in ipairs(step.signals) do

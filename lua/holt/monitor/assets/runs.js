@@ -78,7 +78,7 @@ function folded(steps) {
 function noteOf(step, run) {
   const isPending = !step.ended && !run.ended, due = words => isPending && step.due ? `${words} ${timeText(step.due)}` : "";
   if (step.error != null) return [marked("error", step.error)];
-  if (step.kind === "sleep") return [due("until")];
+  if (step.kind === "sleep" || step.kind === "deadline") return [due("until")];
   if (step.kind === "wait" && !step.signal) return [step.ended >= step.due ? "timed out" : `for ${step.signals}${due(", until")}`];
   return [step.note ?? step.signal ?? (step.kind === "job" ? `in ${step.target}` : ""), " ", make("code", {}, step.value ?? "")];
 }

@@ -1,8 +1,10 @@
 --- What a worker does for the children and jobs of a run: it starts, awaits and cancels them.
 -- @module holt.workflow.actions.branches
 local canceling = require("holt.workflow.branches.canceling")
+local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.branches.deadlock")
 local fan_out = require("holt.workflow.actions.each")
+local history = require("holt.workflow.calls.history")
 local launches = require("holt.workflow.branches.launch")
 local lists = require("holt.util.lists")
 local missing = require("holt.workflow.branches.missing")
@@ -89,6 +91,9 @@ function ACTIONS.join(run, call)
   if has_ended_some then
     return writes.refresh(run)
   end
+  if call.at then
+    due = math.min(due or math.huge, call.at)
+  end
   local is_over
   local ok, err = writes.commit(run, true, function(t)
     local present = tables.merged(t:get(run.store.runs, run.key .. awaited.name), { is_awaited = true })
@@ -102,6 +107,50 @@ function ACTIONS.join(run, call)
     return writes.refresh(run)
   end
   return ok, err
+end
+
+-- Record whether all branches of a join have ended by its deadline. Those that are open then do not wake the run.
+---@type holt.workflow.Action
+local function end_deadline(run, call)
+  local record = tables.merged(run.records[call.name], { ended = clock.now(run.store.node) })
+  for _, branch in ipairs(call.branches) do
+    local ended = run.records[branch.name].ended or math.huge
+    if ended > record.due then
+      record.error = ("%s did not end within the time-out of its join"):format(replays.words(branch))
+      break
+    end
+  end
+  return writes.noted(run, call, record, writes.commit(run, true, function(t)
+    for _, branch in ipairs(history.still_open(run.replay, call.branches)) do
+      if run.records[branch.name].is_awaited then
+        local present = tables.merged(t:get(run.store.runs, run.key .. branch.name))
+        present.is_awaited = nil
+        writes.write(t, run, branch, present)
+      end
+    end
+    writes.write(t, run, call, record)
+  end))
+end
+
+-- A join with a time-out.
+function ACTIONS.deadline(run, call)
+  local record = run.records[call.name]
+  if not record then
+    record = writes.new_record(run, call)
+    record.due = math.max(record.began, record.due)
+    return writes.noted(run, call, record, writes.commit(run, true, function(t) writes.write(t, run, call, record) end))
+  end
+  local open = history.still_open(run.replay, call.branches)
+  if open[1] then
+    if not writes.is_over(record, clock.now(run.store.node)) then
+      return ACTIONS.join(run, { kind = "join", branches = open, at = record.due })
+    end
+    local _, err = writes.refresh(run) -- Branches may have ended in time since the run was read.
+    if err then
+      return nil, err
+    end
+  end
+  return end_deadline(run, call)
 end
 
 -- All branches are canceled before the run waits for any of them.

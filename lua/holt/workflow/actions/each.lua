@@ -5,6 +5,7 @@
 -- it waits for the end of any item.
 -- @module holt.workflow.actions.each
 local admission = require("holt.workflow.admission")
+local canceling = require("holt.workflow.branches.canceling")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.branches.deadlock")
@@ -43,6 +44,7 @@ local ERRORS_MAX, ERROR_BYTES = 10, 500
 ---@field ended holt.workflow.Record[] The items that it counts.
 ---@field open holt.workflow.Record[] The other items that have a record.
 ---@field launches holt.workflow.Launch[]
+---@field due? number When the next open child times out.
 
 ---@param call holt.workflow.Call
 ---@param index integer
@@ -239,6 +241,9 @@ end
 ---@return any ...
 local function await_any(run, call, turn)
   local _, due = deadlock.resolve(run, turn.open, call.reason)
+  if turn.due then
+    due = math.min(due or math.huge, turn.due)
+  end
   local ok, err = commit(run, call, true, function(t)
     for _, item in t:pairs(run.store.runs, { prefix = run.key .. items.prefix(call.name) .. "-" }) do
       if item.ended or item.lost or item.is_missing then
@@ -281,12 +286,31 @@ local function resolve_missing(run, call, record)
   return relaunch.resolve(run, call, launch, call.reason)
 end
 
+-- The run waits in this call for as long as an item is open, so its own job is the timer of its children.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param turn holt.workflow.Turn
+local function cancel_late(run, call, turn)
+  for _, item in ipairs(turn.open) do
+    local is_pending = not (item.ended or item.is_late)
+    local is_timed = is_pending and item.kind == "child" and item.timeout
+    if is_timed and writes.is_over(item, clock.now(run.store.node)) then
+      canceling.late_item(run, item_name(call, item.index))
+      workers.restart_timeout(run.worker)
+    elseif is_timed then
+      turn.due = math.min(turn.due or math.huge, item.due)
+    end
+  end
+end
+
 ---@type holt.workflow.Action
 local function take_turn(run, call)
   local turn = new_turn(run, call)
   local absent = lists.filter(turn.open, missing.is_marked)[1]
   if absent then
     return resolve_missing(run, call, absent)
+  elseif not call.reason then
+    cancel_late(run, call, turn)
   end
   local counts = assert(turn.record.counts)
   if not call.reason and counts.failed <= (call.options.failures or defaults.each.failures) then

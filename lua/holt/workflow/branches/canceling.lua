@@ -1,4 +1,5 @@
---- Canceling the branches of a run that has failed or was canceled. The functions raise the errors of reads and writes.
+--- Canceling the branches of a run that has failed or was canceled, and children that are late.
+-- The functions raise the errors of reads and writes.
 -- @module holt.workflow.branches.canceling
 local admin = require("holt.jobs.admin")
 local clock = require("holt.cluster.clock")
@@ -11,6 +12,7 @@ local must = require("holt.util.must")
 local revival = require("holt.workflow.revival")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local timers = require("holt.workflow.branches.timers")
 local writes = require("holt.workflow.writes")
 
 local M = {}
@@ -100,6 +102,17 @@ function M.present(run, reason)
       end)
     end
   end
+end
+
+---Cancel a child of a fan-out whose time-out is over. Only the child's end ends its record, so one that is done first counts as done.
+---@param run holt.workflow.LeasedRun
+---@param name string Of the item's record.
+function M.late_item(run, name)
+  local item, key = run.items[name], run.key .. name
+  cancel(run, item, timers.words(item), function(t)
+    t:set(run.store.runs, key, tables.merged(t:get(run.store.runs, key), { is_late = true }))
+  end)
+  run.items[name] = tables.merged(item, { is_late = true })
 end
 
 -- An earlier run with the same id may have left entries too.

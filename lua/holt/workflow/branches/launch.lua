@@ -1,6 +1,7 @@
 --- Beginning a child or a job: `prepare` checks it and chooses its id, and `begin` is a part of a transaction.
 -- @module holt.workflow.branches.launch
 local canceling = require("holt.workflow.branches.canceling")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.keys")
@@ -141,6 +142,10 @@ local function start_child(t, run, launch, record, is_again)
   if record.is_taken then
     record.ended, record.error = record.began, ("the id '%s' is taken in workflow '%s'"):format(record.id, child.name)
     return
+  end
+  if record.timeout then
+    local now = clock.now(run.store.node)
+    record.due = math.max(launch.options.at or 0, now + (launch.options.delay or 0)) + record.timeout
   end
   local parent = { workflow = run.store.name, id = run.id, name = launch.name }
   local head = { input = launch.input, started = record.began, version = launch.target.version, parent = parent }

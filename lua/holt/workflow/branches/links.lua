@@ -14,8 +14,8 @@ local M = {}
 ---@class holt.workflow.Record
 ---@field key? string The key of the child.
 ---@field is_taken? boolean Another run had the child's id, so no child was started.
----@field timeout? number Of the job.
----@field is_late? boolean The job is canceled because its time-out is over.
+---@field timeout? number Of the job, or of the child of a fan-out.
+---@field is_late? boolean The branch is canceled because its time-out is over.
 
 ---@param id string Of the run.
 ---@return string

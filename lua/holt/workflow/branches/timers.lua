@@ -20,6 +20,13 @@ function M.id_of(job)
   return ("%d:%s:%s"):format(#job.target, job.target, job.id)
 end
 
+---Why a branch has failed whose time-out is over.
+---@param record holt.workflow.Record
+---@return string
+function M.words(record)
+  return ("it did not end within %g s (option 'timeout')"):format(record.timeout)
+end
+
 ---@param timer_id string
 ---@return { target: string, id: string }
 function M.job_of(timer_id)

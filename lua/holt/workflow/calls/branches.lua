@@ -2,6 +2,7 @@
 -- @module holt.workflow.calls.branches
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
+local errors = require("holt.errors")
 local history = require("holt.workflow.calls.history")
 local items = require("holt.workflow.branches.items")
 local options = require("holt.util.options")
@@ -16,6 +17,7 @@ local Branch = {}
 local OF_QUEUE = queue_values.RULES
 local CHILD_RULES = tables.merged(checks.PUT_RULES, { id = { "string" } })
 local JOB_RULES = tables.merged(checks.PUT_RULES, { attempts = OF_QUEUE.attempts, backoff = OF_QUEUE.backoff, timeout = OF_QUEUE.timeout })
+local JOIN_RULES = { timeout = { "number" } }
 local FAN_RULES = {
   limit = { "integer", min = 1, max = 1000 },
   failures = { "number", min = 0 },
@@ -24,12 +26,13 @@ local FAN_RULES = {
   tenant = { "string|function" },
 }
 local EACH_RULES = {
-  workflow = tables.merged(CHILD_RULES, FAN_RULES, { id = { "function" } }),
+  workflow = tables.merged(CHILD_RULES, FAN_RULES, { id = { "function" }, timeout = OF_QUEUE.timeout }),
   queue = tables.merged(JOB_RULES, FAN_RULES),
 }
 
 ---@class holt.workflow.Call
 ---@field is_joined? boolean A join has told the function how this branch ended.
+---@field joins? integer Number of the joins so far that had this branch as their first.
 ---@field is_again? boolean The last turn of this fan-out was refused.
 ---@field reason? string This fan-out is being canceled for this reason.
 
@@ -67,6 +70,9 @@ end
 ---@return holt.Branch
 function Run:start(name, workflow, input, opts)
   checks.handle("w:start", workflow, "workflow", history.enter(self, "start").run.store.node)
+  if type(opts) == "table" and rawget(opts, "timeout") then
+    arguments.refuse("w:start", "it does not wait; give the option 'timeout' to w:join")
+  end
   opts = check_options("w:start", opts, CHILD_RULES)
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
 end
@@ -94,7 +100,9 @@ end
 local function calls_of(replay, branches)
   local numbers, named, calls = {}, {}, {}
   for key, each in pairs(branches) do
-    if getmetatable(each) ~= Branch or each.replay ~= replay then
+    if key == "timeout" and type(each) == "number" then
+      arguments.refuse("w:join", "pass the options as the next argument, as in w:join({ a, b }, { timeout = 60 })")
+    elseif getmetatable(each) ~= Branch or each.replay ~= replay then
       arguments.refuse("w:join", "expected what w:start or w:put of this run has returned, or a table of that; got %s", type(each))
     elseif type(key) == "number" then
       numbers[#numbers + 1] = key
@@ -111,13 +119,49 @@ end
 
 ---@param replay holt.workflow.Replay
 ---@param calls holt.workflow.Call[]
+local function heed_cancel(replay, calls)
+  if replay.run.head.canceled_at then -- The cancel may have ended them since it was raised here.
+    for _, call in ipairs(calls) do
+      history.heed_cancel(replay, "\0" .. call.name)
+    end
+  end
+end
+
+-- A join with a time-out gets a record if it has to wait. From then on the record decides, whatever option the code has.
+---@param replay holt.workflow.Replay
+---@param calls holt.workflow.Call[] At least one.
+---@param seconds number
+---@return string|nil why The join has timed out.
+local function await_deadline(replay, calls, seconds)
+  local first = calls[1]
+  first.joins = (first.joins or 0) + 1
+  local name = ("%s (join %d)"):format(first.name, first.joins)
+  local record = replay.run.records[name]
+  if record and record.kind == "deadline" then
+    replay.unvisited = replay.unvisited - 1
+  elseif seconds == math.huge or not history.still_open(replay, calls)[1] then
+    return nil
+  elseif record or replay.used[name] then
+    arguments.refuse("w:join", "its time-out needs the name '%s'; give that step another name", name)
+  end
+  replay.used[name] = true
+  while not (record and record.ended) do
+    heed_cancel(replay, calls)
+    local open = history.still_open(replay, calls)[1]
+    if not (open or record) then
+      return nil
+    end
+    coroutine.yield({ kind = "deadline", name = name, label = open and "\0" .. open.name, branches = calls, seconds = seconds })
+    record = replay.run.records[name]
+  end
+  return record.error
+end
+
+---@param replay holt.workflow.Replay
+---@param calls holt.workflow.Call[]
 local function await(replay, calls)
   while true do
-    if replay.run.head.canceled_at then -- The cancel may have ended them since it was raised here.
-      for _, call in ipairs(calls) do
-        history.heed_cancel(replay, "\0" .. call.name)
-      end
-    end
+    heed_cancel(replay, calls)
     local open = history.still_open(replay, calls)
     if not open[1] then
       return
@@ -148,16 +192,15 @@ local function as_first_joined(replay, branches)
 end
 
 ---@param given any
----@param ... any
+---@param opts? { timeout?: number }
 ---@return any result
----@return string? why
-function Run:join(given, ...)
+---@return string|holt.Error|nil why
+function Run:join(given, opts)
   local replay = history.enter(self, "join")
-  if getmetatable((...)) == Branch then
+  if getmetatable(opts) == Branch then
     arguments.refuse("w:join", "got several branches; put them into one table, as in w:join { a, b }")
-  elseif ... ~= nil then
-    options.surplus("w:join", (...))
   end
+  local timeout = options.tolerate("w:join", opts, JOIN_RULES).timeout or math.huge
   local is_single = type(given) ~= "table" or getmetatable(given) == Branch
   local branches
   if is_single then
@@ -166,6 +209,10 @@ function Run:join(given, ...)
     branches = as_first_joined(replay, given)
   end
   local calls = calls_of(replay, branches)
+  local late = calls[1] and await_deadline(replay, calls, timeout)
+  if late then
+    return nil, errors.new("timeout", late)
+  end
   await(replay, calls)
   local records, results, why = replay.run.records, {}, nil
   for _, call in ipairs(calls) do

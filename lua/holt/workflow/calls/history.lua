@@ -11,7 +11,7 @@ M.Run = {}
 M.Run.__index = M.Run
 
 M.WORDS = { step = "step", txn = "transaction", sleep = "sleep", wait = "wait", child = "child", job = "job", undo = "undo",
-  each = "fan-out" }
+  each = "fan-out", deadline = "deadline" }
 
 ---@param w table
 ---@param method string
