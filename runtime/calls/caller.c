@@ -177,7 +177,10 @@ void holt__caller_watch(void *arg) {
 
 /* Whether the first link of a way takes the request now: 0, HOLT_ESTALLED or HOLT_EFULL. */
 static int check_room(const struct holt_edge *edge, const struct holt_wire_call *wire) {
-  int rc = holt_link_room(edge->link, HOLT_LANE_CALL, holt_wire_call_size(wire));
+  size_t len = holt_wire_call_size(wire);
+  int rc = holt_link_room(edge->link, HOLT_LANE_CALL, len);
+  /* A large request waits in the lane for the acknowledgement that holt_link_room has asked for. */
+  if (rc == HOLT_EAGAIN && holt_link_is_nearly_empty(edge->link, HOLT_LANE_CALL, len)) return 0;
   return rc == 0 || rc == HOLT_ESTALLED ? rc : HOLT_EFULL;
 }
 

@@ -377,6 +377,7 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
   case HOLT_WIRE_PING:
     if (conn->control.len < HOLT_CONTROL_MAX / 8) holt__conn_control(conn, HOLT_WIRE_PONG, NULL);
     holt__link_ack_now(conn->link);
+    conn->link->in[HOLT_LANE_CALL].is_ack_awaited = true;
     break;
   case HOLT_WIRE_START:
     if (holt_start_read(body, &session, &err) == 0)

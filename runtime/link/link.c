@@ -21,7 +21,8 @@ static const enum holt_lane numbered[] = {HOLT_LANE_CALL, HOLT_LANE_BUS, HOLT_LA
 #define NUMBERED_COUNT (sizeof numbered / sizeof numbered[0])
 
 /* Messages acknowledged at once after so many, or after so many bytes of the window. */
-#define ACK_EVERY 256
+#define ACK_EVERY       256
+#define ACKS_PER_WINDOW 4
 
 #define TO(state) HOLT_TO(HOLT_LINK_##state)
 static const unsigned MOVES[] = {
@@ -558,6 +559,11 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
   return has_credit(link, lane, len) && has_memory ? 0 : refuse_present(link, lane, has_memory);
 }
 
+bool holt_link_is_nearly_empty(struct holt_link *link, enum holt_lane lane, size_t len) {
+  if (!holt_link_is_up(link) || holt__links_are_short(link->links, true, len)) return false;
+  return holt__lane_out_cost(&link->out[lane]) < link->window / ACKS_PER_WINDOW;
+}
+
 /* Tell those who wait as soon as there is any room: an acknowledgement covers many messages, so this is not
  * done for each single one. Waiting for more room than that could wait for ever, when the other side waits
  * for us. */
@@ -735,9 +741,14 @@ void holt_link_consume(struct holt_link *link, enum holt_lane lane, uint64_t num
   if (number >> NUMBER_BITS != in->epoch) return; /* of a session that is over */
   holt__lane_in_consume(in, number & (((uint64_t)1 << NUMBER_BITS) - 1));
   if (!holt_link_is_up(link)) return;
-  if (in->done - in->acked >= ACK_EVERY || holt__lane_in_cost(in) >= link->window / 4) {
+  bool is_much =
+      in->done - in->acked >= ACK_EVERY || holt__lane_in_cost(in) >= link->window / ACKS_PER_WINDOW;
+  if (is_much || in->is_ack_awaited) {
     in->is_ack_due = in->done > in->acked;
-    if (in->is_ack_due) holt__conn_dirty(link->conn);
+    if (in->is_ack_due) {
+      in->is_ack_awaited = false;
+      holt__conn_dirty(link->conn);
+    }
   }
   if (!holt_timer_is_active(&link->ack_timer))
     holt_timer_start(&link->ack_timer, link->links->config.ack_interval_ms);

@@ -290,6 +290,9 @@ void *holt_link_data(const struct holt_link *link);
  * HOLT_ESTALLED a present peer that has given no credit for a second: drop it (holt_link_drop);
  * HOLT_EFULL absent with overflow "error". */
 int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len);
+/* Whether the lane holds so little that a peer which has handled all of it need not have acknowledged it,
+ * and there is memory for `len` more bytes. A message that has no room then is no sign of an overload. */
+bool holt_link_is_nearly_empty(struct holt_link *link, enum holt_lane lane, size_t len);
 /* Queue `msg` (retained); it is resent after each reconnect until acknowledged. Never refuses: call
  * holt_link_room first where waiting is possible. With an absent peer the oldest may be dropped for it. */
 void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg);

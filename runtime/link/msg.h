@@ -90,6 +90,7 @@ struct holt_lane_in {
   uint64_t open_cost; /* taken of the window by the messages in (done, received] … */
   uint64_t done_cost; /* … and by those that have been dealt with since the last acknowledgement */
   bool is_ack_due;
+  bool is_ack_awaited; /* a PING has come, and may have overtaken the message that it asks about */
   uint32_t
       *costs;     /* of each in (done, received], at number % cap; the highest bit: dealt with out of order */
   size_t cap;     /* power of two or 0 */
