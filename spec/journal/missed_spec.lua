@@ -181,6 +181,48 @@ describe("a group that has passed a gap", function()
     end)
   end
 
+  it("reports the entries that never came to a running member when a restore takes the place back", function()
+    simulate(function(s, step)
+      step("n1", "open({ entries = 5 }) serve()")
+      step("n2", "open() write(20)")
+      s:restart("n2")
+      s:ready()
+      step("n1", "write(5)")
+      step("n1", "log:close() open({ entries = 5 })")
+      step("n3", "open()")
+      step("n3", "serve()")
+      assert.equal(0, s:eval("n3", "lacked"))
+      -- A client that outlives a restore sees an older place in a cluster with another id.
+      step("n3", [[local places, core = node:map("holt.places"), require("holt.core")
+        assert(places:clear())
+        assert(places:set("j/g/E#", true))
+        local status_of = core.cluster_status
+        function core.cluster_status(...)
+          local status = status_of(...)
+          status.id = "restored"
+          return status
+        end]])
+      assert.is_true(s:eval("n3", "lacked") >= 20)
+    end)
+  end)
+
+  for when, is_early in pairs({ ["has handled them"] = true, ["has begun behind them"] = false }) do
+    it("reports no gap at a new disk for dropped entries if it " .. when, function()
+      simulate(function(s, step)
+        step("n1", "open({ entries = 5 })" .. (is_early and "serve()" or ""))
+        step("n2", "open({ entries = 5 }) write(4) holt.sleep(3) write(4)")
+        s:restart("n2")
+        s:ready()
+        step("n1", "write(5)")
+        step("n1", "log:off('E') serve()")
+        step("n1", "log:off('E')")
+        step("n3", "open()")
+        step("n3", "serve()")
+        assert.same({ 0, 0 }, { s:eval("n1", "lacked"), s:eval("n3", "lacked") })
+      end)
+    end)
+  end
+
   it("gives the run of a late entry the keys that it has in order", function()
     simulate(function(s, step)
       overtake(s, step)

@@ -99,6 +99,12 @@ local function nodes_of(log)
   return nodes
 end
 
+---The place has gone back, so the earlier checks and reports do not cover what it lacks now.
+---@param place table A holt.Place.
+function M.reset(place)
+  reported[place], checked[place] = {}, nil
+end
+
 ---Report the authors of which a group has missed entries. A group that only begins has missed nothing.
 ---@param log holt.Log
 ---@param place table A holt.Place.

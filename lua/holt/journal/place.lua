@@ -78,6 +78,7 @@ function Place:load()
   if cluster ~= self.cluster or was_dropped then
     self.moved, self.recalled, self.lacked, self.recovered = {}, {}, {}, {}
     self.forks = forks.new(self.log, MAP, self.id, self.group)
+    gaps.reset(self)
   end
   self.forks:invalidate()
   for _, range in ipairs(self.recovered) do
