@@ -118,6 +118,21 @@ describe("a journal whose schema goes back", function()
     assert.same("schema_conflict", open(narrow))
   end)
 
+  it("does not take a narrower type while it cannot read its entries", function()
+    local narrow = proto("int32 n = 3;")
+    open(narrow)
+    open(proto("int64 n = 3;"))
+    a:eval([[assert(log:emit("Sale", { n = 1 << 40 }))
+      local core = require("holt.core")
+      local read = core.journal_read
+      function core.journal_read(_, position)
+        core.journal_read = read
+        return {}, position, require("holt.errors").new("io", "the disk fails")
+      end]])
+    assert.same("io", open(narrow))
+    assert.same("schema_conflict", open(narrow))
+  end)
+
   it("refuses a narrower type for a value that arrived before the wider schema", function()
     local narrow, wide = proto("int32 n = 3;"), proto("int64 n = 3;")
     open(narrow)

@@ -5,7 +5,7 @@ local SCRIPT = [[
 holt = require("holt")
 node = holt.node { cluster = { members = 3 } }
 function open(given)
-  given.codec = "json"
+  given.codec = given.codec or "json"
   log = assert(node:journal("j", given))
   log.events:on("refused", function() end)
 end
@@ -143,6 +143,12 @@ describe("the first opening of a journal in a process", function()
     after_restart(function(s, count)
       reload(s, { keep = { entries = 5 } }, { fail = true })
       assert.equal(20, count())
+    end)
+  end)
+
+  it("leaves the options to the next reload if its own fails", function()
+    after_restart(function(s, count)
+      reload(s, { keep = { entries = 1 } }, { fail = true })
       reload(s, { keep = { entries = 5 } })
       assert.equal(5, count())
       reload(s, {})
@@ -156,6 +162,38 @@ describe("the first opening of a journal in a process", function()
       reload(s, { keep = { entries = 5 } }, { fail = true })
       s:eval("n1", "open({ keep = { entries = 5 } })")
       assert.equal(5, count())
+    end)
+  end)
+
+  for name, value in pairs({ fetch = false, authors = { ("0"):rep(64) } }) do
+    it(("does not pass on the option %s of a failed reload"):format(name), function()
+      for _, opening in ipairs({ "open({})", "node:journal('j')" }) do
+        after_restart(function(s, count)
+          reload(s, { [name] = value }, { fail = true })
+          s:eval("n1", opening .. " return true")
+          s:eval("n2", "open({}) write(3)")
+          assert.equal(23, count(), opening)
+        end)
+      end
+    end)
+  end
+
+  it("does not pass on the codec of a failed reload", function()
+    local script = test.write("codec.lua", [[
+      holt = require("holt")
+      node = holt.node {}
+      for name, codec in pairs(holt.stash.given or {}) do assert(node:journal(name, { codec = codec })) end
+      function stored(log)
+        assert(log:emit("E", "fig"))
+        return log:read { filter = "E", raw = true }:next().payload
+      end]])
+    test.sim("codec", { script = script, seeds = 1, nodes = 1 }, function(s)
+      s:run(1)
+      reload(s, { a = "msgpack", b = "msgpack", c = "msgpack" }, { fail = true })
+      assert.equal("fig", s:eval("n1", "stored(node:journal('a'))"))
+      assert.equal('"fig"', s:eval("n1", "stored(node:journal('b', { codec = 'json' }))"))
+      reload(s, { c = "json" })
+      assert.equal('"fig"', s:eval("n1", "stored(node:journal('c'))"))
     end)
   end)
 

@@ -89,17 +89,23 @@ end
 ---@param misreading holt.Misreading
 ---@param may_yield boolean
 ---@return string|nil
+---@return holt.Error? err A read has failed, so the answer is unknown.
 local function find_misread(box, misreading, may_yield)
   local position, limit = core.journal_bounds(box)
   while true do
-    local entries, after = core.journal_read(box, position --[[@as integer]], BATCH, nil, limit --[[@as integer]])
-    for _, entry in ipairs(entries or {}) do
+    local entries, after, err = core.journal_read(box, position --[[@as integer]], BATCH, nil, limit --[[@as integer]])
+    if not entries then
+      return nil, after --[[@as holt.Error]]
+    end
+    for _, entry in ipairs(entries) do
       local text = misreading(entry.name, entry.payload)
       if text then
         return ("at position %d, %s"):format(entry.position, text)
       end
     end
-    if not entries or after <= position then
+    if err and (err.code ~= "corrupt" or after <= position) then
+      return nil, err
+    elseif after <= position then
       return nil
     elseif may_yield then
       core.sleep(0)
@@ -112,6 +118,7 @@ end
 ---@param schema holt.Schema
 ---@param may_yield boolean
 ---@return string|nil
+---@return holt.Error? err A read has failed, so the answer is unknown.
 function History:conflict(schema, may_yield)
   for _, old in ipairs(self.schemas) do
     local problems = compatible.conflicts(old, schema, self.current)

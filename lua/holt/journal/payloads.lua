@@ -45,8 +45,11 @@ end
 
 -- A schema is refused where entries that are here could be read wrongly with it.
 local function conflict(past, name, schema, may_yield)
-  local problems = past:conflict(schema, may_yield)
-  if not problems then
+  local problems, err = past:conflict(schema, may_yield)
+  if err then
+    local message = ("journal '%s': cannot check its entries against the schema: %s"):format(name, err.message)
+    return errors.new(err.code, message, { cause = err })
+  elseif not problems then
     return nil
   end
   local title, file, first_step = schema.name, schema.name, ""
@@ -144,10 +147,11 @@ end
 ---@param box userdata
 ---@param name string
 ---@param given { schema?: string|holt.Schema, codec?: string|table }
+---@param may_yield boolean
 ---@return holt.JournalCodecs|nil
 ---@return holt.Error?
-function M.renew(made, box, name, given)
-  local wanted, err = plan(box, name, given, true)
+function M.renew(made, box, name, given, may_yield)
+  local wanted, err = plan(box, name, given, may_yield)
   if not wanted then
     return nil, err
   end

@@ -1,6 +1,7 @@
 --- `node:journal` for a journal that is open. A new run of the script brings its options; only the kind of codec cannot change.
 -- @module holt.journal.reopen
 local arguments = require("holt.util.arguments")
+local core = require("holt.core")
 local payloads = require("holt.journal.payloads")
 local peers = require("holt.journal.peers")
 local reload = require("holt.script.reload")
@@ -25,6 +26,17 @@ local function decides(log, run)
   return run.state == "preparing"
 end
 
+-- The value of an option that no reload changes. A journal that was opened without a codec has its stored one.
+---@param log table
+---@param name string
+---@return any
+local function fixed_option(log, name)
+  if name == "codec" and not log.given.codec then
+    return (core.journal_note(log[1], "codec"))
+  end
+  return log.given[name]
+end
+
 -- Raises if an option contradicts what holds for this run.
 ---@param log table
 ---@param given table
@@ -35,7 +47,7 @@ local function check(log, given, run)
     local is_new_schema = name == "schema" and not log.given.codec
     local held = asked[name]
     if not is_new_schema and not settings.NAMES[name] then
-      if not reload.is_alike(log.given[name], value) then
+      if not reload.is_alike(fixed_option(log, name), value) then
         arguments.refuse("node:journal", OTHER .. "; a reload cannot change it, so restart the node", log.name, name)
       end
     elseif held == nil then
@@ -98,7 +110,7 @@ local function open_in_new_run(log, given, run, addresses)
   local is_first = not (asked.schema or asked.codec)
   local brings_codecs = given.schema or given.codec
   if is_live and is_first and brings_codecs then
-    local ok, err = payloads.renew(log.codecs, log[1], log.name, given)
+    local ok, err = payloads.renew(log.codecs, log[1], log.name, given, true)
     if not ok then
       return nil, err
     end
@@ -112,6 +124,25 @@ local function open_in_new_run(log, given, run, addresses)
   return log
 end
 
+-- Only a refused reload has opened the journal, so this call counts as its opening.
+---@param log table
+---@param given table
+---@param run holt.Scope
+---@param addresses string[]
+---@return holt.Log|nil
+---@return holt.Error?
+local function take_over(log, given, run, addresses)
+  local ok, err = payloads.renew(log.codecs, log[1], log.name, given, false)
+  if not ok then
+    return nil, err
+  end
+  log.given, log.run = given, run.number
+  settings.open(log)
+  peers.redial(log)
+  peers.announce(log, addresses)
+  return log
+end
+
 ---@param log table
 ---@param given table
 ---@param addresses string[] Where others reach the node.
@@ -119,7 +150,9 @@ end
 ---@return holt.Error?
 return function(log, given, addresses)
   local run = scope.current() or scope.latest
-  if next(given) and run.number ~= log.run then
+  if settings.is_abandoned(log) then
+    return take_over(log, given, run, addresses)
+  elseif next(given) and run.number ~= log.run then
     return open_in_new_run(log, given, run, addresses)
   elseif log.is_of_top_level and run.number ~= log.run then
     scope.before_active(function() note_unchanged(log, run) end)

@@ -13,6 +13,27 @@ M.NAMES = { announce = true, authors = true, fetch = true, keep = true, max_entr
 
 ---@type table<holt.Node, table<string, table>> The options that the runtime has, by journal. It keeps them after a close.
 local configured = setmetatable({}, { __mode = "k" })
+---@type table<table, holt.Scope> The run that has made a log or a value of `configured`, until that run becomes active.
+local proposers = setmetatable({}, { __mode = "k" })
+
+---@param made table
+local function note_proposer(made)
+  proposers[made] = scope.current()
+  versioned.when_active(function() proposers[made] = nil end)
+end
+
+---@param made table
+---@return boolean
+local function is_refused(made)
+  return proposers[made] ~= nil and proposers[made].state == "closed"
+end
+
+---Whether only a refused reload has given this journal options.
+---@param log table
+---@return boolean
+function M.is_abandoned(log)
+  return log.is_of_top_level == nil and is_refused(log)
+end
 
 ---The names of `keep.confirmed_by` as a list.
 ---@param keep table|nil
@@ -105,6 +126,7 @@ local function record(log, given)
     keep = given.keep and tables.merged(given.keep),
     max_entry_bytes = given.max_entry_bytes,
   }
+  note_proposer(configured[log.node][log.name])
 end
 
 ---@param log table
@@ -119,10 +141,11 @@ end
 ---@param log table
 function M.open(log)
   M.note_opener(log)
+  note_proposer(log)
   configured[log.node] = configured[log.node] or {}
   local former = configured[log.node][log.name]
   local wanted = log.given
-  if former then
+  if former and not is_refused(former) then
     wanted = changed(former, log.given)
     log.settings = former
     log.asked[scope.current() or scope.latest] = wanted
