@@ -17,7 +17,6 @@ local PIECE, PIECE_MAX = 64 * 1024, 16 * 1024 * 1024
 local LINE_MAX = defaults.file_read.max_bytes
 local READ_RULES = { max_bytes = { "integer", min = 0 }, timeout = { "seconds" } }
 local READS = lists.set({ "open", "read", "stat", "list" })
-local DESTRUCTIVE = lists.set({ "create", "replace", "rename", "remove" })
 local MODES = { r = "open", w = "create", a = "append" }
 
 local workers = semaphore.new(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
@@ -120,13 +119,13 @@ local function within(what, timeout, f, subject, argument)
   return errors.fail("timeout", text)
 end
 
--- As `call`, for an operation that changes these paths. A cancel does not stop a worker thread, so an operation that could undo a later
--- write is always an attempt.
+-- As `call`, for an operation that changes these paths. A cancel does not stop a worker thread, so each change is an attempt, which
+-- later changes can wait for.
 local function change(paths, verb, path, operation, subject, argument)
   local attempt = attempts[coroutine.running()]
   if attempt then
     attempt.paths = lists.set(paths)
-  elseif DESTRUCTIVE[operation] then
+  elseif paths[1] then
     return within(verb, nil, function() return change(paths, verb, path, operation, subject, argument) end)
   end
   await_overdue(paths)

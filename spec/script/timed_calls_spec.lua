@@ -90,6 +90,26 @@ describe("a disk that hangs", function()
     end)
   end
 
+  it("lets no append overtake a canceled write", function()
+    local path, hanging, begun, worker = test.write("a", ""), core.fs, core.gate(), nil
+    local file <close> = assert(holt.file.open(path, "a"))
+    core.fs = function(...)
+      core.fs, worker = fs, holt.go(hanging, ...)
+      begun:open()
+      return select(2, worker:join())
+    end
+    disk:shut()
+    local task = holt.go(file.write, file, "1")
+    begun:wait()
+    task:cancel()
+    task:join()
+    local later = holt.go(holt.file.append, path, "2")
+    later:join(0.1)
+    disk:open()
+    assert(worker:join() and later:join())
+    assert.equal("12", holt.file.read(path))
+  end)
+
   it("closes a file behind a write that waits for a late one", function()
     local path = test.write("a", "")
     local file = assert(holt.file.open(path, "a"))
