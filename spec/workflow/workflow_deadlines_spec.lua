@@ -134,6 +134,36 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
   end)
 end
 
+describe("a time-out under clocks that are set back", function()
+  local function outcome(input)
+    local value
+    flows.at_member(TIMED, function(s, at)
+      s:eval(at, "flow:start('r', ...) holt.sleep(2)", input)
+      for _, name in ipairs(s.nodes) do s:skew(name, -86400) end
+      value = result(s, at, "r")
+    end)
+    return value
+  end
+
+  it("does not end a join when one child ends", function()
+    local sleeps = { 1, 22, 10, 12, 14, 16, 18, 20 }
+    assert.same({ sleeps, sleeps }, outcome({ timeout = 100, table.unpack(sleeps) }))
+  end)
+
+  it("does not take a child that has ended before for late", function()
+    assert.same({ { 1, 20 }, { 1, 20 } }, outcome({ 1, 20, busy = 15, timeout = 100 }))
+  end)
+
+  it("still ends a join", function()
+    assert.same({ "timeout", { 40 } }, outcome({ 40 }))
+  end)
+
+  it("cancels only the late children of a fan-out", function()
+    local summary = outcome({ each = { 10, 15, 900 }, options = { timeout = 20, failures = 3 } })
+    assert.same({ 2, 1 }, { summary.done, summary.failed })
+  end)
+end)
+
 describe("a misplaced time-out", function()
   it("is refused with its right place", function()
     flows.at_member([[

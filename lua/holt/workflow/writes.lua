@@ -197,17 +197,15 @@ function M.snooze(t, run, due)
   end
 end
 
--- Whether the time `due` of a record has come. If the clocks were set back to before its start, the time of day says nothing about a
--- duration. The run's job has then become ready because the duration has elapsed.
+-- New times for a time-out, if the clocks were set back to before its start. It begins again, since the elapsed time is unknown: the end
+-- of a branch wakes a run as its timer does.
 ---@param record holt.workflow.Record
 ---@param now number
----@return boolean
-function M.is_over(record, now)
-  if not record.due then
-    return false
+---@return { began: number, due: number }|nil
+function M.restarted(record, now)
+  if now < record.began - M.SET_BACK then
+    return { began = now, due = now + (record.due - record.began) }
   end
-  local is_set_back = not record.is_at and now < record.began - M.SET_BACK
-  return now >= record.due or is_set_back
 end
 
 ---@param run holt.workflow.LeasedRun

@@ -114,8 +114,8 @@ end
 local function end_deadline(run, call)
   local record = tables.merged(run.records[call.name], { ended = clock.now(run.store.node) })
   for _, branch in ipairs(call.branches) do
-    local ended = run.records[branch.name].ended or math.huge
-    if ended > record.due then
+    local ended = run.records[branch.name].ended
+    if not ended or math.min(ended, record.ended) > record.due then -- An end lies ahead if the clocks were set back since.
       record.error = ("%s did not end within the time-out of its join"):format(replays.words(branch))
       break
     end
@@ -132,17 +132,29 @@ local function end_deadline(run, call)
   end))
 end
 
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@return any ...
+local function set_deadline(run, call, record)
+  return writes.noted(run, call, record, writes.commit(run, true, function(t) writes.write(t, run, call, record) end))
+end
+
 -- A join with a time-out.
 function ACTIONS.deadline(run, call)
   local record = run.records[call.name]
   if not record then
     record = writes.new_record(run, call)
     record.due = math.max(record.began, record.due)
-    return writes.noted(run, call, record, writes.commit(run, true, function(t) writes.write(t, run, call, record) end))
+    return set_deadline(run, call, record)
   end
   local open = history.still_open(run.replay, call.branches)
   if open[1] then
-    if not writes.is_over(record, clock.now(run.store.node)) then
+    local now = clock.now(run.store.node)
+    local times = writes.restarted(record, now)
+    if times then
+      return set_deadline(run, call, tables.merged(record, times))
+    elseif now < record.due then
       return ACTIONS.join(run, { kind = "join", branches = open, at = record.due })
     end
     local _, err = writes.refresh(run) -- Branches may have ended in time since the run was read.

@@ -18,6 +18,7 @@ local launches = require("holt.workflow.branches.launch")
 local links = require("holt.workflow.branches.links")
 local lists = require("holt.util.lists")
 local missing = require("holt.workflow.branches.missing")
+local must = require("holt.util.must")
 local relaunch = require("holt.workflow.branches.relaunch")
 local replay_cache = require("holt.workflow.replay_cache")
 local show = require("holt.util.show")
@@ -286,6 +287,26 @@ local function resolve_missing(run, call, record)
   return relaunch.resolve(run, call, launch, call.reason)
 end
 
+-- When a child times out. Raises the error of a write.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param item holt.workflow.Record
+---@return number|nil
+local function due_of(run, call, item)
+  local times = writes.restarted(item, clock.now(run.store.node))
+  if not times then
+    return item.due
+  end
+  times.due = math.max(times.due, (call.options.at or 0) + item.timeout)
+  local name = item_name(call, item.index)
+  must(writes.commit(run, false, function(t)
+    t:set(run.store.runs, run.key .. name, tables.merged(t:get(run.store.runs, run.key .. name), times))
+  end))
+  run.items[name] = tables.merged(item, times)
+  workers.restart_timeout(run.worker)
+  return times.due
+end
+
 -- The run waits in this call for as long as an item is open, so its own job is the timer of its children.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
@@ -294,11 +315,12 @@ local function cancel_late(run, call, turn)
   for _, item in ipairs(turn.open) do
     local is_pending = not (item.ended or item.is_late)
     local is_timed = is_pending and item.kind == "child" and item.timeout
-    if is_timed and writes.is_over(item, clock.now(run.store.node)) then
+    local due = is_timed and due_of(run, call, item)
+    if due and due <= clock.now(run.store.node) then
       canceling.late_item(run, item_name(call, item.index))
       workers.restart_timeout(run.worker)
-    elseif is_timed then
-      turn.due = math.min(turn.due or math.huge, item.due)
+    elseif due then
+      turn.due = math.min(turn.due or math.huge, due)
     end
   end
 end

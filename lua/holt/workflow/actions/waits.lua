@@ -24,6 +24,19 @@ local function record_of(run, call)
   return record
 end
 
+-- Whether the time of a sleep or wait is over. If the clocks were set back to before its start, the time of day says nothing about a
+-- duration. The run's job has then become ready because the duration has elapsed.
+---@param record holt.workflow.Record
+---@param now number
+---@return boolean
+local function is_over(record, now)
+  if not record.due then
+    return false
+  end
+  local is_set_back = not record.is_at and now < record.began - writes.SET_BACK
+  return now >= record.due or is_set_back
+end
+
 -- The place in the inbox of the oldest awaited signal that was sent in time.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
@@ -71,7 +84,7 @@ end
 function ACTIONS.sleep(run, call)
   local record = record_of(run, call)
   local now = clock.now(run.store.node)
-  if writes.is_over(record, now) then
+  if is_over(record, now) then
     record.ended = now
   end
   return commit(run, call, record, {})
@@ -87,7 +100,7 @@ function ACTIONS.wait(run, call)
     local signal = table.remove(inbox, place)
     record.signal, record.value, record.ended = signal.name, signal.value, now
     changes.inbox = #inbox > 0 and inbox
-  elseif writes.is_over(record, now) then
+  elseif is_over(record, now) then
     record.ended = now
   else
     changes.awaited = call.signals
