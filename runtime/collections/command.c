@@ -220,6 +220,7 @@ int holt__command_view(struct holt__command_view *view, struct holt_buf bytes) {
 uint8_t holt_command_kind(struct holt_buf command) {
   struct holt__command_view view; /* too large to be zeroed for each command */
   view.rest = holt_reader(command);
+  view.version = 1;
   holt_read_u16(&view.rest); /* version and flags */
   read_objects(&view);
   return view.rest.failed || view.object_count == 0 ? 0 : view.objects[0].kind;
