@@ -31,6 +31,7 @@ void holt__suspect_add(struct holt_collections *c, enum holt__suspicion why, str
 void holt__suspect_key(struct holt_collections *c, const struct holt_object *object, struct holt_buf key) {
   if (key.len <= strlen(OPEN) || key.data[key.len - 1] != 0) return;
   if (memcmp(key.data, OPEN, strlen(OPEN)) != 0 || !holt__workflow_owns(object, ".runs")) return;
+  if (memchr(key.data, 0, key.len - 1)) return; /* The key of a page of w:each ends in a zero too. */
   holt__suspect_add(c, HOLT__SUSPECT_HEAD, holt_buf_text(object->name), holt_buf(NULL, 0));
 }
 

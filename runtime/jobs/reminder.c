@@ -17,7 +17,7 @@ enum { DELAY_MS = 20000, NAME_BYTES = UINT8_MAX + sizeof ".replies" };
 static const char OPEN[] = "open:", ID[] = "(search after a purge) ";
 
 /* The bodies, in MessagePack. A worker of release 0.3 fails on a number, so the job stays for a newer worker.
- * It acknowledges a text, so an upgrade alone causes no failures. */
+ * It acknowledges a text, so an upgrade or import alone causes no failures. */
 static const uint8_t NUMBER = 0, EMPTY_TEXT = 0xa0;
 
 static const char *name_of(char out[NAME_BYTES], const struct holt__suspect *suspect, const char *suffix) {
@@ -103,12 +103,12 @@ static void put(struct holt__run *run, const struct holt__suspect *suspect) {
   if (!replies) return;
   struct holt_writer id = {0};
   if (choose_id(replies, &id)) {
+    bool is_removal = suspect->why == HOLT__SUSPECT_JOB || suspect->why == HOLT__SUSPECT_QUEUE;
     struct holt__job job = {.number = holt__job_number(run, replies),
                             .rank = HOLT__RANK,
                             .due_ms = holt__job_after(run, DELAY_MS),
                             .id = holt_buf(id.data, id.len),
-                            .body =
-                                holt_buf(suspect->why == HOLT__SUSPECT_UPGRADE ? &EMPTY_TEXT : &NUMBER, 1)};
+                            .body = holt_buf(is_removal ? &NUMBER : &EMPTY_TEXT, 1)};
     holt__id_forget(run, replies, job.id);
     holt__id_remember(run, replies, job.id, job.number, 0);
     holt__job_admit(run, replies, &job);

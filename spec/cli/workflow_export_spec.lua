@@ -100,6 +100,24 @@ describe("an import beside an operator and new runs #slow", function()
   end)
 end)
 
+describe("an import of a timer and a reminder that the cluster has already", function()
+  it("leaves no failing job", function()
+    local path, node = test.folder() .. "/runs.ndjson", start("a", [[
+      node = require("holt").node { cluster = { members = 1 } }
+      slips, replies = node:queue("slips"), node:queue("workflow.pay.replies")
+      pay = node:workflow("pay", function(w) return w:job("slip", slips, 1, { timeout = 9000 }) end)
+      is_up = node:ready(600) and replies:pause() and pay:start("r")]])
+    node:wait_for("pay:counts().waiting == 1")
+    node:eval("assert(node:queue('workflow.pay.jobs'):clear())")
+    node:wait_for("pay:counts().stuck == 1")
+    shell(node, "export", "workflow.pay", "--output", path)
+    shell(node, "import", path)
+    node:eval("for _, job in ipairs(replies:page().jobs) do replies:promote(job.number) end replies:resume()")
+    node:wait_for("#replies:page().jobs == replies:counts().failing")
+    assert.equal(0, node:eval("replies:counts().failing"))
+  end)
+end)
+
 describe("an imported misfit", function()
   it("stays before the later runs of its key, under the options of this cluster", function()
     local script = [[

@@ -102,3 +102,22 @@ describe("a run whose job the previous release has purged", function()
     await_stuck(member)
   end)
 end)
+
+describe("an import of runs", function()
+  releases.one("HOLT_OLD", "leaves no job on which a worker of the previous release fails", function(old, new)
+    test.executable = new
+    local member = test.start { name = "m", script = 'node = require("holt").node { request_timeout = 60, cluster = { members = 1 } }' }
+    member:wait_for("node:ready(1)")
+    member:eval([[
+      local flow = node:workflow("flow")
+      assert(flow:start("r", nil, { delay = 9000 }))
+      local entries = assert(flow.store.runs:export())
+      assert(flow.store.runs:clear() and flow.store.runs:import(entries))
+      replies = node:queue("workflow.flow.replies")
+      assert(replies:promote("(search after a purge) 1"))]])
+    test.executable = old
+    test.start { name = "c", script = CLIENT .. " node:workflow('flow', function() end)", connect = { member }, listen = false }
+    member:wait_for("#replies:page().jobs == replies:counts().failing")
+    assert.equal(0, member:eval("replies:counts().failing"))
+  end)
+end)

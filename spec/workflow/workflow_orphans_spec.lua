@@ -11,6 +11,7 @@ local SCRIPT = [[
   slips:work(function() holt.sleep(1) end)
   flow = node:workflow("flow", { attempts = 1 }, function(w, how)
     if how == "job" then return w:job("a", slips, 1, { timeout = 500 }) end
+    if how == "each" then return w:each("a", slips, function() return { 1, 2 } end) end
     if how == "unheeded" then w:put("a", slips, 1, { timeout = 500 }) return end
     w:step("check", function() if how == "broken" then return nil, "a bug" end end)
     w:wait("go")
@@ -82,12 +83,13 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
     it("does not search after ordinary work", function()
       scenario(SCRIPT, function(s, at)
         s:eval(at, [[
-          for _, how in ipairs { "job", "unheeded", "broken", "canceled", "forced", "open" } do assert(flow:start(how, how)) end
+          for _, how in ipairs { "job", "each", "unheeded", "broken", "canceled", "forced", "open" } do assert(flow:start(how, how)) end
           holt.sleep(5)
           assert(flow:retry("broken") and flow:cancel("canceled") and flow:cancel("forced", { force = true }))
           holt.sleep(5)
           assert(flow:cancel("broken", { force = true }))]])
         s:run(600)
+        assert.equal("done", s:eval(at, "flow:get('each').state"))
         assert.same({}, flows.counts(s))
       end)
     end)

@@ -112,7 +112,11 @@ function M.take(workflow, body, job)
   if orphans.is_reminder(job) then
     return orphans.heed_reminder(workflow.store, job)
   elseif type(body) == "number" then
-    return expire(workflow.store, timers.job_of(job.id))
+    local branch = timers.job_of(job.id)
+    if not branch then -- An import has brought a timer or reminder again, and the first one has kept the id.
+      return
+    end
+    return expire(workflow.store, branch)
   elseif body.letter then
     return settle(workflow.store, body)
   end

@@ -28,9 +28,12 @@ function M.words(record)
 end
 
 ---@param timer_id string
----@return { target: string, id: string }
+---@return { target: string, id: string }|nil job nil: it is not the id of a timer.
 function M.job_of(timer_id)
   local digits, rest = timer_id:match("^(%d+):(.*)$")
+  if not digits then
+    return nil
+  end
   local length = assert(tonumber(digits))
   return { target = rest:sub(1, length), id = rest:sub(length + 2) }
 end
