@@ -3,10 +3,12 @@
  * A choice names a node, not a boot, so both nodes handle the same events. Links refuse a name that is in
  * use, but only among the neighbours of one node.
  *
- * After a power cut, routes may lead to this node's former boot for a while. So a duplicate is reported only
- * once it sends a further ROUTE. Each of the two nodes sends one when it finds the other, and one more when
- * it reports, in case the other has found it later. */
+ * After a restart, routes may lead to this node's former boot for a while, and the last ROUTEs of that boot
+ * may arrive late. But only a running node keeps answering. So each of the two nodes answers a new ROUTE of
+ * the other with one of its own, and reports the duplicate after several rounds. */
 #include "graph/graph_impl.h"
+
+enum { ROUNDS = 6 };
 
 static bool shares_group(struct holt_vertex *self, struct holt_vertex *other) {
   HOLT_EACH(struct holt_offer, own, &self->offers[HOLT_OFFER_MEMBERSHIP]) {
@@ -22,14 +24,11 @@ void holt__duplicates_review(struct holt_graph *graph) {
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     uint64_t version = vertex->lsa[HOLT_LSA_ROUTE].version;
     if (vertex->way[HOLT_VIEW_ROUTES].hops == 0 || strcmp(vertex->name, graph->self->name) != 0) continue;
-    if (vertex->duplicate.is_reported || vertex->duplicate.version == version) continue;
+    if (vertex->duplicate.rounds == ROUNDS || vertex->duplicate.version == version) continue;
     if (!shares_group(graph->self, vertex)) continue;
-    if (vertex->duplicate.version == 0) {
-      vertex->duplicate.version = version;
-    } else {
-      vertex->duplicate.is_reported = true;
-      graph->ops->on_duplicate(graph->arg);
-    }
+    vertex->duplicate.version = version;
+    vertex->duplicate.rounds++;
+    if (vertex->duplicate.rounds == ROUNDS) graph->ops->on_duplicate(graph->arg);
     graph->own.must_repeat_route = true;
     holt__announce_route_in(graph, 0);
   }

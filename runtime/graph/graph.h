@@ -92,8 +92,8 @@ struct holt_vertex {
   size_t offered_bytes;     /* of a local vertex: the texts of its offers */
   bool has_changed;         /* of an annex: since its last ROUTE */
   struct {
-    uint64_t version; /* of its ROUTE when it was found; 0: it is no duplicate */
-    bool is_reported;
+    uint64_t version; /* of its last ROUTE that this node has answered */
+    unsigned rounds;
   } duplicate; /* see duplicates.c */
 };
 

@@ -349,3 +349,18 @@ describe("a call", function()
     end)
   end
 end)
+
+describe("a node of a group that restarts in a ring #slow", function()
+  it("takes no late news of its former boot for a second node of its name", function()
+    local script = test.write("ring.lua", "node = require('holt').node {} node:on('o', function() end, { group = 'g' })")
+    local ring = { { name = "a" }, { name = "b", connect = { "a" } }, { name = "c", connect = { "b" } }, { name = "d", connect = { "c" } },
+      { name = "e", connect = { "d", "a" } } }
+    local faults = { "network", "crash", "pause", "stop", every = 1 }
+    test.sim("ring", { script = script, nodes = ring, seeds = 10, faults = faults }, function(s)
+      s:run(30)
+      for _, name in ipairs(s.nodes) do
+        assert.not_matches("two nodes of one group", s:output(name))
+      end
+    end)
+  end)
+end)
