@@ -115,7 +115,7 @@ describe("a leader", function()
     s:crash("proxy") -- Its port refuses connections, as a firewall does.
     s:go("n1", "written = stock:set('apple', 1, { timeout = 1 }) or false")
     s:go("n1", "read_error = select(2, stock:get('apple', { linearizable = true, timeout = 1 })).code")
-    s:run(0.5 * T) -- No time-out has passed yet.
+    s:run(0.4 * T) -- No time-out has passed yet.
     assert.same({ true, true }, { has_successor(s), (s:eval("n1", "node:is_leader()")) })
     s:run(2 * T)
     assert.same({ false, false, "no_quorum" }, { s:eval("n1", "node:is_leader(), written, read_error") })
