@@ -58,4 +58,43 @@ function M.is_transient(value, ...)
   return TRANSIENT[code] == true
 end
 
+local made_by_script = setmetatable({}, { __mode = "k" }) ---@type table<holt.Error, true>
+
+---Whether a value has the metatable of error tables.
+---@param value any
+---@return boolean
+function M.is_marked(value)
+  local metatable = debug.getmetatable(value)
+  return metatable ~= nil and rawget(metatable, "__name") == "holt.error"
+end
+
+---Whether holt has made this error, and not the script.
+---@param value any
+---@return boolean
+function M.is_own(value)
+  if not M.is_marked(value) or made_by_script[value] then
+    return false
+  end
+  return M.is(value) and core.is_error_code(value.code)
+end
+
+---@param code string
+---@param message string
+---@param fields? table
+---@return holt.Error
+local function new_for_script(code, message, fields)
+  local err = M.new(code, message, fields)
+  made_by_script[err] = true
+  return err
+end
+
+---`holt.errors`. What a script makes with it stays the script's error, also if it has a code of holt.
+M.public = {
+  new = new_for_script,
+  fail = function(code, message, fields) return nil, new_for_script(code, message, fields) end,
+  is = M.is,
+  is_transient = M.is_transient,
+  text = M.text,
+}
+
 return M

@@ -7,7 +7,9 @@ end
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
+local errors = require("holt.errors")
 local reload = require("holt.script.reload")
+local spawn = require("holt.script.spawn")
 local tasks = require("holt.script.tasks")
 
 local IDLE_CHECK_INTERVAL = 0.02 -- seconds
@@ -31,7 +33,7 @@ local M = {
   version = core.version,
   sleep = core.sleep,
   now = core.now,
-  go = reload.is_on() and require("holt.script.spawn").go or core.go_within,
+  go = reload.is_on() and spawn.go or spawn.go_unscoped,
   on_stop = drain.on_stop,
   after = tasks.after,
   every = tasks.every,
@@ -66,7 +68,7 @@ local M = {
   time = lazy_all("holt.time", { "now", "format", "parse", "add" }),
   mark = require("holt.script.marks").mark,
   metric = lazy("holt.metric", "new"),
-  errors = require("holt.errors"),
+  errors = errors.public,
   stash = require("holt.script.stash"),
 }
 require("holt.util.options").api = M
@@ -97,7 +99,7 @@ function M.run(opts)
     if deadline then
       local left = deadline - core.now()
       if left <= 0 then
-        return M.errors.fail("timeout", ("holt.run: work is left after %g s"):format(timeout))
+        return errors.fail("timeout", ("holt.run: work is left after %g s"):format(timeout))
       end
       core.sleep(math.min(left, IDLE_CHECK_INTERVAL)) -- Tasks run meanwhile. One long timer would itself count as work that is left.
     end

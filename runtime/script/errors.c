@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "script/script_impl.h"
 
@@ -267,4 +268,73 @@ void holt_script_report(struct holt_script *script, lua_State *co, const char *w
   struct holt_err err = {0};
   if (holt_lua_call(script, report_body, &report, &err) != 0)
     holt_log(HOLT_LOG_ERROR, "%s raised an error, and reporting the error failed: %s", what, err.message);
+}
+
+/* --- Failures that do not go to the sink ---------------------------------------------------------- */
+
+static char hooks_key; /* place of the hooks in the registry */
+
+void holt_script_set_failure_hooks(lua_State *L) {
+  lua_rawsetp(L, LUA_REGISTRYINDEX, &hooks_key);
+}
+
+/* False: there are no hooks, and nothing was pushed. */
+static bool push_hook(lua_State *L, const char *name) {
+  luaL_checkstack(L, 6, NULL);
+  if (lua_rawgetp(L, LUA_REGISTRYINDEX, &hooks_key) != LUA_TTABLE) {
+    lua_pop(L, 1);
+    return false;
+  }
+  lua_getfield(L, -1, name);
+  lua_remove(L, -2);
+  return true;
+}
+
+struct failure {
+  lua_State *co;
+  int at; /* The place of a returned error on the stack of `co`. */
+  const char *what;
+};
+
+static void call_hook(struct holt_script *script, void (*body)(lua_State *L, void *arg),
+                      struct failure *failure) {
+  if (script->is_closing || !lua_checkstack(failure->co, 2)) return;
+  struct holt_err err = {0};
+  if (holt_lua_call(script, body, failure, &err) != 0)
+    holt_log(HOLT_LOG_ERROR, "a handler has failed, and so has the report of that: %s", err.message);
+}
+
+static void returned_body(lua_State *L, void *arg) {
+  const struct failure *failure = arg;
+  if (!push_hook(L, "returned")) return;
+  lua_pushvalue(failure->co, failure->at);
+  lua_xmove(failure->co, L, 1);
+  lua_pushstring(L, failure->what);
+  lua_call(L, 2, 0);
+}
+
+void holt_script_log_failure(struct holt_script *script, lua_State *co, int count, const char *what) {
+  HOLT_ASSERT(holt_lua_has_failed(co, count));
+  struct failure failure = {.co = co, .at = lua_absindex(co, 1 - count), .what = what};
+  call_hook(script, returned_body, &failure);
+}
+
+static void joined_body(lua_State *L, void *arg) {
+  const struct failure *failure = arg;
+  if (!push_hook(L, "joined")) return;
+  holt_lua_push_failure(L, failure->co);
+  lua_pushstring(L, failure->what);
+  lua_call(L, 3, 0);
+}
+
+void holt_script_note_joined(struct holt_script *script, lua_State *co, const char *what) {
+  struct failure failure = {.co = co, .what = what};
+  call_hook(script, joined_body, &failure);
+}
+
+void holt_lua_pass_error(lua_State *L, int at) {
+  if (!push_hook(L, "for_caller")) return;
+  lua_pushvalue(L, at);
+  lua_call(L, 1, 1);
+  lua_replace(L, at);
 }

@@ -113,9 +113,9 @@ struct holt_job {
    * canceled before its first run or the script closes. Not in a protected call: whatever may raise goes
    * through holt_lua_call. Afterwards the coroutine returns to the pool, unless this calls holt_task_keep. */
   void (*ended)(void *arg, struct holt_task *task, lua_State *co, bool ok, int count);
-  /* May be NULL. The function has returned without ever parking; its results are dropped. True, in place of
-   * `ended`: `arg` now stands for another task, which begins at once in the same coroutine and so saves a
-   * switch. False: `ended` follows. No Lua here. */
+  /* May be NULL. The function has returned without ever parking, and not `nil, err`; its results are dropped.
+   * True, in place of `ended`: `arg` now stands for another task, which begins at once in the same coroutine
+   * and so saves a switch. False: `ended` follows. No Lua here. */
   bool (*next)(void *arg);
 };
 
@@ -244,6 +244,21 @@ void holt_script_report(struct holt_script *script, lua_State *co, const char *w
 /* The sink is the Lua function on top of L's stack, which is popped: sink(err, traceback, what, owner). It
  * must not wait. Without one, or if it returns false, the failure becomes a log line. */
 void holt_script_set_sink(lua_State *L);
+
+/* The hooks for failures that do not go to the sink are the table on top of L's stack, which is popped:
+ * returned(err, what), for_caller(err) and joined(err, traceback, what). None of them may wait. */
+void holt_script_set_failure_hooks(lua_State *L);
+/* As holt_script_report, for a task whose failure goes to the task that joins it. */
+void holt_script_note_joined(struct holt_script *script, lua_State *co, const char *what);
+/* Whether the `count` results on top of `co` begin with `nil, err`. */
+static inline bool holt_lua_has_failed(lua_State *co, int count) {
+  return count >= 2 && lua_isnil(co, -count) && !lua_isnil(co, 1 - count);
+}
+/* A function without a caller has returned `nil, err`; its `count` results are on top of `co`. `what` names
+ * it; NULL: the record of the task that has just ended does. */
+void holt_script_log_failure(struct holt_script *script, lua_State *co, int count, const char *what);
+/* Replace the error at `at`, which a handler has returned, by the one for its caller. May raise. */
+void holt_lua_pass_error(lua_State *L, int at);
 
 /* Push a text for the raised value at `at`: for a table its message and code, or its fields if it has
  * neither. Runs its __tostring in a protected call. Raises only when memory is out. */

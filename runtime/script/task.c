@@ -48,6 +48,15 @@ static int body_end(lua_State *L, int status, lua_KContext context) {
   return 1;
 }
 
+/* False: the results are `nil, err`, and stay for `ended`. */
+static inline bool drop_results(lua_State *L) {
+  int count = lua_gettop(L) - 1;
+  if (count == 0) return true;
+  if (holt_lua_has_failed(L, count)) return false;
+  lua_settop(L, 1);
+  return true;
+}
+
 /* What every coroutine of the pool runs: [1] is the message handler, then what was given on its stack. */
 static int l_body(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
@@ -57,8 +66,8 @@ static int l_body(lua_State *L) {
   const struct holt_job *job = task->job;
   for (;; renew(task)) {
     int count = job->push(L, task->arg);
-    int status = lua_pcallk(L, count, job->next != NULL ? 0 : LUA_MULTRET, 1, (lua_KContext)task, body_end);
-    if (status != LUA_OK || job->next == NULL || !job->next(task->arg))
+    int status = lua_pcallk(L, count, LUA_MULTRET, 1, (lua_KContext)task, body_end);
+    if (status != LUA_OK || job->next == NULL || !drop_results(L) || !job->next(task->arg))
       return body_end(L, status, (lua_KContext)task);
   }
 }

@@ -10,7 +10,9 @@
 -- @module holt.http.connection
 local core = require("holt.core")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local pieces = require("holt.script.pieces")
+local records = require("holt.script.records")
 local requests = require("holt.http.request")
 local responses = require("holt.http.response")
 
@@ -164,19 +166,15 @@ end
 
 --- Answering ----------------------------------------------------------------------------------------------------------
 
-local function traced(value)
-  return { value = value, traceback = debug.traceback(nil, 2) }
-end
-
 ---Run the script's code after the head has gone out. False if it raised, which is reported.
 ---@param f function
 ---@return boolean ok, any result
 function Connection:protect(f, ...)
-  local ok, result = xpcall(f, traced, ...)
-  if not ok and not (errors.is(result.value) and result.value.code == "canceled") then
+  local outcome, result = invoke.try(records.NONE, f, ...)
+  if outcome == "raised" and not invoke.is_cancellation(result) then
     self.server:report(self.label, result)
   end
-  return ok, result
+  return outcome ~= "raised", outcome == "returned" and result
 end
 
 ---The status for an error, by its code.
@@ -214,8 +212,10 @@ local function encode(status, body, headers)
   elseif status == Connection.TAKE_OVER then
     return status, body
   elseif status == nil and body ~= nil then
-    status = errors.is(body) and STATUSES[body.code] or error(body, 0)
-    body = { error = select(2, responses.refusal(status, body.message)).error, code = body.code }
+    local err = body
+    status = errors.is(err) and STATUSES[err.code] or error(err, 0)
+    body = select(2, responses.refusal(status, err.message))
+    body.code, body.may_have_run = err.code, invoke.for_caller(err).may_have_run
   elseif status == nil or status == true then
     status, body, headers = 204, nil, nil
   elseif type(status) == "table" or type(status) == "string" then
@@ -309,14 +309,14 @@ local function answer(self, request, keeps_alive)
     return self:refuse(refused, why)
   end
   self:enter("handling")
-  local ok, status, head, body, length = xpcall(handle, traced, self, request, path)
+  local outcome, status, head, body, length = invoke.try(records.NONE, handle, self, request, path)
   pieces.finish()
   self.recheck = nil
   if self.watcher then -- a stream has one reader
     self.watcher:join()
     self.watcher = nil
   end
-  if not ok then
+  if outcome == "raised" then
     status, head, body = encode(after_failure(self, status))
   end
   if status == Connection.TAKE_OVER then

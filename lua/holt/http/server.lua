@@ -36,7 +36,7 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 
 ---@class holt.HttpServer
 ---@field node holt.Node
----@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node): boolean False: the server logs it.
+---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node)
 ---@field settings holt.WebOptions
 ---@field address string
 ---@field is_last_call? boolean It has left a shared port, and still takes requests.
@@ -72,12 +72,9 @@ end
 
 ---Tell the node's `error` listeners, or the log, what a handler raised.
 ---@param label string Its route.
----@param failure { value: any, traceback: string }|string A string when memory ran out.
-function Server:report(label, failure)
-  local what, value, traceback = "handler of " .. label, failure.value or failure, failure.traceback or ""
-  if not self.on_error(value, traceback, what, self.node) then
-    core.log("error", ("%s raised an error: %s\n%s"):format(what, errors.text(value), traceback))
-  end
+---@param raised holt.Raised
+function Server:report(label, raised)
+  self.on_error(raised.value, raised.traceback, "handler of " .. label, self.node)
 end
 
 --- Connections --------------------------------------------------------------------------------------------------------

@@ -8,10 +8,12 @@
 -- @module holt.http.web
 local Server = require("holt.http.server")
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
@@ -75,12 +77,14 @@ end
 
 -- A function of the script, with its calls recorded. Any other value stays as it is.
 local function recorded(self, kind, name, f)
+  f = callable.to_function(f)
   if type(f) ~= "function" or options.is_own(f) then
     return f
   end
   local record = records.of(self.node, kind, name, f)
+  local call = kind == "route" and invoke.ask or invoke.call
   return function(...)
-    return records.call(record, f, ...)
+    return call(record, f, ...)
   end
 end
 
@@ -122,7 +126,7 @@ end
 
 -- A function as it is; for subjects, that method of their bridge.
 local function handler_of(self, name, given, rules, method)
-  if type(given) == "function" then
+  if callable.is(given) then
     return given
   elseif given == nil then
     error(('web:%s: expected a function, or subjects such as { hear = "sensors.>" }'):format(name), 3)
@@ -340,7 +344,7 @@ local ROUTES = scope.kind({
 
 ---What a server needs from the layers above it.
 ---@class holt.WebHooks
----@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node): boolean A handler raised; false: log it.
+---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node) A handler has raised an error.
 ---@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions): table<string, function>
 ---@field api_routes fun(node: holt.Node, settings: holt.WebOptions): { method: string, path: string, handler: function }[]
 

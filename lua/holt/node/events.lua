@@ -3,7 +3,7 @@
 local cluster_events = require("holt.cluster.events")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local hints = require("holt.script.hints")
+local invoke = require("holt.script.invoke")
 local journal = require("holt.journal")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
@@ -95,27 +95,16 @@ end
 ---@param traceback string
 ---@param what string
 ---@param owner? holt.Node
----@return boolean is_told False: the caller logs it.
 function M.raised(value, traceback, what, owner)
-  local err = value
-  if type(value) ~= "table" or type(value.code) ~= "string" then
-    local cause = type(value) ~= "string" and value or nil
-    err = core.mark_err({ code = "script_error", message = hints.add(core.error_text(value)), cause = cause })
-  elseif not getmetatable(value) then
-    core.mark_err(value)
-  end
-  err.handler, err.traceback = what, err.traceback or traceback
   records.count_reported(value, owner)
-  local heard = false
-  for _, node in ipairs(owner and { owner } or nodes.all()) do
-    node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }
-    heard = node.events:fire("error", err) or heard
-  end
-  if not heard and type(value) == "string" and err.message ~= value then -- else the runtime logs it, without the hint
-    core.log("error", ("%s raised an error: %s\n%s"):format(what, err.message, traceback))
-    return true
-  end
-  return heard
+  invoke.report({ value = value, traceback = traceback }, what, function(err)
+    local is_heard = false
+    for _, node in ipairs(owner and { owner } or nodes.all()) do
+      node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }
+      is_heard = node.events:fire("error", err) or is_heard
+    end
+    return is_heard
+  end)
 end
 
 return M

@@ -333,13 +333,12 @@ end
 ---@param traceback string
 ---@param what string
 ---@param owner? holt.Node
----@return boolean is_told False: the caller logs it.
 function M.report(value, traceback, what, owner)
   if M.is_end(value) then
     core.log("info", ("%s ends with its node: %s"):format(what, errors.text(value)))
-    return true
+  else
+    events.raised(value, traceback, what, owner)
   end
-  return events.raised(value, traceback, what, owner)
 end
 
 core.set_error_sink(M.report)

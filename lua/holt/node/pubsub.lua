@@ -25,7 +25,7 @@ function M.check_handler(what, f)
   if f == nil then
     arguments.refuse(what, "the handler must be a function, got nil; write function(…) … end there, or the name of one without brackets")
   end
-  arguments.handler(what, f)
+  return arguments.handler(what, f)
 end
 
 local function check_group(group, pattern)
@@ -38,7 +38,7 @@ end
 
 local function subscribe(node, what, pattern, f, opts)
   M.check_subject(what, "pattern", pattern, true)
-  M.check_handler(what, f)
+  f = M.check_handler(what, f)
   opts = options.check(what, opts, ON_RULES)
   if opts.group then
     check_group(opts.group, pattern)
@@ -64,7 +64,7 @@ end
 function Node:off(pattern, f)
   M.check_subject("node:off", "pattern", pattern, true)
   if f ~= nil then
-    M.check_handler("node:off", f)
+    f = M.check_handler("node:off", f)
   end
   return handlers.off(self, pattern, f)
 end

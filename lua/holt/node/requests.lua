@@ -35,7 +35,7 @@ end
 ---Answer requests for a subject: what `f(request)` returns is the reply, what it raises is the caller's error.
 function Node:serve(subject, f, opts)
   pubsub.check_subject("node:serve", "subject", subject, false)
-  pubsub.check_handler("node:serve", f)
+  f = pubsub.check_handler("node:serve", f)
   local concurrency = options.check("node:serve", opts, SERVE_RULES).concurrency
   local served, err = handlers.serve(self, subject, f, concurrency)
   if not served then

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local log = require("holt.log")
 local options = require("holt.util.options")
@@ -82,7 +83,7 @@ end
 local function add(self, method, name, f)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
   check_name(self, what, name)
-  arguments.handler(what, f)
+  f = arguments.handler(what, f)
   local list, run = self.handlers[name] or {}, scope.current()
   run = run and (run.state == "preparing" or run.state == "active") and run or nil
   local owner = run or scope.process
@@ -137,7 +138,7 @@ function Emitter:off(name, f)
   local what = ("%s:off"):format(self.what)
   check_name(self, what, name)
   if f ~= nil then
-    arguments.handler(what, f)
+    f = arguments.handler(what, f)
   end
   local list = self.handlers[name] or {}
   local first = lists.find_by(list, "f", f)
@@ -171,6 +172,21 @@ function Emitter:has(name)
   return list ~= nil and #list > 0
 end
 
+-- Call a listener whose errors must cause no `error` event.
+---@param listener table
+---@param tell fun(format: string, ...: any) A function of the log.
+---@param ... any
+local function call_quietly(listener, tell, ...)
+  local outcome, problem = invoke.try(listener.record, listener.f, ...)
+  if outcome == "failed" then
+    invoke.log_failure(listener.record, problem)
+  elseif outcome == "raised" then
+    records.count_error(listener.record, problem.value)
+    local report = invoke.announce(problem, ("handler of '%s'"):format(listener.name))
+    tell("a %s raised an error itself: %s\n%s", report.what, core.error_text(problem.value), problem.traceback)
+  end
+end
+
 ---Run the handlers of `name`, each in a task of its own.
 ---@param name string
 ---@param ... any
@@ -185,13 +201,7 @@ function Emitter:fire(name, ...)
   local hearers = take_hearers(self, name)
   for _, handler in ipairs(hearers) do
     if tell then
-      core.go_quiet(function(...)
-        local ok, problem = core.record_xpcall(handler.record.counters, debug.traceback, handler.f, ...)
-        if not ok then
-          records.count_error(handler.record, problem)
-          tell("a handler of '%s' raised an error itself: %s", name, tostring(problem))
-        end
-      end, ...)
+      core.go_quiet(call_quietly, handler, tell, ...)
     else
       core.name_task(core.go(spawn.run, handler, handler.f, ...), "task", handler.f)
     end

@@ -201,6 +201,14 @@ end
 
 --- Calls and errors ----------------------------------------------------------------------------------------------------
 
+---Words for a handler in the log: "n1: event 'order.*' at shop.lua:5".
+---@param record holt.HandlerRecord
+---@return string
+function M.describe(record)
+  local words = ("%s '%s' at %s"):format(record.kind, record.name, record.place)
+  return record.node and record.node.name .. ": " .. words or words
+end
+
 ---Call `f` for a record. An error passes, and counts if it is reported: see `count_reported`.
 ---@param record holt.HandlerRecord
 ---@param f function

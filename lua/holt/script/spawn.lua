@@ -4,7 +4,9 @@
 --   closed, because work under way may need it.
 -- - A task that work has started is work, too: a reload lets it finish, and a stop waits for it.
 -- @module holt.script.spawn
+local callable = require("holt.util.callable")
 local core = require("holt.core")
+local invoke = require("holt.script.invoke")
 local records = require("holt.script.records")
 local log_context = require("holt.script.log_context")
 local scope = require("holt.script.scope")
@@ -57,14 +59,31 @@ local Spawned = {
 }
 
 ---@param own holt.Spawned
+---@param call function `invoke.call`, or `invoke.ask` if a caller may want the results.
 ---@param ... any
 ---@return any ...
-local function run(own, ...)
+local function run(own, call, ...)
   local _ <close> = own
-  local _ <close> = core.record_enter(own.record.counters)
   local _ <close> = own.log_fields and log_context.provide(table.unpack, own.log_fields)
   own.current = core.current()
-  return scope.within(own, own.f, ...)
+  return scope.within(own, call, own.record, own.f, ...)
+end
+
+---@param f any
+---@return function
+local function check_function(f)
+  if not callable.is(f) then
+    error(("bad argument #1 to 'go' (function expected, got %s)"):format(type(f)), 3)
+  end
+  return callable.to_function(f)
+end
+
+---holt.go in a process that runs no script of `holt run`.
+---@param f function
+---@param ... any
+---@return holt.Task
+function M.go_unscoped(f, ...)
+  return core.go_within(check_function(f), ...)
 end
 
 ---holt.go.
@@ -72,9 +91,7 @@ end
 ---@param ... any
 ---@return holt.Task
 function M.go(f, ...)
-  if type(f) ~= "function" then
-    error(("bad argument #1 to 'go' (function expected, got %s)"):format(type(f)), 2)
-  end
+  f = check_function(f)
   local parent = scope.context()
   if not parent then
     return core.go_within(f, ...)
@@ -83,7 +100,7 @@ function M.go(f, ...)
   local own = setmetatable({ f = f, what = "task", role = role, scope = parent.scope, is_late = parent.is_late, group = group }, Spawned)
   own.record = records.of(nil, "task", "holt.go", f, parent.scope or scope.latest)
   own.log_fields = role == "work" and log_context.capture() or nil
-  own.task, group.members[own] = core.name_task(core.go_within(run, own, ...), "task", f), true
+  own.task, group.members[own] = core.name_task(core.go_within(run, own, invoke.ask, ...), "task", f), true
   return own.task
 end
 
@@ -107,11 +124,10 @@ end
 ---@param spawner holt.Spawner
 ---@param f function
 ---@param ... any
----@return any ...
 function M.run(spawner, f, ...)
   local own = setmetatable(new_work(spawner, f), Spawned)
   own.cancel, own.group.members[own] = core.canceler(), true
-  return run(own, ...)
+  run(own, invoke.call, ...)
 end
 
 return M

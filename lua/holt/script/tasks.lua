@@ -1,9 +1,11 @@
 --- Time and tasks: after, every, all, race, on top of the scheduler's go and gate.
 -- @module holt.script.tasks
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local log_context = require("holt.script.log_context")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
@@ -95,7 +97,7 @@ end
 ---@return holt.Timer
 function M.after(seconds, f, ...)
   check_seconds("holt.after", seconds, true)
-  arguments.expect("holt.after", f, "function")
+  f = arguments.callable("holt.after", f)
   local count, values = select("#", ...), { ... }
   local record = records.of_script(nil, "timer", "holt.after", f, scope.current() or scope.latest)
   return new_timer("holt.after", record, f, function(timer)
@@ -124,7 +126,7 @@ local SERIES = scope.kind({
 ---@return holt.Timer
 function M.every(seconds, f)
   check_seconds("holt.every", seconds, false)
-  arguments.expect("holt.every", f, "function")
+  f = arguments.callable("holt.every", f)
   local series = { seconds = seconds, formers = {} }
   if (scope.context() or {}).role == "top" then
     scope.add(SERIES, series, nil, tostring(seconds))
@@ -161,7 +163,7 @@ end
 local function check_functions(what, functions)
   arguments.expect(what, functions, "table", "a list of functions")
   for i, f in ipairs(functions) do
-    if type(f) ~= "function" then
+    if not callable.is(f) then
       error(("%s: item %d must be a function, but it is a %s"):format(what, i, type(f)), 3)
     end
   end
@@ -170,7 +172,7 @@ end
 
 local function run_branch(record, log_fields, f)
   local _ <close> = log_fields and log_context.provide(table.unpack, log_fields)
-  return records.call(record, f)
+  return invoke.ask(record, f)
 end
 
 -- Start all; `on_end(i, ok, ...)` runs as each ends. Closing the result cancels them.
@@ -179,7 +181,8 @@ local function start_all(what, functions, on_end)
   core.task_room(what, 2 * #functions) -- none begins when there is no room for all
   local context = scope.context()
   local log_fields = log_context.capture()
-  for i, f in ipairs(functions) do
+  for i, given in ipairs(functions) do
+    local f = callable.to_function(given)
     local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
     local inner = core.go_quiet(scope.within, context, run_branch, record, log_fields, f)
     running[#running + 1] = inner

@@ -166,6 +166,20 @@ function core.mark_err(err) end
 ---@param sink fun(err: any, traceback: string, what: string, node: table|nil): boolean?
 function core.set_error_sink(sink) end
 
+---What the runtime calls for the failures that are no `error` event. None of them may wait.
+---@class holt.FailureHooks
+---@field for_caller fun(err: any): any Gives the error that the caller of a service gets for the returned one.
+---@field returned fun(err: any, what: string|nil) A function without a caller has returned `nil, err`. Without `what` it has a record.
+---@field joined fun(value: any, traceback: string, what: string) A task has raised an error, which its joiner gets.
+
+---@param hooks holt.FailureHooks
+function core.set_failure_hooks(hooks) end
+
+---Whether a word is one of holt's error codes.
+---@param word string
+---@return boolean
+function core.is_error_code(word) end
+
 ---Every error code with its text.
 ---@return table
 function core.error_list() end

@@ -1,5 +1,6 @@
 --- Arguments of public functions: a wrong one raises at the script's line.
 -- @module holt.util.arguments
+local callable = require("holt.util.callable")
 local options = require("holt.util.options")
 
 local M = {}
@@ -43,12 +44,26 @@ function M.expect(what, value, kind, words)
   end
 end
 
+---The function for a handler, which may be anything callable.
 ---@param what string
 ---@param f any
+---@return function
 function M.handler(what, f)
-  if type(f) ~= "function" then
+  if not callable.is(f) then
     M.refuse(what, "the handler must be a function, got %s", type(f))
   end
+  return callable.to_function(f)
+end
+
+---As `handler`, with the message of `expect`.
+---@param what string
+---@param f any
+---@param words? string
+---@return function
+function M.callable(what, f, words)
+  f = callable.to_function(f)
+  M.expect(what, f, "function", words)
+  return f
 end
 
 ---The seconds of `{ timeout = seconds }`. Any other value is returned unchecked.

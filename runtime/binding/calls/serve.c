@@ -70,26 +70,6 @@ static void fail(struct serving *serving, const char *message) {
 
 /* --- One handler ---------------------------------------------------------------------------------- */
 
-/* An error `unknown` has the method `outcome`, which cannot be sent: a copy without it takes its place. */
-static void drop_outcome(lua_State *L, int at) {
-  luaL_checkstack(L, 5, NULL);
-  if (!lua_istable(L, at) || luaL_getmetafield(L, at, "__name") == LUA_TNIL) return;
-  bool is_error = lua_type(L, -1) == LUA_TSTRING && strcmp(lua_tostring(L, -1), "holt.error") == 0;
-  lua_pop(L, 1);
-  if (!is_error) return;
-  lua_newtable(L);
-  for (lua_pushnil(L); lua_next(L, at) != 0; lua_pop(L, 1)) {
-    lua_pushvalue(L, -2);
-    lua_pushvalue(L, -2);
-    lua_rawset(L, -5);
-  }
-  lua_pushnil(L);
-  lua_setfield(L, -2, "outcome");
-  lua_getmetatable(L, at);
-  lua_setmetatable(L, -2);
-  lua_replace(L, at);
-}
-
 /* The handler's results lie from place 2 on. */
 static int reply(lua_State *L, int status, lua_KContext context) {
   (void)status;
@@ -107,10 +87,11 @@ static int reply(lua_State *L, int status, lua_KContext context) {
         "handler with return VALUE, or with return nil if there is nothing to tell",
         holt_node_name(node->node), serving->serve->subject);
   }
-  if (holt_request_left_ms(request) > 0) {
+  bool has_caller = holt_request_left_ms(request) > 0;
+  if (has_caller) {
     codec = request->codec;
     if (!holt__codec_is_known(node, codec)) codec = holt__codec_of(node, holt_buf_text(request->subject));
-    if (lua_gettop(L) >= 3) drop_outcome(L, 3);
+    if (lua_istable(L, 3)) holt_lua_pass_error(L, 3);
     int rc = holt__values_encode(L, node, codec, 2, "what the handler returned", 1, &payload, &err);
     if (rc > 0) {
       lua_settop(L, 3);
@@ -120,7 +101,7 @@ static int reply(lua_State *L, int status, lua_KContext context) {
   }
   serving->request = NULL;
   holt_request_reply(request, codec, payload);
-  return 0;
+  return has_caller ? 0 : lua_gettop(L) - 1; /* run_ended logs an error that no caller gets */
 }
 
 /* (serving, handler, values…) */
@@ -180,7 +161,6 @@ static void call_next(struct lua_serve *serve) {
 
 static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
   (void)task;
-  (void)count;
   struct serving *serving = arg;
   struct lua_serve *serve = serving->serve;
   struct lua_node *node = serve->node;
@@ -203,6 +183,8 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
     serving->request = NULL;
     if (request != NULL) holt_request_fail(request, reason.text, reason.code);
     holt_script_report(node->script, co, what, node->self_ref);
+  } else if (holt_lua_has_failed(co, count)) {
+    holt_script_log_failure(node->script, co, count, NULL);
   }
   serve->active--;
   call_next(serve);

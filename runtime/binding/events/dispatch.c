@@ -381,7 +381,6 @@ static void run_parked(void *arg, struct holt_task *task) {
 
 static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
   (void)task;
-  (void)count;
   struct run *run = arg;
   struct lua_sub *sub = run->sub;
   struct lua_node *node = sub->node;
@@ -392,6 +391,8 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
     snprintf(what, sizeof what, "handler of '%s' (event '%s' from '%s')", sub->pattern, run->event->subject,
              run->event->origin);
     holt_script_report(node->script, co, what, node->self_ref);
+  } else if (ok && holt_lua_has_failed(co, count)) {
+    holt_script_log_failure(node->script, co, count, NULL);
   }
   if (parked == NULL) return;
   struct lane *lane = run->lane;

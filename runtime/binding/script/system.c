@@ -87,6 +87,18 @@ static int l_set_error_sink(lua_State *L) {
   return 0;
 }
 
+static int l_set_failure_hooks(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  lua_settop(L, 1);
+  holt_script_set_failure_hooks(L);
+  return 0;
+}
+
+static int l_is_error_code(lua_State *L) {
+  lua_pushboolean(L, holt_err_from_word(luaL_checkstring(L, 1)) != 0);
+  return 1;
+}
+
 /* --- memory, chance, the end ---------------------------------------------------------------------- */
 
 static int l_memory(lua_State *L) {
@@ -348,6 +360,8 @@ void holt_binding_system(lua_State *L) {
                                        {"log_format", l_log_format},
                                        {"mark_err", l_mark_err},
                                        {"set_error_sink", l_set_error_sink},
+                                       {"set_failure_hooks", l_set_failure_hooks},
+                                       {"is_error_code", l_is_error_code},
                                        {"memory", l_memory},
                                        {"limit_memory", l_limit_memory},
                                        {"is_collector_incremental", l_is_collector_incremental},

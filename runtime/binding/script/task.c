@@ -114,6 +114,7 @@ struct lua_task {
   bool is_cancel_asked;
   bool is_quiet;   /* a caller joins it: a failure is not reported */
   bool is_counted; /* against max_tasks */
+  bool is_public;  /* made by holt.go: a returned error is a failure, too */
   int count;       /* results on the stack of `task` */
   char where[80];
 };
@@ -130,13 +131,22 @@ static int task_push(lua_State *L, void *arg) {
   return lua_gettop(L) - 2;
 }
 
+static void tell_failure(const struct lua_task *self, lua_State *co) {
+  bool is_joined = self->is_quiet || !holt_list_is_empty(&self->joiners);
+  if (!self->is_ok && is_joined)
+    holt_script_note_joined(self->script, co, self->where);
+  else if (!self->is_ok)
+    holt_script_report(self->script, co, self->where, LUA_NOREF);
+  else if (!is_joined && self->is_public && holt_lua_has_failed(co, self->count))
+    holt_script_log_failure(self->script, co, self->count, self->where);
+}
+
 static void task_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
   struct lua_task *self = arg;
   self->is_ok = ok;
   self->count = count;
   if (self->is_counted) holt_limit_give(holt_script_tasks(self->script));
-  if (!ok && !self->is_cancel_asked && !self->is_quiet && holt_list_is_empty(&self->joiners))
-    holt_script_report(self->script, co, self->where, LUA_NOREF); /* the handle may be collected meanwhile */
+  if (!self->is_cancel_asked) tell_failure(self, co); /* the handle may be collected meanwhile */
   self->has_ended = true;
   wake_all(&self->joiners);
   if (self->has_handle)
@@ -173,7 +183,7 @@ static void set_where(lua_State *L, struct lua_task *self, const char *kind, int
   snprintf(self->where, sizeof self->where, "%s at %s:%d", kind, debug.short_src, debug.linedefined);
 }
 
-enum manner { LOUD, QUIET, UNCOUNTED /* and quiet */ };
+enum manner { PUBLIC /* and loud */, LOUD, QUIET, UNCOUNTED /* and quiet */ };
 
 static int start(lua_State *L, enum manner manner) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
@@ -188,7 +198,8 @@ static int start(lua_State *L, enum manner manner) {
   *box = self;
   self->script = script;
   self->has_handle = true;
-  self->is_quiet = manner != LOUD;
+  self->is_public = manner == PUBLIC;
+  self->is_quiet = manner == QUIET || manner == UNCOUNTED;
   self->is_counted = manner != UNCOUNTED;
   self->has_ended = true; /* until it has a coroutine */
   holt_list_init(&self->joiners);
@@ -239,7 +250,7 @@ static int l_task_room(lua_State *L) {
 static int l_go_within(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   check_room(L, "holt.go", 1);
-  return start(L, LOUD);
+  return start(L, PUBLIC);
 }
 
 static int l_go(lua_State *L) {

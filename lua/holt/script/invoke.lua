@@ -1,0 +1,240 @@
+--- The one place that calls the script's functions, and decides what becomes of their failures.
+--
+-- | the function       | it has a caller                                | it has none                                   |
+-- |--------------------|------------------------------------------------|-----------------------------------------------|
+-- | returns `nil, err` | the caller gets `for_caller(err)`              | `log_failure`: one line a minute              |
+-- | raises an error    | the caller gets an error, and so does `report` | `report`: an `error` event, or else the log   |
+--
+-- - `call` runs a handler that has a task to itself. What it raises ends the task, and the scheduler hands that to `report`.
+-- - `try` runs a handler whose kind goes on afterwards, to retry or to answer. The kind hands the outcome to `report` or `log_failure`.
+-- - The runtime starts the handlers of events and requests, and tasks, without a frame of Lua. It brings their outcomes here, too.
+--
+-- `arguments.handler` turns anything callable into the function that these take.
+-- @module holt.script.invoke
+local core = require("holt.core")
+local errors = require("holt.errors")
+local hints = require("holt.script.hints")
+local lists = require("holt.util.lists")
+local records = require("holt.script.records")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local QUIET_PERIOD = 60 -- seconds between two log lines about the errors that one handler returns
+
+local record_enter, record_xpcall = core.record_enter, core.record_xpcall
+
+---How a function has ended. "failed": it has returned `nil, err`.
+---@alias holt.Outcome "returned"|"failed"|"raised"
+
+---What a function has raised.
+---@class holt.Raised
+---@field value any
+---@field traceback string
+
+--- Returned errors -----------------------------------------------------------------------------------------------------
+
+local quiet = {} ---@type table<string, { ends: number, left_out: integer }> By the words for a handler.
+
+---@param now number
+local function forget_quiet_handlers(now)
+  for what, period in pairs(quiet) do
+    if now >= period.ends + QUIET_PERIOD then
+      quiet[what] = nil
+    end
+  end
+end
+
+---Log an error that a function has returned to no caller, unless the log has one of that handler from the last minute.
+---@param handler holt.HandlerRecord|string Its record, or words for it.
+---@param err any
+function M.log_failure(handler, err)
+  if handler == records.NONE or errors.is(err) and err.code == "canceled" then
+    return
+  end
+  local what = type(handler) == "string" and handler or records.describe(handler)
+  local now, period = core.now(), quiet[what]
+  if period and now < period.ends then
+    period.left_out = period.left_out + 1
+    return
+  end
+  local others = ""
+  if period and period.left_out > 0 then
+    others = (" (and %d more since the last such line)"):format(period.left_out)
+  end
+  forget_quiet_handlers(now)
+  quiet[what] = { ends = now + QUIET_PERIOD, left_out = 0 }
+  core.log("warn", ("%s returned an error%s: %s"):format(what, others, errors.text(err)))
+end
+
+---The error that the caller of a handler gets for the one that the handler has returned. An error of holt describes a call that the
+---handler has made, and may say that nothing has run; but the handler has. The script's own errors pass unchanged.
+---@param err any
+---@return any
+function M.for_caller(err)
+  if not errors.is_marked(err) then
+    return err
+  end
+  local copy = core.mark_err(tables.merged(err))
+  copy.outcome = nil -- This method cannot be sent.
+  if errors.is_own(err) then
+    copy.may_have_run = true
+  end
+  return copy
+end
+
+--- Raised errors -------------------------------------------------------------------------------------------------------
+
+---What an observer is told.
+---@class holt.Report: holt.Raised
+---@field what string The handler, in words.
+---@field error? holt.Error What the listeners of `error` get.
+---@field is_heard? boolean A listener of `error` has got it.
+---@field is_joined? boolean It has ended a task that another one waits for, and so is neither an event nor logged.
+
+local observers = {} ---@type fun(report: holt.Report)[]
+
+---@param report holt.Report
+local function tell_observers(report)
+  for _, observer in ipairs(observers) do
+    observer(report)
+  end
+end
+
+---Have `observer` called with each error that holt catches from now on. The error of a workflow's step has the raised value as its
+---`cause`. It must not wait or raise.
+---@param observer fun(report: holt.Report)
+---@return fun() stop
+function M.observe(observer)
+  table.insert(observers, observer)
+  return function() lists.remove(observers, observer) end
+end
+
+---The error table for what was raised: the value itself, if it is one.
+---@param raised holt.Raised
+---@return holt.Error
+function M.as_error(raised)
+  local err = raised.value
+  if type(err) ~= "table" or type(err.code) ~= "string" then
+    local cause = type(err) ~= "string" and err or nil
+    err = errors.new("script_error", hints.add(errors.text(err)), { cause = cause })
+  elseif not getmetatable(err) then
+    core.mark_err(err)
+  end
+  err.traceback = err.traceback or raised.traceback
+  return err
+end
+
+---Tell the listeners of `error` what a handler has raised.
+---@param raised holt.Raised
+---@param what string The handler, in words.
+---@param tell? fun(err: holt.Error): boolean Fires the event, and returns whether it was heard. Without it there is no event.
+---@return holt.Report
+function M.announce(raised, what, tell)
+  local err = M.as_error(raised)
+  err.handler = what
+  local report = { value = raised.value, traceback = raised.traceback, what = what, error = err, is_heard = tell ~= nil and tell(err) }
+  tell_observers(report)
+  return report
+end
+
+---The lines of the log for a report.
+---@param report holt.Report
+---@return string
+function M.describe(report)
+  local text = type(report.value) == "string" and report.error.message or errors.text(report.value)
+  return ("%s raised an error: %s\n%s"):format(report.what, text, report.traceback)
+end
+
+---As `announce`; an error that no listener hears is logged.
+---@param raised holt.Raised
+---@param what string
+---@param tell? fun(err: holt.Error): boolean
+function M.report(raised, what, tell)
+  local report = M.announce(raised, what, tell)
+  if not report.is_heard then
+    core.log("error", M.describe(report))
+  end
+end
+
+---Whether a function has ended because its task was canceled.
+---@param raised holt.Raised
+---@return boolean
+function M.is_cancellation(raised)
+  return errors.is(raised.value) and raised.value.code == "canceled"
+end
+
+--- Calls ---------------------------------------------------------------------------------------------------------------
+
+---@param record holt.HandlerRecord
+---@param first any
+---@param err any
+local function conclude(record, first, err)
+  if first == nil and err ~= nil then
+    M.log_failure(record, err)
+  end
+end
+
+---Call a function that has no caller. What it raises passes.
+---@param record holt.HandlerRecord
+---@param f function
+---@param ... any
+function M.call(record, f, ...)
+  local _ <close> = record_enter(record.counters)
+  conclude(record, f(...))
+end
+
+---Call a function whose results go to a caller. What it raises passes.
+---@param record holt.HandlerRecord
+---@param f function
+---@param ... any
+---@return any ...
+function M.ask(record, f, ...)
+  local _ <close> = record_enter(record.counters)
+  return f(...)
+end
+
+---@param value any
+---@return holt.Raised
+local function catch(value)
+  return { value = value, traceback = debug.traceback(nil, 2) }
+end
+
+---@param has_returned boolean
+---@param ... any
+---@return holt.Outcome
+---@return any ...
+local function outcome_of(has_returned, ...)
+  local first, err = ...
+  if not has_returned then
+    return "raised", type(first) == "table" and first or { value = first, traceback = "" } -- A lack of memory bypasses `catch`.
+  elseif first == nil and err ~= nil then
+    return "failed", err
+  end
+  return "returned", ...
+end
+
+---Call a function in protected mode. With "returned" come its results, with "failed" its error, and with "raised" a holt.Raised.
+---@param record holt.HandlerRecord
+---@param f function
+---@param ... any
+---@return holt.Outcome
+---@return any ...
+function M.try(record, f, ...)
+  return outcome_of(record_xpcall(record.counters, catch, f, ...))
+end
+
+--- What the runtime brings ---------------------------------------------------------------------------------------------
+
+core.set_failure_hooks({
+  for_caller = M.for_caller,
+  returned = function(err, what)
+    local _, id = core.record_ids()
+    M.log_failure(what or records.get(id) or records.NONE, err)
+  end,
+  joined = function(value, traceback, what)
+    tell_observers({ value = value, traceback = traceback, what = what, is_joined = true })
+  end,
+})
+
+return M
