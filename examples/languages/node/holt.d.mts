@@ -8,6 +8,8 @@ export class HoltError extends Error {
     constructor(code: string, message: string, status?: number);
     code: string;
     status: number;
+    /** True if a member has said that the handler of a call has run, or can still run. */
+    mayHaveRun: boolean;
 }
 /**
  * What a handler gets.

@@ -70,6 +70,8 @@ export class HoltError extends Error {
     this.name = "HoltError";
     this.code = code;
     this.status = status;
+    /** True if a member has said that the handler of a call has run, or can still run. */
+    this.mayHaveRun = false;
   }
 }
 
@@ -90,7 +92,9 @@ function refusal(status, answer) {
   else if (status < 500 && ![408, 429].includes(status) && !code) {
     [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
   }
-  return new HoltError(code ?? "unreachable", message, status);
+  const error = new HoltError(code ?? "unreachable", message, status);
+  error.mayHaveRun = answer?.may_have_run === true;
+  return error;
 }
 
 /** @param {NodeJS.ErrnoException} error @param {boolean} isSent */
@@ -471,7 +475,8 @@ class Members {
         return await exchange(this.#members[index], outgoing, limits);
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
-        if (error.code === "timeout" && outgoing.path.startsWith("/calls/")) throw error; // The call has had its time.
+        const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
+        if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         errors.set(index, error);
         mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
         if (this.#current === index) this.#current = (index + 1) % count;
@@ -652,6 +657,7 @@ class HoltError extends Error {
     this.name = "HoltError";
     this.code = code;
     this.status = status;
+    this.mayHaveRun = false;
   }
 }
 function checkOptions(options, names) {
@@ -668,7 +674,9 @@ function refusal(status, answer) {
   else if (status < 500 && ![408, 429].includes(status) && !code) {
     [code, message] = ["invalid", \`\${message}; check the URL, and that the member runs with --api\`];
   }
-  return new HoltError(code ?? "unreachable", message, status);
+  const error = new HoltError(code ?? "unreachable", message, status);
+  error.mayHaveRun = answer?.may_have_run === true;
+  return error;
 }
 function breakdown({ code = "", message }, isSent) {
   if (isSent) return new HoltError("unknown", message);
@@ -855,7 +863,8 @@ class Members {
         return await exchange(this.#members[index], outgoing, limits);
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
-        if (error.code === "timeout" && outgoing.path.startsWith("/calls/")) throw error; // The call has had its time.
+        const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
+        if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         errors.set(index, error);
         mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
         if (this.#current === index) this.#current = (index + 1) % count;

@@ -62,7 +62,8 @@ local function recall(call)
   end
   local outcome = json.keep_lists(jsonable.decode(entry.value:sub(#fingerprint + 1)))
   if outcome.error then
-    error(errors.new(outcome.error.code, outcome.error.message), 0)
+    local err = outcome.error
+    error(errors.new(err.code, err.message, { may_have_run = err.may_have_run, http_status = err.http_status }), 0)
   elseif not outcome.answer then
     local text = "the first request with this Idempotency-Key is under way, or its member has died; it does not run again"
     error(errors.new("unknown", text, { http_status = 409 }), 0)
@@ -232,6 +233,16 @@ local function has_changed_nothing(err)
     or err.code == "canceled")
 end
 
+---@param err holt.Error|table
+---@return table
+local function recorded_error(err)
+  local fields = jsonable.error(err) --[[@as table]]
+  if err.may_have_run then
+    fields.may_have_run, fields.http_status = true, err.http_status
+  end
+  return fields
+end
+
 ---Run the operation of a request that has a key, unless it has run before.
 ---@param call holt.api.Call
 ---@param request table
@@ -248,7 +259,7 @@ function M.run(call, request, answer)
   elseif withdraw and (ok and call.has_left or not ok and has_changed_nothing(result)) then
     settle(call.node, withdraw)
   elseif withdraw and (ok or errors.is(result) and result.code ~= "canceled") then
-    local bytes = record(call, ok and { answer = result } or { error = jsonable.error(result) })
+    local bytes = record(call, ok and { answer = result } or { error = recorded_error(result) })
     settle(call.node, function()
       return records_of(call):set(call.caller.key, bytes, { ttl = call.caller.key_ttl })
     end)

@@ -199,7 +199,7 @@ end
 ---@param err holt.Error|table
 ---@return table
 local function error_body(err)
-  return { error = show.utf8(err.message), code = err.code }
+  return { error = show.utf8(err.message), code = err.code, may_have_run = err.may_have_run }
 end
 
 ---The route's answer for a stream that has passed its checks. An error after that is its last event.

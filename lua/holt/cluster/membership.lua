@@ -164,7 +164,7 @@ end
 ---Run `f()` in a task while this node leads; it is canceled when leadership ends, and begun anew with the next.
 function Node:on_leader(f)
   check_member(self, "on_leader", 2)
-  arguments.expect("node:on_leader", f, "function")
+  f = arguments.callable("node:on_leader", f)
   if not self:is_open() then
     return errors.fail("closed", "on_leader: the node is closed")
   end

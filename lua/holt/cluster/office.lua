@@ -6,6 +6,7 @@
 -- @module holt.cluster.office
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local invoke = require("holt.script.invoke")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -39,7 +40,7 @@ local function run(self, before)
   scope.await_formers(self.formers or {}, 0)
   self.formers, self.current = nil, core.current()
   local _ <close> = defer(function() self.current = nil end)
-  records.call(self.record or records.NONE, self.f)
+  invoke.call(self.record or records.NONE, self.f)
 end
 
 ---@param self holt.Office

@@ -4,6 +4,7 @@
 -- and reports the answer. It repeats that until it has a job or its time is over. Any other caller sends one command.
 -- @module holt.jobs.reserve
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local command = require("holt.jobs.reserve_command")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -249,9 +250,7 @@ end
 ---Run `f(body, job)` for each job, several at a time: a return acknowledges it; after `nil, err` or an error it is tried again.
 ---The options may also follow the function, as those of `node:on` do.
 function M.work(self, opts, f)
-  if type(opts) == "function" then
-    opts, f = f, opts
-  end
+  opts, f = callable.options_and_handler(opts, f)
   opts = options.check("queue:work", opts, WORK_RULES)
   arguments.expect("queue:work", f, "function", "a function that does a job")
   return M.hire(self, { count = opts.workers or defaults.work.workers, timeout = opts.timeout }, { visibility = opts.visibility }, f)

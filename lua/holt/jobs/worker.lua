@@ -17,7 +17,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local failures = require("holt.jobs.failures")
-local hints = require("holt.script.hints")
+local invoke = require("holt.script.invoke")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
 local log_context = require("holt.script.log_context")
@@ -40,7 +40,6 @@ local LONG = 0.1 -- seconds; after a job that took longer, other queues of this 
 local OVERDUE = "it did not end within %g s (option 'timeout')"
 
 local by_task, is_news = jobs.by_task, failures.is_news
-local record_xpcall = core.record_xpcall
 local worker_of_task = {}
 
 ---@class holt.WorkerSettings
@@ -181,14 +180,10 @@ end
 
 -- The function raised an error: each is an `error` event of the node; without listeners it is logged.
 local function tell_raised(queue, job, value)
-  local err = value
-  if not errors.is(value) then
-    local cause = type(value) ~= "string" and value or nil
-    err = errors.new("script_error", hints.add(core.error_text(value)), { cause = cause })
-  end
-  err.handler, err.traceback = ("job %s of queue '%s'"):format(job.id, queue.name), err.traceback or job.raised
-  if not queue.node.events:fire("error", err) and is_news(queue, job.raised or "raised") then
-    core.log("error", ("%s: %s raised an error: %s\n%s"):format(queue.node.name, err.handler, err.message, err.traceback))
+  local node, what = queue.node, ("job %s of queue '%s'"):format(job.id, queue.name)
+  local told = invoke.announce({ value = value, traceback = job.raised }, what, function(err) return node.events:fire("error", err) end)
+  if not told.is_heard and is_news(queue, job.raised or "raised") then
+    core.log("error", ("%s: %s raised an error: %s\n%s"):format(node.name, what, told.error.message, told.error.traceback))
   end
 end
 
@@ -219,7 +214,7 @@ local function warn_of_false(self, why)
   end
 end
 
--- Run the function: whether it returned, and its first two results or what it raised.
+-- Run the function: its outcome, and the first two values that come with that.
 local function call(self, worker, job)
   local timeout = self.own_timeout or self.queue.policy.timeout
   if timeout ~= self.timeout then -- The stored options have changed since the last job.
@@ -233,7 +228,7 @@ local function call(self, worker, job)
     core.limit_run(worker.due)
   end
   by_task[worker.current] = job
-  local has_returned, result, why = record_xpcall(self.counters, worker.note_raised, self.f, job.body, job)
+  local outcome, first, second = invoke.try(self.record, self.f, job.body, job)
   worker.is_inside, by_task[worker.current] = false, nil
   if worker.due ~= NEVER and core.limit_run() then
     worker.is_canceled, worker.is_overdue = true, true
@@ -242,7 +237,7 @@ local function call(self, worker, job)
   if worker.is_canceled then
     pcall(core.sleep, 0) -- This takes a cancellation that came too late for the function.
   end
-  return has_returned, result, why
+  return outcome, first, second
 end
 
 -- Whether the function has caught its own cancellation and returned it, as `return pcall(…)` does.
@@ -250,13 +245,28 @@ local function is_own_cancellation(worker, err)
   return is_cancellation(err) and (worker.is_canceled or core.was_interrupted())
 end
 
+-- An error that was made for a raised value, such as that of a step, has the traceback of that raise.
+---@param raised holt.Raised
+---@return string
+local function traceback_of(raised)
+  local value = raised.value
+  if errors.is(value) and value.code == "script_error" and value.traceback then
+    return value.traceback
+  end
+  return raised.traceback
+end
+
 ---@return holt.JobOutcome
 ---@return any value
 local function attempt(self, worker, job)
-  local has_returned, result, why = call(self, worker, job)
-  if not has_returned then
-    return "raised", result
-  elseif why and not result and is_own_cancellation(worker, why) then
+  local outcome, result, why = call(self, worker, job)
+  if outcome == "raised" then
+    job.raised = traceback_of(result)
+    return "raised", result.value
+  elseif outcome == "failed" then
+    result, why = nil, result
+  end
+  if why and not result and is_own_cancellation(worker, why) then
     return "raised", why
   end
   local txn_error = job.txn_error or job.barrier_error
@@ -433,10 +443,6 @@ end
 
 local function hire(self)
   local worker = { renewal = core.renewal(self.queue[1], self.lost), lost = self.lost, pool = self }
-  function worker.note_raised(value)
-    worker.job.raised = errors.is(value) and value.code == "script_error" and value.traceback or debug.traceback(nil, 2)
-    return value
-  end
   self.list[#self.list + 1], self.running = worker, self.running + 1
   worker.task = core.name_task(core.go(work, self, worker), "worker", self.f)
 end
@@ -634,7 +640,7 @@ function M.new(queue, settings, f, lease, lease_after)
     lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
     limit_changed = core.gate(), report_failure = settings.report_failure }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
-  self.counters, self.workflow = self.record.counters, settings.workflow
+  self.workflow = settings.workflow
   if self.record.name ~= records.OTHERS then -- Names are never collected, and that record has any number of them.
     records.add_backlog(self.record, queue.name, backlog_of)
   else

@@ -4,9 +4,11 @@
 local acks = require("holt.journal.acks")
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
+local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local log_context = require("holt.script.log_context")
 local offices = require("holt.cluster.office")
@@ -25,15 +27,30 @@ local RULES = {
   group = { "string" },
   key = { "string" },
   retries = { "integer", min = 0 },
+  retry_returned = { "boolean" },
 }
 local RETRY_MIN, RETRY_MAX = 0.1, 10
 
----Somebody should hear of this: the journal's listeners, else the node's, else the log.
+-- The journal's listeners hear of an error, or else the node's.
+---@param log holt.Log
+---@param err holt.Error
+---@return boolean is_heard
+local function fire_error(log, err)
+  return log.events:fire("error", err) or log.node.events:fire("error", err)
+end
+
+---@param log holt.Log
+---@param err holt.Error
+local function log_error(log, err)
+  core.log("error", ("%s: journal '%s': %s"):format(log.node.name, log.name, tostring(err)))
+end
+
+---Fire the event `error`; without a listener the error is logged.
 ---@param log holt.Log
 ---@param err holt.Error
 function M.report(log, err)
-  if not log.events:fire("error", err) and not log.node.events:fire("error", err) then
-    core.log("error", ("%s: journal '%s': %s"):format(log.node.name, log.name, tostring(err)))
+  if not fire_error(log, err) then
+    log_error(log, err)
   end
 end
 
@@ -44,13 +61,8 @@ local function pause(handler, seconds)
   handler.is_waiting = false
 end
 
-local function as_error(raised, traceback)
-  if errors.is(raised) then
-    raised.traceback = raised.traceback or traceback
-    return raised
-  end
-  local cause = type(raised) ~= "string" and raised or nil
-  return errors.new("script_error", tostring(raised), { cause = cause, traceback = traceback })
+local function as_error(value)
+  return invoke.as_error({ value = value })
 end
 
 -- Groups bring locks and shared objects with them, so only a node that has one loads them.
@@ -62,30 +74,54 @@ local function has_lost_lock(handler)
   return handler.group ~= nil and groups().is_lost(handler)
 end
 
+-- Run the handler once. Returns how the attempt has failed, or nothing if the entry is handled.
+---@return holt.Outcome|nil
+---@return any problem
 local function call(handler, entry)
-  local ok, err = core.record_xpcall(handler.record.counters, function(raised)
-    return as_error(raised, debug.traceback(nil, 2))
-  end, handler.f, entry.payload, entry)
-  if not ok then
+  local outcome, problem = invoke.try(handler.record, handler.f, entry.payload, entry)
+  if outcome == "raised" then
     pieces.finish()
+    return outcome, problem
+  elseif outcome == "failed" then
+    invoke.log_failure(handler.record, problem)
+    if handler.retries_returned then
+      pieces.finish()
+      return outcome, problem
+    end
   end
-  return ok, err
 end
 
--- Run the handler for one entry until it returns, or its retries are used up. Whether it did return.
+-- The error of a failed attempt. One that was raised is also counted and reported.
+---@return holt.Error
+local function note_failure(handler, outcome, problem, entry, attempt)
+  local log, what = handler.log, ("handler of '%s'"):format(handler.name)
+  local function complete(err)
+    err.handler, err.attempt, err.entry = what, attempt, entry
+    return err
+  end
+  if outcome == "failed" then
+    return complete(as_error(problem))
+  end
+  records.count_error(handler.record, problem.value)
+  local report = invoke.announce(problem, what, function(err) return fire_error(log, complete(err)) end)
+  if not report.is_heard then
+    log_error(log, report.error)
+  end
+  return report.error
+end
+
+-- Run the handler for one entry until it succeeds, or its retries are used up. Whether it has succeeded.
 local function handle(log, handler, entry)
   local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
   stalls.begin_entry(handler, entry.position)
   for attempt = 1, math.huge do
-    local ok, err = call(handler, entry)
-    ok = ok or acks.is_repeated(entry)
+    local outcome, problem = call(handler, entry)
+    local ok = not outcome or acks.is_repeated(entry)
     if ok or handler.is_off or has_lost_lock(handler) then
       return ok
     end
+    local err = note_failure(handler, outcome, problem, entry, attempt)
     handler.failure = err
-    records.count_error(handler.record, err)
-    err.handler, err.attempt, err.entry = ("handler of '%s'"):format(handler.name), attempt, entry
-    M.report(log, err)
     if attempt > handler.retries then
       if handler.cursor or handler.group then
         log.events:fire("skipped", entry, err)
@@ -269,13 +305,14 @@ end
 function M.add(log, method, name, f, given)
   local what = "log:" .. method
   arguments.expect(what, name, "string", "the name of a message")
-  arguments.handler(what, f)
+  f = arguments.handler(what, f)
   given = options.check(what, given, RULES)
   reader.check_key(given.key, what)
   if given.group then
     groups().check(log, given, what)
   end
   local is_kept = given.cursor or given.group
+  local retries_always = is_kept or given.retry_returned
   local known, full = log.codecs:find(name)
   if not known then
     return nil, full
@@ -292,7 +329,8 @@ function M.add(log, method, name, f, given)
     group = given.group,
     key = given.key,
     from = given.from or (is_kept and "start" or "now"),
-    retries = given.retries or (is_kept and math.huge or 0),
+    retries = given.retries or (retries_always and math.huge or 0),
+    retries_returned = given.retry_returned,
   }
   if handler.group then
     if log.closed then
@@ -325,6 +363,7 @@ end
 ---@return boolean
 function M.remove(log, name, f)
   arguments.expect("log:off", name, "string", "the name of a message")
+  f = callable.to_function(f)
   local found = false
   for _, handler in ipairs({ table.unpack(log.handlers) }) do
     if handler.name == name and (f == nil or handler.f == f) and not (found and f) then

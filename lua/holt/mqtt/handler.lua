@@ -4,6 +4,7 @@
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local pieces = require("holt.script.pieces")
 local records = require("holt.script.records")
 
@@ -11,10 +12,11 @@ local records = require("holt.script.records")
 local OUTAGES = { "contended", "locked", "full", "disk_full", "buffer_full", "wrong_version", "no_responder", "connection_refused",
   "connection_reset", "unreachable", "unknown_host" }
 
----@param err any
+-- What ends the subscriber's task, and so is reported. A text keeps the traceback of the handler.
+---@param raised holt.Raised
 ---@return any
-local function with_traceback(err)
-  return type(err) == "string" and debug.traceback(err, 2) or err
+local function with_traceback(raised)
+  return type(raised.value) == "string" and raised.value .. "\n" .. raised.traceback or raised.value
 end
 
 ---@class holt.MqttIntake
@@ -29,12 +31,15 @@ end
 return function(intake, f, topic, payload, is_retained, qos)
   local message, pauses = { topic = topic, qos = qos, retained = is_retained }, nil
   while true do
-    local ok, result, returned = core.record_xpcall(intake.record.counters, with_traceback, f, payload, message)
+    local outcome, err = invoke.try(intake.record, f, payload, message)
     pieces.finish()
-    if ok and not (result == nil and errors.is(returned)) then
+    if outcome == "returned" then
       return
+    elseif outcome == "raised" then
+      err = with_traceback(err)
+    elseif not errors.is(err) then
+      return invoke.log_failure(intake.record, err)
     end
-    local err = ok and returned or result
     if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and errors.is_transient(err, table.unpack(OUTAGES))) then
       core.name_task(intake.subscriber.worker --[[@as holt.Task]], ("MQTT handler of %q"):format(topic), f)
       error(err, 0)

@@ -159,7 +159,7 @@ end
 ---@return holt.Error? err
 function Client:subscribe(filter, f, given)
   check_topic("mqtt:subscribe", filter, true)
-  refuse_if("mqtt:subscribe", type(f) ~= "function" and "the handler must be a function, got " .. type(f))
+  f = arguments.handler("mqtt:subscribe", f)
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
   refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker lets go of a message before its handler has run")
   local intake = { pattern = filter, record = records.without_backlog(records.of(nil, "subscription", "mqtt " .. filter, f)) }

@@ -137,7 +137,7 @@ end
 function Client:subscribe(subject, f, opts)
   local what = "nats:subscribe"
   check(what, config.subject_problem(subject, true))
-  check(what, type(f) ~= "function" and ("the handler must be a function, got %s"):format(type(f)))
+  f = arguments.handler(what, f)
   local made, err = subscription.open(what, self, subject, f, options.check(what, opts, SUBSCRIBE_RULES))
   if not made then
     return fail(self, err)

@@ -10,6 +10,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
@@ -41,12 +42,18 @@ Inlet.__index = Inlet
 
 --- Inlets --------------------------------------------------------------------------------------------------------------
 
----@param raised any
----@return holt.Error
-local function as_error(raised)
-  local err = errors.is(raised) and raised or errors.new("script_error", errors.text(raised))
-  err.traceback = err.traceback or debug.traceback(nil, 2)
-  return err
+---@param subscription table
+---@param subject string That of the subscription.
+---@param raised holt.Raised
+local function report(subscription, subject, raised)
+  pieces.finish()
+  if subscription.is_canceled then
+    return
+  end
+  records.count_error(subscription.record, raised.value)
+  invoke.report(raised, ("the NATS handler of '%s'"):format(subject), function(err)
+    return subscription.client.events:fire("error", err)
+  end)
 end
 
 -- Move the messages that wait to the front.
@@ -63,7 +70,6 @@ end
 ---@param inlet holt.NatsInlet
 local function handle_all(inlet)
   local task = assert(core.current())
-  local record_xpcall = core.record_xpcall
   while inlet.first <= inlet.last do
     local subscription, slots, following = inlet.subscription, inlet.slots, inlet.first + 1
     local at, bare_header, busy = 5 * following - 5, subscription.bare_header, subscription.busy
@@ -75,21 +81,18 @@ local function handle_all(inlet)
       shift(inlet)
     end
     busy[task] = true
-    local counters = subscription.record.counters
-    local ok, err
+    local outcome, problem
     if bare_header then
-      ok, err = record_xpcall(counters, as_error, subscription.f, subject, payload, headers and message.header(headers, bare_header))
+      outcome, problem = invoke.try(subscription.record, subscription.f, subject, payload, headers and message.header(headers, bare_header))
     else
-      ok, err = record_xpcall(counters, as_error, subscription.f, payload,
+      outcome, problem = invoke.try(subscription.record, subscription.f, payload,
         setmetatable({ subject = subject, payload = payload, reply = reply, headers = headers }, subscription.class))
     end
     busy[task] = nil
-    if not ok then
-      pieces.finish()
-      records.count_error(subscription.is_canceled and records.NONE or subscription.record, err)
-    end
-    if not ok and not subscription.is_canceled and not subscription.client.events:fire("error", err) then
-      core.log("error", ("the NATS handler of '%s' raised an error: %s\n%s"):format(inlet.subject, tostring(err), err.traceback))
+    if outcome == "raised" then
+      report(subscription, inlet.subject, problem)
+    elseif outcome == "failed" then
+      invoke.log_failure(subscription.record, problem)
     end
   end
 end

@@ -97,7 +97,8 @@ end
 ---@param owner? holt.Node
 function M.raised(value, traceback, what, owner)
   records.count_reported(value, owner)
-  invoke.report({ value = value, traceback = traceback }, what, function(err)
+  local has_code = type(value) == "table" and type(value.code) == "string"
+  invoke.report({ value = value, traceback = traceback, is_error = has_code }, what, function(err)
     local is_heard = false
     for _, node in ipairs(owner and { owner } or nodes.all()) do
       node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }

@@ -1,6 +1,7 @@
 --- Request and reply: the methods with which a node serves a subject and calls one.
 -- @module holt.node.requests
 local core = require("holt.core")
+local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
 local links = require("holt.node.links")
 local options = require("holt.util.options")
@@ -78,11 +79,27 @@ local function ask(node, subject, count, request, deadline)
   return core.node_call(node, subject, timeout, request)
 end
 
+-- An error that a handler has returned comes as a plain table. One of holt's own gets its metatable back. A node of 0.4 leaves its
+-- `may_have_run` as it was for the call that the handler made.
+---@param err table
+local function restore_returned(err)
+  if err.may_have_run ~= nil and core.is_error_code(err.code) then
+    err.may_have_run = true
+    core.mark_err(err)
+  end
+end
+
 -- The result of a call. A call without a route is repeated while a route may still appear.
 local function conclude(node, subject, count, request, began, deadline, ...)
   local result, err = ...
-  local has_no_way = result == nil and type(err) == "table" and err.code == "no_responder" and err.may_have_run == false
-  if result == nil and type(err) == "table" and type(err.remote) == "table" and err.remote.code == "no_responder_outside" then
+  if result ~= nil or not errors.is(err) then
+    return ...
+  elseif not errors.is_marked(err) then
+    restore_returned(err)
+    return ...
+  end
+  local has_no_way = err.code == "no_responder" and err.may_have_run == false
+  if err.remote and err.remote.code == "no_responder_outside" then
     err.code, err.message, err.may_have_run, err.remote = "no_responder", err.remote.message, false, nil -- a bridge has found none
   end
   if not has_no_way or core.now() >= deadline or not may_find_way(node, began) then

@@ -4,6 +4,8 @@
 -- - The connection is lost or silent to a ping, or its server changes role: the task connects again, listens again, and calls `on_gap`.
 -- - A reload: the listener of the new run takes over the line of its predecessor, so that no notification is lost or handled twice.
 -- @module holt.postgres.listener
+local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
@@ -19,7 +21,7 @@ local values = require("holt.postgres.values")
 
 local M = {}
 
-local RULES = { on_gap = { "function" }, timeout = { "seconds" } }
+local RULES = { on_gap = { "callable" }, timeout = { "seconds" } }
 local CHANNEL_BYTES_MAX = 63 -- the server cuts longer names
 local PAUSE_MIN = 0.05 -- seconds between two attempts, also while the pool is connected
 local FINAL = { unsupported = true, remote_error = true } -- as a refused login is
@@ -221,12 +223,10 @@ end
 ---@return holt.Error? err
 function M.new(pool, siblings, channels, f, given)
   local sql = sql_of(channels)
-  if type(f) ~= "function" then
-    error(("db:listen: the handler must be a function, got %s"):format(type(f)), options.script_level())
-  end
+  f = arguments.handler("db:listen", f)
+  local on_gap = callable.to_function(options.check("db:listen", given, RULES).on_gap)
   local self = setmetatable({ pool = pool, siblings = siblings, sql = sql, f = f, active = core.gate(),
-    on_gap = options.check("db:listen", given, RULES).on_gap, spawner = { what = "listener", owner = scope.current() or scope.process },
-  }, Listener)
+    on_gap = on_gap, spawner = { what = "listener", owner = scope.current() or scope.process } }, Listener)
   self.spawner.record = records.without_backlog(records.of(nil, "subscription", "postgres " .. sql, f))
   local attempt <close> = defer(self.close, self)
   if not pool.is_closed then

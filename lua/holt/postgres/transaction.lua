@@ -6,6 +6,7 @@
 -- - The task is canceled: its lease closes the connection, and the server rolls back.
 -- @module holt.postgres.transaction
 local borrowed = require("holt.postgres.borrowed")
+local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
@@ -261,7 +262,7 @@ end
 ---@param given? holt.PostgresTransactionOptions
 ---@return any ...
 function M.run(pool, f, given)
-  if type(f) ~= "function" then
+  if not callable.is(f) then
     error(("db:transaction: expected a function, got %s"):format(type(f)), options.script_level())
   end
   local opts = options.check("db:transaction", given, RULES)

@@ -30,7 +30,8 @@ local record_enter, record_xpcall = core.record_enter, core.record_xpcall
 ---What a function has raised.
 ---@class holt.Raised
 ---@field value any
----@field traceback string
+---@field traceback? string
+---@field is_error? boolean The value counts as an error table, although it may lack a message.
 
 --- Returned errors -----------------------------------------------------------------------------------------------------
 
@@ -115,7 +116,7 @@ end
 ---@return holt.Error
 function M.as_error(raised)
   local err = raised.value
-  if type(err) ~= "table" or type(err.code) ~= "string" then
+  if not (raised.is_error or errors.is(err)) then
     local cause = type(err) ~= "string" and err or nil
     err = errors.new("script_error", hints.add(errors.text(err)), { cause = cause })
   elseif not getmetatable(err) then

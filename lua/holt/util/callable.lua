@@ -8,15 +8,8 @@ local FORWARDER = "local target = ... return function(...) return target(...) en
 
 local forwarders = setmetatable({}, { __mode = "k" }) ---@type table<any, function> By callable object.
 
----@param value any
----@return boolean
-function M.is(value)
-  if type(value) == "function" then
-    return true
-  end
-  local metatable = debug.getmetatable(value)
-  return metatable ~= nil and rawget(metatable, "__call") ~= nil
-end
+---@type fun(value: any): boolean
+M.is = options.is_callable
 
 -- A function that calls `target`. It is compiled as if it stood at the script's line, because messages and records name a handler by the
 -- place of its function.
@@ -43,14 +36,24 @@ function M.to_function(value)
   return forwarders[value]
 end
 
+---Of two arguments that are options and a handler, whether the handler stands first.
+---@param first any
+---@param second any
+---@return boolean
+function M.is_handler_first(first, second)
+  if type(first) == "function" then
+    return true
+  end
+  return type(second) ~= "function" and M.is(first)
+end
+
 ---The arguments of a call that takes options and a handler in either order. Neither is checked.
 ---@param first any
 ---@param second any
 ---@return any opts
 ---@return any handler
 function M.options_and_handler(first, second)
-  local is_handler_first = type(first) == "function" or M.is(first) and not M.is(second)
-  if is_handler_first then
+  if M.is_handler_first(first, second) then
     return second, M.to_function(first)
   end
   return first, M.to_function(second)

@@ -103,6 +103,11 @@ end
 function checks.seconds(v)
   return type(v) == "number" and v >= 0
 end
+function checks.callable(v)
+  local metatable = debug.getmetatable(v)
+  return type(v) == "function" or metatable ~= nil and rawget(metatable, "__call") ~= nil
+end
+M.is_callable = checks.callable
 function checks.any()
   return true
 end
@@ -123,6 +128,7 @@ local words = {
   integer = "a whole number",
   list = "a list of strings",
   ["function"] = "a function",
+  callable = "a function",
   number = "a number",
   string = "a string",
   boolean = "true or false",

@@ -5,6 +5,7 @@ local adoption = require("holt.workflow.adoption")
 local arguments = require("holt.util.arguments")
 local attempts = require("holt.workflow.attempts")
 local audit = require("holt.workflow.audit")
+local callable = require("holt.util.callable")
 local controls = require("holt.workflow.controls")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -107,9 +108,7 @@ end
 ---@param f any
 ---@return holt.Workflow
 function M.new(node, name, opts, f)
-  if type(opts) == "function" then
-    opts, f = f, opts
-  end
+  opts, f = callable.options_and_handler(opts, f)
   if type(name) ~= "string" or #name > NAME_MAX or not name:find("^[%w_-]+$") then
     arguments.refuse("node:workflow", "a name has 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, tostring(name))
   elseif f ~= nil then

@@ -12,6 +12,8 @@ export class HoltError extends Error {
     this.name = "HoltError";
     this.code = code;
     this.status = status;
+    /** True if a member has said that the handler of a call has run, or can still run. */
+    this.mayHaveRun = false;
   }
 }
 
@@ -32,7 +34,9 @@ export function refusal(status, answer) {
   else if (status < 500 && ![408, 429].includes(status) && !code) {
     [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
   }
-  return new HoltError(code ?? "unreachable", message, status);
+  const error = new HoltError(code ?? "unreachable", message, status);
+  error.mayHaveRun = answer?.may_have_run === true;
+  return error;
 }
 
 /** @param {NodeJS.ErrnoException} error @param {boolean} isSent */

@@ -57,7 +57,8 @@ export class Members {
         return await exchange(this.#members[index], outgoing, limits);
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
-        if (error.code === "timeout" && outgoing.path.startsWith("/calls/")) throw error; // The call has had its time.
+        const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
+        if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         errors.set(index, error);
         mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
         if (this.#current === index) this.#current = (index + 1) % count;

@@ -4,9 +4,13 @@ import json
 
 
 class HoltError(Exception):
-    """`code` is one of holt's error codes, or "failed" for a job or run; `status` is that of HTTP, or 0 if no member has refused it."""
+    """`code` is one of holt's error codes, or "failed" for a job or run; `status` is that of HTTP, or 0 if no member has refused it.
+
+    `may_have_run` is true if a member has said that the handler of a call has run, or can still run.
+    """
 
     __module__ = "holt"
+    may_have_run = False
 
     def __init__(self, code: str, message: str, status: int = 0) -> None:
         super().__init__(code, message, status)
@@ -21,6 +25,7 @@ def refusal(status: int, text: bytes) -> HoltError:
         answer = json.loads(text)
         code, message = answer.get("code"), answer["error"]
     except (ValueError, KeyError, AttributeError):
+        answer = {}
         code, message = None, f"the answer, with status {status}, is not one of holt's API"
     if status == 401:
         message += "; check the `token` of connect(), or HOLT_TOKEN"
@@ -28,7 +33,9 @@ def refusal(status: int, text: bytes) -> HoltError:
         code, message = "too_large", message + "; send less, or raise the member's max_body_bytes"
     elif status < 500 and status not in (408, 429) and not code:
         code, message = "invalid", message + "; check the URL, and that the member runs with --api"
-    return HoltError(code or "unreachable", message, status)
+    error = HoltError(code or "unreachable", message, status)
+    error.may_have_run = answer.get("may_have_run") is True
+    return error
 
 
 def is_transient(error: HoltError) -> bool:

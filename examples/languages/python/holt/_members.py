@@ -141,7 +141,8 @@ class Members:
             except HoltError as error:
                 if error.code != "tls" and not is_transient(error):
                     raise
-                if error.code == "timeout" and request.path.startswith("/calls/"):  # A repeat would get the same answer.
+                is_final = error.code == "timeout" or error.may_have_run  # A repeat would get the same answer.
+                if is_final and request.path.startswith("/calls/"):
                     raise
                 errors[index], may_have_run = error, may_have_run or error.code == "unknown" or error.status in (500, 502, 504)
             deadline = min(latest, deadline + now() - began)  # The time that the operation may take does not count.

@@ -4,6 +4,7 @@ local calls = require("holt.api.call")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local places = require("holt.api.places")
 local schema = require("holt.api.schema")
 
 local fail = calls.fail
@@ -44,6 +45,21 @@ local function send(call, method, subject, ...)
   end
   check_subject(subject, false)
   return encoded(pcall(method, call.node, subject, ...))
+end
+
+---The error of a call, for a program. One that the handler has returned says that the handler has run, and has no status that asks for a
+---repeat.
+---@param err holt.Error
+---@return holt.Error
+local function for_program(err)
+  if errors.is_marked(err) and not err.may_have_run then
+    return err
+  end
+  local status = places.STATUSES[err.code]
+  if not status or status == 503 then
+    status = 502
+  end
+  return errors.new(err.code, err.message, { may_have_run = true, http_status = status })
 end
 
 ---@type table<string, table>
@@ -97,7 +113,7 @@ return {
     run = function(call, request)
       local results = table.pack(send(call, call.node.call, request.subject, request.value, { timeout = request.timeout }))
       if results[1] == nil and errors.is(results[2]) then
-        error(results[2], 0)
+        error(call.caller.is_shell and results[2] or for_program(results[2]), 0)
       end
       local values = json.array({})
       for i = 1, results.n do

@@ -184,7 +184,7 @@ end
 ---@return any ...
 function M.run(node, body, opts)
   if type(body) ~= "function" then
-    arguments.expect("node:txn", body, "function")
+    body = arguments.callable("node:txn", body)
   end
   if opts == nil then
     opts = NO_OPTIONS

@@ -4,6 +4,7 @@ local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local crashes = require("holt.workflow.crashes")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.keys")
 local options = require("holt.util.options")
@@ -77,10 +78,10 @@ end
 -- The error of an attempt whose function has raised this. It names the step.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
----@param caught { raised: any, traceback: string }
+---@param caught holt.Raised
 ---@return holt.Error
 local function error_of(run, call, caught)
-  local raised = caught.raised
+  local raised = caught.value
   local code, text = "script_error", errors.text(raised)
   if errors.is(raised) then
     code, text = raised.code, raised.message
@@ -94,10 +95,6 @@ local function error_of(run, call, caught)
     text = ("%s: %s"):format(run.replay:line(), text)
   end
   return errors.new(code, ("%s: %s"):format(replays.words(call), text), { cause = raised, traceback = caught.traceback })
-end
-
-local function catch(raised)
-  return { raised = raised, traceback = debug.traceback(nil, 2) }
 end
 
 ---@class holt.workflow.Job
@@ -135,14 +132,15 @@ local function attempt(f, run, call, record)
   if timeout or worker.pool.timeout then
     workers.restart_timeout(worker, timeout)
   end
-  local has_returned, outcome, why = core.record_xpcall(handler.counters, catch, f, run, call, record)
+  local ending, outcome, why = invoke.try(handler, f, run, call, record)
+  local has_returned = ending ~= "raised"
   local overdue = worker.timeout and workers.stop_timeout(worker)
   if overdue and (not has_returned or outcome == "failed") then
     run.job.failed_record = handler
     return "raised", errors.new("timeout", ("%s: %s"):format(replays.words(call), overdue))
   elseif not has_returned then
     run.job.failed_record = handler
-    return "raised", type(outcome) == "table" and error_of(run, call, outcome) or outcome -- A lack of memory bypasses `catch`.
+    return "raised", error_of(run, call, outcome)
   end
   return outcome, why
 end

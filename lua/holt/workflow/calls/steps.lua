@@ -1,6 +1,7 @@
 --- `w:step`, `w:txn` and `w:undo`.
 -- @module holt.workflow.calls.steps
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local history = require("holt.workflow.calls.history")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
@@ -42,12 +43,12 @@ end
 ---@param f any
 ---@return holt.workflow.Call
 local function new_call(kind, name, opts, f)
-  local is_last = f == nil or type(opts) == "function"
+  local is_last = f == nil or callable.is_handler_first(opts, f)
   if is_last then
     opts, f = f, opts
   end
   if type(f) ~= "function" then
-    arguments.expect("w:" .. kind, f, "function", "a name and a function")
+    f = arguments.callable("w:" .. kind, f, "a name and a function")
   end
   local call = { kind = kind, name = name, f = f, label = name }
   if opts ~= nil then
