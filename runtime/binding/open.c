@@ -17,6 +17,7 @@ void holt_binding_open(lua_State *L) {
   lua_setfield(L, -2, "version");
   holt_binding_tasks(L);
   holt_binding_task_scan(L);
+  holt_binding_task_queue(L);
   holt_binding_records(L);
   holt_binding_codecs(L);
   holt_binding_system(L);

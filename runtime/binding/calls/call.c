@@ -2,11 +2,14 @@
  *
  * - The bus refuses it at once (too large, too many under way, closed): nil, err; nothing was sent.
  * - Else the coroutine parks until the bus tells the outcome, at the latest at the deadline.
- * - The task is canceled: the call is given up. The node closes: nil, closed. */
+ * - The task is canceled: the call is given up. The node closes: nil, closed.
+ *
+ * A *posted* call has no coroutine: a callback gets its outcome between two turns. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
 
@@ -17,6 +20,7 @@ struct call {
   struct holt_list node_list;
   struct lua_node *node;
   struct holt_call *call; /* NULL once answered */
+  int callback_ref;       /* of a posted call; else LUA_NOREF */
   struct holt_err err;
   bool may_have_run;
   uint8_t codec;
@@ -94,33 +98,63 @@ static void call_cancel(struct holt_wait *wait) {
   call_free(HOLT_CONTAINER(wait, struct call, wait));
 }
 
+static void call_end(struct call *call) {
+  call->call = NULL;
+  holt_list_remove(&call->node_list);
+  if (call->callback_ref == LUA_NOREF) {
+    holt_wait_wake(&call->wait);
+    return;
+  }
+  holt_list_push(&call->node->answered, &call->node_list);
+  holt_source_ready(call->node->script, &call->node->source);
+}
+
 static void on_result(void *arg, const struct holt_call_result *result) {
   struct call *call = arg;
-  call->call = NULL;
   call->err = result->err;
   call->may_have_run = result->may_have_run;
   call->codec = result->codec;
   memcpy(call->responder, result->node, strlen(result->node) + 1);
   if (result->payload.len > 0) holt_write_bytes(&call->payload, result->payload.data, result->payload.len);
-  holt_list_remove(&call->node_list);
-  holt_wait_wake(&call->wait);
+  call_end(call);
 }
 
 void holt__calls_shut(struct lua_node *node) {
   HOLT_LIST_EACH(&node->calls, at, next) {
     struct call *call = HOLT_CONTAINER(at, struct call, node_list);
     holt_call_cancel(call->call);
-    call->call = NULL;
     call->may_have_run = true;
     holt_err_set(&call->err, HOLT_ECLOSED, "call of '%s': the node was closed before an answer came",
                  call->subject);
-    holt_list_remove(&call->node_list);
-    holt_wait_wake(&call->wait);
+    call_end(call);
   }
 }
 
-/* With `is_ours` the request comes from holt's own modules, which are patient and always use MessagePack. */
-static int call_by(lua_State *L, bool is_ours) {
+static void tell_callback(lua_State *L, void *arg) {
+  struct call *call = arg;
+  lua_rawgeti(L, LUA_REGISTRYINDEX, call->callback_ref);
+  luaL_unref(L, LUA_REGISTRYINDEX, call->callback_ref);
+  lua_call(L, call_finish(L, &call->wait), 0);
+}
+
+void holt__answers_run(struct lua_node *node) {
+  for (struct holt_list *at; (at = holt_list_shift(&node->answered)) != NULL;) {
+    struct holt_err err;
+    if (holt_lua_call(node->script, tell_callback, HOLT_CONTAINER(at, struct call, node_list), &err) != 0)
+      holt_log(HOLT_LOG_ERROR, "taking the answer to a call failed: %s", err.message);
+  }
+}
+
+void holt__answers_drop(struct lua_node *node) {
+  for (struct holt_list *at; (at = holt_list_shift(&node->answered)) != NULL;)
+    call_free(HOLT_CONTAINER(at, struct call, node_list));
+}
+
+/* All but CALL come from holt's own modules, which are patient and always use MessagePack. */
+enum manner { CALL, CALL_PATIENTLY, POST };
+
+static int call_by(lua_State *L, enum manner manner) {
+  bool is_ours = manner != CALL;
   struct lua_node *node = holt__check_node(L, 1);
   struct holt_buf subject = {0}, payload = {0};
   subject.data = (const uint8_t *)luaL_checklstring(L, 2, &subject.len);
@@ -132,11 +166,11 @@ static int call_by(lua_State *L, bool is_ours) {
     holt_err_set(&err, HOLT_ECLOSED, "the node is closed; nothing was sent");
     return push_failure(L, &err, false);
   }
-  holt_wait_check(L);
+  if (manner != POST) holt_wait_check(L);
   uint8_t codec = is_ours                ? HOLT_CODEC_MSGPACK
                   : node->rule_count > 0 ? holt__codec_of(node, subject)
                                          : node->codec;
-  int rc = holt__values_encode(L, node, codec, 4, "node:call", 3, &payload, &err);
+  int rc = holt__values_encode(L, node, codec, manner == POST ? 5 : 4, "node:call", 3, &payload, &err);
   if (rc > 0) { /* [4] is nil, [5] what the codec says */
     lua_settop(L, 5);
     return 2;
@@ -146,30 +180,48 @@ static int call_by(lua_State *L, bool is_ours) {
     holt_err_code(&err, HOLT_ECLOSED);
     return push_failure(L, &err, false);
   }
+  int callback_ref = LUA_NOREF;
+  if (manner == POST) {
+    lua_pushvalue(L, 4);
+    callback_ref = luaL_ref(L, LUA_REGISTRYINDEX);
+  }
   struct call *call = holt_alloc(sizeof *call);
+  call->callback_ref = callback_ref;
   call->node = holt__node_retain(node);
   holt_list_init(&call->node_list);
   memcpy(call->subject, subject.data, subject.len);
   call->call = holt_calls_call(holt_node_calls(node->node), call->subject, subject.len, codec, payload,
                                timeout_ms, is_ours, on_result, call, &err);
   if (call->call == NULL) {
+    luaL_unref(L, LUA_REGISTRYINDEX, callback_ref);
     call_free(call);
     return push_failure(L, &err, false);
   }
   holt_list_push(&node->calls, &call->node_list);
+  if (manner == POST) {
+    lua_pushboolean(L, 1);
+    return 1;
+  }
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
   return holt_wait_park(L, &call->wait);
 }
 
 /* call(node, subject, timeout, request?) -> what the handler returned | nil, err */
 int holt__l_call(lua_State *L) {
-  return call_by(L, false);
+  return call_by(L, CALL);
 }
 
 /* call_patiently(node, subject, timeout, request?): the same, but waits for a responder with room. For holt's
  * own modules; always in MessagePack. */
 int holt__l_call_patiently(lua_State *L) {
-  return call_by(L, true);
+  return call_by(L, CALL_PATIENTLY);
+}
+
+/* post(node, subject, timeout, callback, request) -> true | nil, err. As call_patiently, but it returns at
+ * once. After true, `callback` gets the results of the call; it must not wait. */
+int holt__l_post(lua_State *L) {
+  luaL_checktype(L, 4, LUA_TFUNCTION);
+  return call_by(L, POST);
 }
 
 /* frame_max(node) -> bytes of the largest frame body | nil when closed */

@@ -134,6 +134,7 @@ static bool run(struct holt_script *script, struct holt_script_source *source) {
     shut(node);
     is_more = false;
   }
+  holt__answers_run(node);
   if (node->node == NULL) is_more = false;
   holt__node_release(node);
   return is_more;
@@ -148,6 +149,7 @@ static int l_box_gc(lua_State *L) {
   holt__notices_drop(node);
   holt__changes_drop(node);
   holt__questions_drop(node);
+  holt__answers_drop(node);
   holt_source_remove(&node->source);
   holt__node_release(node);
   return 0;
@@ -278,6 +280,7 @@ static int l_node_new(lua_State *L) {
   holt_list_init(&node->serves);
   holt_list_init(&node->requests);
   holt_list_init(&node->calls);
+  holt_list_init(&node->answered);
   holt_list_init(&node->cluster_calls);
   holt_list_init(&node->journals);
   holt_list_init(&node->watching);
@@ -771,6 +774,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"cap_timeout", holt__l_cap_timeout},
                                        {"node_call", holt__l_call},
                                        {"node_call_patiently", holt__l_call_patiently},
+                                       {"node_post", holt__l_post},
                                        {"node_flush", holt__l_flush},
                                        {"node_frame_max", holt__l_frame_max},
                                        {"node_listen", l_listen},

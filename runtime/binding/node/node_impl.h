@@ -78,6 +78,7 @@ struct lua_node {
   struct holt_list serves;              /* struct lua_serve */
   struct holt_list requests;            /* struct serving: requests whose handler may begin */
   struct holt_list calls;               /* calls that wait for their answer */
+  struct holt_list answered;            /* posted calls whose callback has yet to run */
   struct holt_list cluster_calls;       /* operations and reads that wait for the cluster */
   struct holt_list journals;            /* struct lua_journal, open */
   struct holt_list watching;            /* struct lua_object with listeners */
@@ -190,7 +191,10 @@ void holt__serves_close(struct lua_node *node);
 /* call.c */
 int holt__l_call(lua_State *L);
 int holt__l_call_patiently(lua_State *L);
+int holt__l_post(lua_State *L);
 int holt__l_frame_max(lua_State *L);
+void holt__answers_run(struct lua_node *node);
+void holt__answers_drop(struct lua_node *node);
 
 /* flush.c */
 int holt__l_flush(lua_State *L);
