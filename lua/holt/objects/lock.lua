@@ -7,6 +7,7 @@
 -- - A reload: the new run shares a lease of the former top level if it asks for it. The lease is released with the last of its handles.
 -- @module holt.objects.lock
 local arguments = require("holt.util.arguments")
+local closing = require("holt.util.closing")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
@@ -186,9 +187,7 @@ function Lock:close(opts)
   return let_go(self.hold, arguments.timeout_option("lock:close", opts))
 end
 
-function Lock:__close()
-  let_go(self.hold)
-end
+Lock.__close = closing.metamethod(Lock.close)
 
 ---Stop renewing the lock without releasing it: another process holds it from now on.
 ---@return string lease For `node:extend_lock` and `node:release_lock`.
@@ -343,7 +342,7 @@ end
 -- takes over the caller's use of the door.
 local function held(door, ticket, fence, since, opts)
   if opts.is_over then
-    release(door, ticket, LEAVING)
+    release(door, ticket, opts.release_timeout)
     return fail_ending(door.label)
   elseif core.now() >= since + opts.ttl then
     release_later(door, ticket)
@@ -424,7 +423,7 @@ local function claim(door, ticket, asked, deadline, opts, place)
   if lock or (is_gone and core.now() < deadline and not opts.is_over) then
     return lock
   elseif opts.is_over then
-    release(door, ticket, LEAVING)
+    release(door, ticket, opts.release_timeout)
     return fail_ending(door.label)
   end
   release_later(door, ticket)
@@ -510,14 +509,19 @@ function wait_in_line(node, name, limit, opts, deadline)
   return lock, err
 end
 
+-- End a request: it leaves the wait queue, or releases the place that it has just got.
+local function withdraw(request, release_timeout)
+  request.is_over, request.release_timeout = true, release_timeout
+  if request.gate then
+    request.gate:open()
+  end
+end
+
 -- A request that is under way, or waits in line: its place is given up when its scope closes.
 local REQUEST = scope.kind({
   name = "lock",
   close = function(request)
-    request.is_over = true
-    if request.gate then
-      request.gate:open()
-    end
+    withdraw(request, LEAVING)
     request.done:wait(LEAVING)
   end,
 })
@@ -602,6 +606,8 @@ function M.acquire(node, what, name, limit, opts, level)
     if lock then
       lock:close()
     end
+  end, function()
+    withdraw(given, given.timeout)
   end)
 end
 

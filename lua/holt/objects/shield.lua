@@ -7,8 +7,9 @@ local defer = require("holt.util.defer")
 ---gets them.
 ---@param take fun(): ...
 ---@param give_back fun(...)
+---@param hurry? fun() Runs at such a cancel, to make a `take` end that would wait for long.
 ---@return any ...
-return function(take, give_back)
+return function(take, give_back, hurry)
   local results, is_told, is_alone = nil, false, false
   local task = core.go_quiet(function()
     results = table.pack(take())
@@ -21,6 +22,9 @@ return function(take, give_back)
       core.go_quiet(give_back, table.unpack(results, 1, results.n))
     elseif not is_told then
       is_alone = true
+      if hurry then
+        hurry()
+      end
     end
   end)
   local ok, err = task:join()
