@@ -35,7 +35,7 @@ return function(log, name, given)
   local ok, result = pcall(drop, log, id, given.timeout)
   if ok then
     return result
-  elseif not errors.is(result) then
+  elseif not errors.is(result) or result.code == "canceled" then
     error(result, 0)
   end
   return nil, result --[[@as holt.Error]]

@@ -3,6 +3,7 @@
 -- @module holt.journal.reader
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local filters = require("holt.journal.filters")
 local gaps = require("holt.journal.gaps")
@@ -143,6 +144,7 @@ end
 ---@field private batch holt.Entry[]
 ---@field private stall table|nil The error of the entry that it has to wait at.
 ---@field private index integer
+---@field private waits integer Tasks that wait for an entry.
 ---@field private at integer|nil The position of the entry that was handed out last.
 local Reader = {}
 Reader.__index = Reader
@@ -332,6 +334,13 @@ local function finish_entry(self, entry)
   return entry
 end
 
+-- Wait for an entry at the reader's position. Closing the reader ends the wait.
+local function await_entry(self, deadline)
+  local _ <close> = defer(function() self.waits = self.waits - 1 end)
+  self.waits = self.waits + 1
+  return core.journal_wait(self.log[1], self.position, deadline and math.max(0, deadline - core.now()), self)
+end
+
 ---The next entry. Waits for one with `follow`; nil at the end. Raises an error table when an entry cannot be read or
 ---decoded: `err.position` tells which, and the next call goes on behind it.
 ---@return holt.Entry|nil
@@ -374,7 +383,7 @@ function Reader:next(opts)
       elseif err or not self.follow then
         break
       end
-      local has_more, why = core.journal_wait(self.log[1], self.position, deadline and math.max(0, deadline - core.now()))
+      local has_more, why = await_entry(self, deadline)
       if not has_more and why and why.code == "timeout" then
         return errors.fail("timeout", ("no entry came within %g s"):format(timeout))
       elseif not has_more then
@@ -393,8 +402,7 @@ function M.settle(reader, entry)
   move_cursor(reader, entry.position + 1)
 end
 
----Read no more. The entry that was handed out last counts as not handled: with a cursor it comes again.
-function Reader:close()
+local function let_go(self)
   if self.is_closed then
     return false
   end
@@ -403,7 +411,16 @@ function Reader:close()
     self.log.cursors_used[self.cursor] = nil
   end
   self.batch, self.index = {}, 0
+  scope.remove(self)
   return true
+end
+
+---Read no more; a task that waits in it gets nil. The entry that was handed out last counts as not handled: with a cursor it comes again.
+function Reader:close()
+  if self.waits > 0 then
+    core.journal_wake(self.log[1])
+  end
+  return let_go(self)
 end
 
 function Reader:__call(_, control)
@@ -418,7 +435,7 @@ function Reader:__call(_, control)
 end
 
 Reader.__close = Reader.close
-Reader.__gc = Reader.close
+Reader.__gc = let_go
 
 function Reader:__tostring()
   return ("holt.reader (journal '%s', position %d)"):format(self.log.name, self.position)
@@ -475,6 +492,7 @@ function M.new(log, given, what)
     batch = {},
     index = 0,
     stored = 0,
+    waits = 0,
     is_closed = false,
   }, Reader)
   self.entries = new_entries(self)

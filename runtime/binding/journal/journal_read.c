@@ -174,9 +174,19 @@ static int l_journal_read(lua_State *L) {
 
 /* --- Waiting ------------------------------------------------------------------------------------------- */
 
+/* Whether the table at 4 says `is_closed`. */
+static bool is_reader_closed(lua_State *L) {
+  if (!lua_istable(L, 4)) return false;
+  lua_pushliteral(L, "is_closed");
+  lua_rawget(L, 4);
+  bool is_closed = lua_toboolean(L, -1);
+  lua_pop(L, 1);
+  return is_closed;
+}
+
 static int go_wait(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_journal *journal = owner;
-  if (journal->journal == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (journal->journal == NULL || is_reader_closed(L)) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (holt_journal_next(journal->journal) > (uint64_t)lua_tointeger(L, 2)) {
     lua_pushboolean(L, 1);
     return 1;
@@ -185,13 +195,19 @@ static int go_wait(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   return holt__pend(L, &journal->waits, deadline_ms, go_wait, journal);
 }
 
-/* journal_wait(box, position, timeout) -> true once an entry is there, at that position or behind it | nil,
- * err */
+/* journal_wait(box, position, timeout, reader) -> true once an entry is there, at that position or behind it
+ * | nil, err */
 static int l_journal_wait(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
   luaL_checkinteger(L, 2);
   return go_wait(L, journal, 0, holt__deadline(L, 3));
+}
+
+/* journal_wake(box): the waits look whether their reader is closed */
+static int l_journal_wake(lua_State *L) {
+  holt__pending_wake(&holt__check_journal(L, 1)->waits);
+  return 0;
 }
 
 /* --- Places -------------------------------------------------------------------------------------------- */
@@ -264,6 +280,7 @@ static int l_journal_bounds(lua_State *L) {
 
 const luaL_Reg holt__journal_reading[] = {{"journal_read", l_journal_read},
                                           {"journal_wait", l_journal_wait},
+                                          {"journal_wake", l_journal_wake},
                                           {"journal_find", l_journal_find},
                                           {"journal_find_number", l_journal_find_number},
                                           {"journal_find_time", l_journal_find_time},
