@@ -35,6 +35,7 @@ function core.record_xpcall(counters, on_error, f, ...) end
 ---@return integer bytes
 ---@return number oldest
 ---@return integer backlog What `node_count_backlogs` has counted since the last reading.
+---@return boolean is_held A subscription or a service counts its calls here.
 function core.record_read(counters) end
 
 ---@return integer running The id of the running task's record, or 0.

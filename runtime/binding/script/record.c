@@ -68,7 +68,7 @@ static int l_xpcall(lua_State *L) {
   return finish_call(L, lua_pcallk(L, count, LUA_MULTRET, 2, entered, finish_call), entered);
 }
 
-/* record_read(counters) -> calls, running, seconds, bytes, oldest, backlog */
+/* record_read(counters) -> calls, running, seconds, bytes, oldest, backlog, is_held */
 static int l_read(lua_State *L) {
   struct holt_record *record = *check_box(L);
   if (record == NULL) return luaL_argerror(L, 1, "the counters have been collected");
@@ -79,7 +79,8 @@ static int l_read(lua_State *L) {
   lua_pushnumber(L, (lua_Number)holt_record_oldest_ms(holt_script_of(L), record) / 1000.0);
   lua_pushinteger(L, (lua_Integer)record->backlog);
   record->backlog = 0;
-  return 6;
+  lua_pushboolean(L, record->refs > 1);
+  return 7;
 }
 
 /* record_ids() -> the id of the running task's record, and that of the error which is being reported */
