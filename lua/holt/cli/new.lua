@@ -2,6 +2,7 @@
 local core = require("holt.core")
 local editor = require("holt.cli.lib.editor")
 local exists = require("holt.util.paths").exists
+local lists = require("holt.util.lists")
 local manual = require("holt.cli.lib.manual")
 local shell = require("holt.util.shell")
 local templates = require("holt.cli.lib.templates")
@@ -17,7 +18,7 @@ local BOOKING = { "README.md", "booking.lua", "services.lua", "mock.lua", "rende
 local verb = {
   name = "new",
   usage = "holt new FOLDER [options]",
-  summary = "Begin a project: a script, a topology, a spec, a README and editor settings. Files that exist are never overwritten.",
+  summary = "Begin a project: a script, a topology, a spec, a README, and settings for busted and editors. It overwrites no file.",
   examples = {
     { "holt new shop && cd shop && holt test", "make the project shop, and run its specs" },
     { "holt new .", "the same in this folder" },
@@ -73,6 +74,18 @@ local function booking()
   return files
 end
 
+-- The files that set busted up, unless the project has its own.
+---@return { path: string, text: string }[]
+local function busted_settings(folder)
+  for _, file in ipairs(templates.busted) do
+    if exists(folder .. "/" .. file.path) then
+      term.note("%s/%s exists already, and stays; for pedantic mode, call test.pedantic() in your specs", folder, file.path)
+      return {}
+    end
+  end
+  return templates.busted
+end
+
 local function write_editor_settings(folder)
   local path, text = folder .. "/" .. editor.FILE, editor.settings()
   if exists(path) or exists(path .. "c") then
@@ -93,7 +106,7 @@ function verb.run(values, arguments)
     term.stop(2, "new: the name of the folder is empty; give one, as in: holt new shop")
   end
   local folder = arguments[1]:gsub("(.)/+$", "%1")
-  local files = values.from and booking() or templates
+  local files = values.from and booking() or templates.project
   for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path
     if exists(path) then
@@ -104,6 +117,7 @@ function verb.run(values, arguments)
   if not ok then
     term.stop(1, "cannot make the folder %s: %s", folder, problem)
   end
+  files = lists.joined(files, busted_settings(folder))
   local name = (core.real_path(folder) or folder):match("[^/]+$") or "holt"
   for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path

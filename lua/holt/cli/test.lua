@@ -34,6 +34,7 @@ local verb = {
   },
   flags = {
     { "strict", help = "run every seed of a simulation twice, and fail if the runs differ" },
+    { "pedantic", help = "fail a spec for an unhandled error or a crash of a node that it does not expect" },
     { "coverage", help = "print which lines of the project's scripts and modules ran, and write them to lcov.info" },
     { "coverage-file", value = "FILE", help = "as --coverage, but write the LCOV report to FILE" },
     table.unpack(PASSED),
@@ -135,6 +136,7 @@ function verb.run(values, paths, rest)
   command.die_with_parent = true
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
+  command.env.HOLT_TEST_PEDANTIC = values.pedantic and "1" or nil
   local wants_coverage = values.coverage or values.coverage_file
   local counters <close> = wants_coverage and not values.list and coverage.folder()
   command.env.HOLT_COVERAGE = counters and counters.path or nil

@@ -11,6 +11,7 @@ local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local log = require("holt.log")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 local session = require("holt.control.session")
 local wide = require("holt.util.wide")
@@ -24,7 +25,7 @@ local operations = {}
 local function environment(context)
   return setmetatable({}, {
     __index = function(_, key)
-      local value = _G[key]
+      local value = session.global(key)
       if value == nil and key == "node" then
         return context.nodes[#context.nodes]
       elseif value == nil and key == "holt" then
@@ -37,7 +38,8 @@ local function environment(context)
 end
 
 ---Run Lua code, an expression or statements. Gives a list of what it returns. It sees the script's globals, `node` and `holt`.
----@param request { code: string }
+---With `exact`, results that the list would change come as `{ exact = text }`: see holt.util.jsonable.pack.
+---@param request { code: string, exact?: boolean }
 function operations.eval(context, request)
   if type(request.code) ~= "string" then
     error(errors.new("invalid", "eval needs \"code\", a text of Lua"), 0)
@@ -74,15 +76,28 @@ local function node_of(context, request, peer)
     or error(errors.new("not_found", "the script has made no node yet"), 0)
 end
 
+local function unpacked(text)
+  local bytes = type(text) == "string" and core.from_base64(text)
+  if not bytes then
+    error(errors.new("invalid", "emit may have \"packed\", a text in base64"), 0)
+  end
+  return select(2, must(core.msgpack_decode(bytes)))
+end
+
 ---Emit an event. With `own` from the node that the socket belongs to, and `no_peer` if it has no peer.
----@param request { subject: string, args?: any[], own?: boolean }
+---`packed` has the arguments exactly, as MessagePack in base64, and wins over `args`.
+---@param request { subject: string, args?: any[], packed?: string, own?: boolean }
 function operations.emit(context, request, peer)
   local node = node_of(context, request, peer)
   if request.args and require("holt.api.schema").problem(request.args, { type = "array" }) then
     error(errors.new("invalid", "emit may have \"args\", a list"), 0)
   end
   local before = request.own and node:stats().no_peer
-  require("holt.api").perform(node, "event_emit", { subject = request.subject, values = request.args })
+  if request.packed then
+    must(node:emit(request.subject, unpacked(request.packed)))
+  else
+    require("holt.api").perform(node, "event_emit", { subject = request.subject, values = request.args })
+  end
   if before and node:stats().no_peer > before then
     error(errors.new("no_peer", ("node %s has no peer: the event went nowhere"):format(node.name)), 0)
   end
@@ -143,14 +158,29 @@ local function run(context, request, peer)
   return operation(context, request, peer)
 end
 
-local function answer_of(id, is_list, ok, ...)
+local function as_list(...)
+  return jsonable.list(select("#", ...), ...)
+end
+
+local function as_exact_list(...)
+  local text = jsonable.pack(...)
+  return text and { exact = text } or as_list(...)
+end
+
+-- The function that turns the results of a request into the value of its answer.
+local function form_of(request)
+  if request.op ~= "eval" then
+    return jsonable.value
+  end
+  return request.exact and as_exact_list or as_list
+end
+
+local function answer_of(id, form, ok, ...)
   local answer = { id = id, ok = ok }
-  if not ok then
-    answer.error = jsonable.error((...))
-  elseif is_list then
-    answer.value = jsonable.list(select("#", ...), ...)
+  if ok then
+    answer.value = form(...)
   else
-    answer.value = jsonable.value((...))
+    answer.error = jsonable.error((...))
   end
   return json.encode(answer) or assert(json.encode(jsonable.shallow(answer)))
 end
@@ -168,12 +198,12 @@ function M.answer(context, line, peer)
       errors.new("invalid", "the request is not understood: " .. words .. "; send one JSON object a line"))
   end
   local id = request.id == nil and json.null or request.id
-  local is_code = request.op == "eval" or request.op == "session"
-  local lossy = not is_code and wide.problem(line) or nil -- code is a string, which may be long
+  local is_text = request.op == "eval" or request.op == "session" or request.op == "emit" and request.packed
+  local lossy = not is_text and wide.problem(line) or nil -- Code and packed values are strings, which may be long.
   if lossy then
     return answer_of(id, false, false, lossy)
   end
-  local ok, text = pcall(answer_of, id, request.op == "eval", pcall(run, context, request, peer))
+  local ok, text = pcall(answer_of, id, form_of(request), pcall(run, context, request, peer))
   if ok then
     return text
   end

@@ -82,6 +82,23 @@ end
 
 --- What code sees ----------------------------------------------------------------------------------------------------
 
+local function read_global(name)
+  return _G[name]
+end
+
+---A global of the script. Where the script forbids undeclared globals, as with pl.strict, one that it has not declared is nil.
+---@param name any
+---@return any
+function M.global(name)
+  local is_declared, value = pcall(read_global, name)
+  if is_declared then
+    return value
+  end
+end
+
+-- A script that forbids undeclared globals lets only a main chunk declare one.
+local assign_global = assert(load("local name, value = ... _G[name] = value", "=prompt"))
+
 -- Globals of the script, and: `node`, the node that was asked; holt; print, which prints at the prompt; locals of earlier chunks.
 local function new_environment(self)
   local own = { node = self.peer.node, holt = require("holt"), print = new_print(self) }
@@ -100,7 +117,7 @@ local function new_environment(self)
       if self.kept[key] ~= nil then
         self.kept[key] = value
       else
-        _G[key] = value
+        assign_global(key, value)
       end
     end,
   })

@@ -2,6 +2,9 @@
 -- @module holt.node.under_test
 local cluster_settings = require("holt.cluster.settings")
 local core = require("holt.core")
+local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
+local json = require("holt.json")
 local paths = require("holt.util.paths")
 
 local M = {}
@@ -62,6 +65,47 @@ function M.decline_address(settings, origins, script)
       settings[name], origins[name] = script[name], script[name] and "script"
     end
   end
+end
+
+---@param report holt.Report
+---@return string words For the handler, without an article.
+function M.handler_of(report)
+  return (report.what:gsub("^the ", ""))
+end
+
+-- A service refuses a request by an error that has no place in a script, and is not one of holt's own.
+local function is_refusal(report, text)
+  local is_of_service = report.what:find("handler of requests", 1, true)
+  return is_of_service and not errors.is_own(report.value) and not text:find("^[^\n]-:%d+: ")
+end
+
+---The text for an error that a spec has to know of; nil if a joining task or a service's caller has got it to handle.
+---@param report holt.Report
+---@return string|nil
+function M.unhandled(report)
+  local text = errors.text(report.value)
+  if report.is_joined or invoke.is_cancellation(report) or is_refusal(report, text) then
+    return nil
+  end
+  return ("the %s raised an error: %s"):format(M.handler_of(report), text)
+end
+
+---Append each unhandled error of this process to the file that HOLT_TEST_ERRORS names, as a line of JSON.
+---@param name_of fun(): string|nil Gives the name of the node.
+function M.report_errors(name_of)
+  local path = os.getenv("HOLT_TEST_ERRORS")
+  if not path then
+    return
+  end
+  local show = require("holt.util.show")
+  invoke.observe(function(report)
+    local text = M.unhandled(report)
+    local file <close> = text and io.open(path, "ab")
+    if text and file then
+      file:setvbuf("no") -- One write for the line, so that the lines of several nodes do not mix.
+      file:write(json.encode({ node = name_of(), text = show.utf8(text) }) .. "\n")
+    end
+  end)
 end
 
 return M

@@ -1,11 +1,13 @@
 --- What the kit does around each spec of busted: it ends what the spec started, fails the one that leaves something behind, and shows
--- what nodes have printed where a spec fails.
+-- what nodes have printed where a spec fails. It also judges the incidents of the spec: see holt.test.incidents.
 -- @module holt.test.guard
 local core = require("holt.core")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
+local incidents = require("holt.test.incidents")
 local leftovers = require("holt.test.leftovers")
 local lists = require("holt.util.lists")
+local matchers = require("holt.test.matchers")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 
@@ -22,11 +24,11 @@ local scopes = {}
 local function enter()
   local own = lists.set(require("holt.node").all())
   scopes[#scopes + 1] = { programs = #program.all(), ports = ports.count(), has_folder = folder.exists(), nodes = own }
+  incidents.enter()
 end
 
 -- Nodes that were made with holt.node are closed as those of the kit are ended: at once.
-local function leave()
-  local scope = table.remove(scopes) or { programs = 0, ports = 0, nodes = {} }
+local function end_nodes(scope)
   for _, node in ipairs(require("holt.node").all()) do
     if not scope.nodes[node] then
       core.node_close(node, false)
@@ -40,6 +42,12 @@ local function leave()
     require("holt.postgres.library").release()
   end
   program.stop_after(scope.programs)
+end
+
+local function release()
+  local scope = table.remove(scopes) or { programs = 0, ports = 0, nodes = {} }
+  program.gather_incidents()
+  incidents.tear_down(end_nodes, scope)
   ports.release_after(scope.ports)
   data.forget()
   if not scope.has_folder then
@@ -49,6 +57,78 @@ end
 
 local before
 local place = "the spec" -- file and line of the one that runs
+
+-- --- Incidents --------------------------------------------------------------------------------------------------
+
+-- Print the incidents so far, unless they are a failure. The errors that are expected have `timeout` seconds to come.
+local function failure_so_far(where, timeout)
+  local missing = incidents.await_expected(program.gather_incidents, timeout)
+  local text, is_failure = incidents.take()
+  if missing then
+    return ("%s: %s%s"):format(where, missing, text and "\n" .. text or "")
+  elseif is_failure then
+    return ("%s: %s"):format(where, text)
+  elseif text then
+    io.stdout:flush()
+    io.stderr:write(("\n%s: %s\n"):format(where, text))
+  end
+end
+
+-- The last verdict of a scope that was released.
+local function conclude(where)
+  incidents.torn_down()
+  local failure = failure_so_far(where, 0)
+  incidents.leave()
+  return failure
+end
+
+-- A describe or a file has ended.
+local function leave(element)
+  release()
+  local failure = conclude(element.name)
+  if failure then
+    error(failure, 0)
+  end
+end
+
+-- Incidents make the spec itself fail. From a hook they would be an error beside its success.
+local function judge_after(busted, element)
+  local run = element.run
+  element.run = function()
+    run()
+    local failure = failure_so_far(place)
+    if failure then
+      busted.fail(failure, 0)
+    end
+  end
+end
+
+-- A spec that has failed gets no second failure. Its incidents may be the reason, so they go into the message.
+local function last_incidents()
+  incidents.waive_expected()
+  pcall(program.gather_incidents)
+  local text = incidents.take()
+  return text and "\n" .. text or ""
+end
+
+---End all that the kit has started. Outside a spec that is the end of the script's checks, so its incidents are judged.
+---@param timeout? number
+function M.stop_all(timeout)
+  program.gather_incidents()
+  incidents.tear_down(program.stop_after, 0, timeout)
+  incidents.torn_down()
+  if not before then
+    ports.release_after(0)
+  end
+  data.forget()
+  folder.remove()
+  local failure = not before and failure_so_far("test.stop_all", 0)
+  if failure then
+    error(failure, 0)
+  end
+end
+
+-- --- One spec ---------------------------------------------------------------------------------------------------
 
 ---Runs in front of each spec.
 function M.begin()
@@ -63,11 +143,15 @@ end
 
 ---Runs behind each spec.
 function M.finish()
-  leave()
+  release()
   local lines = before and leftovers.since(before) or {}
   before = nil
+  local failures = { (conclude(place)) }
   if #lines > 0 then
-    error(("%s: this spec left behind:\n  %s"):format(place, table.concat(lines, "\n  ")), 0)
+    table.insert(failures, ("%s: this spec left behind:\n  %s"):format(place, table.concat(lines, "\n  ")))
+  end
+  if failures[1] then
+    error(table.concat(failures, "\n"), 0)
   end
 end
 
@@ -109,7 +193,8 @@ local function show_outputs(busted, element)
     end
     run.shown_by = M
     run.rewriteMessage = function(name, message)
-      return (run.own_rewrite and run.own_rewrite(name, message) or message) .. outputs()
+      local printed = outputs()
+      return (run.own_rewrite and run.own_rewrite(name, message) or message) .. last_incidents() .. printed
     end
   end
 end
@@ -155,10 +240,12 @@ function M.watch(is_loaded)
   if not busted then
     return
   end
+  matchers.watch(busted)
   listen(busted, { "test", "start" }, is_loaded, function(element)
     place = ("%s:%d"):format(element.trace.short_src, element.trace.currentline)
     show_outputs(busted, element)
     finish_last(file_of(busted, element))
+    judge_after(busted, element)
   end)
   listen(busted, { "file", "end" }, is_loaded, leave)
   local function guard()

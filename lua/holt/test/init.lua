@@ -6,10 +6,12 @@ if _VERSION ~= "Lua 5.4" then
 end
 
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
 local guard = require("holt.test.guard")
+local incidents = require("holt.test.incidents")
 local leftovers = require("holt.test.leftovers")
 local merged = require("holt.util.tables").merged
 local ports = require("holt.test.ports")
@@ -30,6 +32,8 @@ local M = {
   folder = folder.path,
   write = folder.write,
   free_ports = ports.reserve,
+  pedantic = incidents.pedantic,
+  expect_error = incidents.expect,
 }
 
 ---A port of 127.0.0.1 that stays the spec's own.
@@ -42,7 +46,8 @@ end
 ---@param command holt.test.Words
 ---@return holt.test.Program
 function M.program(command)
-  command.env = folder.environment(merged(data.variables(command, command.env, command.directory), command.env))
+  local own = data.variables(command, command.env, command.directory)
+  command.env = folder.environment(merged(own, { HOLT_TEST_ERRORS = incidents.path() }, command.env))
   return program.start(command.terminal and program.on_terminal(command) or command)
 end
 
@@ -69,12 +74,7 @@ end
 ---End all programs and nodes that the kit has started, and remove the folder.
 ---@param opts? { timeout?: number }
 function M.stop_all(opts)
-  program.stop_after(0, arguments.timeout_option("test.stop_all", opts))
-  if not guard.is_in_spec() then
-    ports.release_after(0)
-  end
-  data.forget()
-  folder.remove()
+  guard.stop_all(arguments.timeout_option("test.stop_all", opts))
 end
 
 local function wait_unnamed(check, timeout, describe)
@@ -91,7 +91,7 @@ end
 ---@overload fun(check: function, timeout?: number, describe?: fun(): string): any
 function M.wait_until(what, check, opts)
   local timeout = arguments.unwrap_timeout("test.wait_until", opts)
-  if type(what) == "function" then
+  if callable.is(what) then
     return wait_unnamed(what, arguments.unwrap_timeout("test.wait_until", check), opts)
   end
   return waiting.until_true(check, timeout, function()
@@ -115,6 +115,7 @@ setmetatable(M, {
 
 start.quicken()
 leftovers.watch_tasks()
+incidents.watch()
 guard.watch(function()
   return package.loaded["holt.test"] == M
 end)

@@ -5,11 +5,13 @@ local control = require("holt.control")
 local core = require("holt.core")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
+local incidents = require("holt.test.incidents")
 local json = require("holt.json")
+local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
-local packed = require("holt.test.packed")
 local program = require("holt.test.program")
+local results = require("holt.test.results")
 local semaphore = require("holt.util.semaphore")
 local waiting = require("holt.test.waiting")
 
@@ -60,7 +62,7 @@ local function command_of(self)
     command[#command + 1] = "--connect=" .. (type(target) == "table" and target:address() or target)
   end
   command = lists.joined(command, given.flags, given.args and given.args[1] and { "--" }, given.args)
-  command.env, command.input = merged(self.data_variables, given.env), given.input
+  command.env, command.input = merged(self.data_variables, { HOLT_TEST_ERRORS = incidents.path() }, given.env), given.input
   return command
 end
 
@@ -70,6 +72,7 @@ end
 ---@return holt.test.Node
 function M.launch(given, door)
   local self = setmetatable({ name = given.name, script = given.script, given = given, lines = {}, door = door }, Node)
+  self.is_node = true
   self.control = given.control or folder.path() .. "/" .. given.name .. ".sock"
   self.data_variables = data.variables(lists.joined(given.args, given.flags), given.env)
   self:relaunch()
@@ -140,6 +143,9 @@ end
 
 ---The first half of `restart`: the process is there, the node does not answer yet.
 function Node:relaunch()
+  if self.process then
+    program.note_crash(self)
+  end
   if self.door then
     self.listen = self.given.listen or {} -- without the addresses that the script has added
     self.door:expect()
@@ -172,7 +178,7 @@ end
 -- A node that does not answer: why.
 local function silence(self, err)
   if self.process:wait(getmetatable(err) and err.code == "end_of_stream" and waiting.scaled(2) or 0) then
-    self:wait()
+    program.reap(self)
     return ("node %s %s"):format(self.name, self:describe_end())
   elseif self.is_paused then
     return ("node %s is paused"):format(self.name)
@@ -204,33 +210,22 @@ end
 ---@return any ...
 function Node:eval(code, opts)
   local timeout = arguments.unwrap_timeout("node:eval", opts)
-  local list, problem = self:request({ op = "eval", code = code }, timeout)
-  if not list then
+  local answer, problem = self:request({ op = "eval", code = code, exact = true }, timeout)
+  if not answer then
     waiting.fail(("eval in node %s: %s\n%s"):format(self.name, problem, code))
   end
-  local count = #list
-  for i = 1, count do
-    if list[i] == json.null then
-      list[i] = nil
-    else
-      list[i] = packed.restore(list[i])
-    end
-  end
-  return table.unpack(list, 1, count)
+  return results.of(answer)
 end
 
 ---Emit an event from this node.
 ---@param subject string
----@param ... any Strings, numbers, booleans, nil, and tables of these.
+---@param ... any
 function Node:emit(subject, ...)
-  local args = table.pack(...)
-  for i = 1, args.n do
-    if args[i] == nil then
-      args[i] = json.null
-    end
+  local bytes, problem = core.msgpack_encode(...)
+  if bytes then
+    local args = jsonable.shallow(jsonable.list(select("#", ...), ...)) -- For a node of an older release.
+    problem = select(2, self:request({ op = "emit", subject = subject, packed = core.to_base64(bytes), args = args }))
   end
-  args.n = nil
-  local _, problem = self:request({ op = "emit", subject = subject, args = args })
   if problem then
     waiting.fail(("emit %s from node %s: %s"):format(subject, self.name, problem))
   end
@@ -280,12 +275,12 @@ end
 function Node:wait_for(condition, opts)
   local timeout = arguments.unwrap_timeout("node:wait_for", opts)
   return waiting.until_true(function()
-    if type(condition) == "function" then
+    if type(condition) ~= "string" then
       return condition(self)
     end
     return (self:eval(condition))
   end, timeout, function()
-    local what = type(condition) == "function" and "a function to give true" or condition
+    local what = type(condition) == "string" and condition or "a function to give true"
     local seen = type(condition) == "string" and left_side(self, condition) or ""
     return ("node %s: waited %s for: %s;%s"):format(self.name, waiting.seconds(timeout), what, seen ~= "" and seen or " in vain")
   end)

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local folder = require("holt.test.folder")
+local incidents = require("holt.test.incidents")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 local waiting = require("holt.test.waiting")
@@ -15,6 +16,7 @@ M.environment = { HOLT_LAUNCHED = false, HOLT_CONTROL = false, HOLT_TOPOLOGY = f
 
 -- Processes that a program has started may hold its output after its end: so many seconds their lines are waited for.
 local LAST_LINES_MAX = waiting.scaled(1)
+local LAST_WORDS = 5 -- lines of stderr in the report of a crash
 
 -- What a sanitizer has put into this process is not for others; and what a spec starts looks for leaks as it ends.
 if (os.getenv("LD_PRELOAD") or ""):find("clang_rt", 1, true) then
@@ -31,6 +33,8 @@ local started = {}
 ---@field lines { which: "stdout"|"stderr", text: string }[] What it has printed.
 ---@field private readers holt.Task[]
 ---@field is_paused boolean
+---@field is_node? boolean
+---@field is_end_known boolean The spec has ended its process, has waited for the end, or was told of it.
 local Program = {}
 Program.__index = Program
 M.Program = Program
@@ -110,7 +114,7 @@ function M.launch(self, command)
   if not process then
     waiting.fail(("cannot start %s: %s"):format(command[1], err.message))
   end
-  self.process, self.is_paused = process, false
+  self.process, self.is_paused, self.is_end_known = process, false, false
   self.readers = { core.go(gather, self, process.stdout, "stdout"), core.go(gather, self, process.stderr, "stderr") }
   if not self.is_listed then
     self.is_listed = true
@@ -218,7 +222,17 @@ end
 ---@return integer code
 ---@return string? signal
 function Program:wait(opts)
-  local timeout = arguments.unwrap_timeout("program:wait", opts)
+  local code, signal = M.reap(self, arguments.unwrap_timeout("program:wait", opts))
+  self.is_end_known = true
+  return code, signal
+end
+
+---As `wait`, for the kit itself: the spec has not asked for this end.
+---@param self holt.test.Program
+---@param timeout? number
+---@return integer code
+---@return string? signal
+function M.reap(self, timeout)
   local code, signal = self.process:wait(timeout or waiting.timeout)
   if not code then
     waiting.fail(("%s: waited %s for its end; it is still running"):format(self.name, waiting.seconds(timeout)))
@@ -241,11 +255,26 @@ end
 ---@protected
 function Program:ended() end
 
+---Note an incident if a node has ended with a failure, and the spec does not know that.
+---@param self holt.test.Program
+function M.note_crash(self)
+  if not self.is_node or self.is_end_known or self:is_running() then
+    return
+  end
+  self.is_end_known = true
+  if M.reap(self) ~= 0 then
+    local lines = lists.matches(self:output("stderr"), "[^\n]+")
+    local last_words = table.move(lines, math.max(1, #lines - LAST_WORDS + 1), #lines, 2, { "its process " .. self:describe_end() })
+    incidents.note({ node = self.name, text = table.concat(last_words, "\n") })
+  end
+end
+
 ---End it at once (SIGKILL), as a crash would.
 ---@return integer code
 ---@return string? signal
 function Program:kill(opts)
   local timeout = arguments.timeout_option("program:kill", opts)
+  M.note_crash(self)
   self.process:kill("KILL")
   return self:wait(timeout)
 end
@@ -260,6 +289,7 @@ function Program:stop(signal, opts)
   if self.is_paused then
     self:resume()
   end
+  M.note_crash(self)
   self.process:kill(signal or "TERM")
   return self:wait(timeout)
 end
@@ -292,7 +322,7 @@ function Program:wait_output(pattern, opts)
   return waiting.until_true(function()
     local found = self:output():match(pattern)
     if not found and not self:is_running() then
-      self:wait()
+      M.reap(self)
       found = self:output():match(pattern)
       if not found then
         waiting.fail(("%s %s and never printed %q"):format(self.name, self:describe_end(), pattern))
@@ -310,6 +340,14 @@ end
 ---@return holt.test.Program[]
 function M.all()
   return started
+end
+
+---Note the crashes and errors of all nodes so far.
+function M.gather_incidents()
+  for _, program in ipairs(started) do
+    M.note_crash(program)
+  end
+  incidents.gather()
 end
 
 ---End all programs but the first `count`, the newest first, and forget them.

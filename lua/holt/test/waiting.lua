@@ -47,22 +47,30 @@ function M.fail(message, ...)
   error(message, caller or 0)
 end
 
----Wait until `check()` gives something true, and return that.
+---Wait until `check()` gives something true, and return that; nil when time is up.
 ---@param check fun(): any
 ---@param timeout? number Seconds, default `timeout`.
----@param describe fun(): string The message when time is up.
 ---@return any
-function M.until_true(check, timeout, describe)
+function M.until_or_deadline(check, timeout)
   local deadline = core.now() + (timeout or M.timeout)
   while true do
     local value = check()
     if value then
       return value
     elseif core.now() > deadline then
-      M.fail(describe())
+      return nil
     end
     core.sleep(PAUSE)
   end
+end
+
+---Wait until `check()` gives something true, and return that.
+---@param check fun(): any
+---@param timeout? number Seconds, default `timeout`.
+---@param describe fun(): string The message when time is up.
+---@return any
+function M.until_true(check, timeout, describe)
+  return M.until_or_deadline(check, timeout) or M.fail(describe())
 end
 
 return M

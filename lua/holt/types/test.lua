@@ -30,6 +30,17 @@ function test.start(options) end
 ---@param options? holt.Timeout Default time-out: 10.
 function test.settle(options) end
 
+---Switch pedantic mode on or off: there an unhandled error or a crash of a node fails the spec, unless it is expected.
+---This holds to the end of the spec, `describe` or file that calls it; in a helper of busted, for all files.
+---@param is_on? boolean Default true.
+function test.pedantic(is_on) end
+
+---Expect an unhandled error or a crash of a node: it is not printed, and fails neither a pedantic spec nor a simulation.
+---The spec fails if none has matched by its end. In a `describe`, this holds for all of its specs together.
+---@param pattern string A Lua pattern for the text of the error. That of a crash has "exit code N" and the last lines of stderr.
+---@param options? { node?: string, optional?: boolean } `node`: only in the process of this node. `optional`: it need not happen.
+function test.expect_error(pattern, options) end
+
 ---Define a spec that runs `f` on simulated nodes, once for each seed.
 ---@param name string
 ---@param options holt.SimOptions
@@ -217,7 +228,7 @@ function Node:eval(code, options) end
 
 ---Emit an event from this node.
 ---@param subject string
----@param ... any Strings, numbers, booleans, nil, and tables of these.
+---@param ... any What `node:emit` takes.
 function Node:emit(subject, ...) end
 
 ---What `node:status()` returns in the node; nil while it does not answer.

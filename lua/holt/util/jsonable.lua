@@ -194,6 +194,21 @@ function M.exact(value)
   return is_lossy and form or nil
 end
 
+---Several values as a text for `unpack`, if `list` would change any of them.
+---@param ... any
+---@return string|nil text
+function M.pack(...)
+  local boxes, is_lossy = table.pack(...), false
+  for i = 1, boxes.n do
+    local value = boxes[i]
+    local form, is_changed = exact(value, 1, {})
+    is_lossy = is_lossy or is_changed or value == json.null
+    boxes[i] = { is_nil = value == nil, form = form }
+  end
+  boxes.n = nil
+  return is_lossy and M.encode(boxes) or nil
+end
+
 local restore
 
 -- By the name of a tag: what it holds, in words, and the value for such content; nil for other content.
@@ -209,34 +224,39 @@ local TAGS = {
     local number = type(text) == "string" and (NOT_FINITE[text] or json.decode(text))
     return type(number) == "number" and number * 1.0 or nil
   end },
-  ["$pairs"] = { "a list of [key, value], with no key that is null or NaN", function(list)
+  ["$pairs"] = { "a list of [key, value], with no key that is null or NaN", function(list, is_own)
     local result = {}
     for _, pair in ipairs(type(list) == "table" and list_length(list) and list or { false }) do
       if type(pair) ~= "table" or list_length(pair) ~= 2 then
         return nil
       end
-      local key = restore(pair[1])
-      if key == json.null or key ~= key then
+      local key = restore(pair[1], is_own)
+      if is_own and type(key) == "table" then
+        key = key["$type"] and key.text or key
+      elseif not is_own and (key == json.null or key ~= key) then
         return nil
       end
-      result[key] = restore(pair[2])
+      result[key] = restore(pair[2], is_own)
     end
     return result
   end },
 }
 
-function restore(form)
+-- With `is_own` the form comes from `pack`, and may have the plain form of a function or the like.
+function restore(form, is_own)
   if type(form) ~= "table" or next(form) == nil then
-    return json.keep_lists(form)
+    return is_own and form or json.keep_lists(form)
+  elseif is_own and form["$type"] then
+    return form
   end
   local result = {}
   for key, item in pairs(form) do
     if type(key) == "string" and key:sub(1, 1) == "$" then
       local tag = next(form, (next(form))) == nil and TAGS[key]
         or error("a name with $ is $bytes, $integer, $float or $pairs, alone in its object; other names with $ go into $pairs", 0)
-      return tag[2](item) or error(("%s takes %s"):format(key, tag[1]), 0)
+      return tag[2](item, is_own) or error(("%s takes %s"):format(key, tag[1]), 0)
     end
-    result[key] = restore(item)
+    result[key] = restore(item, is_own)
   end
   return result
 end
@@ -251,6 +271,19 @@ function M.from_exact(form)
     return errors.fail("invalid", "in an exact value, " .. tostring(value))
   end
   return value
+end
+
+---@param text string From `pack`.
+---@return { n: integer, [integer]: any } values
+function M.unpack(text)
+  local boxes = M.decode(text)
+  local values = { n = #boxes }
+  for i, box in ipairs(boxes) do
+    if not box.is_nil then
+      values[i] = restore(box.form, true)
+    end
+  end
+  return values
 end
 
 --- Errors -------------------------------------------------------------------------------------------------------------

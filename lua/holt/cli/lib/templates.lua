@@ -37,6 +37,27 @@ describe("a greeting", function()
 end)
 ]]
 
+local BUSTED = [[
+-- The settings of busted, for `holt test` and for plain `busted`.
+return {
+  _all = {
+    lua = _VERSION ~= "Lua 5.4" and "lua5.4" or nil,
+    helper = "spec/holt_helper.lua",
+  },
+}
+]]
+
+local HELPER = [[
+-- busted runs this before the specs.
+if not pcall(require, "holt.core") then
+  io.stderr:write("busted cannot load holt: run `holt test`, or set LUA_CPATH='DIR/?.so;;' for the DIR that has holt/core.so\n")
+  os.exit(2)
+end
+
+-- An unhandled error or a crash of a node fails the spec, unless it says test.expect_error.
+require("holt.test").pedantic()
+]]
+
 local README = [[
 # PROJECT
 
@@ -49,8 +70,14 @@ Nodes that greet each other, written for holt.
 ]]
 
 return {
-  { path = "README.md", text = README },
-  { path = "node.lua", text = NODE },
-  { path = "topology.lua", text = TOPOLOGY },
-  { path = "spec/node_spec.lua", text = SPEC },
+  project = {
+    { path = "README.md", text = README },
+    { path = "node.lua", text = NODE },
+    { path = "topology.lua", text = TOPOLOGY },
+    { path = "spec/node_spec.lua", text = SPEC },
+  },
+  busted = {
+    { path = ".busted", text = BUSTED },
+    { path = "spec/holt_helper.lua", text = HELPER },
+  },
 }

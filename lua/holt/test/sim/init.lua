@@ -6,6 +6,7 @@
 --   in a node:    agent, recorder, switch; in a simulated one also guest, seeded, sandbox;
 --                 inside/ replaces the libraries that reach those services, and answers the operator
 -- @module holt.test.sim
+local callable = require("holt.util.callable")
 local search = require("holt.test.sim.search")
 local settings = require("holt.test.sim.settings")
 
@@ -30,7 +31,7 @@ local function check(name, given, f, is_real)
   if not failure then
     return report
   end
-  local path = debug.getinfo(f, "S").source:match("^@(.*_spec%.lua)$")
+  local path = type(f) == "function" and debug.getinfo(f, "S").source:match("^@(.*_spec%.lua)$")
   local again = failure.seed and not is_real and ("\nTo repeat it: holt test %s--seed %d"):format(path and path .. " " or "", failure.seed)
   local fail = (package.loaded.busted or {}).fail or error
   fail(("%s: %s%s"):format(name, failure.text, again or ""), 0)
@@ -38,7 +39,7 @@ end
 
 -- Within a spec, and without busted, it runs at once.
 local function define(name, given, f, is_real)
-  if type(name) ~= "string" or type(given) ~= "table" or type(f) ~= "function" then
+  if type(name) ~= "string" or type(given) ~= "table" or not callable.is(f) then
     error('a scenario has a name, options and a function: test.sim("name", { script = "node.lua" }, function(s) … end)', 2)
   elseif not package.loaded.busted or require("holt.test.guard").is_in_spec() then
     return check(name, given, f, is_real)

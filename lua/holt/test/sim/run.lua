@@ -2,6 +2,7 @@
 -- @module holt.test.sim.run
 local core = require("holt.core")
 local errors = require("holt.errors")
+local incidents = require("holt.test.incidents")
 local ledger = require("holt.test.sim.ledger")
 local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
@@ -13,10 +14,6 @@ M.OUTSIDE = "outside"
 
 local BREATH = 0.1 -- real seconds until the loop of this process gets a turn, for Ctrl-C
 local DETAILS_MAX = 8 -- the latest prints, marks and changes of leader in a story
-
--- Faults cause these errors in correct scripts.
-local EXPECTED = { timeout = true, no_quorum = true, unknown = true, no_responder = true, unreachable = true, closed = true,
-  canceled = true, stalled = true, busy = true }
 
 local CODES = lists.set(lists.pluck(core.error_list(), 1))
 
@@ -217,7 +214,8 @@ end
 function Run:raised(node, message, is_of_service)
   local code = message:match("%[([%l_]+)%]")
   local is_refusal = is_of_service and not (CODES[code] or message:find("^[^\n]-:%d+: "))
-  if self.settings.errors == "ignore" or is_refusal or EXPECTED[code] and self.is_disturbed then
+  local is_expected = incidents.meet({ node = node.name, text = message }) or self.settings.errors == "ignore"
+  if is_expected or is_refusal or incidents.FAULTS[code] and self.is_disturbed then
     self:tell(("%s raises: %s"):format(node.name, message), true)
     self.tolerated = self.tolerated + 1
   else
@@ -230,7 +228,9 @@ reports.raised = Run.raised
 function reports:exit(node, code)
   node.code = code
   self:ended(node)
-  if code ~= 0 and node.ended_by_error ~= node.starts and self.settings.errors ~= "ignore" then
+  local is_crash = code ~= 0 and node.ended_by_error ~= node.starts
+  local is_expected = is_crash and incidents.meet({ node = node.name, text = "its process ended with exit code " .. code })
+  if is_crash and not is_expected and self.settings.errors ~= "ignore" then
     self:fail(("%s exits with %d"):format(node.name, code), "exit")
   else
     self:tell(("%s exits with %d"):format(node.name, code))

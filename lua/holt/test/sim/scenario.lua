@@ -1,6 +1,7 @@
 --- The `s` of a simulated spec. Its methods are described in lua/holt/types/sim.lua.
 -- @module holt.test.sim.scenario
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local changes = require("holt.test.sim.changes")
 local defaults = require("holt.util.defaults")
 local deploys = require("holt.test.sim.changes.deploys")
@@ -72,7 +73,7 @@ function methods.run(run, seconds)
 end
 
 function methods.at(run, time, f)
-  if type(f) ~= "function" then
+  if not callable.is(f) then
     refuse("s:at takes a time and a function, got %s", type(f))
   end
   run.errands = run.errands + 1
@@ -204,7 +205,7 @@ end
 -- --- Checks -------------------------------------------------------------------------------------------------------
 
 local function add_check(run, name, predicate, within)
-  if type(name) ~= "string" or type(predicate) ~= "function" then
+  if type(name) ~= "string" or not callable.is(predicate) then
     refuse("a check takes a name and a function, got %s and %s", type(name), type(predicate))
   end
   table.insert(run.checks, { name = name, predicate = predicate, within = within, since = run.machines.now,

@@ -3,6 +3,7 @@
 -- A module of this folder for each kind reads the messages of a line and calls the function of the spec. Each direction of a line keeps
 -- its order, and has an actor while messages are under way; so the function may wait, and holds up only its own line.
 -- @module holt.test.sim.outside.service
+local callable = require("holt.util.callable")
 local dice = require("holt.test.sim.dice")
 local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
@@ -292,7 +293,7 @@ function M.new(run, name, f)
   local protocol, random = require("holt.test.sim.outside." .. place.kind), dice(run.scenario.seed, 100 + #run.stand_ins)
   if run.nodes[name] or run.stand_ins[name] then
     refuse("s:stand_in: a node or another stand-in is called '%s'; name the server by its URL", name)
-  elseif type(f) ~= "function" and (f ~= nil or protocol.needs_function) then
+  elseif not callable.is(f) and (f ~= nil or protocol.needs_function) then
     refuse("s:stand_in takes a function that answers for %s, got %s", name, type(f))
   end
   local self = setmetatable({ run = run, name = name, place = place, f = f, protocol = protocol, random = random, lines = {},
