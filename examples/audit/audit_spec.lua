@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the example of an audit trail", function()
   local function run(...)
     local program = test.holt("run", "examples/audit/audit.lua", "--data", test.folder() .. "/data", "--", ...)

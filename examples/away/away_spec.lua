@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the example of a node that goes away", function()
   it("catches up after it was stopped: every reading comes, in order, also those emitted meanwhile", function()
     local station = test.run("examples/away/station.lua", { name = "station", args = { "0.01" } })

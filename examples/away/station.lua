@@ -16,7 +16,7 @@ node.events:on("peer_connected", function(peer)
   print(("%s is here"):format(peer.name))
 end)
 node.events:on("dropped", function(peer, count, err)
-  print(("%d readings for %s were dropped: %s"):format(count, peer.name, err.message))
+  print(("%d readings for %s were dropped: %s"):format(count, peer and peer.name or "nobody", err.message))
 end)
 
 holt.every(interval, function()

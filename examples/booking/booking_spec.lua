@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 -- The topology on free ports, and the worker in Python.
 local function start()
   local topology, port, urls = dofile("examples/booking/topology.lua"), test.free_ports(4), {}

@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the cache example", function()
   it("makes a page once for all nodes, anew when it is out of date, and does without a cache that is away", function()
     local port = tostring(test.free_port())

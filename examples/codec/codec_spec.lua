@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the codec example", function()
   it("sends readings in a codec of its own, and the rest in msgpack", function()
     local program = test.holt("run", "examples/codec/readings.lua")

@@ -1,6 +1,8 @@
 local shape = require "holt.topology"
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the example of a fenced lock", function()
   it("refuses what a node writes that was paused for longer than it held the lock", function()
     local nodes = test.up { script = "examples/fence/fence.lua", nodes = shape.mesh { "w1", "w2", "w3" } }

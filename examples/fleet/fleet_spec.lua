@@ -1,6 +1,8 @@
 local shape = require "holt.topology"
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the fleet example", function()
   it("resizes the photos of a producer, on all workers, while a member dies", function()
     local nodes = test.up { nodes = shape.mesh {

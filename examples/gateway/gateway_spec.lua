@@ -4,6 +4,8 @@ local test = require "holt.test"
 
 local PATIENCE = require("holt.test.waiting").timeout
 
+test.pedantic()
+
 describe("the example of a sensor gateway", function()
   local broker, nodes
 

@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the example of workers in other languages", function()
   for program, file in pairs { python3 = "worker.py", node = "worker.mjs" } do
     it(file .. " does every job, also when its member is killed", function()

@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the rate limiter example", function()
   it("counts the requests of a customer on all nodes together", function()
     local nodes = test.up { script = "examples/limiter/limiter.lua", nodes = { "a", { name = "b", connect = { "a" } } } }

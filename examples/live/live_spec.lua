@@ -1,6 +1,8 @@
 local holt = require "holt"
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the live page example", function()
   it("serves the page, and the readings of a sensor", function()
     local address = "127.0.0.1:" .. test.free_port()

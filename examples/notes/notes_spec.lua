@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the example of two journals", function()
   local function start(name, given)
     given.name, given.args, given.options = name, { "0.05" }, { data = test.folder() .. "/" .. name }

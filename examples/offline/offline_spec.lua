@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the chain of shops", function()
   it("sells while the whole office is down, and counts each sale once #slow", function()
     local nodes = test.up("examples/offline/topology.lua", { env = { SHOPS = "2" } })

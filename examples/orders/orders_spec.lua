@@ -2,6 +2,8 @@ local holt = require "holt"
 local postgres = require "spec.helper.postgres"
 local test = require "holt.test"
 
+test.pedantic()
+
 local SECRET, ADMIN = "the shop's secret", { headers = { Authorization = "Bearer admin" } }
 
 describe("the orders example", function()

@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the example of a read model", function()
   local function run(...)
     return test.holt("run", "examples/readmodel/orders.lua", "--data", test.folder() .. "/data", "--", ...)

@@ -1,6 +1,8 @@
 local shape = require "holt.topology"
 local test = require "holt.test"
 
+test.pedantic()
+
 -- The times of the backups that have run.
 local BACKUPS = [[
   function backups()

@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the ring of sensors", function()
   it("tells every sensor each temperature, and the readings of the north with their distance", function()
     local nodes = test.up("examples/sensors/topology.lua", { args = { "0.1" } })

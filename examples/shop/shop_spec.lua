@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the shop example", function()
   it("sells what it has, refills, ships everywhere, and goes on without its leader", function()
     local shops = test.up "examples/shop/topology.lua"

@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the transport example", function()
   it("lets two nodes talk through a veil", function()
     local talk = test.holt { "run", "examples/transport/talk.lua", input = true }

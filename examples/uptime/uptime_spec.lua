@@ -1,6 +1,8 @@
 local holt = require "holt"
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the uptime example", function()
   it("calls from the leader only, and from the next one after its death", function()
     local status, caller, in_a_row = 200, nil, 0

@@ -1,6 +1,8 @@
 local holt = require "holt"
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the webhook example", function()
   it("makes an event of a call that is signed", function()
     local address = "127.0.0.1:" .. test.free_port()

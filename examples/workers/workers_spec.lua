@@ -1,5 +1,7 @@
 local test = require "holt.test"
 
+test.pedantic()
+
 describe("the workers example", function()
   local WORKER, ASK = "examples/workers/worker.lua", "examples/workers/ask.lua"
   local w1, w2
