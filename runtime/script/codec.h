@@ -24,9 +24,10 @@ enum holt_codec {
 #define HOLT_CODEC_DEPTH_MAX  100         /* tables within tables */
 #define HOLT_CODEC_BYTES_MAX  (64u << 20) /* of one message */
 
-/* Append the values at stack places first..last to `out`. Returns 0; HOLT_ECODEC with a sentence that says
- * where the offending value is ("argument 2, field 'x.y': a function cannot be sent"); HOLT_ETOOLARGE. Never
- * raises, runs no metamethods. After an error `out` is as long as it was. */
+/* Write the values at stack places first..last into `out`, which is empty. Returns 0; HOLT_ECODEC with a
+ * sentence that says where the offending value is ("argument 2, field 'x.y': a function cannot be sent");
+ * HOLT_ETOOLARGE. Never raises. It runs Lua only for a value with proxies (script/proxy.h), which it replaces
+ * on the stack. After an error `out` is empty. */
 int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *out, struct holt_err *err);
 
 /* Push the values of `bytes` and return their number, or HOLT_ECODEC with nothing pushed. nil inside a table

@@ -11,6 +11,7 @@
 #include "base/utf8.h"
 #include "script/codec.h"
 #include "script/json.h"
+#include "script/proxy.h"
 
 /* The limit is on an estimate of the length. A table counts for more than its brackets, so that one that is
  * referenced 2^50 times is refused soon. */
@@ -204,6 +205,7 @@ static int encode_table(struct encoder *e, int table, struct holt_codec_path *pa
   if (!lua_checkstack(e->L, 6)) return holt_err_code(e->err, HOLT_ENOMEM);
   lua_pushnil(e->L);
   if (lua_next(e->L, table) == 0) {
+    if (holt_lua_is_proxy(e->L, table)) return HOLT_EAGAIN;
     put_text(e->out, holt__json_is_array(e->L, table) ? "[]" : "{}");
     return 0;
   }
@@ -228,14 +230,24 @@ static int encode(struct encoder *e, int at, struct holt_codec_path *path) {
   return type == LUA_TNIL ? 0 : count_bytes(e, SCALAR_BYTES, path);
 }
 
-int holt_json_encode(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
-                     struct holt_err *err) {
+static int encode_top(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
+                      struct holt_err *err) {
   struct encoder e = {.L = L, .out = out, .err = err, .extra_depth = depth_max - HOLT_CODEC_DEPTH_MAX};
   struct holt_codec_path path = {.L = L, .index = argument};
   int top = lua_gettop(L);
   int rc = encode(&e, top, &path);
   lua_settop(L, top);
   return rc;
+}
+
+int holt_json_encode(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
+                     struct holt_err *err) {
+  int rc = encode_top(L, argument, depth_max, out, err);
+  if (rc != HOLT_EAGAIN) return rc;
+  rc = holt_lua_resolve_proxies(L, -1, err);
+  out->len = 0;
+  if (rc == 0) rc = encode_top(L, argument, depth_max, out, err);
+  return rc == HOLT_EAGAIN ? holt_lua_refuse_proxy(err) : rc;
 }
 
 /* --- Values that JSON leaves unchanged ------------------------------------------------------------ */
@@ -267,6 +279,7 @@ static bool is_exact_table(lua_State *L, int table, int depth) {
     if (!is_exact_key || !is_exact(L, table + 2, depth + 1)) return false;
     count++;
   }
+  if (count == 0) return !holt_lua_is_proxy(L, table);
   return length == 0 || count == length;
 }
 

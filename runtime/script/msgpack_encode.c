@@ -10,9 +10,11 @@
 #include <msgpack/timestamp.h>
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/cold.h"
 #include "base/utf8.h"
 #include "script/codec.h"
+#include "script/proxy.h"
 #include "script/script_impl.h"
 #include "script/shapes.h"
 
@@ -423,6 +425,11 @@ static HOLT_NOINLINE int encode_numbered(struct encoder *e, int table, struct ho
   return encode_map(e, table, NULL, path);
 }
 
+static int encode_empty(struct encoder *e, int at) {
+  if (holt_lua_is_proxy(e->L, at)) return HOLT_EAGAIN;
+  return holt_json_is_kept_list(e->L, at) ? pack_kept_list(e->out) : pack_array(e->out, 0);
+}
+
 static HOLT_NOINLINE int encode_table(struct encoder *e, int at, struct holt_codec_path *path) {
   lua_State *L = e->L;
   static const char cycle[] = "this table contains itself; break the cycle before sending it";
@@ -433,8 +440,7 @@ static HOLT_NOINLINE int encode_table(struct encoder *e, int at, struct holt_cod
                         "the message has more than 16 million tables; send it in pieces");
   if (!lua_checkstack(L, TABLE_SLOTS)) return holt_err_code(e->err, HOLT_ENOMEM);
   lua_pushnil(L);
-  if (lua_next(L, at) == 0)
-    return holt_json_is_kept_list(L, at) ? pack_kept_list(e->out) : pack_array(e->out, 0);
+  if (lua_next(L, at) == 0) return encode_empty(e, at);
   const void *id = lua_topointer(L, -2);
   return id != NULL ? encode_map(e, at, id, path) : encode_numbered(e, at, path);
 }
@@ -465,7 +471,8 @@ static HOLT_INLINE int encode(struct encoder *e, int at, struct holt_codec_path 
   return 0;
 }
 
-int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *out, struct holt_err *err) {
+static HOLT_INLINE int encode_values(lua_State *L, int first, int last, struct holt_writer *out,
+                                     struct holt_err *err) {
   struct encoder e = {.L = L, .out = out, .err = err, .shapes = holt_script_of(L)->shapes};
   size_t before = out->len;
   if (last - first + 1 > HOLT_CODEC_VALUES_MAX)
@@ -480,4 +487,20 @@ int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *o
     }
   }
   return 0;
+}
+
+/* The script's Lua may use `out`, too. */
+static HOLT_COLD int encode_resolved(lua_State *L, int first, int last, struct holt_writer *out,
+                                     struct holt_err *err) {
+  HOLT_ASSERT(out->len == 0);
+  int rc = 0;
+  for (int at = first; at <= last && rc == 0; at++) rc = holt_lua_resolve_proxies(L, at, err);
+  out->len = 0;
+  if (rc == 0) rc = encode_values(L, first, last, out, err);
+  return rc == HOLT_EAGAIN ? holt_lua_refuse_proxy(err) : rc;
+}
+
+int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *out, struct holt_err *err) {
+  int rc = encode_values(L, first, last, out, err);
+  return rc == HOLT_EAGAIN ? encode_resolved(L, first, last, out, err) : rc;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "script/codec.h"
+#include "script/proxy.h"
 
 /* --- Unknown fields ------------------------------------------------------------------------------- */
 
@@ -41,6 +42,14 @@ static void keep_unknown_fields(lua_State *L, const struct holt_value *fields) {
   lua_pop(L, 1);
 }
 
+void holt_value_copy_unknown_fields(lua_State *L, int from, int to) {
+  struct holt_value fields;
+  if (!find_unknown_fields(L, from, &fields)) return;
+  lua_pushvalue(L, to);
+  keep_unknown_fields(L, &fields);
+  lua_pop(L, 1);
+}
+
 /* --- From Lua ------------------------------------------------------------------------------------- */
 
 /* How many pairs the table has, and whether its keys are exactly 1..n. */
@@ -68,6 +77,7 @@ static int table_from_lua(lua_State *L, int at, struct holt_arena *arena, struct
                         HOLT_VALUE_DEPTH_MAX);
   bool is_list;
   size_t count = count_pairs(L, at, &is_list);
+  if (count == 0 && holt_lua_is_proxy(L, at)) return HOLT_EAGAIN;
   struct holt_value unknown;
   bool has_unknown = find_unknown_fields(L, at, &unknown);
   if (has_unknown) {

@@ -39,10 +39,8 @@
 ---@field group? string Run on one member of the cluster at a time, and keep the place in the cluster. Not with `cursor`.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; "now" without cursor or group.
 ---@field key? string Only entries with this key.
----@field retries? integer If the handler raises an error, how often it runs again. Default: no limit with a cursor, a group or
----`retry_returned`, else 0.
----@field retry_returned? boolean The handler also runs again if it returns `nil, err`. Default: that error is logged, and the entry counts
----as handled.
+---@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
+---@field retry_returned? boolean A returned `nil, err` is retried like a raised error. Default: it is logged, and the entry is handled.
 
 ---The newest entry of an author.
 ---@class holt.Head

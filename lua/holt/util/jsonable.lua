@@ -54,7 +54,7 @@ local function convert_table(value, depth, seen)
     for i = 1, count do
       result[i] = convert(rawget(value, i), depth + 1, seen)
     end
-  elseif count == 0 then
+  elseif count == 0 and core.json_is_exact(value) then -- The encoder would follow a __pairs.
     result = value -- an empty array or object stays what it was
   else
     for key, item in next, value do

@@ -3,6 +3,34 @@
 #include "binding/objects/call.h"
 #include "clients/clients.h"
 
+enum { KEY = 4, VALUE, EXPECTED }; /* places on the stack */
+
+struct operands {
+  struct holt_buf key, value, expected;
+};
+
+static int encode_each(lua_State *L, const struct lua_object *object, const struct holt_op_shape *shape,
+                       struct operands *out, struct holt_err *err) {
+  struct holt_writer *parts = object->node->parts;
+  int rc = 0;
+  if (shape->fields & HOLT_HAS_KEY) rc = holt__key_bytes(L, object, KEY, &parts[0], &out->key, err);
+  if (rc == 0 && shape->fields & HOLT_HAS_VALUE)
+    rc = holt__value_bytes(L, object, VALUE, &parts[1], &out->value, err);
+  if (rc == 0 && shape->fields & HOLT_HAS_EXPECTED)
+    rc = holt__value_bytes(L, object, EXPECTED, &parts[2], &out->expected, err);
+  return rc;
+}
+
+/* The __pairs of a proxy may use a shared object, and so overwrite the operands before it. By then a plain
+ * table has taken the proxy's place, so the second pass runs no Lua. */
+static int encode_operands(lua_State *L, const struct lua_object *object, const struct holt_op_shape *shape,
+                           struct operands *out, struct holt_err *err) {
+  const void *value = lua_topointer(L, VALUE), *expected = lua_topointer(L, EXPECTED);
+  int rc = encode_each(L, object, shape, out, err);
+  bool had_proxies = value != lua_topointer(L, VALUE) || expected != lua_topointer(L, EXPECTED);
+  return rc == 0 && had_proxies ? encode_each(L, object, shape, out, err) : rc;
+}
+
 /* object_write(box, op, timeout, key, value, expected, with_revision) -> true, old | false, found | nil, err;
  * the revision is a third result */
 static int l_object_write(lua_State *L) {
@@ -18,14 +46,9 @@ static int l_object_write(lua_State *L) {
   lua_settop(L, 6);
   holt_wait_check(L);
   struct lua_node *node = object->node;
-  struct holt_buf key = {0}, value = {0}, expected = {0};
+  struct operands operands = {0};
   struct holt_err err;
-  int rc = 0;
-  if (shape->fields & HOLT_HAS_KEY) rc = holt__key_bytes(L, object, 4, &node->parts[0], &key, &err);
-  if (rc == 0 && shape->fields & HOLT_HAS_VALUE)
-    rc = holt__value_bytes(L, object, 5, &node->parts[1], &value, &err);
-  if (rc == 0 && shape->fields & HOLT_HAS_EXPECTED)
-    rc = holt__value_bytes(L, object, 6, &node->parts[2], &expected, &err);
+  int rc = encode_operands(L, object, shape, &operands, &err);
   if (rc != 0) return holt_lua_fail(L, &err);
   if (object->is_closed && holt__object_find(object, &(struct holt_object *){NULL}, &err) != 0)
     return holt__call_refuse(L, node, &err);
@@ -34,7 +57,7 @@ static int l_object_write(lua_State *L) {
   node->command.len = 0;
   holt_command_begin(&command, &node->command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
-  holt_command_op(&command, number, (uint8_t)op, key, value, expected);
+  holt_command_op(&command, number, (uint8_t)op, operands.key, operands.value, operands.expected);
   holt_command_end(&command);
   return holt__call_submit(L, node, object, timeout_ms, results, false);
 }

@@ -5,6 +5,7 @@
 #include "schema/schema.h"
 
 #include "binding/binding.h"
+#include "script/proxy.h"
 #include "script/value.h"
 
 #define SCHEMA "holt.schema"
@@ -200,6 +201,10 @@ static int l_encode(lua_State *L) {
   struct holt_value value;
   struct holt_err err;
   int rc = holt_value_from_lua(L, 3, &answer->arena, &value, &err);
+  if (rc == HOLT_EAGAIN && holt_lua_resolve_proxies(L, 3, &err) == 0) {
+    rc = holt_value_from_lua(L, 3, &answer->arena, &value, &err);
+    if (rc == HOLT_EAGAIN) holt_lua_refuse_proxy(&err);
+  }
   if (rc != 0) {
     holt_arena_free(&answer->arena);
     if (err.code == HOLT_ECODEC) err.code = HOLT_ESCHEMA;
