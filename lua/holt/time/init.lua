@@ -23,8 +23,6 @@ local FORMAT_RULES = { digits = { "integer", min = 0, max = 6 }, offset = { "int
 local AMOUNT = { "integer", min = -1000000, max = 1000000 }
 local ADD_RULES = { years = AMOUNT, months = AMOUNT, days = AMOUNT, zone = { "string" } }
 
-local zones = {} ---@type table<string, holt.Zone> Those that have been read.
-
 ---@return number
 function M.now()
   return core.wall()
@@ -34,12 +32,9 @@ end
 ---@param name string
 ---@return holt.Zone
 local function zone_of(what, name)
-  if not zones[name] then
-    local found, problem = zone_files.find(name)
-    arguments.refuse_if(what, problem and "option 'zone': " .. problem)
-    zones[name] = found
-  end
-  return zones[name]
+  local found, problem = zone_files.cached(name)
+  arguments.refuse_if(what, problem and "option 'zone': " .. problem)
+  return found --[[@as holt.Zone]]
 end
 
 ---@param what string

@@ -238,4 +238,23 @@ function M.find(name)
   return M.load(name)
 end
 
+local cache = {} ---@type table<string, holt.Zone>
+
+---The same as `find`, but it reads a file only once until `forget`.
+---@param name string
+---@return holt.Zone|nil
+---@return string? problem
+function M.cached(name)
+  local problem
+  if not cache[name] then
+    cache[name], problem = M.find(name)
+  end
+  return cache[name], problem
+end
+
+---Have `cached` read the files again. A reload calls this.
+function M.forget()
+  cache = {}
+end
+
 return M
