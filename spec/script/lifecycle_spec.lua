@@ -7,6 +7,7 @@ local EVENTS = { "sigterm", "close", "reload", "refused", "leader", "stall" }
 it("every kind of resource has a row", function()
   local kinds, rows = {}, { child = true, nats = true, postgres = true }
   rows["offline map"] = true -- It runs no work. spec/clients/offline_copy_spec.lua reloads it.
+  rows.handle = true -- Nor does this. spec/script/reload_modules_spec.lua reloads it.
   for _, kind in ipairs(require("holt.script.scope").KINDS) do
     kinds[kind] = true
   end
@@ -69,6 +70,7 @@ local events = {
   leader = { strike = function(s, row) s[row.leads and "cut" or "crash"](s, row.leads and "a" or "c") end,
     mend = function(s) s:heal() end, next = "old" },
   stall = { strike = function(s) s:pause("a", 8) end, next = "old" },
+  kept = { strike = function(s) assert.same({}, assert(reload(s, "new"))) end, next = "old" },
 }
 
 local function elect(s, name)
@@ -182,18 +184,24 @@ local function check_order(notes, row, event)
   assert.same(event.hook and { "old first_hook " .. event.hook, "old last_hook " .. event.hook } or {}, hooks)
 end
 
+-- A reload does not run such a module again.
+local IN_MODULE = "function package.preload.kept() %s\nend require 'kept'"
+
 local function check_cell(row, name, is_busy)
   local event, others = events[name], script("other.lua", row.others or "")
+  local open = name == "kept" and IN_MODULE:format(row.open) or row.open
   local nodes = {
-    { name = "a", script = script("a.lua", row.open), args = { is_busy and row.is_of_earlier_run and "earlier" or "old" } },
+    { name = "a", script = script("a.lua", open), args = { is_busy and row.is_of_earlier_run and "earlier" or "old" } },
     { name = "b", script = others, args = { "other" }, connect = { "a" } },
     { name = "c", script = others, args = { "other" }, connect = { "a", "b" } },
   }
   test.sim(name, { nodes = nodes, seeds = tonumber(os.getenv("HOLT_SPEC_SEEDS")) or 1, options = { backoff_max = 0.5 } }, function(s)
     local seen = play(s, row, event, is_busy)
     local ok, problem = pcall(function()
-      check_pieces(seen, row, row.cells[name], is_busy)
-      check_order(seen.notes, row, event)
+      check_pieces(seen, row, row.cells[name == "kept" and "refused" or name], is_busy)
+      if event ~= events.kept then
+        check_order(seen.notes, row, event)
+      end
       assert.same(row.give and {} or { [event.next] = true }, seen.pollers, "the runs that go on")
       assert.same(row.held and (row.held[name] or { true, true }) or {}, seen.held, "what is held at the end of the event, and after it")
       assert.not_matches("drain_timeout", s:output("a"))
@@ -213,6 +221,11 @@ for _, kind in ipairs(KINDS) do
         check_cell(ROWS[kind], name, state == "busy")
       end)
     end
+  end
+  if not ROWS[kind].is_of_earlier_run then
+    it(("%s, busy: a reload that keeps its module"):format(kind), function()
+      check_cell(ROWS[kind], "kept", true)
+    end)
   end
 end
 

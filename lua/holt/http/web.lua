@@ -9,6 +9,7 @@
 local Server = require("holt.http.server")
 local arguments = require("holt.util.arguments")
 local callable = require("holt.util.callable")
+local connections = require("holt.script.connections")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
@@ -19,6 +20,7 @@ local native = require("holt.util.native")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local responses = require("holt.http.response")
+local route_list = require("holt.http.route_list")
 local router = require("holt.http.router")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
@@ -82,9 +84,15 @@ local function recorded(self, kind, name, f)
     return f
   end
   local record = records.of(self.node, kind, name, f)
-  local call = kind == "route" and invoke.ask or invoke.call
-  return function(...)
-    return call(record, f, ...)
+  if kind == "route" then
+    return function(...)
+      return invoke.ask(record, f, ...)
+    end
+  end
+  local owner = scope.current()
+  return function(stream, ...)
+    local _ <close> = connections.track(owner, name, stream)
+    return invoke.call(record, f, stream, ...)
   end
 end
 
@@ -107,7 +115,10 @@ end
 function Web:before(f)
   check_self(self, "before")
   f = recorded(self, "route", "web:before", f)
-  table.insert(self.filters, type(f) == "function" and f or error("web:before: expected a function, got " .. type(f), 2))
+  if type(f) ~= "function" then
+    error("web:before: expected a function, got " .. type(f), 2)
+  end
+  self.routes:add(nil, nil, f)
   return self
 end
 
@@ -180,7 +191,7 @@ end
 
 local function no_route(self, request, path)
   local allowed = {}
-  self.routes:find("", path, allowed)
+  self.routes.router:find("", path, allowed)
   self.built_in:find("", path, allowed)
   if not next(allowed) then
     return self.server:refusal(404, "there is no route for " .. request.path)
@@ -191,7 +202,7 @@ end
 
 -- The script's routes come first, but one with parameters does not hide /metrics and its like.
 local function route_of(self, method, path)
-  local route, params = self.routes:find(method, path)
+  local route, params = self.routes.router:find(method, path)
   if not route or route.names[1] and (self.reserved[path] or self.settings.api and path:find("^/v1/")) then
     local own, its_params = self.built_in:find(method, path)
     route, params = own or route, own and its_params or params
@@ -204,10 +215,11 @@ local function answer(self, request, path, connection)
   if self.server.is_closed and connection.since_request > self.server.drained_at and not (route and self.reserved[path]) then
     return self.server:refusal(503, "the server is closing", responses.RETRY_SOON, "closed")
   end
-  connection.web = self
+  connection.web, connection.route = self, route
   request.params, connection.label = params, route and route.label or "web:before"
-  for i = 1, #self.filters do
-    local status, body, headers = self.filters[i](request)
+  local filters = self.routes.filters
+  for i = 1, #filters do
+    local status, body, headers = filters[i](request)
     if status == false then
       return self.server:refusal(403, "this request is not allowed")
     elseif status ~= true and (status ~= nil or body ~= nil) then
@@ -268,7 +280,7 @@ end
 -- The server that a former run of the script has at this address.
 local function inherit(node, settings, key_files, run)
   for server in pairs(servers[node]) do
-    if run and server.run and server.run ~= run and server.settings.listen == settings.listen and not server.is_closed then
+    if run and server.run and scope.precedes(server.run, run) and server.settings.listen == settings.listen and not server.is_closed then
       if (#server.key_files == 0) ~= (#key_files == 0) then
         error("node:http: switching TLS on or off needs a restart", 3)
       elseif server.settings.reuse_port ~= settings.reuse_port then
@@ -295,10 +307,25 @@ local function each_busy(self, visit)
   end
 end
 
-local ROUTES = scope.kind({
+---@param self table
+---@param visit holt.WorkVisitor
+---@param handlers? table<function, true> Only the requests of these routes.
+local function show_requests(self, visit, handlers)
+  return each_busy(self, function(connection)
+    if not handlers or connection.route and handlers[connection.route.handler] then
+      return visit(connection.current, "the handler of %s", connection.label or "an HTTP request")
+    end
+  end)
+end
+
+local ROUTES ---@type holt.ResourceKind
+ROUTES = scope.kind({
   name = "route",
   start = function(self)
     local server = self.server
+    if server.web and server.web ~= self then
+      self.routes:succeed(server.web.routes)
+    end
     server.web, server.key_files = self, self.key_files
     server:configure(self.settings)
     server.answer = function(request, path, connection)
@@ -315,15 +342,15 @@ local ROUTES = scope.kind({
     server:start()
   end,
   drain = function(self, reason)
-    if (self.server.web or self) == self then -- else the next run has taken the server, or the former one keeps it
+    if reason == "reload" and self.server.web == self and not self.server.is_closed and scope.is_stashed(self) then
+      scope.remove(self)
+      scope.add_to(scope.process, ROUTES, self, self.node)
+    elseif (self.server.web or self) == self then -- else the next run has taken the server, or the former one keeps it
+      self.routes.is_final = true
       self.server:drain(self.server.web ~= nil and self.settings.monitor and is_node_ending(reason))
     end
   end,
-  work = function(self, visit)
-    return each_busy(self, function(connection)
-      return visit(connection.current, "the handler of %s", connection.label or "an HTTP request")
-    end)
-  end,
+  work = show_requests,
   cancel = function(self, spared, reason)
     self.spared = {}
     each_busy(self, function(connection)
@@ -365,8 +392,11 @@ function M.new(node, given, hooks)
     or assert(Server.new(node, settings, key_files, native("holt.http.wire", "node:http", 2)))
   servers[node][server], server.run, server.on_error = true, run, hooks.on_error
   local self = setmetatable({ node = node, server = server, settings = settings, key_files = key_files, address = server.address,
-    routes = router(), built_in = router(), reserved = {}, is_api = {}, filters = {},
+    built_in = router(), reserved = {}, is_api = {},
     url = (key_files[1] and "https://" or "http://") .. server.address }, Web)
+  self.routes = route_list.new(function(handlers, visit)
+    return show_requests(self, visit, handlers)
+  end)
   for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings) or {}) do
     self.built_in:add("GET", path, handler)
     self.reserved[path] = path ~= "/"

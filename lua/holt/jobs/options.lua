@@ -272,7 +272,7 @@ end
 ---The script has asked for this handle: store its options, unless this run has done so. Queues of holt's own store none.
 ---@param queue holt.Queue
 function M.store(queue)
-  local settings, run = queue.settings, scope.current() or scope.latest
+  local settings, run = queue.settings, scope.current_run() or scope.latest
   if not next(settings.own) or queue.name:find("^holt%.") or settings.run == run and settings.is_storing then
     return
   elseif run.state == "preparing" then

@@ -133,7 +133,7 @@ end
 
 -- Whether a former run of the script has registered its codec: this run exchanges it.
 local function is_former(self, name)
-  local run, registered_by = scope.current(), self.registered_by[name]
+  local run, registered_by = scope.current_run(), self.registered_by[name]
   return run ~= nil and registered_by ~= nil and registered_by ~= run.number
 end
 
@@ -191,7 +191,7 @@ function Codecs:try_register(first, second, third)
       return ("message '%s': %s"):format(name, problem)
     end
   end
-  local run = scope.current()
+  local run = scope.current_run()
   for name, item in pairs(fresh) do
     local function register()
       self.registered[name], self.registered_by[name] = item, run and run.number

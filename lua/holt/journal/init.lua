@@ -384,7 +384,7 @@ function M.open(node, name, given, addresses)
     cursors_used = {},
     closed = false,
     given = given,
-    run = (scope.current() or scope.latest).number,
+    run = (scope.current_run() or scope.latest).number,
     asked = setmetatable({}, { __mode = "k" }), -- The options that each later run of the script has given.
     stalls = {},
     stalled_handlers = {},

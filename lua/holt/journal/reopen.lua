@@ -149,7 +149,7 @@ end
 ---@return holt.Log|nil
 ---@return holt.Error?
 return function(log, given, addresses)
-  local run = scope.current() or scope.latest
+  local run = scope.current_run() or scope.latest
   if settings.is_abandoned(log) then
     return take_over(log, given, run, addresses)
   elseif next(given) and run.number ~= log.run then

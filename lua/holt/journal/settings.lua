@@ -101,7 +101,7 @@ end
 ---@param log table
 ---@return table
 function M.current(log)
-  local run = scope.current() or scope.latest
+  local run = scope.current_run() or scope.latest
   if run.state == "preparing" and log.asked[run] then
     return M.wanted(log, log.asked[run])
   end
@@ -148,7 +148,7 @@ function M.open(log)
   if former and not is_refused(former) then
     wanted = changed(former, log.given)
     log.settings = former
-    log.asked[scope.current() or scope.latest] = wanted
+    log.asked[scope.current_run() or scope.latest] = wanted
     set_peer_options(log, wanted)
   elseif not wanted.keep or (scope.current() or {}).state ~= "preparing" then
     M.apply(log, wanted)

@@ -402,7 +402,8 @@ local FEED = scope.kind({
 ---@return holt.Error? err
 function Feed:open()
   local owner = self.log.cursors_used[self.cursor]
-  if owner and (scope.current() or {}).state ~= "preparing" or owner and owner.run == scope.current() then
+  local own = scope.current() or scope.process
+  if owner and (own.state ~= "preparing" or owner.run and not scope.precedes(owner.run, own)) then
     arguments.refuse(WHAT, "the cursor '%s' is moved by %s already; give each its own with option 'cursor'", self.cursor, owner.who)
   end
   local position, err = self.log:cursor(self.cursor)

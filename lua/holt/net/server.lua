@@ -7,6 +7,7 @@
 -- @module holt.net.server
 local Connection = require("holt.net.connection")
 local arguments = require("holt.util.arguments")
+local connections = require("holt.script.connections")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
@@ -128,6 +129,7 @@ local function serve(session)
   session.current, session.is_shaking = core.current(), true
   if shake_hands(session.server, session.connection) then
     session.is_shaking = false
+    local _ <close> = connections.track(session.server.owner, "the server at " .. session.server.address, session.connection)
     scope.as_work(records.call, session.server.record, session.server.handler, session.connection)
   end
 end
@@ -355,7 +357,7 @@ end
 local function port_at(address)
   local run = scope.current()
   for _, port in ipairs(ports) do
-    if run and port.run and port.run.number < run.number and port.wanted == address then
+    if run and port.run and scope.precedes(port.run, run) and port.wanted == address then
       port.run = run
       return port
     end
@@ -404,7 +406,7 @@ function M.new(address, given, handler)
   end
   port.listener:pace(settings.max_connections)
   local self = setmetatable({ port = port, address = port.listener:address(), settings = settings, handler = handler, plan = plan,
-    context = context, is_draining = false }, Server)
+    context = context, is_draining = false, owner = scope.current() }, Server)
   self.record = handler and records.of_script(nil, "connection", self.address, handler --[[@as function]])
   scope.add(SERVER, self)
   return self

@@ -411,7 +411,7 @@ local function inherit(address)
   for port in pairs(run and ports or {}) do
     local is_free = port.asked == address
     for _, owner in pairs(port.sockets) do
-      is_free = is_free and owner ~= run and owner ~= scope.process
+      is_free = is_free and scope.precedes(owner, run)
     end
     found = is_free and not (found and found.address < port.address) and port or found
   end

@@ -77,7 +77,7 @@ end
 -- times.
 local function find_listener(node, address, run)
   for _, listener in ipairs(run and node[fields.LISTENERS] or {}) do
-    if listener.wanted == address and listener.run and listener.run ~= run then
+    if listener.wanted == address and listener.run and scope.precedes(listener.run, run) then
       return listener
     end
   end
@@ -86,7 +86,7 @@ end
 ---Accept links at this address. Port 0 picks a free one. After a reload the same address gives the same listener.
 function Node:listen(address)
   check_address("listen", address)
-  local run = (scope.current() or {}).number
+  local run = scope.current()
   local listener = find_listener(self, address, run)
   if listener then
     listener.run = run

@@ -166,7 +166,7 @@ end
 local function find_last(self)
   local latest, of_line
   for watch, run in pairs(self.watch.family.watches) do
-    if run.number > self.run.number and run.state ~= "closed" then
+    if scope.precedes(self.run, run) and run.state ~= "closed" then
       if not watch.began then
         return nil
       end
@@ -301,7 +301,7 @@ local LOOP = scope.kind({
 function Loop:await_formers()
   local function has_former()
     for other in pairs(self.watch.family.ending) do
-      if other.run.number < self.run.number then
+      if scope.precedes(other.run, self.run) then
         return true
       end
     end

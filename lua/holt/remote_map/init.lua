@@ -158,7 +158,7 @@ local REMOTE_MAP = scope.kind({
   name = "remote map",
   start = function(self)
     local before = (self.node.remote_maps or {})[self.name]
-    take_office(self, before and self.owner and before.owner ~= self.owner)
+    take_office(self, before and self.owner and (not before.owner or scope.precedes(before.owner, self.owner)))
   end,
   drain = function(self)
     self.last_batch = self.executor and self.executor.batch -- a drain does not wait for later ones, which may never end

@@ -357,11 +357,16 @@ end
 
 --- Schedules with one id ---------------------------------------------------------------------------------------------
 
+-- Whether the first schedule belongs to a later run of the script than the second.
+local function replaces(self, other)
+  return self.owner and other.owner and scope.precedes(other.owner, self.owner)
+end
+
 -- Outside a cluster a reloaded schedule shares the claimed due time of the one that it replaces, so that none runs in both.
 local function inherit(self, namesakes)
   local taken = {}
   for _, other in ipairs(namesakes) do
-    taken[other.claimed] = taken[other.claimed] or other.owner == self.owner or not other.owner
+    taken[other.claimed] = taken[other.claimed] or not replaces(self, other)
   end
   for _, other in ipairs(namesakes) do
     if self.owner and other.plan == self.plan and not taken[other.claimed] then
@@ -378,7 +383,7 @@ local function register(self)
   opened[self.node], by_id[self.id] = by_id, namesakes
   if self.map then
     for _, other in ipairs(namesakes) do
-      is_twice = is_twice or other.owner == self.owner or not (other.owner and self.owner)
+      is_twice = is_twice or not (replaces(self, other) or replaces(other, self))
     end
   else
     self.claimed = inherit(self, namesakes)

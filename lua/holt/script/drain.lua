@@ -16,6 +16,7 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local notify = require("holt.script.notify")
+local reach = require("holt.script.reach")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
@@ -51,6 +52,7 @@ end
 
 ---@param self holt.Drain
 local function stop_intake(self)
+  reach.refresh()
   for _, entry in ipairs(scope.select(self.covers)) do
     if entry.state == "active" or entry.state == "preparing" then
       entry.state = "draining"
@@ -140,6 +142,7 @@ end
 
 ---@param self holt.Drain
 local function close(self)
+  reach.refresh()
   local tasks = {}
   for _, entry in ipairs(scope.select(self.covers)) do
     scope.remove(entry.resource)
@@ -396,7 +399,7 @@ end
 ---@return holt.Drain
 local function of_run(run, reason, timeout)
   return new(reason, function(entry)
-    return entry.scope == run and (reason == "refused" or not stopped) -- a stop takes over
+    return entry.scope.run == run and (reason == "refused" or not stopped) -- a stop takes over
   end, timeout, "")
 end
 

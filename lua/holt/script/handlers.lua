@@ -87,8 +87,8 @@ end
 ---@return table<string, holt.NotedHandler[]>
 local function former_subscriptions(group)
   local by_pattern = {}
-  for _, run in ipairs(scope.runs()) do
-    for _, handler in ipairs(run ~= group.scope and core.node_subscriptions(group.node, run.number) or {}) do
+  for _, run in ipairs(scope.preceding(group.scope)) do
+    for _, handler in ipairs(core.node_subscriptions(group.node, run.number)) do
       local key = key_of(handler)
       by_pattern[key] = by_pattern[key] or {}
       table.insert(by_pattern[key], handler)

@@ -2,9 +2,12 @@
 -- a circle of modules that require each other gives a clear error. Under `holt run`, modules lie beside the script.
 -- @module holt.script.loader
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local digest = require("holt.script.digest")
+local modules = require("holt.script.modules")
 local options = require("holt.util.options")
 local paths = require("holt.util.paths")
+local scope = require("holt.script.scope")
 local text = require("holt.util.text")
 
 local M = {}
@@ -15,6 +18,23 @@ core.loading_waits = core.loading_waits or {}
 local loading, waits = core.loading, core.loading_waits
 
 local main = {} -- stands for the main thread
+
+local beside = {} -- the folders of the script
+local odd_folders = {} -- those of them that package.path cannot contain, because their names have its special characters
+
+-- The file of a module in one of these folders.
+local function find_in(folders, name)
+  for _, folder in ipairs(folders) do
+    local path = paths.of_module(folder, name)
+    if path then
+      return path
+    end
+  end
+end
+
+local function is_holts(name)
+  return name:find("^holt%f[.\0]") ~= nil
+end
 
 -- Whether waiting for `name` would wait for ourselves in the end; then the modules on the way.
 local function circle(name, task)
@@ -50,19 +70,25 @@ local function find(name)
   error(("module '%s' not found:\n\t%s"):format(name, table.concat(messages, "\n\t")), 3)
 end
 
-local function finish(name, record, ok, ...)
-  loading[name] = nil
-  record.gate:open()
-  if not ok then
-    error((...), 0)
+-- Run a module. Its error is not caught here, so a traceback has the module's lines.
+local function run(name, loader, data)
+  local record = { task = core.current() or main, gate = core.gate() }
+  loading[name] = record
+  local _ <close> = defer(function()
+    loading[name] = nil
+    record.gate:open()
+  end)
+  local value
+  if is_holts(name) then
+    value = loader(name, data)
+  else
+    value = scope.within(modules.begin(name, loader, find_in(beside, name) ~= nil), loader, name, data)
   end
-  local value = ...
   if value ~= nil then
     package.loaded[name] = value
   elseif package.loaded[name] == nil then
     package.loaded[name] = true
   end
-  return package.loaded[name], record.data
 end
 
 ---Like Lua's own, but the module's top level may wait.
@@ -79,6 +105,7 @@ function M.require(name, surplus)
   while true do
     local present = package.loaded[name]
     if present then
+      modules.required(name)
       return present
     end
     local task = core.current() or main
@@ -100,22 +127,15 @@ function M.require(name, surplus)
     end
   end
   local loader, data = find(name)
-  local record = { task = core.current() or main, gate = core.gate(), data = data }
-  loading[name] = record
-  return finish(name, record, pcall(loader, name, data))
-end
-
--- Folders that package.path cannot contain, because their names have its special characters.
-local odd_folders = {}
-
--- The file of a module in one of these folders.
-local function find_in(folders, name)
-  for _, folder in ipairs(folders) do
-    local path = paths.of_module(folder, name)
-    if path then
-      return path
+  if core.is_in_coroutine() then -- An error may end it without closing its variables.
+    local ok, err = pcall(run, name, loader, data)
+    if not ok then
+      error(err, 0)
     end
+  else
+    run(name, loader, data)
   end
+  return package.loaded[name], data
 end
 
 -- Like Lua's own searcher, except for how it reads a file.
@@ -144,8 +164,6 @@ end
 local function folder_of(path)
   return path:match("^(.*/)[^/]*$") or "./"
 end
-
-local beside = {} -- the folders of the script
 
 local function templates_of(folder)
   return folder .. "?.lua;" .. folder .. "?/init.lua;"
@@ -180,12 +198,27 @@ function M.look_again(script)
   local path, folders, odd = package.path, beside, odd_folders
   M.look_beside(script)
   for name in pairs(package.loaded) do
-    if type(name) == "string" and not name:find("^holt%f[.\0]") and (find_in(folders, name) or find_in(beside, name)) then
+    if type(name) == "string" and not is_holts(name) and (find_in(folders, name) or find_in(beside, name)) then
       package.loaded[name] = nil
     end
   end
   return function()
     package.path, beside, odd_folders = path, folders, odd
+  end
+end
+
+---After a reload: remove the templates that the script has added to the search paths once more.
+function M.tidy_paths()
+  for _, name in ipairs({ "path", "cpath" }) do
+    if type(package[name]) == "string" then
+      local seen, templates = {}, {}
+      for template in package[name]:gmatch("[^;]*") do
+        if not seen[template] then
+          seen[template], templates[#templates + 1] = true, template
+        end
+      end
+      package[name] = table.concat(templates, ";")
+    end
   end
 end
 

@@ -11,6 +11,7 @@ local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
+local modules = require("holt.script.modules")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 local text = require("holt.util.text")
@@ -97,7 +98,7 @@ end
 function M.node(given)
   local run = scope.current()
   for _, kept in ipairs(run and run.state == "preparing" and made or {}) do
-    if kept.given.name == given.name and kept.asker ~= run and kept.node:is_open() and not drain.is_draining(kept.node) then
+    if kept.given.name == given.name and scope.precedes(kept.asker, run) and kept.node:is_open() and not drain.is_draining(kept.node) then
       claim(kept, run)
       local changed = changed_options(kept.given, given)
       if changed ~= "" then
@@ -151,7 +152,7 @@ local limits = setmetatable({}, { __mode = "k" }) ---@type table<holt.Scope, { d
 -- The watchdog asks this about a task that holds the loop, when no timer can fire.
 local function is_overdue(where)
   local context = scope.context()
-  local limit = context and limits[context.scope]
+  local limit = context and context.scope and limits[context.scope.run]
   if not limit or core.now() < limit.deadline then
     return false
   end
@@ -206,15 +207,20 @@ function M.prepare_only(chunk, path, arguments)
 end
 
 local function reload(new, chunk, path, source)
-  local old, globals, modules = active, tables.merged(_G), tables.merged(package.loaded)
+  local old, globals, loaded = active, tables.merged(_G), tables.merged(package.loaded)
   local look_back = loader.look_again(path)
+  modules.prepare(new)
   digest.prepare(source)
+  if package.loaded["holt.time.zone"] then
+    require("holt.time.zone").forget()
+  end
   local ok, err = prepare(new, chunk)
   digest.conclude(ok)
   preparing = nil
   if not ok then
     restore(_G, globals)
-    restore(package.loaded, modules)
+    restore(package.loaded, loaded)
+    modules.restore()
     look_back()
     if new.state == "preparing" then
       drain.refuse(new):join(SETTLING)
@@ -223,6 +229,8 @@ local function reload(new, chunk, path, source)
     return nil, err
   end
   active, script.path = new, path
+  modules.accept(new)
+  loader.tidy_paths()
   scope.activate(new)
   drain.retire(old, drain.longest_timeout(lists.pluck(made, "node"))):join(SETTLING)
   return new.notes

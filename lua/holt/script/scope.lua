@@ -1,7 +1,8 @@
 --- Scopes: the one owner of what a script opens.
 --
 -- Each run of a script is a scope. It owns the resources that its top level, its tasks and its timers open. What handlers, jobs and
--- prompts open belongs to the scope of the process, which outlives a reload.
+-- prompts open belongs to the scope of the process, which outlives a reload. A module that a reload does not run again has a scope too: a
+-- *part* of a run, which has the state of that run, and can pass to the next one (modules.lua).
 --
 --   preparing ──its top level returns──> active ──stop, or the next run──> draining ──its work has ended──> closed
 --       └──────────────────────────── its top level raises ─────────────────────────────────────────────────┘
@@ -11,6 +12,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local reach = require("holt.script.reach")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -18,7 +20,8 @@ local M = {}
 ---The kinds of resources.
 M.KINDS = { "server", "connection",
   "node", "handler", "service", "listener", "subscriber", "worker", "job", "schedule", "on_leader", "lock", "watch", "offline map",
-  "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats", "postgres" }
+  "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats", "postgres",
+  "handle" }
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
 local LOOK = 0.01 -- seconds between two checks whether the work of a former run has ended
@@ -37,6 +40,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field name string One of KINDS.
 ---@field is_kept? boolean Its scope keeps it alive.
 ---@field is_weak? boolean Its groups do not keep their members alive.
+---@field is_passive? boolean It does nothing by itself, and its owner loses nothing when it ends.
 ---@field start? fun(resource: any) Begin to take events, jobs or due times.
 ---@field drain? fun(resource: any, reason: holt.EndReason) Take nothing new. Also called without a `start` before.
 ---@field work? fun(resource: any, visit: holt.WorkVisitor): boolean? Show its work and its canceled tasks, until `visit` returns true.
@@ -54,14 +58,18 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field state holt.ScopeState
 
 ---@class holt.Scope
----@field number integer Runs count from 1; the scope of the process has 0.
+---@field number integer It rises with each new scope; that of the process is 0.
+---@field run holt.Scope The run of a part; else the scope itself.
+---@field parts holt.Scope[] Those of a run.
+---@field next_run? holt.Scope The preparing run that a part will pass to.
 ---@field state holt.ScopeState
 ---@field decided holt.Gate Opens when it is not preparing any more.
 ---@field pending holt.ScopeEntry[] Those that start when it becomes active.
 ---@field groups table<holt.ResourceKind, table<any, table>> By kind and node.
 ---@field keyed table<string, holt.ScopeEntry>
 ---@field kept table<any, true>
----@field ordinals table<string, integer> How many resources it has added under each key.
+---@field ordinals table<string, integer> How many resources the run and its parts have added under each key.
+---@field counts? table<string, integer> The same for a part alone.
 ---@field checks function[] See `before_active`.
 ---@field is_forced? boolean Its checks add notes, and refuse nothing.
 ---@field notes string[] What the reload that began it could not change.
@@ -78,7 +86,7 @@ local entries = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.ScopeEntry>
 local node_states = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, holt.ScopeState> Of nodes that have begun to close.
 local contexts = {} ---@type table<lightuserdata, holt.TaskContext>
 local runs = {} ---@type holt.Scope[] Those that are not closed, the oldest first.
-local run_count, serial = 0, 0
+local scope_count, serial = 0, 0
 
 --- Scopes --------------------------------------------------------------------------------------------------------------
 
@@ -86,8 +94,10 @@ local run_count, serial = 0, 0
 ---@param state holt.ScopeState
 ---@return holt.Scope
 local function new(number, state)
-  return { number = number, state = state, decided = core.gate(), pending = {}, groups = {}, keyed = {}, kept = {}, ordinals = {},
-    checks = {}, notes = {} }
+  local scope = { number = number, state = state, decided = core.gate(), pending = {}, groups = {}, keyed = {}, kept = {}, ordinals = {},
+    checks = {}, notes = {}, parts = {} }
+  scope.run = scope
+  return scope
 end
 
 ---The scope of the process.
@@ -99,9 +109,89 @@ M.latest = M.process
 ---The scope for a new run of the script; it is preparing.
 ---@return holt.Scope
 function M.new()
-  run_count = run_count + 1
-  runs[#runs + 1] = new(run_count, "preparing")
+  scope_count = scope_count + 1
+  runs[#runs + 1] = new(scope_count, "preparing")
   return runs[#runs]
+end
+
+-- A part has its own resources, and shares all else with its run.
+local Part = {
+  __index = function(part, key)
+    return part.run[key]
+  end,
+}
+
+---@param run holt.Scope
+---@return holt.Scope
+function M.new_part(run)
+  scope_count = scope_count + 1
+  local part = setmetatable({ number = scope_count, run = run, groups = {}, keyed = {}, kept = {}, counts = {} }, Part)
+  table.insert(run.parts, part)
+  return part
+end
+
+---The run that a scope belongs to, or will belong to if the reload under way succeeds.
+---@param scope holt.Scope
+---@return holt.Scope
+function M.run_of(scope)
+  return scope.next_run or scope.run
+end
+
+---Have a part pass to this preparing run when that becomes active. Its resources count as if the run had opened them now, so those that
+---the run opens later get the same keys as their predecessors.
+---@param part holt.Scope
+---@param run holt.Scope
+function M.promise(part, run)
+  if M.run_of(part) == run then
+    return
+  end
+  part.next_run = run
+  for key, count in pairs(part.counts) do
+    run.ordinals[key] = (run.ordinals[key] or 0) + count
+  end
+end
+
+---Whether `scope` takes the place of `former` by a reload.
+---@param former holt.Scope
+---@param scope holt.Scope
+---@return boolean
+function M.precedes(former, scope)
+  return former ~= M.process and M.run_of(former).number < M.run_of(scope).number
+end
+
+---The scopes that this one takes the place of, and that are not closed; the oldest run first.
+---@param scope holt.Scope
+---@return holt.Scope[]
+function M.preceding(scope)
+  local list = {}
+  for _, run in ipairs(runs) do
+    if M.precedes(run, scope) then
+      list[#list + 1] = run
+      for _, part in ipairs(run.parts) do
+        if M.precedes(part, scope) then
+          list[#list + 1] = part
+        end
+      end
+    end
+  end
+  return list
+end
+
+-- A run has stopped preparing. If it is active, the parts that were promised to it pass on.
+---@param run holt.Scope
+local function settle_parts(run)
+  for _, former in ipairs(runs) do
+    for _, part in ipairs(former.parts) do
+      if part.next_run == run then
+        part.next_run = nil
+        if run.state == "active" then
+          part.run = run
+          table.insert(run.parts, part)
+        end
+      end
+    end
+    former.parts = lists.filter(former.parts, function(part) return part.run == former end)
+  end
 end
 
 ---The runs that are not closed, the oldest first.
@@ -115,8 +205,13 @@ end
 ---@param state holt.ScopeState
 function M.move(scope, state)
   assert(MOVES[scope.state][state], "a scope cannot go from " .. scope.state .. " to " .. state)
+  local was_preparing = scope.state == "preparing"
   scope.state = state
   scope.decided:open()
+  if was_preparing then
+    scope.checks = {}
+    settle_parts(scope)
+  end
   if state == "closed" then
     lists.remove(runs, scope)
   end
@@ -147,11 +242,18 @@ function M.context()
   return contexts[core.current()] or core.is_handler() and WORK or nil
 end
 
----The run that owns what the running code opens; nil: the process does.
+---The run, or the part of one, that owns what the running code opens; nil: the process does.
 ---@return holt.Scope|nil
 function M.current()
   local context = contexts[core.current()]
   return context and context.scope
+end
+
+---The run of the script that the running code belongs to; nil if the process owns what it opens.
+---@return holt.Scope|nil
+function M.current_run()
+  local scope = M.current()
+  return scope and scope.run
 end
 
 local Leaving = {
@@ -265,6 +367,9 @@ function M.add_to(scope, kind, resource, node, key)
   if key and scope ~= M.process then
     key = ("%s\0%s\0%s"):format(kind.name, node and node.boot, key)
     scope.ordinals[key] = (scope.ordinals[key] or 0) + 1
+    if scope.counts then
+      scope.counts[key] = (scope.counts[key] or 0) + 1
+    end
     entry.key = key .. "\0" .. scope.ordinals[key]
     scope.keyed[entry.key] = entry
   end
@@ -350,13 +455,13 @@ end
 function M.activate(scope)
   M.move(scope, "active")
   M.latest = scope
-  local pending, context = scope.pending, { role = "task", scope = scope }
+  local pending = scope.pending
   scope.pending = {}
   for _, entry in ipairs(pending) do
     if entry.state == "preparing" then
       entry.state = "active"
       if entry.kind.start then
-        M.within(context, entry.kind.start, entry.resource)
+        M.within({ role = "task", scope = entry.scope }, entry.kind.start, entry.resource)
       end
     end
   end
@@ -364,27 +469,14 @@ end
 
 --- From one run to the next --------------------------------------------------------------------------------------------
 
----The tables that the script has put into `holt.stash`, at any depth, so that they outlive a reload.
----@param wanted? any The search ends at this one.
----@return table<any, true>
-function M.stashed(wanted)
-  local left, seen = { require("holt.script.stash") }, {}
-  while left[1] do
-    for _, found in next, table.remove(left) do
-      if rawequal(found, wanted) then
-        return { [found] = true }
-      elseif type(found) == "table" and not seen[found] then
-        left[#left + 1], seen[found] = not getmetatable(found) and found or nil, true
-      end
-    end
-  end
-  return seen
-end
+---A set with the handles that outlive a reload, because `holt.stash` or a kept module holds them.
+M.stashed = reach.kept
 
----@param value any
+---Whether a handle outlives a reload.
+---@param handle any
 ---@return boolean
-function M.is_stashed(value)
-  return M.stashed(value)[value] == true
+function M.is_stashed(handle)
+  return reach.kept()[handle] == true
 end
 
 ---The predecessors of a resource: those with its key in earlier runs that have not closed.
@@ -392,8 +484,8 @@ end
 ---@return holt.ScopeEntry[]
 function M.formers(resource)
   local own, list = entries[resource], {}
-  for _, run in ipairs(own and own.key and runs or {}) do
-    list[#list + 1] = run.number < own.scope.number and run.keyed[own.key] or nil
+  for _, former in ipairs(own and own.key and M.preceding(own.scope) or {}) do
+    list[#list + 1] = former.keyed[own.key]
   end
   return list
 end

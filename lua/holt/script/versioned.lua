@@ -17,6 +17,7 @@ Versioned.__index = Versioned
 
 local CHANGE = scope.kind({
   name = "codec",
+  is_passive = true,
   start = function(change)
     change.commit()
   end,
@@ -43,7 +44,7 @@ end
 ---@return any
 function Versioned:get()
   local proposed = self.proposed
-  if proposed and proposed.run == scope.current() then
+  if proposed and proposed.run == scope.current_run() then
     return proposed.value
   end
   return self.value
@@ -62,7 +63,7 @@ end
 ---Give the run of the calling code another value.
 ---@param value any
 function Versioned:set(value)
-  local run, former_run = scope.current(), scope.latest
+  local run, former_run = scope.current_run(), scope.latest
   self.proposed = run and { run = run, value = value }
   M.when_active(function()
     self.replaced = { run = former_run, value = self.value }

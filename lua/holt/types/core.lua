@@ -82,6 +82,10 @@ function core.name_task(task, kind, f) end
 ---@return lightuserdata|nil
 function core.current() end
 
+---Whether the caller runs in a coroutine that the script has made itself.
+---@return boolean
+function core.is_in_coroutine() end
+
 ---A function that cancels the running task from elsewhere: true; false once it has ended. nil on the main thread.
 ---@return (fun(): boolean)|nil
 function core.canceler() end

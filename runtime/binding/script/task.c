@@ -408,6 +408,14 @@ static int l_current(lua_State *L) {
   return 1;
 }
 
+/* Whether the caller runs in a coroutine that the script has made itself. */
+static int l_is_in_coroutine(lua_State *L) {
+  struct holt_script *script = holt_script_of(L);
+  struct holt_task *task = holt_task_current(script);
+  lua_pushboolean(L, L != (task == NULL ? holt_script_state(script) : holt_task_stack(task)));
+  return 1;
+}
+
 static int l_cancel_by_serial(lua_State *L) {
   uint64_t serial = (uint64_t)lua_tointeger(L, lua_upvalueindex(1));
   lua_pushboolean(L, holt_task_cancel_by_serial(holt_script_of(L), serial));
@@ -586,6 +594,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"task_room", l_task_room},
                                        {"name_task", l_name_task},
                                        {"current", l_current},
+                                       {"is_in_coroutine", l_is_in_coroutine},
                                        {"canceler", l_canceler},
                                        {"lifetime", l_lifetime},
                                        {"limit_run", l_limit_run},
