@@ -43,7 +43,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field cluster_settings table Of a node with a cluster.
 ---@field has_bridge? boolean
 ---@field backend holt.Backend
----@field objects_open table<string, table[]> The handles of shared objects, by kind and name.
+---@field objects_open table<string, table<table, holt.OpenHandle>> The handles of shared objects, by kind and name.
 ---@field emitter_id? integer
 ---@field own_rules? holt.Rules Those of its certificate.
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.

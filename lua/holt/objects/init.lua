@@ -91,13 +91,13 @@ end
 
 local function open(self, kind, name, given)
   check_object(self, kind, name, 3)
-  local id = kind .. "\0" .. name
-  local list, own = self.objects_open[id] or {}, given == nil and registry.of_script(self, kind, name)
-  if own and own[1] then
-    return own[#own]
+  local own = given == nil and registry.by_name(self, kind, name)
+  if own then
+    return own
   end
+  local list = registry.open_objects(self, kind, name)
   for i = #list, 1, -1 do
-    if (own or type(given) == "table") and tables.equal(given or {}, list[i].given, is_same_option) then
+    if (given == nil or type(given) == "table") and tables.equal(given or {}, list[i].given, is_same_option) then
       if given and given.initial then
         require("holt.objects.initial").again(list[i])
       end
@@ -114,8 +114,7 @@ local function open(self, kind, name, given)
   for key, value in pairs(given or {}) do -- a copy: the script may change its table
     object.given[key] = (key == "backoff" or key == "per_tenant") and type(value) == "table" and tables.merged(value) or value
   end
-  self.objects_open[id] = list
-  list[#list + 1] = object
+  registry.add(object)
   return hand_out(object)
 end
 

@@ -1,81 +1,190 @@
 --- The open handles of a node's shared objects, by kind and name.
 --
--- Handles outlive a reload, but code that names no options gets only a handle that its own run of the script has asked for.
+-- Handles outlive a reload, but code that names no options gets only a handle that its own run of the script has asked for. A handle that
+-- only closed runs have asked for is *left over*: it stays open as long as something holds it, and the registry does not.
 -- @module holt.objects.registry
 local core = require("holt.core")
+local handles = require("holt.objects.object.handle")
 local lists = require("holt.util.lists")
+local prompt = require("holt.script.prompt")
 local scope = require("holt.script.scope")
 
 local M = {}
 
-local WEAK_KEYS = { __mode = "k" }
-local asked, count = setmetatable({}, WEAK_KEYS), 0 -- by run and handle: a number that rises with each first request
+---A scope has asked for a handle. Handlers, jobs and prompts count as a part of the latest run.
+---@class holt.HandleRequest
+---@field number integer It rises with each request.
+---@field group holt.ResourceGroup It holds the handle until the scope closes.
+---@field is_of_prompt boolean Only prompts have asked.
 
--- The handles that a run has asked for. Handlers, jobs and prompts count as a part of the latest run.
-local function asked_by(run)
-  run = run or scope.latest
-  asked[run] = asked[run] or setmetatable({}, WEAK_KEYS)
-  return asked[run]
+---@class holt.OpenHandle
+---@field number integer It rises with each new handle.
+---@field requests table<holt.Scope, holt.HandleRequest>
+
+local WEAK_KEYS = { __mode = "k" }
+local NONE = {}
+local count = 0
+
+---@param object holt.Object
+---@return string
+local function id_of(object)
+  return object.kind .. "\0" .. object.name
+end
+
+---@param object holt.Object
+---@return holt.OpenHandle|nil
+local function entry_of(object)
+  return (object.node.objects_open[id_of(object)] or NONE)[object]
+end
+
+-- Drop the names whose handles have all been collected.
+---@param node holt.Node
+local function prune(node)
+  for id, open in pairs(node.objects_open) do
+    if next(open) == nil then
+      node.objects_open[id] = nil
+    end
+  end
+end
+
+local HANDLE = scope.kind({
+  name = "handle",
+  is_passive = true,
+  close = function(group, reason)
+    if reason ~= "reload" and reason ~= "refused" then
+      return
+    end
+    for object in pairs(group.members) do
+      local entry = entry_of(object)
+      if entry then
+        entry.requests[group.scope] = nil
+        handles.set_left_over(object, next(entry.requests) == nil)
+      end
+    end
+    group.members = {}
+    prune(group.node)
+  end,
+})
+
+---A handle was made.
+---@param object holt.Object
+function M.add(object)
+  local by_id, id = object.node.objects_open, id_of(object)
+  count = count + 1
+  by_id[id] = by_id[id] or setmetatable({}, WEAK_KEYS)
+  by_id[id][object] = { number = count, requests = {} }
+end
+
+-- Whether a handler that asks for this handle may be the former script at its last work.
+---@param entry holt.OpenHandle
+---@return boolean
+local function is_of_draining_run(entry)
+  for owner in pairs(entry.requests) do
+    if owner.state == "draining" and owner.run ~= scope.latest then
+      return true
+    end
+  end
+  return false
 end
 
 ---The running code has asked for this handle.
-function M.note(handle)
-  local run = scope.current()
-  if asked_by(run)[handle] then
+---@param object holt.Object
+function M.note(object)
+  local current, entry = scope.current(), assert(entry_of(object))
+  local owner = current or scope.latest
+  local request = entry.requests[owner]
+  if request and (not request.is_of_prompt or prompt.is_calling()) then
+    return
+  elseif not current and is_of_draining_run(entry) then
     return
   end
-  for _, former in ipairs(run and {} or scope.runs()) do
-    if former.number < scope.latest.number and asked_by(former)[handle] then -- this may be the old code at its last work
-      return
+  local group = scope.group(owner, HANDLE, object.node)
+  count = count + 1
+  group.members[object], entry.requests[owner] = true, { number = count, group = group, is_of_prompt = prompt.is_calling() }
+  handles.set_left_over(object, false)
+end
+
+-- The number of the first request for a handle that counts for the running code.
+---@param entry holt.OpenHandle
+---@return integer|nil
+local function asked_at(entry)
+  local run, first = scope.current_run() or scope.latest, nil
+  for owner, request in pairs(entry.requests) do
+    local is_of_run = owner.run == run or owner.next_run == run
+    if is_of_run and (not request.is_of_prompt or prompt.is_calling()) then
+      first = math.min(first or request.number, request.number)
     end
   end
-  count = count + 1
-  asked_by(run)[handle] = count
+  return first
 end
 
----The handles of an object that the script of the running code has asked for, in that order.
----@return holt.Object[]
-function M.of_script(node, kind, name)
-  local numbers = asked_by(scope.current())
-  local list = lists.filter(M.open_objects(node, kind, name), function(handle) return numbers[handle] end)
-  table.sort(list, function(a, b)
-    return numbers[a] < numbers[b]
-  end)
-  return list
+---The handle that the name alone gives: the script's one without options, or else its newest.
+---@param node holt.Node
+---@param kind string
+---@param name string
+---@return holt.Object|nil
+function M.by_name(node, kind, name)
+  local newest, greatest = nil, 0
+  for object, entry in pairs(node.objects_open[kind .. "\0" .. name] or NONE) do
+    local number = asked_at(entry)
+    if number and next(object.given) == nil then
+      return object
+    elseif number and number > greatest then
+      newest, greatest = object, number
+    end
+  end
+  return newest
 end
 
----The first handle of `of_script`. For an offline map, it is the handle that reads the whole map from the cluster.
+---The handle that the script has asked for first. For an offline map, it is the handle that reads the whole map from the cluster.
+---@param node holt.Node
+---@param kind string
+---@param name string
 ---@return holt.Object|nil
 function M.first_of_script(node, kind, name)
-  local handles = node.objects_open[kind .. "\0" .. name]
-  if not handles then
-    return nil
-  end
-  local numbers, first, least = asked_by(scope.current()), nil, math.huge
-  for i = 1, #handles do
-    local number = numbers[handles[i]]
+  local first, least = nil, math.huge
+  for object, entry in pairs(node.objects_open[kind .. "\0" .. name] or NONE) do
+    local number = asked_at(entry)
     if number and number < least then
-      first, least = handles[i], number
+      first, least = object, number
     end
   end
   return first and rawget(first, "whole") or first
 end
 
 ---A handle was closed.
+---@param object holt.Object
 function M.forget(object)
-  local open, id = object.node.objects_open, object.kind .. "\0" .. object.name
-  lists.remove(open[id] or {}, object)
-  open[id] = open[id] and open[id][1] and open[id]
+  local by_id, id, entry = object.node.objects_open, id_of(object), entry_of(object)
+  if not entry then
+    return
+  end
+  for _, request in pairs(entry.requests) do
+    request.group.members[object] = nil
+  end
+  by_id[id][object] = nil
+  by_id[id] = next(by_id[id]) and by_id[id]
 end
 
----Open handles of a kind, of one name or of all.
+---@param open table<holt.Object, holt.OpenHandle>
+---@return holt.Object[]
+local function oldest_first(open)
+  return lists.keys(open, function(a, b) return open[a].number < open[b].number end)
+end
+
+---Open handles of a kind, of one name or of all. Those of one name are in the order in which they were made.
+---@param node holt.Node
+---@param kind string
+---@param name? string
+---@return table[]
 function M.open_objects(node, kind, name)
   if name then
-    return node.objects_open[kind .. "\0" .. name] or {}
+    return oldest_first(node.objects_open[kind .. "\0" .. name] or NONE)
   end
   local all = {}
-  for id, list in pairs(node.objects_open) do
+  for id, open in pairs(node.objects_open) do
     if id:sub(1, #kind + 1) == kind .. "\0" then
+      local list = oldest_first(open)
       table.move(list, 1, #list, #all + 1, all)
     end
   end
@@ -96,8 +205,8 @@ end
 ---Close all handles of a node.
 ---@param node holt.Node
 function M.close_all(node)
-  for _, list in pairs(node.objects_open) do
-    for _, object in ipairs({ table.unpack(list) }) do
+  for _, open in pairs(node.objects_open) do
+    for _, object in ipairs(oldest_first(open)) do
       object:close()
     end
   end

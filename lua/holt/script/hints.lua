@@ -43,10 +43,11 @@ local function method(name)
     if near then
       return "did you mean node:" .. near .. "?"
     end
-    for _, list in pairs(node.objects_open) do
-      near = nearest(name, functions(getmetatable(list[1]).__index))
+    for _, handles in pairs(node.objects_open) do
+      local handle = next(handles)
+      near = handle and nearest(name, functions(getmetatable(handle).__index))
       if near then
-        return ("did you mean %s:%s?"):format(list[1].kind, near)
+        return ("did you mean %s:%s?"):format(handle.kind, near)
       end
     end
   end

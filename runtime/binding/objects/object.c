@@ -61,6 +61,26 @@ static int l_box_gc(lua_State *L) {
   return 0;
 }
 
+/* Pops a function. The reference does not keep it alive: the box does, so a codec that uses its own handle
+ * can be collected. */
+static int ref_weakly(lua_State *L) {
+  lua_createtable(L, 1, 0);
+  lua_insert(L, -2);
+  lua_rawseti(L, -2, 1);
+  if (luaL_newmetatable(L, "holt.weak")) {
+    lua_pushliteral(L, "v");
+    lua_setfield(L, -2, "__mode");
+  }
+  lua_setmetatable(L, -2);
+  return luaL_ref(L, LUA_REGISTRYINDEX);
+}
+
+static void push_function(lua_State *L, int ref) {
+  lua_rawgeti(L, LUA_REGISTRYINDEX, ref);
+  lua_rawgeti(L, -1, 1);
+  lua_remove(L, -2);
+}
+
 /* The codec at `index`: an id, or { id = , encode = , decode = }. */
 static struct object_codec read_codec(lua_State *L, int index) {
   struct object_codec codec = {.encode_ref = LUA_NOREF, .decode_ref = LUA_NOREF};
@@ -76,8 +96,8 @@ static struct object_codec read_codec(lua_State *L, int index) {
   luaL_checktype(L, -1, LUA_TFUNCTION);
   lua_getfield(L, index, "decode");
   luaL_checktype(L, -1, LUA_TFUNCTION);
-  codec.decode_ref = luaL_ref(L, LUA_REGISTRYINDEX);
-  codec.encode_ref = luaL_ref(L, LUA_REGISTRYINDEX);
+  codec.decode_ref = ref_weakly(L);
+  codec.encode_ref = ref_weakly(L);
   lua_pop(L, 1);
   return codec;
 }
@@ -95,7 +115,7 @@ static int l_object_new(lua_State *L) {
   luaL_argcheck(L, options_len <= UINT16_MAX, 4, "too long");
   uint64_t patience_ms = lua_isnoneornil(L, 7) ? 0 : holt_lua_check_seconds(L, 7);
   lua_settop(L, 6);
-  struct lua_object **box = lua_newuserdatauv(L, sizeof(void *), 0);
+  struct lua_object **box = lua_newuserdatauv(L, sizeof(void *), 2);
   struct lua_object *object = holt_alloc(sizeof *object);
   object->refs = 1;
   object->node = holt__node_retain(node);
@@ -114,6 +134,10 @@ static int l_object_new(lua_State *L) {
   lua_setmetatable(L, -2);
   object->key = read_codec(L, 5);
   object->value = read_codec(L, 6);
+  for (int i = 0; i < 2; i++) {
+    lua_pushvalue(L, 5 + i);
+    lua_setiuservalue(L, -2, 1 + i);
+  }
   return 1;
 }
 
@@ -225,7 +249,7 @@ int holt__object_find(struct lua_object *object, struct holt_object **out, struc
 
 /* By a function of Lua's: its text, or what it says, stays on the stack. */
 static int bytes_by_lua(lua_State *L, int encode_ref, int index, struct holt_buf *out, struct holt_err *err) {
-  lua_rawgeti(L, LUA_REGISTRYINDEX, encode_ref);
+  push_function(L, encode_ref);
   lua_pushvalue(L, index);
   lua_call(L, 1, 2); /* bytes | nil, err */
   size_t len;
@@ -286,7 +310,7 @@ static int from_bytes(lua_State *L, const struct object_codec *codec, struct hol
   const char *text = bytes.len > 0 ? (const char *)bytes.data : "";
   int before = lua_gettop(L);
   if (codec->decode_ref != LUA_NOREF) {
-    lua_rawgeti(L, LUA_REGISTRYINDEX, codec->decode_ref);
+    push_function(L, codec->decode_ref);
     lua_pushlstring(L, text, bytes.len);
     lua_call(L, 1, 2); /* true, value | nil, err */
     if (lua_toboolean(L, -2)) {

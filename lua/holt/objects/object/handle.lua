@@ -13,11 +13,29 @@ local KINDS = kinds.KINDS
 
 local EVENTS_BYTES, LISTENERS_MAX = 64 * 1024 * 1024, 1000
 
+local WEAK_VALUES = { __mode = "v" }
+
+-- The C side holds a handle that follows changes by its `anchor`, which is weak if the handle is left over and has no listeners.
+local function set_anchor(self)
+  local is_weak = self.anchor.is_left_over
+  for _, count in pairs(self.listening or {}) do
+    is_weak = is_weak and count == 0
+  end
+  setmetatable(self.anchor, is_weak and WEAK_VALUES or nil)
+end
+
+---@param is_left_over boolean Only former runs of the script have asked for the handle.
+function M.set_left_over(self, is_left_over)
+  self.anchor.is_left_over = is_left_over
+  set_anchor(self)
+end
+
 -- Listeners of an open handle are subscriptions of its node. `event` has `count` of them now.
 function M.count_listeners(self, event, count)
   if self.listening then
     core.subscriptions_add(self.node, count - (self.listening[event] or 0))
     self.listening[event] = count
+    set_anchor(self)
   end
 end
 
@@ -47,7 +65,7 @@ function M.new(node, class, name, spec)
   self.existed = size ~= nil and revision > 0
   self.watched = box
   self.events_max = spec.options.events_max or defaults.object.events_max
-  self.listening = {}
+  self.listening, self.anchor = {}, { self }
   local events = table.move(spec.events, 1, #spec.events, 1, { [#spec.events + 1] = "destroy" })
   self.events = emitter.new(("%s '%s'"):format(spec.kind, name), events, function(event, count)
     M.count_listeners(self, event, count)
@@ -92,8 +110,11 @@ function M.view(self, key, value)
 end
 
 -- An object that is destroyed has a "clear" first.
-local function changed(self, type, ...)
-  if type ~= "destroy" then
+local function changed(anchor, type, ...)
+  local self = anchor[1]
+  if not self then
+    return
+  elseif type ~= "destroy" then
     return self.internal.changed(self, type, ...)
   elseif self.internal.destroyed then
     self.internal.destroyed(self)
@@ -103,7 +124,7 @@ end
 
 ---Have changes told from now on: internal.changed(self, type, key, old, new, count, bytes, is_last), internal.destroyed(self).
 function M.follow(self)
-  core.object_watch(self.watched, self, changed, self.events_max)
+  core.object_watch(self.watched, self.anchor, changed, self.events_max)
 end
 
 ---Whether a read would wait: at a member for the state, at a client for its member.
