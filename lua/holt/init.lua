@@ -10,6 +10,7 @@ local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local reload = require("holt.script.reload")
 local spawn = require("holt.script.spawn")
+local startup = require("holt.script.startup")
 local tasks = require("holt.script.tasks")
 
 local IDLE_CHECK_INTERVAL = 0.02 -- seconds
@@ -34,6 +35,7 @@ local M = {
   sleep = core.sleep,
   now = core.now,
   go = reload.is_on() and spawn.go or spawn.go_unscoped,
+  started = startup.finish,
   on_stop = drain.on_stop,
   after = tasks.after,
   every = tasks.every,
@@ -95,6 +97,7 @@ end
 function M.run(opts)
   local timeout = arguments.timeout_option("holt.run", opts)
   local deadline = timeout and core.now() + timeout
+  startup.finish()
   while core.turn(not deadline) do
     if deadline then
       local left = deadline - core.now()

@@ -100,10 +100,37 @@ void holt_event_release(struct holt_event *event) {
   holt_list_push(e->events->spares.next, &e->node); /* in front: it is still warm */
 }
 
+struct holt_buf holt__delivery_body(const struct holt_delivery *e) {
+  size_t mask_len = e->msg->type == HOLT_WIRE_TREE_EVENT ? HOLT_TREE_MASK_BYTES : 0;
+  return holt_buf(e->msg->data, e->msg->len - mask_len);
+}
+
+size_t holt__delivery_cost(const struct holt_delivery *e) {
+  return sizeof *e + sizeof *e->msg + e->msg_bytes;
+}
+
+void holt__delivery_reopen(struct holt_delivery *e) {
+  if (e->owed++ > 0) return;
+  e->refs++; /* the one that the owners of `owed` share */
+  if (e->from != NULL) holt_edge_release(e->from);
+  e->from = NULL;
+  e->kind = HOLT_LOCAL_KEPT;
+}
+
+bool holt_event_is_echo(const struct holt_event *event) {
+  const struct holt_delivery *e = (const struct holt_delivery *)event;
+  return e->from == NULL && e->kind == HOLT_LOCAL_ECHO;
+}
+
+static HOLT_NOINLINE void settle_local(const struct holt_delivery *e) {
+  if (e->kind == HOLT_LOCAL_IMPORT) e->events->own_backlog -= e->msg->len;
+  if (e->kind == HOLT_LOCAL_ECHO) holt__echo_done(e->events, holt__delivery_cost(e));
+}
+
 static HOLT_NOINLINE void settle(struct holt_delivery *e) {
   if (e->graft != NULL) e->confirm(e);
   if (e->events != NULL && e->from == NULL)
-    e->events->own_backlog -= e->msg->len;
+    settle_local(e);
   else if (e->events != NULL && e->from->link != NULL)
     holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
   holt_event_release(&e->event); /* the one reference that all owners of `owed` share */
@@ -134,6 +161,14 @@ void holt_events_unhandled(struct holt_events *events,
   HOLT_LIST_EACH(&events->deliveries, node, next) {
     const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
     if (e->from != NULL && e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u)) each(arg, e->from, e->msg);
+  }
+}
+
+void holt__deliveries_part(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->deliveries, node, next) {
+    const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
+    if (e->from == NULL && e->owed > 0 && e->kind != HOLT_LOCAL_IMPORT)
+      holt_events_note_gap(events, e->event.boot, holt_buf_text(e->event.origin), 1);
   }
 }
 

@@ -81,6 +81,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     if (!edge->is_neighbour) break;
     holt__backlog_link_up(el);
     holt_events_merged(edge);
+    holt__start_link_up(events);
     holt__start_ticking(events);
     break;
   case HOLT_EDGE_SYNCED:
@@ -201,6 +202,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt_list_init(&events->runs.all);
   holt_post_init(&events->no_peer, holt__tell_no_peer, events);
   holt__gates_init(events);
+  holt__echoes_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
@@ -227,6 +229,8 @@ void holt_events_part(struct holt_events *events) {
   holt__checkpoint_leave(events);
   HOLT_LIST_EACH(&events->links, node, next)
     holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
+  holt__start_part(events);
+  holt__deliveries_part(events);
   holt_events_tell_gap(events);
 }
 
@@ -238,11 +242,13 @@ void holt_events_free(struct holt_events *events) {
   holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
+  holt__start_free(events);
   holt__deliveries_free(events);
   holt__backlog_free(events);
   holt__subs_free(&events->subs);
   holt__origins_free(&events->origins);
   holt_timer_stop(&events->tick);
+  holt_timer_stop(&events->echoes.stall);
   holt_timer_stop(&events->trees.confirm);
   holt_post_cancel(&events->gates.wake);
   holt_post_cancel(&events->no_peer);

@@ -48,6 +48,7 @@ struct holt_sub {
   struct holt_subscription subscription;
   uint64_t number, made_ms;
   bool is_dead;
+  bool hears_own;                /* see holt_events_hear_own */
   struct holt_offer *membership; /* NULL: it is in no group */
   uint64_t departure;            /* orders the subscriptions that are leaving their groups */
   uint64_t resigned_ms;          /* see holt_events_resign; 0: it has not */
@@ -65,8 +66,22 @@ void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub);
 void *holt_events_subscriber(struct holt_events *events, const char *pattern, size_t len, holt_event_cb cb,
                              const struct holt_sub *after);
 
-/* Whether anything has subscribed so far. */
-bool holt_events_was_heard(const struct holt_events *events);
+/* The new subscription, which is in no group, also gets the events that this node emits: their *echoes*. */
+void holt_events_hear_own(struct holt_events *events, struct holt_sub *sub);
+bool holt_event_is_echo(const struct holt_event *event);
+/* Whether some echo is not done. */
+bool holt_events_has_echoes(const struct holt_events *events);
+
+/* Whether anything has subscribed so far; while the node starts, its former start counts too. */
+bool holt_events_has_listened(const struct holt_events *events);
+
+/* The owner is about to make its first subscriptions. Until holt_events_end_start, or for `timeout_ms`, the
+ * events that other nodes have kept for this one wait for them, within `bytes_max` (start.c). Call it
+ * before the first link. */
+void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, size_t bytes_max);
+/* Kept events that no subscription has covered become a gap. Harmless without a start. A node that has begun
+ * to stop leaves them to its next start. */
+void holt_events_end_start(struct holt_events *events);
 
 #define HOLT_MEMBERSHIPS_MAX 256 /* of one node */
 
@@ -96,8 +111,10 @@ const char *holt_events_flush_awaited(const struct holt_events *events);
 
 /* --- Emitting ---------------------------------------------------------------------------------------- */
 
-/* Send an event to every other node that listens to it. Own subscriptions do not run. The bytes are copied.
- * 0, or: HOLT_EAGAIN     some link has no room and wants us to wait (see holt_events_wait);
+/* Send an event to every other node that listens to it. Of the own subscriptions only those of
+ * holt_events_hear_own get it. The bytes are copied.
+ * 0, or: HOLT_EAGAIN     some link, or the backlog of echoes, has no room (see holt_events_wait);
+ *        HOLT_ESTALLED   the event was dropped for one of these, and all others get it;
  *        HOLT_ETOOLARGE  the event would not fit into one frame;
  *        HOLT_EFULL      a link with overflow "error" is full (nothing was sent anywhere);
  *        HOLT_ECLOSED    the node is closing. */
@@ -228,6 +245,8 @@ struct holt_events_gateway {
   size_t (*match)(void *arg, const struct holt_wire_event *wire);
   struct holt_edge *(*taker)(void *arg, size_t index);
   void (*send)(void *arg, const struct holt_wire_event *wire, struct holt_event *event);
+  /* Whether one of these listeners covers the subject. */
+  bool (*listens)(void *arg, struct holt_buf subject);
   /* `count` events of the range are lost. A node without own subscriptions then reports no gap itself. */
   void (*on_gap)(void *arg, const struct holt_wire_range *range, uint64_t count);
   /* A flush begins. Returns the number for holt_events_roll_ended; 0: it need not wait. */

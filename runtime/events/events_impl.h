@@ -8,9 +8,11 @@
  *   flush.c       a round trip through the graph
  *   checkpoint.c  what a node that closes leaves for its next start
  *   backlog.c     what a link carries after an outage, or after its node was forgotten
+ *   start.c       events that wait for the first subscriptions
  *   send.c        an event goes into the buffers of links
  *   subs.c        subscriptions and their groups
  *   event.c       one event between its link, its handlers and the links onward
+ *   echo.c        the backlog of own events for own subscriptions
  *   unsent.c      summaries of the events that a link does not carry
  *   gate.c        emitters that wait for room
  *   report.c      gaps, slow receivers and the steps of events
@@ -141,6 +143,22 @@ struct holt_events_link {
   struct holt_writer checkpoint; /* of the remote's last close */
 };
 
+/* See echo.c. */
+struct holt_echoes {
+  size_t sub_count; /* subscriptions that hear own events */
+  size_t bytes;
+  bool is_stalled;
+  struct holt_gate gate;
+  struct holt_timer stall;
+};
+
+/* What a delivery is for which no link waits. */
+enum holt_local_kind {
+  HOLT_LOCAL_IMPORT, /* see holt_events_emit_to_all */
+  HOLT_LOCAL_ECHO,
+  HOLT_LOCAL_KEPT /* it was acknowledged during the start, and is handed out again */
+};
+
 /* An event that is handed out, or waits for the credit of a link. */
 struct holt_delivery {
   struct holt_event event;                  /* first */
@@ -151,11 +169,12 @@ struct holt_delivery {
   struct holt_list open;                    /* … its node there, … */
   void (*confirm)(struct holt_delivery *e); /* … and what tells it that the event is done */
   uint32_t refs, owed;
-  bool is_repeated;       /* its listeners have had it, its groups perhaps not */
-  struct holt_edge *from; /* retained; NULL: see holt_events_emit_to_all */
-  uint64_t number;        /* at its link */
-  struct holt_msg *msg;   /* of a spare it may be NULL */
-  size_t msg_bytes;       /* room in it */
+  bool is_repeated;          /* its listeners have had it, its groups perhaps not */
+  enum holt_local_kind kind; /* unused with `from` */
+  struct holt_edge *from;    /* retained; NULL: no link waits for it */
+  uint64_t number;           /* at its link */
+  struct holt_msg *msg;      /* of a spare it may be NULL */
+  size_t msg_bytes;          /* room in it */
 };
 
 struct holt_events {
@@ -172,7 +191,11 @@ struct holt_events {
   size_t tap_count;
   uint64_t sequence;
   struct holt_subs subs;
-  bool was_heard; /* there has been a subscription or a tap */
+  bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
+  struct holt_start *start; /* NULL: the node has started */
+  /* Tells start.c of each subscription that begins or ends; NULL without `start`. */
+  void (*on_sub)(struct holt_events *events, const struct holt_sub *sub, bool has_ended);
+  struct holt_echoes echoes;
   struct holt_origins origins;
   struct holt_list links; /* of the neighbours */
   uint64_t slots;         /* bits given to links */
@@ -210,6 +233,10 @@ static inline struct holt_events_link *holt__link_at(const struct holt_edge *edg
 
 static inline struct holt_events_link *holt__link_of(const struct holt_neighbour *neighbour) {
   return holt__link_at(holt_edge_of(neighbour));
+}
+
+static inline bool holt__has_listened(const struct holt_events *events) {
+  return events->was_heard || (events->start != NULL && holt_graph_has_former_interest(events->graph));
 }
 
 static inline void holt__start_ticking(struct holt_events *events) {
@@ -292,12 +319,27 @@ void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range r
 void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
 void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary);
 
+/* --- echo.c ------------------------------------------------------------------------------------------ */
+
+void holt__echoes_init(struct holt_events *events);
+/* Whether one more echo may be made: 0, HOLT_EAGAIN or HOLT_ESTALLED. */
+int holt__echo_room(struct holt_events *events, struct holt_buf subject, bool has_turn);
+void holt__echo_done(struct holt_events *events, size_t cost);
+
 /* --- event.c ----------------------------------------------------------------------------------------- */
 
 /* The event of a message that came in, with a copy of its bytes. NULL when memory is out. */
 struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
                                          const struct holt_link_message *message,
                                          const struct holt_wire_event *wire);
+/* The bytes of its EVENT, without the mask of a tree. */
+struct holt_buf holt__delivery_body(const struct holt_delivery *e);
+/* The memory that it takes. */
+size_t holt__delivery_cost(const struct holt_delivery *e);
+/* The caller, who has retained it, owes it a holt_event_done; also if it was acknowledged already. */
+void holt__delivery_reopen(struct holt_delivery *e);
+/* The node closes. Report as a gap the unhandled events that no other node has any more. */
+void holt__deliveries_part(struct holt_events *events);
 void holt__deliveries_free(struct holt_events *events);
 
 /* --- subs.c ------------------------------------------------------------------------------------------ */
@@ -339,6 +381,17 @@ void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
                         const struct holt_wire_event *wire);
 /* As holt_link_room, for an own event. Without `has_turn` it has no room behind emits that wait. */
 int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn);
+
+/* --- start.c ----------------------------------------------------------------------------------------- */
+
+/* These two need `events->start`. An event has arrived: returns what holt__subs_match does, once these
+ * subscriptions have had the earlier events. */
+const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire);
+/* The event has been handed to the subscriptions of `match`, and the caller still owes it. */
+void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
+void holt__start_link_up(struct holt_events *events);
+void holt__start_part(struct holt_events *events);
+void holt__start_free(struct holt_events *events);
 
 /* --- backlog.c --------------------------------------------------------------------------------------- */
 

@@ -315,10 +315,13 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
       e->graft = graft;
       e->confirm = on_done;
       holt_list_push(&graft->open, &e->open);
-      if (events->groups.has_left)
-        holt__report_unclaimed(events, &wire, holt__subs_of_parsed(&events->subs, &wire));
+      bool is_starting = events->start != NULL;
+      const struct holt_match *match =
+          is_starting ? holt__start_arrival(events, &wire) : holt__subs_of_parsed(&events->subs, &wire);
+      if (events->groups.has_left) holt__report_unclaimed(events, &wire, match);
       if (holt__is_tapped(events, &wire)) holt__send_to_taps(events, e, &wire);
-      holt__hand_out(events, e, holt__subs_of_parsed(&events->subs, &wire));
+      holt__hand_out(events, e, match);
+      if (is_starting) holt__start_keep(events, e, match);
     }
   }
   holt_event_done(&e->event);

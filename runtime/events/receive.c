@@ -88,7 +88,9 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     events->stats.duplicates++;
     return false;
   }
-  const struct holt_match *match = holt__subs_of_parsed(&events->subs, wire);
+  bool is_starting = events->start != NULL;
+  const struct holt_match *match =
+      is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
   holt__trace(events, HOLT_STEP_RECEIVED, wire);
   if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire);
   static const struct holt_match none = {0};
@@ -101,7 +103,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (events->groups.has_left && match != &none) holt__report_unclaimed(events, wire, match);
   bool is_passed_on = events->overlay->neighbour_count > (size_t)from->is_neighbour;
   bool is_tapped = holt__is_tapped(events, wire) && seen != HOLT_SEEN_DUPLICATE;
-  if (match->count == 0 && !is_passed_on && !is_tapped) return false;
+  if (match->count == 0 && !is_passed_on && !is_tapped && !is_starting) return false;
   struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
   if (e == NULL) return false; /* memory is out: the next event shows the hole */
   e->event.late = seen != HOLT_SEEN_NEW;
@@ -111,6 +113,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (is_tapped) holt__send_to_taps(events, e, wire);
   holt__hand_out(events, e, match);
+  if (is_starting && match != &none) holt__start_keep(events, e, match);
   holt_event_done(&e->event);
   return true;
 }

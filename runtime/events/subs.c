@@ -106,10 +106,20 @@ struct holt_sub *holt_events_subscribe(struct holt_events *events, const char *p
   struct holt_sub *sub = holt__subs_add(&events->subs, pattern, len, cb, arg);
   sub->made_ms = holt_env_now_ms(events->env);
   holt_graph_subscribe(events->graph, &sub->subscription, &sub->item);
+  if (events->on_sub != NULL) events->on_sub(events, sub, false);
   return sub;
 }
 
+void holt_events_hear_own(struct holt_events *events, struct holt_sub *sub) {
+  HOLT_ASSERT(sub->membership == NULL);
+  HOLT_ASSERT(!sub->hears_own);
+  sub->hears_own = true;
+  events->echoes.sub_count++;
+}
+
 void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub) {
+  if (events->on_sub != NULL) events->on_sub(events, sub, true);
+  events->echoes.sub_count -= sub->hears_own;
   if (sub->membership != NULL) holt_graph_revoke(events->graph, sub->membership);
   events->groups.count -= sub->membership != NULL;
   if (sub->membership != NULL) events->groups.has_left = true;
@@ -117,10 +127,6 @@ void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub) {
   tell_gateway(events, sub, true);
   holt_graph_unsubscribe(events->graph, &sub->subscription, holt_env_now_ms(events->env));
   holt__subs_remove(&events->subs, sub);
-}
-
-bool holt_events_was_heard(const struct holt_events *events) {
-  return events->was_heard;
 }
 
 void holt_events_subs(struct holt_events *events, uint64_t number,

@@ -242,7 +242,7 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
         holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
     holt__unsent_except(run, from, range->from);
     return;
-  } else if (at >= 0 || !events->was_heard || is_newcomer(events, origin)) {
+  } else if (at >= 0 || !holt__has_listened(events) || is_newcomer(events, origin)) {
     report.lost_max = 0;
   }
   holt__origin_report(&events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,

@@ -122,6 +122,7 @@ static void sweep(struct holt_graph *graph, bool may_linger) {
   struct holt_set keys = live_keys(graph), *lingering = &graph->own.lingering;
   if (graph->own.limits & HOLT_LIMITS_EVENTS) add_key(&keys, HOLT_LIMITS_EVENTS);
   if (graph->own.limits & HOLT_LIMITS_CALLS) add_key(&keys, HOLT_LIMITS_CALLS);
+  for (size_t i = 0; i < graph->own.inherited.count; i++) add_key(&keys, graph->own.inherited.items[i]);
   bool has_room = lingering->count <= KEYS_MAX && keys.count + lingering->count <= HOLT_KEYS_MAX;
   graph->own.ended = may_linger && has_room ? lingering->count : 0;
   for (size_t i = 0; i < graph->own.ended; i++) add_key(&keys, lingering->items[i]);
@@ -174,6 +175,67 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
   graph->own.ended++;
   add_key(&graph->own.lingering, key_of(graph, subscription));
   holt__due_by(graph, HOLT_DUE_SWEEP, now_ms + SWEEP_MS);
+}
+
+/* --- The interest of former boots ----------------------------------------------------------------- */
+
+bool holt_graph_has_former_interest(const struct holt_graph *graph) {
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    bool is_former = !vertex->is_local && vertex->id == graph->self->id;
+    if (is_former && holt__keys_widen(&vertex->keys, &(struct holt_set){0})) return true;
+  }
+  return graph->own.inherited.count > 0;
+}
+
+struct former_count {
+  uint32_t id;
+  const struct holt_vertex *former; /* of several boots, the one that is found first */
+  unsigned count;
+};
+
+static void count_former(void *arg, void *owner) {
+  struct former_count *search = arg;
+  const struct holt_vertex *vertex = owner;
+  if (search->former == NULL && vertex->id == search->id) search->former = vertex;
+  search->count += vertex == search->former;
+}
+
+unsigned holt_graph_former_patterns(const struct holt_graph *graph, struct holt_buf subject) {
+  struct former_count search = {.id = graph->self->id};
+  holt_key_index_match(&graph->keys, subject, count_former, &search);
+  return search.count;
+}
+
+static void inherit_from(struct holt_graph *graph, const struct holt_vertex *former) {
+  struct holt_set *inherited = &graph->own.inherited;
+  for (size_t i = 0; i < former->keys.count; i++) {
+    uint64_t key = former->keys.items[i];
+    if (inherited->count == KEYS_MAX - HOLT_LIMITS_CALLS) return; /* the keys of limits need room too */
+    if (key <= HOLT_LIMITS_CALLS || holt_set_find(inherited, key) >= 0) continue;
+    add_key(inherited, key);
+    holt_key_index_toggle(&graph->keys, key, graph->self);
+  }
+}
+
+void holt_graph_inherit(struct holt_graph *graph) {
+  size_t count = graph->own.inherited.count;
+  if (graph->phase == HOLT_PHASE_CLOSED) return;
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
+    if (!vertex->is_local && vertex->id == graph->self->id) inherit_from(graph, vertex);
+  if (graph->own.inherited.count > count) sweep(graph, true);
+}
+
+void holt__inherited_clear(struct holt_graph *graph) {
+  for (size_t i = 0; i < graph->own.inherited.count; i++)
+    holt_key_index_toggle(&graph->keys, graph->own.inherited.items[i], graph->self);
+  holt_set_free(&graph->own.inherited);
+}
+
+void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms) {
+  if (graph->own.inherited.count == 0) return;
+  graph->now_ms = now_ms;
+  holt__inherited_clear(graph);
+  sweep(graph, true);
 }
 
 /* --- Routes --------------------------------------------------------------------------------------- */

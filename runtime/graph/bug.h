@@ -26,6 +26,8 @@ enum holt_bus_bug {
   HOLT_BUS_BUG_FORGET_CHOICES,
   HOLT_BUS_BUG_NO_DOUBT,
   HOLT_BUS_BUG_NO_ORPHANS,
+  HOLT_BUS_BUG_KEEP_NOTHING, /* from here on it takes slow starts */
+  HOLT_BUS_BUG_NO_INHERITANCE,
   HOLT_BUS_BUG_END
 };
 

@@ -25,6 +25,7 @@ void holt_graph_act_as(struct holt_graph *graph, enum holt_era era) {
 
 void holt_graph_free(struct holt_graph *graph) {
   HOLT_ASSERT(graph->neighbour_count == 0);
+  holt__inherited_clear(graph);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) holt__vertex_free(graph, vertex);
   holt_map_free(&graph->by_boot);
   holt_set_free(&graph->own.toggled);
@@ -92,7 +93,7 @@ static const char *check_vertex(const struct holt_graph *graph, const struct hol
 }
 
 const char *holt_graph_check(const struct holt_graph *graph) {
-  size_t keys = 0, neighbours = 0, cost[HOLT_LSA_KINDS] = {0};
+  size_t keys = graph->own.inherited.count, neighbours = 0, cost[HOLT_LSA_KINDS] = {0};
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     const char *fault = check_vertex(graph, vertex);
     if (fault != NULL) return fault;

@@ -219,6 +219,15 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
 /* Stop attracting the events of ended subscriptions now. */
 void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms);
 
+/* Whether a former boot of this node is known to have listened to anything. */
+bool holt_graph_has_former_interest(const struct holt_graph *graph);
+/* How many of its patterns cover a valid subject. */
+unsigned holt_graph_former_patterns(const struct holt_graph *graph, struct holt_buf subject);
+/* Announce that interest as this boot's own, until holt_graph_disinherit. Neighbours honour the interest of a
+ * former boot only for some seconds. */
+void holt_graph_inherit(struct holt_graph *graph);
+void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms);
+
 /* Announce what this node's certificate limits, as a sum of enum holt_limits. */
 void holt_graph_set_limits(struct holt_graph *graph, unsigned limits);
 
@@ -320,6 +329,8 @@ bool holt_graph_joins_trees(const struct holt_neighbour *neighbour);
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour);
 
 bool holt_graph_has_groups(const struct holt_graph *graph);
+/* Whether the clients of some member are in a group that covers a valid subject. */
+bool holt_graph_has_pool(const struct holt_graph *graph, struct holt_buf subject);
 /* Choose a member of each group for which an event of this node or of its client has no choice yet. The
  * origin itself is a candidate only if `is_heard_here`. Returns all choices; they lie in `room`. */
 struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,

@@ -84,6 +84,7 @@ struct holt_graph {
     size_t count, ended;       /* subscriptions now; ended ones whose keys may be left */
     struct holt_set toggled;   /* keys that the next version adds or removes */
     struct holt_set lingering; /* keys of subscriptions that have ended since the last sweep */
+    struct holt_set inherited; /* see holt_graph_inherit; graph->keys has them under `self` */
     unsigned depth;            /* words that a key has at most */
     unsigned limits;           /* a sum of enum holt_limits */
     bool has_news, has_new_links;
@@ -178,6 +179,7 @@ void holt__announce_route_in(struct holt_graph *graph, uint64_t wait_ms);
 void holt__announce_route(struct holt_graph *graph);
 /* With `may_wait`, links that have gone are told later. */
 void holt__announce_interest(struct holt_graph *graph, bool may_wait);
+void holt__inherited_clear(struct holt_graph *graph);
 void holt__announce_sweep(struct holt_graph *graph, bool may_linger);
 
 /* --- limited.c, duplicates.c, expiry.c, gossip.c -------------------------------------------------- */

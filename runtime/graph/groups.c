@@ -103,6 +103,17 @@ static void elect(struct election *election) {
                   event->subject.len, consider, election);
 }
 
+static void note_pool(void *has_pool, struct holt_trie_item *item) {
+  if (HOLT_CONTAINER(item, struct holt_offer, item)->is_pool) *(bool *)has_pool = true;
+}
+
+bool holt_graph_has_pool(const struct holt_graph *graph, struct holt_buf subject) {
+  bool has_pool = false;
+  holt_trie_match(&graph->offers[HOLT_OFFER_MEMBERSHIP], (const char *)subject.data, subject.len, note_pool,
+                  &has_pool);
+  return has_pool;
+}
+
 struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
                                   bool is_heard_here,
                                   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {

@@ -38,15 +38,15 @@ void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum hol
   if (len > 0) memcpy(at + HOLT_WIRE_HEADER, body, len);
 }
 
-static uint32_t features_of(const struct holt_links_config *config) {
+static uint32_t features_of(const struct holt_links *links) {
+  const struct holt_links_config *config = &links->config;
   return HOLT_WIRE_TAKES_CHOICES | (config->takes_clients ? HOLT_WIRE_TAKES_CLIENTS : 0) |
-         (config->is_client ? HOLT_WIRE_IS_CLIENT : 0);
+         (config->is_client ? HOLT_WIRE_IS_CLIENT : 0) | (links->falls_back ? HOLT_WIRE_FALLS_BACK : 0);
 }
 
 void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const struct holt_writer *body) {
-  uint32_t features = type == HOLT_WIRE_HELLO
-                          ? features_of(&conn->links->config) | conn->links->roam.tag << HOLT_WIRE_TAG_SHIFT
-                          : 0;
+  uint32_t features =
+      type == HOLT_WIRE_HELLO ? features_of(conn->links) | conn->links->roam.tag << HOLT_WIRE_TAG_SHIFT : 0;
   holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, features, body == NULL ? NULL : body->data,
                   body == NULL ? 0 : body->len);
   holt__conn_weigh(conn);
@@ -449,6 +449,7 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   bool is_told = err != NULL && (err->code == HOLT_ESELF || /* by the end of it that dialled */
                                  err->code == HOLT_ELIMIT); /* once a minute */
   if (conn->is_client && err != NULL && err->code == HOLT_ECLOSED) is_told = true; /* the client moves on */
+  if (conn->falls_back && err != NULL && err->code == HOLT_EUNSUPPORTED) is_told = true; /* it dials again */
   if (peer == NULL && state != HOLT_CONN_UP && err != NULL && !is_told)
     holt__links_refused(links, where, err);
   if (is_present) holt__link_judge_again(link, false);

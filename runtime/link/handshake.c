@@ -360,6 +360,7 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
     conn->tag = frame->age_ms >> HOLT_WIRE_TAG_SHIFT;
     conn->takes_clients = (frame->age_ms & HOLT_WIRE_TAKES_CLIENTS) != 0;
     conn->is_client = conn->peer == NULL && (frame->age_ms & HOLT_WIRE_IS_CLIENT) != 0;
+    conn->falls_back = conn->is_client && (frame->age_ms & HOLT_WIRE_FALLS_BACK) != 0;
     on_hello(conn, body);
     break;
   case HOLT_WIRE_RESUME:

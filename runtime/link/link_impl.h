@@ -81,16 +81,16 @@ struct holt_conn {
   struct holt_resume resume;
   struct holt_proving *proving; /* while the secret is not proven; NULL: there is none */
   bool has_answered, has_hello, has_resume, has_sent_hello;
-  bool has_answered_tls;                        /* The other side has begun its part of the TLS handshake. */
-  bool takes_choices, takes_clients, is_client; /* as its hello has said */
-  bool is_blocked;                              /* a write waits for on_writable */
-  struct holt_writer in;                        /* a frame that has come in part */
-  struct holt_writer control;                   /* control frames to be written first */
-  struct holt_timer timer;                      /* silence and pings; JUDGING: the probe's end */
-  struct holt_door_pass pass;                   /* of one that came in */
-  uint64_t buffers;                             /* what it has taken of links->buffers */
-  size_t unsent;                                /* bytes that the stream has copied and not sent */
-  struct holt_post linger;                      /* holt_link_post_with_next */
+  bool has_answered_tls; /* The other side has begun its part of the TLS handshake. */
+  bool takes_choices, takes_clients, is_client, falls_back; /* as its hello has said */
+  bool is_blocked;                                          /* a write waits for on_writable */
+  struct holt_writer in;                                    /* a frame that has come in part */
+  struct holt_writer control;                               /* control frames to be written first */
+  struct holt_timer timer;                                  /* silence and pings; JUDGING: the probe's end */
+  struct holt_door_pass pass;                               /* of one that came in */
+  uint64_t buffers;                                         /* what it has taken of links->buffers */
+  size_t unsent;           /* bytes that the stream has copied and not sent */
+  struct holt_post linger; /* holt_link_post_with_next */
   bool has_lingered;
   uint32_t tag; /* of its hello, see roam.h */
   bool is_held; /* holt_link_hold */
@@ -273,6 +273,7 @@ struct holt_links {
   bool has_met;                  /* it has listened or dialled */
   bool has_joined;               /* it has had two links: events may have gone from one to the other */
   bool is_closed;
+  bool falls_back; /* see holt_links_fall_back */
 };
 
 /* roam.c */

@@ -8,6 +8,10 @@ bool holt_links_is_member(const struct holt_links *links) {
   return links->config.takes_clients;
 }
 
+void holt_links_fall_back(struct holt_links *links) {
+  links->falls_back = true;
+}
+
 bool holt_link_joins_members(const struct holt_link *link) {
   return holt_link_is_up(link) && link->conn->takes_clients && holt_links_is_member(link->links);
 }

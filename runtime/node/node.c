@@ -507,7 +507,7 @@ void holt_node_close_within(struct holt_node *node, uint64_t most_ms) {
   /* Earlier subscriptions count as well: a script may end them before it closes, and its next start has them
    * again. */
   node->needs_nothing =
-      node->has_drawn_name || (!holt_events_was_heard(node->events) && holt_links_is_leaf(node->links));
+      node->has_drawn_name || (!holt_events_has_listened(node->events) && holt_links_is_leaf(node->links));
   if (node->cluster != NULL) holt_cluster_hand_over(node->cluster);
   holt_journals_close(node->journals);
   holt_overlay_close(node->overlay);

@@ -115,6 +115,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
   static const struct holt_events_gateway gateway = {.match = holt__fanout_match,
                                                      .taker = holt__fanout_taker,
                                                      .send = holt__fanout_send,
+                                                     .listens = holt__fanout_listens,
                                                      .on_gap = holt__fanout_gap,
                                                      .call_roll = call_roll};
   struct holt_broker *broker = holt_alloc(sizeof *broker);

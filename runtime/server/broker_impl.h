@@ -208,6 +208,7 @@ void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, en
 size_t holt__fanout_match(void *broker, const struct holt_wire_event *wire);
 struct holt_edge *holt__fanout_taker(void *broker, size_t index);
 void holt__fanout_send(void *broker, const struct holt_wire_event *wire, struct holt_event *event);
+bool holt__fanout_listens(void *broker, struct holt_buf subject);
 void holt__fanout_gap(void *broker, const struct holt_wire_range *range, uint64_t count);
 /* Count an event that a client does not get, for its next notice. */
 void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);

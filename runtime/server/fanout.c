@@ -112,6 +112,18 @@ struct holt_edge *holt__fanout_taker(void *arg, size_t index) {
   return broker->takers[index]->edge;
 }
 
+static void note_topic(void *has_topic, struct holt_trie_item *item) {
+  (void)item;
+  *(bool *)has_topic = true;
+}
+
+bool holt__fanout_listens(void *arg, struct holt_buf subject) {
+  const struct holt_broker *broker = arg;
+  bool has_topic = false;
+  holt_trie_match(&broker->index, (const char *)subject.data, subject.len, note_topic, &has_topic);
+  return has_topic;
+}
+
 /* --- Sending -------------------------------------------------------------------------------------- */
 
 /* A reference to `shared`, or a copy with the choices that name this client. NULL when memory is out. */

@@ -1,5 +1,6 @@
 /* bus_fleet.c - one run of a fleet: start all nodes, let them emit, make changes one after the other, settle,
- * judge. In a run with faults, a cut or a pause lasts across each change, and nodes also crash. */
+ * judge. In a run with faults, a cut or a pause lasts across each change, and nodes also crash. In a
+ * run with slow starts, a restarted node sets its handlers one by one, and may be stopped again meanwhile. */
 #include "sim/bus_fleet.h"
 
 #include <stdio.h>
@@ -70,14 +71,38 @@ static void draw_fleet(struct holt_fleet *fleet) {
 
 /* --- Changes and faults --------------------------------------------------------------------------- */
 
-static void restart(struct holt_fleet_node *n, bool is_crash) {
+static void take_down(struct holt_fleet_node *n, bool is_crash) {
   struct holt_fleet *fleet = n->fleet;
   tell(fleet, is_crash ? "crash" : "stop", n->name, "");
   (is_crash ? holt_fleet_crash : holt_fleet_stop)(n);
   tell(fleet, "down", n->name, "");
   holt_sim_run(fleet->sim, draw(fleet, 2) * (uint64_t)draw(fleet, 3000));
+}
+
+/* The longest pauses outlast the time for which neighbours honour the interest of the former boot. */
+static void start(struct holt_fleet_node *n) {
+  static const uint64_t pauses_ms[] = {50, 500, 2000, 2000, 14000};
+  struct holt_fleet *fleet = n->fleet;
   tell(fleet, "start", n->name, "");
-  holt_fleet_start(n);
+  holt_fleet_start(n, fleet->has_slow_starts ? pauses_ms[draw(fleet, sizeof pauses_ms / sizeof pauses_ms[0])]
+                                             : 0);
+}
+
+/* A node cannot know that a second handler of a pattern is yet to come. */
+static bool repeats_pattern(const struct holt_fleet_node *n) {
+  unsigned subjects = n->handlers[0].subjects;
+  return subjects != 0 && (subjects == n->handlers[1].subjects || subjects == n->handlers[2].subjects);
+}
+
+static void restart(struct holt_fleet_node *n, bool is_crash) {
+  struct holt_fleet *fleet = n->fleet;
+  take_down(n, is_crash);
+  start(n);
+  if (!fleet->has_slow_starts || repeats_pattern(n) || draw(fleet, 6) != 0) return;
+  fleet->ledger.has_broken_start = true;
+  holt_sim_run(fleet->sim, draw(fleet, (unsigned)n->pause_max_ms));
+  take_down(n, is_crash);
+  start(n);
 }
 
 static void move(struct holt_fleet_node *n) {
@@ -149,7 +174,7 @@ static struct holt_fleet *fleet_new(uint64_t seed, bool has_faults, struct holt_
 }
 
 static void begin(struct holt_fleet *fleet) {
-  for (unsigned i = 0; i < fleet->count; i++) holt_fleet_start(&fleet->nodes[i]);
+  for (unsigned i = 0; i < fleet->count; i++) holt_fleet_start(&fleet->nodes[i], 0);
   await_all(fleet, &fleet->nodes[0]);
   fleet->is_emitting = true;
   holt_sim_run(fleet->sim, draw(fleet, 2000));
@@ -169,16 +194,26 @@ static void judge_and_free(struct holt_fleet *fleet, uint64_t settle_ms) {
   free(fleet);
 }
 
-void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
-  struct holt_fleet *fleet = fleet_new(seed, has_faults, result);
+static void run_changes(struct holt_fleet *fleet) {
+  bool has_faults = !fleet->ledger.is_orderly;
   begin(fleet);
-  for (unsigned i = 0; i < CHANGES && result->is_ok; i++) {
+  for (unsigned i = 0; i < CHANGES && fleet->ledger.result->is_ok; i++) {
     struct holt_fleet_node *n =
         &fleet->nodes[draw(fleet, draw(fleet, 3) == 0 ? fleet->members : fleet->count)];
     (has_faults ? change_under_fault : change)(fleet, n);
     await_all(fleet, n);
   }
   judge_and_free(fleet, has_faults ? SETTLE_FAULTS_MS : SETTLE_MS);
+}
+
+void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
+  run_changes(fleet_new(seed, has_faults, result));
+}
+
+void holt_bus_sim_run_slow_starts(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
+  struct holt_fleet *fleet = fleet_new(seed, has_faults, result);
+  fleet->has_slow_starts = true;
+  run_changes(fleet);
 }
 
 /* The events for a node's own groups are reported when they expire, those for a member's clients sooner. */

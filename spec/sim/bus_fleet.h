@@ -47,6 +47,8 @@ struct holt_fleet_node {
   struct holt_fleet_handler handlers[HOLT_FLEET_HANDLERS]; /* the listener, then one for each group */
   struct holt_list held;
   struct holt_timer emit_timer;
+  struct holt_timer top_level; /* of a slow start: it sets the next handler, or returns */
+  uint64_t pause_max_ms;       /* before each of these steps */
 };
 
 struct holt_fleet {
@@ -57,11 +59,14 @@ struct holt_fleet {
   unsigned count, members;
   bool has_folders; /* the members keep their data */
   bool is_emitting;
+  bool has_slow_starts;
   uint64_t buffer_timeout_ms; /* 0: the default */
 };
 
-void holt_fleet_start(struct holt_fleet_node *n);
-/* Run until the node is linked and flushed, as a script does before its first emit. */
+/* The top level of its script waits up to `pause_max_ms` before each handler, and before it returns. */
+void holt_fleet_start(struct holt_fleet_node *n, uint64_t pause_max_ms);
+/* Run until the top level has returned, and the node is linked and flushed, as a script does before its first
+ * emit. */
 void holt_fleet_await(struct holt_fleet_node *n);
 /* These two run the simulation until the node is down. */
 void holt_fleet_stop(struct holt_fleet_node *n);

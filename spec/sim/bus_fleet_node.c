@@ -10,6 +10,7 @@
 #include "sim/bus_invariants.h"
 
 enum { DRAIN_MS = 5000, QUIET_MS = 50, FLUSH_MS = 1000, HOLD_MS = 500, START_MS = 30000 };
+enum { TOP_LEVEL_MS = 60000, KEPT_BYTES = 32 * 1024 * 1024 };
 enum { UNDER_WAY_MS = 2000 }; /* a client that stops is owed no younger event: nothing is kept for it */
 
 static const char *const subjects[] = {"order.new", "order.paid"};
@@ -68,15 +69,21 @@ static void end_held(struct holt_fleet_node *n) {
   }
 }
 
+static void subscribe(struct holt_fleet_node *n, unsigned index) {
+  struct holt_fleet_handler *handler = &n->handlers[index];
+  struct holt_events *events = holt_node_events(n->node);
+  const char *pattern = patterns[handler->subjects];
+  handler->node = n;
+  handler->sub = holt_events_subscribe(events, pattern, strlen(pattern), on_event, handler);
+  if (groups[index] != NULL) holt_events_enrol(events, handler->sub, groups[index]);
+}
+
 void holt_fleet_reload(struct holt_fleet_node *n) {
   for (unsigned i = 0; i < HOLT_FLEET_HANDLERS; i++) {
-    struct holt_fleet_handler *handler = &n->handlers[i];
-    const char *pattern = patterns[handler->subjects];
-    struct holt_sub *former = handler->sub;
-    if (pattern == NULL || (former != NULL && !n->fleet->ledger.is_orderly)) continue;
-    handler->node = n;
-    handler->sub = holt_events_subscribe(events_of(n), pattern, strlen(pattern), on_event, handler);
-    if (groups[i] != NULL) holt_events_enrol(events_of(n), handler->sub, groups[i]);
+    struct holt_sub *former = n->handlers[i].sub;
+    if (n->handlers[i].subjects == 0 || (former != NULL && !n->fleet->ledger.is_orderly)) continue;
+    holt_sim_touch(n->env);
+    subscribe(n, i);
     if (former != NULL) holt_events_unsubscribe(events_of(n), former);
   }
   holt_sim_touch(n->env);
@@ -150,7 +157,25 @@ static void check_step(void *arg) {
     holt_bus_sim_fail(n->fleet->ledger.result, "at %s, this does not hold: %s", n->name, broken);
 }
 
-void holt_fleet_start(struct holt_fleet_node *n) {
+static void pause_top_level(struct holt_fleet_node *n) {
+  holt_timer_start(&n->top_level, holt_rand_below(&n->fleet->rand, n->pause_max_ms));
+}
+
+/* The handlers come in an order that the seed draws. */
+static void resume_top_level(void *arg) {
+  struct holt_fleet_node *n = arg;
+  unsigned first = (unsigned)holt_rand_below(&n->fleet->rand, HOLT_FLEET_HANDLERS);
+  for (unsigned i = 0; i < HOLT_FLEET_HANDLERS; i++) {
+    unsigned index = (first + i) % HOLT_FLEET_HANDLERS;
+    if (n->handlers[index].subjects == 0 || n->handlers[index].sub != NULL) continue;
+    subscribe(n, index);
+    pause_top_level(n);
+    return;
+  }
+  holt_events_end_start(holt_node_events(n->node));
+}
+
+void holt_fleet_start(struct holt_fleet_node *n, uint64_t pause_max_ms) {
   static const struct holt_node_ops ops = {.on_gap = on_gap, .on_closed = on_closed};
   struct holt_fleet *fleet = n->fleet;
   struct holt_node_config config = holt_node_defaults();
@@ -177,9 +202,15 @@ void holt_fleet_start(struct holt_fleet_node *n) {
   holt_list_init(&n->held);
   holt_timer_init(&n->emit_timer, n->env, emit, n);
   if (n->emits) holt_timer_start(&n->emit_timer, 0);
+  holt_timer_init(&n->top_level, n->env, resume_top_level, n);
+  n->pause_max_ms = pause_max_ms;
+  if (pause_max_ms > 0) holt_events_begin_start(events_of(n), TOP_LEVEL_MS, KEPT_BYTES);
   unsigned dials = n->role == HOLT_FLEET_CLIENT ? fleet->members : count_neighbours(n);
   for (unsigned i = 1; i <= dials; i++) dial(n, n->index + i);
-  holt_fleet_reload(n);
+  if (pause_max_ms == 0)
+    holt_fleet_reload(n);
+  else
+    pause_top_level(n);
 }
 
 /* Links that are up: those with unacknowledged messages, or else those to members. */
@@ -217,6 +248,7 @@ static bool flush(struct holt_fleet_node *n, uint64_t deadline_ms) {
 }
 
 void holt_fleet_await(struct holt_fleet_node *n) {
+  while (holt_timer_is_active(&n->top_level)) run(n, 20);
   uint64_t deadline_ms = now_of(n) + START_MS;
   while (now_of(n) < deadline_ms && !is_ready(n)) run(n, 20);
   if (flush(n, deadline_ms))
@@ -230,6 +262,7 @@ void holt_fleet_await(struct holt_fleet_node *n) {
 static void end(struct holt_fleet_node *n) {
   struct holt_ledger *ledger = &n->fleet->ledger;
   holt_timer_stop(&n->emit_timer);
+  holt_timer_stop(&n->top_level);
   holt_node_free(n->node);
   n->node = NULL;
   n->state = HOLT_FLEET_DOWN;

@@ -67,6 +67,8 @@ void holt_bus_sim_run(const struct holt_bus_sim_config *config, struct holt_bus_
  * without faults. It checks the three sentences of the guarantees (bus_ledger.c). HOLT_SPEC_TELL=1 prints
  * each step. */
 void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result);
+/* The same, and the top level of each restarted node is slow or waits. */
+void holt_bus_sim_run_slow_starts(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result);
 /* Such a fleet, in which one node dies and stays down. No other fault makes gaps that could hide a loss. */
 void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result);
 /* Note a broken promise. The first one tells most, and stays. */

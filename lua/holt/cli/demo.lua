@@ -90,6 +90,7 @@ local function be_node(values)
     local event = holt.event()
     tell("handled", event.origin, tostring(number), ("%.1f"):format(event.age), tostring(value))
   end)
+  holt.started()
   local subject, number = EMITTERS[values.node], 0
   while subject and not is_stopping do
     holt.sleep(INTERVAL)

@@ -92,12 +92,12 @@ local function must(value, why)
   return value or term.stop(2, "%s", tostring(why))
 end
 
--- A node that has handlers for events, and no way on which one could come. A bridge is such a way.
+-- A node that has handlers for events, and no way on which one could come. A bridge is such a way, and so is the option `own`.
 local function warn_alone(nodes)
   for _, node in ipairs(nodes) do
     local status = node:status()
     local is_alone = status.open and #status.listen + #status.peers == 0 and not node.cluster_settings.has_cluster
-    if is_alone and not node.has_bridge and status.limits.subscriptions.used > 0 then
+    if is_alone and not node.has_bridge and not node.hears_own and status.limits.subscriptions.used > 0 then
       core.log("warn", ("%s neither listens nor dials, so its handlers hear nothing: its own events do not reach them; "
         .. "start it with --listen :7001, or --connect ADDRESS"):format(node.name))
     end

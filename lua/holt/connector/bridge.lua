@@ -315,7 +315,7 @@ local function listen(self, index)
     end
   end
   table.insert(self.parts, { close = function() handlers.off(node, pattern, handler) end })
-  return handlers.on(node, pattern, handler, false)
+  return handlers.on(node, { pattern = pattern, f = handler, is_once = false })
 end
 
 -- `node:emit` of a node with an export: its subscriptions do not hear its own events.

@@ -51,6 +51,7 @@ M.rules = {
   frame_max = { "integer", min = 1024, max = 1073741824, default = 8 << 20 },
   backoff_min = { "seconds", min = 0.001, default = 0.1 },
   backoff_max = { "seconds", min = 0.001, default = 30 },
+  start_timeout = { "seconds", default = 10 },
   drain_timeout = { "seconds", default = 5 },
   handler_warning = { "seconds", default = 0.1 },
   request_timeout = { "seconds", default = 5 },

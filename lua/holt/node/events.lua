@@ -10,6 +10,7 @@ local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
 local records = require("holt.script.records")
+local startup = require("holt.script.startup")
 local tables = require("holt.util.tables")
 local watchdog = require("holt.node.watchdog")
 
@@ -22,13 +23,45 @@ M.NODE_EVENTS = lists.joined({ "listening", "peer_connected", "peer_disconnected
 
 local tells = tables.merged(peers.tells, cluster_events.tells)
 
+local early_gaps = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, integer>> Counts by origin.
+
+-- A gap from the start of the script waits for the first listener.
+local function fire_gap(node, origin, count)
+  if node.events:fire("gap", origin, count) or not startup.is_starting(node) then
+    return
+  end
+  local gaps = early_gaps[node] or {}
+  gaps[origin] = (gaps[origin] or 0) + count
+  early_gaps[node] = gaps
+end
+
+---The number of listeners of one of the node's events has changed.
+---@param node holt.Node
+---@param name string
+---@param count integer
+function M.listens(node, name, count)
+  cluster_events.listens(node, name, count)
+  local gaps = early_gaps[node]
+  if name ~= "gap" or count == 0 or not gaps then
+    return
+  end
+  early_gaps[node] = nil
+  for _, origin in ipairs(lists.keys(gaps)) do
+    core.node_repeat_gap(node, origin, gaps[origin])
+  end
+end
+
+function tells.repeated_gap(node, _, told)
+  fire_gap(node, told.name, told.number)
+end
+
 function tells.gap(node, _, told)
   for _, peer in pairs(node[peers.KEY]) do
     if peer.name == told.name then
       peer.events:fire("gap", told.number)
     end
   end
-  node.events:fire("gap", told.name, told.number)
+  fire_gap(node, told.name, told.number)
 end
 
 -- A server node may have no peers for a long time: one line a minute, with the sum of the events, is enough.
@@ -36,7 +69,7 @@ function tells.no_peer(node, _, told)
   node.events:fire("dropped", nil, told.number, told.err)
   local limits_now = core.node_limits(node)
   if limits_now and limits_now.subscriptions.used > 0 and #core.node_peers(node) == 0 then
-    told.err.message = told.err.message .. "; a node's own handlers do not hear its events"
+    told.err.message = told.err.message .. "; a node's own handlers do not hear its events, unless they have own = true"
   end
   local now = core.now()
   node.unheard = (node.unheard or 0) + told.number

@@ -2,11 +2,11 @@
 -- @module holt.node
 local admin = require("holt.admin")
 local cluster = require("holt.cluster")
-local cluster_events = require("holt.cluster.events")
 local cluster_settings = require("holt.cluster.settings")
 local codec = require("holt.codec")
 local config = require("holt.node.config")
 local core = require("holt.core")
+local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -25,6 +25,7 @@ local requests = require("holt.node.requests")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
 local shutdown = require("holt.node.shutdown")
+local startup = require("holt.script.startup")
 local status = require("holt.node.status")
 local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
@@ -42,6 +43,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field events holt.Emitter
 ---@field cluster_settings table Of a node with a cluster.
 ---@field has_bridge? boolean
+---@field hears_own? boolean It has had a handler with the option `own`.
 ---@field backend holt.Backend
 ---@field objects_open table<string, table<table, holt.OpenHandle>> The handles of shared objects, by kind and name.
 ---@field emitter_id? integer
@@ -232,7 +234,7 @@ function M.new(given)
   cluster.attach(node, settings)
   node.journals_open = {}
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
-    cluster_events.listens(node, name, count)
+    events.listens(node, name, count)
   end)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)
@@ -265,6 +267,7 @@ function M.new(given)
   end
   nodes.open[node] = true
   handlers.attach(node)
+  startup.begin(node, settings.start_timeout or defaults.node.start_timeout, settings.buffer_bytes or core.node_defaults().buffer_bytes)
   watchdog.set_watch()
   local is_monitored, why = pcall(scope.within, nil, start_monitor, node, settings)
   if not is_monitored then

@@ -8,7 +8,7 @@ local options = require("holt.util.options")
 
 local M = {}
 
-local ON_RULES = { concurrency = { "integer", min = 1 }, group = { "string" } }
+local ON_RULES = { concurrency = { "integer", min = 1 }, group = { "string" }, own = { "boolean" } }
 local GROUP_MAX, GROUP_PATTERN_MAX = 64, 237 -- bytes: HOLT_NAME_MAX, HOLT_GROUP_PATTERN_MAX
 
 local Node = {}
@@ -28,36 +28,77 @@ function M.check_handler(what, f)
   return arguments.handler(what, f)
 end
 
-local function check_group(group, pattern)
+local function check_group(what, pattern, opts)
+  local group = opts.group
   if group == "" or #group > GROUP_MAX or group:find("\0", 1, true) then
-    arguments.refuse("node:on", "option 'group' must be a name of 1 to %d bytes, without a zero byte", GROUP_MAX)
+    arguments.refuse(what, "option 'group' must be a name of 1 to %d bytes, without a zero byte", GROUP_MAX)
   elseif #pattern > GROUP_PATTERN_MAX then
-    arguments.refuse("node:on", "the pattern has %d bytes, at most %d are allowed with a group", #pattern, GROUP_PATTERN_MAX)
+    arguments.refuse(what, "the pattern has %d bytes, at most %d are allowed with a group", #pattern, GROUP_PATTERN_MAX)
+  elseif opts.own then
+    arguments.refuse(what, "option 'own' does not go with 'group', since a group shares the events of other nodes; use two handlers")
   end
 end
 
-local function subscribe(node, what, pattern, f, opts)
+-- The handler that the arguments of `on`, `once` or `subscribe` describe.
+---@return holt.NotedHandler
+local function handler_of(what, pattern, f, opts)
   M.check_subject(what, "pattern", pattern, true)
   f = M.check_handler(what, f)
   opts = options.check(what, opts, ON_RULES)
   if opts.group then
-    check_group(opts.group, pattern)
+    check_group(what, pattern, opts)
   end
-  local ok, err = handlers.on(node, pattern, f, what == "node:once", opts.concurrency or defaults.on.concurrency, opts.group)
+  return {
+    pattern = pattern,
+    f = f,
+    is_once = what == "node:once",
+    concurrency = opts.concurrency or defaults.on.concurrency,
+    group = opts.group,
+    hears_own = opts.own,
+  }
+end
+
+-- Set the handler, and return `result`.
+local function add(node, handler, result)
+  local ok, err = handlers.on(node, handler)
   if not ok then
     return nil, err
   end
-  return node
+  node.hears_own = node.hears_own or handler.hears_own
+  return result
 end
 
 ---Run `f(...)` for each event whose subject the pattern covers: `*` is one word, `>` one or more at the end.
 function Node:on(pattern, f, opts)
-  return subscribe(self, "node:on", pattern, f, opts)
+  return add(self, handler_of("node:on", pattern, f, opts), self)
 end
 
 ---The same, for the next event only.
 function Node:once(pattern, f)
-  return subscribe(self, "node:once", pattern, f)
+  return add(self, handler_of("node:once", pattern, f), self)
+end
+
+local Subscription = {}
+Subscription.__index = Subscription
+
+---Take this handler away, and no other. False when it is gone already.
+function Subscription:close()
+  if getmetatable(self) ~= Subscription then
+    error(("subscription:close: call it with a colon, on a subscription; got %s"):format(type(self)), 2)
+  end
+  return handlers.remove(self.node, self.handler)
+end
+
+Subscription.__close = Subscription.close
+
+function Subscription:__tostring()
+  return ("holt.subscription (%s)"):format(self.pattern)
+end
+
+---As `on`, but returns a subscription that can be closed.
+function Node:subscribe(pattern, f, opts)
+  local handler = handler_of("node:subscribe", pattern, f, opts)
+  return add(self, handler, setmetatable({ node = self, pattern = pattern, handler = handler }, Subscription))
 end
 
 ---Take a handler away; without one all of that pattern.

@@ -1,5 +1,5 @@
 --- Watching from outside what a node's handlers would get: events of a pattern, changes of a shared object. The node's own events are
--- among them, though its handlers do not get those.
+-- among them.
 -- @module holt.objects.observe
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -39,40 +39,6 @@ function M.covers(pattern, subject)
   return next_word() == nil
 end
 
--- A node's `emit` tells all watches, for as long as there are any.
-local taps = setmetatable({}, { __mode = "k" }) -- node -> { tell = { function = true }, emit, before }
-
-local function open_tap(node, tell)
-  local tap = taps[node]
-  if tap then
-    tap.tell[tell] = true
-    return
-  end
-  local emit = node.emit
-  tap = { tell = { [tell] = true }, before = rawget(node, "emit") }
-  function tap.emit(self, subject, ...)
-    local results = table.pack(pcall(emit, self, subject, ...))
-    if not results[1] then
-      error(results[2], 2) -- at the line of the script
-    end
-    for each in pairs((results[2] or results[3].code == "stalled") and tap.tell or {}) do
-      each(subject, ...)
-    end
-    return table.unpack(results, 2, results.n)
-  end
-  taps[node] = tap
-  rawset(node, "emit", tap.emit)
-end
-
-local function close_tap(node, tell)
-  local tap = taps[node]
-  tap.tell[tell] = nil
-  if next(tap.tell) == nil and rawget(node, "emit") == tap.emit then -- else the script has put its own around it
-    taps[node] = nil
-    rawset(node, "emit", tap.before)
-  end
-end
-
 local function watch_events(node, pattern, tell)
   local problem = core.subject_problem(pattern, true)
   if problem then
@@ -82,16 +48,9 @@ local function watch_events(node, pattern, tell)
     local event = core.event()
     tell({ type = "event", subject = event.subject, origin = event.origin }, select("#", ...), ...)
   end
-  local function on_own(subject, ...)
-    if M.covers(pattern, subject) then
-      tell({ type = "event", subject = subject, origin = node.name }, select("#", ...), ...)
-    end
-  end
-  must(node:on(pattern, on_event))
-  open_tap(node, on_own)
+  local subscription = must(node:subscribe(pattern, on_event, { own = true }))
   return function()
-    close_tap(node, on_own)
-    node:off(pattern, on_event)
+    subscription:close()
   end, { what = "events", name = pattern }
 end
 

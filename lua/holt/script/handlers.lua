@@ -20,13 +20,16 @@ local FLUSH_TIMEOUT = 1 -- seconds for which a node that leaves its groups waits
 local RETURN_TIMEOUT = 300 -- seconds for which a client without a member keeps a leaving handler, for the events that wait there
 local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no event from before it left
 
----A subscription that is noted down.
+---A handler of events.
 ---@class holt.NotedHandler
 ---@field pattern string
 ---@field f function
 ---@field is_once boolean
 ---@field concurrency? integer
 ---@field group? string
+---@field hears_own? boolean
+---@field id? integer Tells it from other handlers with the same function.
+---@field noted? holt.NotedHandler[] The list in which it waits while its scope prepares.
 ---@field counters? userdata Of its record.
 
 ---What a script holds of a service.
@@ -72,14 +75,15 @@ end
 ---@return holt.Error? err
 local function subscribe(node, handler, run)
   local on = core[handler.is_once and "node_once" or "node_on"]
-  return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group, handler.counters)
+  return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group, handler.counters, handler.id,
+    handler.hears_own)
 end
 
 -- A handler takes the place of a former one with the same key.
 ---@param handler holt.NotedHandler
 ---@return string
 local function key_of(handler)
-  return ("%s %s %s"):format(handler.is_once, handler.pattern, handler.group or "")
+  return ("%s %s %s %s"):format(handler.is_once, handler.hears_own == true, handler.pattern, handler.group or "")
 end
 
 -- The subscriptions of the runs before this one, by key.
@@ -102,9 +106,10 @@ local function start_handlers(group)
   local node, run, noted = assert(group.node), group.scope, group.members
   local formers, more = noted[1] and former_subscriptions(group) or {}, {}
   for _, handler in ipairs(noted) do
+    handler.noted = nil
     local former = table.remove(formers[key_of(handler)] or {}, 1)
     local is_replaced = former and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number,
-      handler.group, handler.counters)
+      handler.group, handler.counters, handler.id, handler.hears_own)
     if not is_replaced then
       more[#more + 1] = handler
     end
@@ -190,23 +195,24 @@ local HANDLER = scope.kind({
   end,
 })
 
+local last_id = 0
+
 ---As core.node_on, or core.node_once.
 ---@param node holt.Node
----@param pattern string
----@param f function
----@param is_once boolean
----@param concurrency? integer
----@param group_name? string
+---@param handler holt.NotedHandler
 ---@return true|nil ok
 ---@return holt.Error? err
-function M.on(node, pattern, f, is_once, concurrency, group_name)
-  local run, handler = owner(), { pattern = pattern, f = f, is_once = is_once, concurrency = concurrency, group = group_name }
+function M.on(node, handler)
+  local run = owner()
   local group = scope.group(run, HANDLER, node)
-  handler.counters = records.of_script(node, "event", pattern, f, run).counters
+  last_id = last_id + 1
+  handler.id = last_id
+  handler.counters = records.of_script(node, "event", handler.pattern, handler.f, run).counters
   if run.state ~= "preparing" then
     return subscribe(node, handler, run)
   end
-  table.insert(group.members, handler)
+  handler.noted = group.members
+  table.insert(handler.noted, handler)
   return true
 end
 
@@ -228,7 +234,7 @@ end
 
 ---@param node holt.Node
 ---@param pattern string
----@param f? function
+---@param f? function|integer The handler, or its id.
 ---@return boolean found
 local function unsubscribe(node, pattern, f)
   local found, is_leaving = core.node_off(node, pattern, f, next_batch[node] or 1)
@@ -257,6 +263,17 @@ function M.off(node, pattern, f)
     end
   end
   return found
+end
+
+---Take away the very handler that `on` was given.
+---@param node holt.Node
+---@param handler holt.NotedHandler
+---@return boolean found
+function M.remove(node, handler)
+  if handler.noted then
+    return lists.remove(handler.noted, handler) ~= nil
+  end
+  return unsubscribe(node, handler.pattern, handler.id)
 end
 
 --- Requests ------------------------------------------------------------------------------------------------------------

@@ -13,6 +13,7 @@ local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
 local modules = require("holt.script.modules")
 local scope = require("holt.script.scope")
+local startup = require("holt.script.startup")
 local tables = require("holt.util.tables")
 local text = require("holt.util.text")
 
@@ -128,7 +129,7 @@ end
 ---Run the script for the first time, in the running task. Its scope is active at once.
 ---@param path string
 ---@param arguments string[]
----@param f fun(): ...
+---@param f fun(): boolean, ... Returns as `pcall` does.
 ---@return any ...
 function M.first(path, arguments, f)
   script = { path = path, arguments = arguments }
@@ -137,6 +138,9 @@ function M.first(path, arguments, f)
   local results = table.pack(scope.within({ role = "top", scope = run }, f))
   active = run
   first_returned:open()
+  if results[1] then -- after an error, the senders keep the events for the next start
+    startup.finish()
+  end
   return table.unpack(results, 1, results.n)
 end
 
@@ -232,6 +236,7 @@ local function reload(new, chunk, path, source)
   modules.accept(new)
   loader.tidy_paths()
   scope.activate(new)
+  startup.finish()
   drain.retire(old, drain.longest_timeout(lists.pluck(made, "node"))):join(SETTLING)
   return new.notes
 end

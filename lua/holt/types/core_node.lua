@@ -64,9 +64,11 @@ function core.node_backlog(node) end
 ---@param run? integer The run of the script that it ends with.
 ---@param group? string
 ---@param counters? userdata Of the record of the handler.
+---@param id? integer Names the handler for `node_off`.
+---@param hears_own? boolean
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_on(node, pattern, f, concurrency, run, group, counters) end
+function core.node_on(node, pattern, f, concurrency, run, group, counters, id, hears_own) end
 
 ---@param node table
 ---@param pattern string
@@ -78,7 +80,7 @@ function core.node_once(node, pattern, f, counters) end
 
 ---@param node table
 ---@param pattern string
----@param f? function
+---@param f? function|integer The handler, or its id.
 ---@param batch? integer With it, a handler with a group only leaves the group, and ends in `node_off_batch`.
 ---@return boolean found
 ---@return boolean is_leaving
@@ -105,8 +107,10 @@ function core.node_subscriptions(node, run) end
 ---@param run integer The run of the script that it ends with from now on.
 ---@param group? string The one that it is in.
 ---@param counters? userdata Of the record of the handler.
+---@param id? integer Names the handler for `node_off`.
+---@param hears_own? boolean
 ---@return boolean found
-function core.node_resubscribe(node, pattern, f, new, concurrency, run, group, counters) end
+function core.node_resubscribe(node, pattern, f, new, concurrency, run, group, counters, id, hears_own) end
 
 ---Have origins prefer other members to the handlers with a group.
 ---@param node table
@@ -181,6 +185,25 @@ function core.node_cancel_work(node, run, are_requests, spared) end
 ---@param node table
 ---@param is_held boolean
 function core.node_hold(node, is_held) end
+
+---Until `node_end_start` or the time-out, events that were kept for the node wait for its handlers. Call it before the first link.
+---@param node table
+---@param timeout number
+---@param max_bytes integer
+function core.node_begin_start(node, timeout, max_bytes) end
+
+---@param node table
+function core.node_end_start(node) end
+
+---Tell of a gap again, ahead of the events that new handlers get.
+---@param node table
+---@param origin string
+---@param count integer
+function core.node_repeat_gap(node, origin, count) end
+
+---This client dials again as a plain node if it finds no member, so a node without a cluster does not report its refusal.
+---@param node table
+function core.node_fall_back(node) end
 
 ---From now on the node serves only its own calls.
 ---@param node table

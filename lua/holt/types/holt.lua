@@ -68,6 +68,10 @@ function holt.after(seconds, f, ...) end
 ---@return holt.Timer
 function holt.every(seconds, f) end
 
+---Say that the script has set its handlers, although its top level goes on. Events that were kept for its nodes and that no handler took
+---become a `gap`. Without this call, the script has started when its top level returns, or after `start_timeout`.
+function holt.started() end
+
 ---Run `f(reason)` after the script's work under way has ended. The reason is "reload" after a reload, and "stop" at SIGTERM, Ctrl-C, the
 ---close of the last node or the program's end. The hook may wait and use the node. The newest hook runs first.
 ---@param f fun(reason: "stop"|"reload")

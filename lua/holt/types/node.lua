@@ -60,6 +60,9 @@
 ---@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before an address is dialled again; it doubles each time. Default 0.1.
 ---@field backoff_max? number Longest such wait; up to 20 times as long while keys stay refused. Default 30.
+---How long after `holt.node` the script counts as started at the latest. Until it has started, the events that other nodes kept for this
+---one wait for their handlers.
+---@field start_timeout? number Default 10.
 ---How long a stop or `node:close` waits for work under way, for acknowledgements, and for peers that are being dialled or briefly away.
 ---@field drain_timeout? number Each later step of the stop still gets a second: docs/run/reload.md. Default 5.
 ---Warn, and report `slow_handler`, if Lua code holds the loop this long; 0: never. Of several nodes in one process the smallest value
@@ -102,12 +105,13 @@ local Node = {}
 ---@return holt.Error? err timeout, closed
 function Node:flush(options) end
 
----Send an event to all other nodes that listen to its subject. The node's own handlers do not run. Waits while a linked peer is busy. If a
----peer (`err.node`) takes nothing for a second, the error is `stalled`, and the other peers got the event.
+---Send an event to all other nodes that listen to its subject. Of the node's own handlers only those with `own = true` run. Waits while
+---a linked peer is busy, or such a handler. If one (`err.node`) takes nothing for a second, the error is `stalled`, and the others got the
+---event.
 ---
----A node without a link, and without an absent peer for which it keeps events, discards the event and counts it in `stats().no_peer`. If
----the node listens or dials, it also reports `dropped`, and warns at most once a minute. What a handler of that `dropped` raises is only
----logged at the level `info`.
+---A node without a link, and without an absent peer for which it keeps events, discards an event that none of its own handlers hears, and
+---counts it in `stats().no_peer`. If the node listens or dials, it also reports `dropped`, and warns at most once a minute. What a handler
+---of that `dropped` raises is only logged at the level `info`.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -119,12 +123,22 @@ function Node:emit(subject, ...) end
 ---
 ---The origin chooses that node, and chooses itself only for what its bridge imports. Each node gets its share in order. A group divides
 ---the work but not the traffic: each of its nodes, except a client, receives all events, and decodes only its own.
+---
+---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. It cannot have a `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
 ---@param f function
----@param options? { concurrency?: integer, group?: string }
+---@param options? { concurrency?: integer, group?: string, own?: boolean }
 ---@return holt.Node|nil self
 ---@return holt.Error? err limit, closed
 function Node:on(pattern, f, options) end
+
+---Like `on`, but returns a subscription, which ends when it is closed or its `<close>` variable goes out of scope.
+---@param pattern string
+---@param f function
+---@param options? { concurrency?: integer, group?: string, own?: boolean }
+---@return holt.Subscription|nil
+---@return holt.Error? err limit, closed
+function Node:subscribe(pattern, f, options) end
 
 ---Like `on`, for the next event only.
 ---@param pattern string
@@ -235,7 +249,7 @@ function Node:settings() end
 ---| "listening" # (address) The node accepts links at this address.
 ---| "peer_connected" # (peer) A link is up.
 ---| "peer_disconnected" # (peer, err) A link is down. An address that this node dials is dialled again.
----| "gap" # (origin, missed) Events of the node `origin` never arrived here, or at a group.
+---| "gap" # (origin, missed) Events of the node `origin` never arrived here or at a group, or found no handler at a start.
 ---| "dropped" # (peer, count, err) Events were given up. `peer` is nil only for `no_peer`; `peer.name` is nil until the peer has answered.
 ---| "error" # (err) A handler or task raised an error, or another node was refused. If nothing listens, it is logged.
 ---| "slow_handler" # (where, seconds) Lua code held the loop longer than `handler_warning`.
@@ -274,6 +288,16 @@ local NodeEvents = {}
 ---@param f function
 ---@return self
 function NodeEvents:on(name, f) end
+
+---What `node:subscribe` returns.
+---@class holt.Subscription
+---@field node holt.Node
+---@field pattern string
+local Subscription = {}
+
+---Remove this handler, as `node:off` does. False if it is gone already.
+---@return boolean
+function Subscription:close() end
 
 ---What `node:serve` returns.
 ---@class holt.Service

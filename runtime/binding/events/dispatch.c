@@ -9,6 +9,7 @@
  * - As many handlers are parked as there may be (`max_tasks`): the next events wait, with their credit, until
  * one has ended.
  * - The node drains (work.c): events wait in the same way, and the sender keeps them for the next start.
+ * Only echoes of the node's own events go on, since nobody keeps these.
  * - A gap waits to be told: the events that came after it wait for the next run.
  * - Bytes that cannot be decoded are reported like a handler that raised. */
 #include <stdio.h>
@@ -81,8 +82,8 @@ static void make_room(struct lua_node *node) {
   }
 }
 
-/* on(node, pattern, handler, concurrency, run, group, counters): `run` is the number of the script's run that
- * it ends with */
+/* on(node, pattern, handler, concurrency, run, group, counters, id, hears_own): `run` is the number of the
+ * script's run that it ends with; `id` names it for `off` */
 static int subscribe(lua_State *L, bool is_once) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
@@ -91,11 +92,13 @@ static int subscribe(lua_State *L, bool is_once) {
   lua_Integer concurrency = luaL_optinteger(L, 4, 1), run = luaL_optinteger(L, 5, 0);
   const char *group = luaL_optstring(L, 6, "");
   struct holt_record *record = holt__opt_record(L, 7);
-  bool is_member = group[0] != '\0';
+  lua_Integer id = luaL_optinteger(L, 8, 0);
+  bool is_member = group[0] != '\0', hears_own = lua_toboolean(L, 9);
   struct holt_err err;
   if (holt_subject_check(pattern, len, true, &err) != 0) return luaL_argerror(L, 2, err.message);
   luaL_argcheck(L, !is_member || len <= HOLT_GROUP_PATTERN_MAX, 2, "the pattern is too long for a group");
   luaL_argcheck(L, strlen(group) <= HOLT_NAME_MAX, 6, "the name of the group is too long");
+  luaL_argcheck(L, !is_member || !hears_own, 9, "a handler with a group does not hear own events");
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
   make_room(node);
   if (!holt__subscription_room(node, &err)) return holt_lua_fail(L, &err);
@@ -115,6 +118,7 @@ static int subscribe(lua_State *L, bool is_once) {
   sub->is_once = is_once;
   sub->concurrency = (unsigned)concurrency;
   sub->run = run;
+  sub->id = id;
   sub->pattern_len = len;
   memcpy(sub->pattern, pattern, len);
   snprintf(sub->group, sizeof sub->group, "%s", group);
@@ -123,6 +127,7 @@ static int subscribe(lua_State *L, bool is_once) {
   node->subscriptions.used++;
   sub->sub = holt_events_subscribe(holt_node_events(node->node), pattern, len, on_event, sub);
   if (is_member) holt_events_enrol(holt_node_events(node->node), sub->sub, group);
+  if (hears_own) holt_events_hear_own(holt_node_events(node->node), sub->sub);
   holt_overlay_announce(holt_node_overlay(node->node));
   lua_pushboolean(L, 1);
   return 1;
@@ -135,8 +140,18 @@ int holt__l_once(lua_State *L) {
   return subscribe(L, true);
 }
 
-/* off(node, pattern, handler | nil, batch | nil) -> whether there was one, whether one is leaving. Without a
- * handler all of the pattern go. With a batch, a handler with a group only leaves it, and ends in off_batch.
+/* Whether the subscription has the handler, or the id, at this index. */
+static bool is_named_by(lua_State *L, int index, const struct lua_sub *sub) {
+  if (lua_isinteger(L, index)) return sub->id == lua_tointeger(L, index);
+  lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
+  bool is_same = lua_rawequal(L, -1, index);
+  lua_pop(L, 1);
+  return is_same;
+}
+
+/* off(node, pattern, handler | id | nil, batch | nil) -> whether there was one, whether one is leaving.
+ * Without a handler all of the pattern go. With a batch, a handler with a group only leaves it, and ends in
+ * off_batch.
  */
 int holt__l_off(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
@@ -144,18 +159,13 @@ int holt__l_off(lua_State *L) {
   const char *pattern = luaL_checklstring(L, 2, &len);
   bool is_all = lua_isnoneornil(L, 3), found = false, is_leaving = false;
   lua_Integer batch = luaL_optinteger(L, 4, 0);
-  if (!is_all) luaL_checktype(L, 3, LUA_TFUNCTION);
+  if (!is_all && !lua_isinteger(L, 3)) luaL_checktype(L, 3, LUA_TFUNCTION);
   struct holt_events *events = holt_list_is_empty(&node->subs) ? NULL : holt_node_events(node->node);
   struct lua_sub *sub = events == NULL ? NULL : holt_events_subscriber(events, pattern, len, on_event, NULL);
   for (struct lua_sub *next; sub != NULL; sub = next) {
     next = holt_events_subscriber(events, pattern, len, on_event, sub->sub);
     if (sub->off_batch != 0) continue;
-    if (!is_all) {
-      lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
-      bool is_same = lua_rawequal(L, -1, 3);
-      lua_pop(L, 1);
-      if (!is_same) continue;
-    }
+    if (!is_all && !is_named_by(L, 3, sub)) continue;
     if (batch != 0 && sub->group[0] != '\0') {
       holt_events_resign(events, sub->sub);
       sub->off_batch = batch;
@@ -198,8 +208,8 @@ int holt__l_off_run(lua_State *L) {
   return 0;
 }
 
-/* subscriptions(node, run) -> { { pattern =, f =, is_once =, group = } … }, those of this run of the script,
- * the oldest first */
+/* subscriptions(node, run) -> { { pattern =, f =, is_once =, hears_own =, group = } … }, those of this run of
+ * the script, the oldest first */
 int holt__l_subscriptions(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   bool wants_groups = lua_isnoneornil(L, 2); /* those with a group, of any run */
@@ -209,13 +219,15 @@ int holt__l_subscriptions(lua_State *L) {
     const struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
     if (sub->off_batch != 0) continue;
     if (wants_groups ? sub->group[0] == '\0' : sub->run != run) continue;
-    lua_createtable(L, 0, 4);
+    lua_createtable(L, 0, 5);
     lua_pushlstring(L, sub->pattern, sub->pattern_len);
     lua_setfield(L, -2, "pattern");
     lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
     lua_setfield(L, -2, "f");
     lua_pushboolean(L, sub->is_once);
     lua_setfield(L, -2, "is_once");
+    lua_pushboolean(L, sub->sub->hears_own);
+    lua_setfield(L, -2, "hears_own");
     if (sub->group[0] != '\0') {
       lua_pushstring(L, sub->group);
       lua_setfield(L, -2, "group");
@@ -225,8 +237,9 @@ int holt__l_subscriptions(lua_State *L) {
   return 1;
 }
 
-/* resubscribe(node, pattern, handler, new handler, concurrency, run, group, counters) -> whether there was
- * one. Events that wait go to the new handler, in their order; a handler that runs goes on. */
+/* resubscribe(node, pattern, handler, new handler, concurrency, run, group, counters, id, hears_own) ->
+ * whether there was one. Events that wait go to the new handler, in their order; a handler that runs goes on.
+ */
 int holt__l_resubscribe(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
@@ -235,19 +248,19 @@ int holt__l_resubscribe(lua_State *L) {
   lua_Integer concurrency = luaL_optinteger(L, 5, 1), run = luaL_checkinteger(L, 6);
   const char *group = luaL_optstring(L, 7, "");
   struct holt_record *record = holt__opt_record(L, 8);
-  bool found = false;
+  lua_Integer id = luaL_optinteger(L, 9, 0);
+  bool found = false, hears_own = lua_toboolean(L, 10);
   HOLT_LIST_EACH(&node->subs, at, next) {
     struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
     if (sub->off_batch != 0) continue;
     if (sub->run == run || sub->pattern_len != len || memcmp(sub->pattern, pattern, len) != 0) continue;
-    lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
-    found = lua_rawequal(L, -1, 3) && strcmp(sub->group, group) == 0;
-    lua_pop(L, 1);
+    found = is_named_by(L, 3, sub) && strcmp(sub->group, group) == 0 && sub->sub->hears_own == hears_own;
     if (!found) continue;
     lua_pushvalue(L, 4);
     lua_rawseti(L, LUA_REGISTRYINDEX, sub->ref);
     sub->concurrency = (unsigned)concurrency;
     sub->run = run;
+    sub->id = id;
     if (group[0] != '\0') holt_events_set_leaving(holt_node_events(node->node), sub->sub, false);
     holt_record_assign(&sub->record, record);
     free(sub->place);
@@ -459,16 +472,44 @@ static void run_lane(struct lane *lane) {
     holt_list_push(&node->lanes, &lane->runnable); /* it has stopped for want of handlers */
 }
 
-bool holt__dispatch(struct lua_node *node) {
-  if (node->is_held) return false;
-  while (!holt_list_is_empty(&node->lanes) && holt__handler_has_room(node)) {
-    struct holt_list *at = holt_list_shift(&node->lanes);
+static void resume_lane(struct lane *lane) {
+  struct lua_sub *sub = lane->sub;
+  sub->refs++;
+  run_lane(lane);
+  holt__sub_release(sub);
+}
+
+static bool is_echo_next(const struct delivery_queue *queue) {
+  return queue->count > 0 && holt_event_is_echo(queue->items[queue->first].event);
+}
+
+/* The node is held. Returns whether echoes are left that may run. */
+static HOLT_COLD bool dispatch_echoes(struct lua_node *node) {
+  struct delivery_queue echoes = {0};
+  if (node->node == NULL || !holt_events_has_echoes(holt_node_events(node->node))) return false;
+  HOLT_LIST_EACH(&node->lanes, at, next) {
     struct lane *lane = HOLT_CONTAINER(at, struct lane, runnable);
-    struct lua_sub *sub = lane->sub;
-    sub->refs++;
-    run_lane(lane);
-    holt__sub_release(sub);
+    if (!is_echo_next(&lane->waiting) || !holt__handler_has_room(node)) continue;
+    holt_list_remove(at);
+    resume_lane(lane);
+    return true; /* its handlers may have changed the list */
   }
+  for (size_t left = node->queue.count; left > 0; left--) {
+    struct delivery_queue *to = is_echo_next(&node->queue) ? &echoes : &node->queue;
+    holt__queue_push(to, holt__queue_shift(&node->queue));
+  }
+  while (echoes.count > 0) {
+    struct delivery delivery = holt__queue_shift(&echoes);
+    if (!set_aside(delivery)) run_handler(delivery, NULL);
+  }
+  holt__queue_free(&echoes);
+  return false;
+}
+
+bool holt__dispatch(struct lua_node *node) {
+  if (node->is_held) return dispatch_echoes(node);
+  while (!holt_list_is_empty(&node->lanes) && holt__handler_has_room(node))
+    resume_lane(HOLT_CONTAINER(holt_list_shift(&node->lanes), struct lane, runnable));
   struct slice slice = {.node = node};
   if (node->queue.count > BATCH) slice.until_ns = holt_env_clock_ns(holt_script_env(node->script)) + SLICE_NS;
   for (struct delivery delivery; take_next(&slice, &delivery);) run_handler(delivery, &slice);

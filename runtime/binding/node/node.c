@@ -10,8 +10,10 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/events/emit.h"
+#include "binding/events/start.h"
 #include "binding/node/lua_transport.h"
 #include "binding/node/node_impl.h"
+#include "link/role.h"
 #include "link/seeds.h"
 
 /* --- The box -------------------------------------------------------------------------------------- */
@@ -382,6 +384,13 @@ static int l_connect(lua_State *L) {
   if (open == NULL || holt_node_connect(open, address, &peer, &err) != 0) return holt_lua_fail(L, &err);
   lua_pushinteger(L, (lua_Integer)holt_peer_number(peer));
   return 1;
+}
+
+/* fall_back(node): see holt_links_fall_back */
+static int l_fall_back(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  if (node->node != NULL) holt_links_fall_back(holt_node_links(node->node));
+  return 0;
 }
 
 static int l_disconnect(lua_State *L) {
@@ -761,6 +770,10 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_work", holt__l_work},
                                        {"node_cancel_work", holt__l_cancel_work},
                                        {"node_hold", holt__l_hold},
+                                       {"node_begin_start", holt__l_begin_start},
+                                       {"node_end_start", holt__l_end_start},
+                                       {"node_repeat_gap", holt__l_repeat_gap},
+                                       {"node_fall_back", l_fall_back},
                                        {"node_leave_groups", holt__l_leave_groups},
                                        {"node_group_lag", holt__l_group_lag},
                                        {"node_withdraw", holt__l_withdraw},

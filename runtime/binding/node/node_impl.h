@@ -130,6 +130,7 @@ struct lua_sub {
   bool is_once;
   unsigned concurrency;  /* 0: no limit */
   lua_Integer run;       /* the run of the script that it ends with; 0: none */
+  lua_Integer id;        /* names it for `off`; 0: none */
   lua_Integer off_batch; /* it was taken away in this batch, and is leaving its group; 0: it was not */
   struct holt_list lanes;
   char *place; /* of the handler, owned; NULL until a trace needs it */
@@ -271,6 +272,8 @@ void holt__handler_ended(struct lua_node *node);
 
 /* notice.c */
 extern const struct holt_node_ops holt__node_ops;
+/* Tell of a gap, ahead of the events that come later. `origin` is copied. */
+void holt__notice_gap(struct lua_node *node, bool is_repeated, const char *origin, uint64_t count);
 void holt__notices_run(struct lua_node *node);
 void holt__notices_drop(struct lua_node *node);
 

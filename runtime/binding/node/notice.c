@@ -61,14 +61,17 @@ static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_no
   notice->err = told->err;
 }
 
-static void on_gap(void *arg, const char *origin, uint64_t boot, uint64_t count) {
-  (void)boot;
-  struct lua_node *node = arg;
+void holt__notice_gap(struct lua_node *node, bool is_repeated, const char *origin, uint64_t count) {
   if (!node->has_gap) node->before_gap = node->queue.count;
   node->has_gap = true;
-  struct notice *notice = push_notice(node, "gap");
+  struct notice *notice = push_notice(node, is_repeated ? "repeated_gap" : "gap");
   snprintf(notice->name, sizeof notice->name, "%s", origin);
   notice->number = count;
+}
+
+static void on_gap(void *node, const char *origin, uint64_t boot, uint64_t count) {
+  (void)boot;
+  holt__notice_gap(node, false, origin, count);
 }
 
 static void on_no_peer(void *arg, uint64_t count) {

@@ -54,11 +54,13 @@ static void every_seed_keeps_the_promises_of_the_bus(void **state) {
   assert_true(sum.late > 0);
 }
 
-enum kind { ORDERLY, FAULTS, DEATH };
+enum kind { ORDERLY, FAULTS, DEATH, SLOW_STARTS, SLOW_STARTS_UNDER_FAULTS };
 
 static void run_fleet(uint64_t seed, enum kind kind, struct holt_bus_sim_result *result) {
   if (kind == DEATH)
     holt_bus_sim_run_death(seed, result);
+  else if (kind == SLOW_STARTS || kind == SLOW_STARTS_UNDER_FAULTS)
+    holt_bus_sim_run_slow_starts(seed, kind == SLOW_STARTS_UNDER_FAULTS, result);
   else
     holt_bus_sim_run_fleet(seed, kind == FAULTS, result);
 }
@@ -78,7 +80,7 @@ static void run_fleets(enum kind kind) {
   }
   printf("%u seeds: %llu handled, %llu in gaps\n", count, handled, lost);
   assert_int_equal(failed, 0);
-  if (kind != ORDERLY && seeds() >= 100) assert_true(lost > 0);
+  if (kind != ORDERLY && kind != SLOW_STARTS && seeds() >= 100) assert_true(lost > 0);
 }
 
 static void every_seed_keeps_all_events_of_a_fleet_through_orderly_changes(void **state) {
@@ -94,6 +96,16 @@ static void every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults(void 
 static void every_seed_keeps_or_reports_the_events_of_a_fleet_whose_node_stays_down(void **state) {
   (void)state;
   run_fleets(DEATH);
+}
+
+static void every_seed_keeps_all_events_of_a_fleet_through_slow_starts(void **state) {
+  (void)state;
+  run_fleets(SLOW_STARTS);
+}
+
+static void every_seed_keeps_or_reports_the_events_of_a_fleet_with_slow_starts_and_faults(void **state) {
+  (void)state;
+  run_fleets(SLOW_STARTS_UNDER_FAULTS);
 }
 
 /* Rare meetings of faults, beyond the seeds of a usual run. */
@@ -172,6 +184,7 @@ static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
     holt_bus_bug = bug;
     enum kind kind = bug == HOLT_BUS_BUG_NO_ORPHANS ? DEATH : bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
+    if (bug >= HOLT_BUS_BUG_KEEP_NOTHING) kind = SLOW_STARTS;
     while (result.is_ok && seed < 999) run_fleet(++seed, kind, &result);
     holt_bus_bug = 0;
     if (result.is_ok) fail_msg("bug %d is not noticed", bug);
@@ -214,6 +227,8 @@ int main(void) {
       cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_orderly_changes),
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults),
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_whose_node_stays_down),
+      cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_slow_starts),
+      cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_with_slow_starts_and_faults),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -60,12 +60,16 @@ end
 ---Make a node, and wait until it is served or linked. It gives up before the deadline if each address has refused it.
 ---@param settings table
 ---@param deadline number
+---@param falls_back? boolean The verb links plainly if this fails, so a node without a cluster need not report its refusal.
 ---@return holt.Node|nil
 ---@return holt.Error[]? failures The latest of each kind, if there is no node.
-local function link(settings, deadline)
+local function link(settings, deadline, falls_back)
   local is_made, node = pcall(nodes.new, settings)
   if not is_made then
     return nil, { errors.new("invalid", errors.is(node) and node.message or (tostring(node):gsub("^.-holt%.node: ", ""))) }
+  end
+  if falls_back then
+    core.node_fall_back(node)
   end
   local _, untimely = core.node_certificate(node)
   if untimely then
@@ -325,7 +329,7 @@ function M.client(values, addresses, is_for_subjects)
   local seconds = values.timeout or TIMEOUT
   local deadline = core.now() + seconds
   settings.client, settings.drain_timeout = true, math.max(seconds, GOODBYE)
-  local node, failures = link(settings, is_for_subjects and deadline - seconds / 2 or deadline)
+  local node, failures = link(settings, is_for_subjects and deadline - seconds / 2 or deadline, is_for_subjects)
   if failures and is_for_subjects and has_code(failures, "unsupported", "wrong_name", "denied", "no_quorum", "timeout") then
     node, failures = link_plainly(settings, deadline)
   end

@@ -1,0 +1,65 @@
+--- Whether the script has started: its top level has returned, has called `holt.started()`, or has run for a node's `start_timeout`.
+--
+-- Until then, the events that other nodes have kept for a node wait for their handlers (runtime/events/start.c). Under plain Lua,
+-- `holt.run` stands for the end of the top level. A node that is made later has a start of its own, which `holt.started()`, a reload or its
+-- `start_timeout` ends.
+-- @module holt.script.startup
+local core = require("holt.core")
+
+local M = {}
+
+local WEAK_KEYS = { __mode = "k" }
+
+local deadlines = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, number> Of the nodes whose start `finish` has not ended.
+local script_deadline = math.huge -- The earliest deadline of all nodes; `finish` moves it into the past.
+local change = core.gate() -- Opens when `script_deadline` moves.
+
+---@param deadline number
+local function start_by(deadline)
+  script_deadline = math.min(script_deadline, deadline)
+  change:open()
+  change = core.gate()
+end
+
+---A node was made, and has no link yet.
+---@param node holt.Node
+---@param timeout number
+---@param buffer_bytes integer A neighbour's full buffer has to fit, with the memory around each event.
+function M.begin(node, timeout, buffer_bytes)
+  core.node_begin_start(node, timeout, 2 * math.min(buffer_bytes, math.maxinteger // 2))
+  deadlines[node] = core.now() + timeout
+  start_by(deadlines[node])
+end
+
+---The script has set its handlers.
+function M.finish()
+  for node in pairs(deadlines) do
+    deadlines[node] = nil
+    core.node_end_start(node)
+  end
+  start_by(-math.huge)
+end
+
+---@param node holt.Node
+---@return boolean
+function M.is_starting(node)
+  return deadlines[node] ~= nil and core.now() < deadlines[node]
+end
+
+---@return boolean
+function M.has_started()
+  return core.now() >= script_deadline
+end
+
+---Wait until the script has started.
+function M.wait()
+  while not M.has_started() do
+    if script_deadline == math.huge then
+      change:wait()
+    else
+      change:wait(math.max(0, script_deadline - core.now()))
+    end
+  end
+end
+
+return M

@@ -1,0 +1,206 @@
+--- Events that were kept for a node wait for the handlers of its starting script.
+local holt = require("holt")
+local test = require("holt.test")
+
+-- The node "ear" runs its argument as the rest of its top level; the other nodes only emit and relay.
+local SCRIPT = [[
+  holt = require "holt"
+  node, heard = holt.node(OPTIONS), {}
+  function note(text) heard[#heard + 1] = text end
+  function hear(pattern, options)
+    node:on(pattern, function(n) note(pattern .. n) end, options)
+  end
+  function hear_gaps()
+    node.events:on("gap", function(origin, count) note(("gap %s %d"):format(origin, count)) end)
+  end
+  function emit(subject, from, to, padding)
+    for n = from, to do assert(node:emit(subject, n, padding)) end
+  end
+  assert(load(arg[1] or ""))()
+]]
+
+local SHAPES = {
+  ["a pair"] = { "source", { name = "ear", connect = { "source" } } },
+  ["a chain"] = { "source", { name = "hub", connect = { "source" } }, { name = "ear", connect = { "hub" } } },
+  ["a mesh"] = { "source", { name = "hub", connect = { "source" } }, { name = "ear", connect = { "hub", "source" } } },
+}
+local PAIR, MESH = SHAPES["a pair"], SHAPES["a mesh"]
+local MEMBERS = "{ cluster = { members = 3 } }"
+
+local function start(s, top_level)
+  s:restart("ear", { args = { top_level } })
+end
+
+-- Calls `f` when the ear has run `top_level`, and has stopped.
+local function after_stop(nodes, options, top_level, f)
+  local script = test.write("node.lua", (SCRIPT:gsub("OPTIONS", options)))
+  test.sim("a start", { seeds = 1, script = script, nodes = nodes }, function(s)
+    s:ready()
+    s:eval("ear", top_level)
+    s:run(10)
+    s:stop("ear")
+    s:run(2)
+    f(s)
+  end)
+end
+
+local function heard(s, seconds)
+  s:run(seconds or 20)
+  return s:eval("ear", "table.concat(heard, ', ')")
+end
+
+describe("a node that starts slowly", function()
+  for name, nodes in pairs(SHAPES) do
+    for _, options in ipairs({ "nil", "{ group = 'g' }" }) do
+      it(("gets its kept events and the later ones in order, in %s, with the options %s"):format(name, options), function()
+        local on = ("hear('a', %s)"):format(options)
+        after_stop(nodes, "{}", on, function(s)
+          s:eval("source", "emit('a', 1, 2)")
+          start(s, "hear_gaps() holt.sleep(4) " .. on)
+          s:run(2)
+          s:eval("source", "emit('a', 3, 3)")
+          s:run(4)
+          s:eval("source", "emit('a', 4, 4)")
+          assert.equal("a1, a2, a3, a4", heard(s))
+        end)
+      end)
+    end
+  end
+
+  it("gets them whatever the top level waits for, which they do not hold up", function()
+    after_stop(MESH, MEMBERS, "hear('a')", function(s)
+      s:eval("source", "node:serve('ping', function() return 'pong' end) emit('a', 1, 2)")
+      start(s, [[
+        hear_gaps()
+        assert(node:ready { timeout = 8 })
+        assert(node:flush())
+        note(assert(node:call("ping")))
+        note(assert(node:counter("c"):add(7)))
+        hear("a")
+      ]])
+      assert.equal("pong, 7, a1, a2", heard(s))
+    end)
+  end)
+
+  it("gives them to each handler at once, while the top level goes on", function()
+    after_stop(PAIR, "{}", "hear('>') hear('a')", function(s)
+      s:eval("source", "emit('a', 1, 2)")
+      start(s, "holt.sleep(1) hear('>') holt.sleep(1) note('then') hear('a') holt.sleep(1) note('end')")
+      assert.equal(">1, >2, then, a1, a2, end", heard(s))
+    end)
+  end)
+
+  it("does not give them again to a handler that replaces another, or to a second one of a group", function()
+    after_stop(PAIR, "{}", "hear('a') hear('b', { group = 'g' })", function(s)
+      s:eval("source", "emit('a', 1, 1) emit('b', 2, 2)")
+      start(s, "for _ = 1, 2 do holt.sleep(1) node:once('a', note) hear('b', { group = 'g' }) end holt.sleep(1)")
+      assert.equal("1, b2", heard(s))
+    end)
+  end)
+
+  for ending, top_level in pairs({
+    ["returns"] = "holt.sleep(2)",
+    ["calls holt.started"] = "holt.sleep(2) holt.started() holt.sleep(1) hear('b')",
+    ["has run for start_timeout"] = "holt.sleep(4) hear('b')",
+  }) do
+    it("reports as a gap those that no handler took, when its top level " .. ending, function()
+      after_stop(PAIR, "{ start_timeout = 3 }", "hear('a') hear('b')", function(s)
+        s:eval("source", "emit('b', 1, 2) emit('a', 3, 3) emit('never.wanted', 4, 4)")
+        start(s, "hear_gaps() hear('a') " .. top_level)
+        assert.equal("a3", heard(s, 1.5))
+        assert.equal("a3, gap source 2", heard(s, ending == "has run for start_timeout" and 2 or 1))
+      end)
+    end)
+  end
+
+  it("tells a gap to a listener that comes after it", function()
+    after_stop(PAIR, "{ buffer_max = 2 }", "hear('a')", function(s)
+      s:eval("source", "emit('a', 1, 5)")
+      start(s, "holt.sleep(2) hear_gaps() hear('a')")
+      assert.equal("gap source 3, a4, a5", heard(s))
+    end)
+  end)
+
+  for _, how in ipairs({ "stop", "crash" }) do
+    it(("leaves them to its next start if it stops again by a %s"):format(how), function()
+      after_stop(PAIR, "{}", "hear('a')", function(s)
+        s:eval("source", "emit('a', 1, 2)")
+        start(s, "holt.sleep(8) hear('a')")
+        s:run(3)
+        s[how](s, "ear")
+        s:eval("source", "emit('a', 3, 3)")
+        start(s, "hear_gaps() holt.sleep(1) hear('a')")
+        assert.equal("a1, a2, a3", heard(s, 90))
+      end)
+    end)
+  end
+
+  it("goes on attracting the events of its former start for as long as start_timeout allows", function()
+    after_stop(SHAPES["a chain"], "{ start_timeout = 200 }", "hear('a')", function(s)
+      start(s, "hear_gaps() holt.sleep(120) hear('a')")
+      s:run(100)
+      s:eval("source", "emit('a', 1, 2)")
+      assert.equal("a1, a2", heard(s, 30))
+    end)
+  end)
+
+  it("does not stall the sender of events that have a handler", function()
+    after_stop(PAIR, "{}", "hear('a') hear('busy')", function(s)
+      s:eval("source", "emit('a', 1, 1)")
+      start(s, "hear_gaps() node:on('busy', function() end) holt.sleep(9) hear('a')")
+      s:run(1)
+      s:eval("source", "emit('busy', 1, 40, ('x'):rep(1 << 20))")
+      assert.equal("a1", heard(s))
+    end)
+  end)
+
+  it("keeps the newest within twice its buffer_bytes, and reports the others", function()
+    after_stop(PAIR, "{ buffer_bytes = 125000 }", "hear('a')", function(s)
+      start(s, "holt.sleep(3) hear_gaps() hear('a')")
+      s:run(1)
+      s:eval("source", "emit('a', 1, 5, ('x'):rep(100000))")
+      assert.equal("gap source 3, a4, a5", heard(s))
+    end)
+  end)
+
+  it("reports no gap as a member for the events of clients", function()
+    local nodes = { table.unpack(MESH) }
+    nodes[4] = { name = "client", connect = { "hub" }, client = true }
+    after_stop(nodes, MEMBERS, "hear('own')", function(s)
+      s:eval("client", "hear('a')")
+      start(s, "hear('own')")
+      s:run(10)
+      s:stop("ear")
+      s:eval("source", "emit('a', 1, 2)")
+      start(s, "hear_gaps() hear('own') holt.sleep(2)")
+      assert.equal("", heard(s))
+      assert.equal("a1, a2", s:eval("client", "table.concat(heard, ', ')"))
+    end)
+  end)
+end)
+
+describe("a node without a top level of its own", function()
+  it("gets the events that waited for its address", function()
+    local address = "127.0.0.1:" .. test.free_port()
+    local source <close> = holt.node({ name = "source", connect = address, backoff_min = 0.01 })
+    assert(source:emit("a", 1))
+    local ear <close> = holt.node({ name = "ear", listen = address })
+    test.wait_until("the event", function() return ear:stats().received == 1 end)
+    local got
+    ear:on("a", function(n) got = n end)
+    assert.equal(1, test.wait_until("the handler", function() return got end))
+  end)
+end)
+
+describe("the state of a script's start", function()
+  for ending, top_level in pairs({ returns = "holt.sleep(2)", ["says so"] = "holt.sleep(2) holt.started() holt.sleep(99)",
+    ["runs out of time"] = "holt.sleep(99)" }) do
+    it("can be awaited until its top level " .. ending, function()
+      after_stop(PAIR, "{ start_timeout = 4 }", "hear('a')", function(s)
+        start(s, "holt.go(function() require('holt.script.startup').wait() note('started') end) " .. top_level)
+        assert.equal("", heard(s, 1))
+        assert.equal("started", heard(s, ending == "runs out of time" and 4 or 2))
+      end)
+    end)
+  end
+end)
