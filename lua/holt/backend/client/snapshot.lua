@@ -8,6 +8,7 @@
 -- @module holt.backend.client.snapshot
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local targets = require("holt.backend.client.target")
 
@@ -16,6 +17,7 @@ local M = {}
 local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip when the member needs them
 local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
 local NONE, ENDED = {}, {}
+local OPENS_VIEW = { object_pairs = true, object_view = true, queue_view = true }
 
 ---@class holt.Series
 ---@field node holt.Node
@@ -29,6 +31,7 @@ local NONE, ENDED = {}, {}
 ---@field at? integer
 ---@field stamps string[]
 ---@field replies table<string, string> By read.
+---@field views? table<integer, string> The views that it has asked for and no reader has taken: their reads, by id.
 ---@field failure? holt.Error It has ended: `contended` if the function can run again.
 
 ---@type holt.SnapshotRead|nil
@@ -144,6 +147,39 @@ function M.lose(node, err)
   error(err, 0)
 end
 
+-- The member may have opened a view, although its reply has not arrived or was not used.
+---@param node holt.Node
+---@param id integer
+local function close_view(node, id)
+  ask.notify(node, "views.close", id)
+end
+
+---@param snapshot holt.SnapshotRead
+---@param reads string[]
+---@param first_id integer
+local function note_views(snapshot, reads, first_id)
+  for i, read in ipairs(reads) do
+    local _, reader = core.msgpack_decode(read)
+    if OPENS_VIEW[reader] then
+      snapshot.views = snapshot.views or {}
+      snapshot.views[first_id + i - 1] = read
+    end
+  end
+end
+
+-- The reader takes the view of the latest reply to this read.
+---@param snapshot holt.SnapshotRead
+---@param read string
+local function take_view(snapshot, read)
+  local latest = 0
+  for id, opener in pairs(snapshot.views) do
+    if opener == read then
+      latest = math.max(latest, id)
+    end
+  end
+  snapshot.views[latest], snapshot.replies[read] = nil, nil
+end
+
 ---@param snapshot holt.SnapshotRead
 ---@param target holt.Target
 ---@param reads string[]
@@ -154,6 +190,7 @@ local function fetch(snapshot, target, reads)
     snapshot.stamps, snapshot.replies = {}, {}
   end
   local id, earlier = take_ids(#reads), snapshot.stamps
+  note_views(snapshot, reads, id)
   local at, replies, stamps = M.ask(target, "reads.all", id, reads, snapshot.at, #earlier <= FEW_STAMPS and earlier or nil)
   if at == "unsure" then
     at, replies, stamps = M.ask(target, "reads.all", id, reads, snapshot.at, earlier)
@@ -192,13 +229,29 @@ function M.prefetch(target, reads)
 end
 
 ---@param target holt.Target
+---@param read string It opens a view.
+---@return string|nil reply
+---@return holt.Error? err
+local function read_opening(target, read)
+  local id = take_ids(1)
+  local unless_answered <close> = defer(function() close_view(target.node, id) end)
+  local reply, err = M.ask(target, "reads.one", id, read)
+  if reply then
+    unless_answered:dismiss()
+  end
+  return reply, err
+end
+
+---@param target holt.Target
 ---@param read string
 ---@param is_once? boolean It opens a view, so its reply serves one reader.
 ---@return string|nil reply
 ---@return holt.Error? err
 function M.read(target, read, is_once)
   local snapshot = snapshot_of(target.node)
-  if not snapshot then
+  if not snapshot and is_once then
+    return read_opening(target, read)
+  elseif not snapshot then
     return M.ask(target, "reads.one", take_ids(1), read)
   end
   local series = snapshot.series
@@ -211,7 +264,9 @@ function M.read(target, read, is_once)
     end
   end
   local reply = snapshot.replies[read]
-  snapshot.replies[read] = not is_once and reply or nil
+  if is_once then
+    take_view(snapshot, read)
+  end
   return reply
 end
 
@@ -255,6 +310,9 @@ local function conclude(snapshot, outer, thread, is_resumed, mark, has_returned,
   end
   core.forbid_waits(false)
   current = outer
+  for id in pairs(snapshot.views or NONE) do
+    close_view(snapshot.node, id)
+  end
   local raised = ...
   if not is_resumed then
     error(mark, 0)
