@@ -54,6 +54,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field scope holt.Scope
 ---@field node? holt.Node It also ends when this node closes.
 ---@field key? string The resource with the same key in the next run is its successor.
+---@field base_key? string The key without its ordinal.
 ---@field serial integer
 ---@field state holt.ScopeState
 
@@ -70,6 +71,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field kept table<any, true>
 ---@field ordinals table<string, integer> How many resources the run and its parts have added under each key.
 ---@field counts? table<string, integer> The same for a part alone.
+---@field open table<string, integer> How many of its own resources under each key have not ended.
 ---@field checks function[] See `before_active`.
 ---@field is_forced? boolean Its checks add notes, and refuse nothing.
 ---@field notes string[] What the reload that began it could not change.
@@ -95,7 +97,7 @@ local scope_count, serial = 0, 0
 ---@return holt.Scope
 local function new(number, state)
   local scope = { number = number, state = state, decided = core.gate(), pending = {}, groups = {}, keyed = {}, kept = {}, ordinals = {},
-    checks = {}, notes = {}, parts = {} }
+    open = {}, checks = {}, notes = {}, parts = {} }
   scope.run = scope
   return scope
 end
@@ -125,7 +127,7 @@ local Part = {
 ---@return holt.Scope
 function M.new_part(run)
   scope_count = scope_count + 1
-  local part = setmetatable({ number = scope_count, run = run, groups = {}, keyed = {}, kept = {}, counts = {} }, Part)
+  local part = setmetatable({ number = scope_count, run = run, groups = {}, keyed = {}, kept = {}, counts = {}, open = {} }, Part)
   table.insert(run.parts, part)
   return part
 end
@@ -370,7 +372,8 @@ function M.add_to(scope, kind, resource, node, key)
     if scope.counts then
       scope.counts[key] = (scope.counts[key] or 0) + 1
     end
-    entry.key = key .. "\0" .. scope.ordinals[key]
+    scope.open[key] = (scope.open[key] or 0) + 1
+    entry.base_key, entry.key = key, key .. "\0" .. scope.ordinals[key]
     scope.keyed[entry.key] = entry
   end
   local reason = M.process.state ~= "active" and "stop" or node and node_states[node] and "close" or "reload"
@@ -400,6 +403,38 @@ function M.add(kind, resource, node, key)
   return M.add_to(M.current() or M.process, kind, resource, node, key)
 end
 
+-- When the last resource of a key in a run has ended, the run forgets the key.
+---@param run holt.Scope
+---@param key string
+local function forget_unused(run, key)
+  local parts = {}
+  for _, each in ipairs(runs) do
+    for _, part in ipairs(each.parts) do
+      if part.run == run or part.next_run == run then
+        parts[#parts + 1] = part
+      end
+    end
+  end
+  if run.open[key] or lists.filter(parts, function(part) return part.open[key] end)[1] then
+    return
+  end
+  run.ordinals[key] = nil
+  for _, part in ipairs(parts) do
+    part.counts[key] = nil
+  end
+end
+
+---@param entry holt.ScopeEntry
+local function release_key(entry)
+  local scope, key = entry.scope, assert(entry.base_key)
+  scope.keyed[entry.key] = nil
+  scope.open[key] = scope.open[key] - 1
+  if scope.open[key] == 0 then
+    scope.open[key] = nil
+    forget_unused(scope.run, key)
+  end
+end
+
 ---The resource has ended.
 ---@param resource any
 function M.remove(resource)
@@ -409,7 +444,7 @@ function M.remove(resource)
   end
   entries[resource], entry.scope.kept[resource], entry.state = nil, nil, "closed"
   if entry.key then
-    entry.scope.keyed[entry.key] = nil
+    release_key(entry)
   end
   local groups, place = entry.scope.groups[entry.kind], entry.node or entry.scope
   if groups and groups[place] == resource then

@@ -710,9 +710,14 @@ function core.journal_read(box, position, max, filter, limit, key) end
 ---@param box userdata
 ---@param position integer
 ---@param timeout? number
+---@param reader? table The wait gives `closed` once its field `is_closed` is true.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.journal_wait(box, position, timeout) end
+function core.journal_wait(box, position, timeout, reader) end
+
+---Have each `journal_wait` look whether its reader is closed.
+---@param box userdata
+function core.journal_wake(box) end
 
 ---@param box userdata
 ---@param hash string

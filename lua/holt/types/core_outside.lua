@@ -80,7 +80,3 @@ function core.probe_steps(node, most, boot, sequence) end
 ---@param node holt.Node
 ---@return table<integer, table>
 function core.probe_graph(node) end
-
----Have each `journal_wait` look whether its reader is closed.
----@param box userdata
-function core.journal_wake(box) end
