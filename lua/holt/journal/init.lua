@@ -3,6 +3,7 @@
 -- @module holt.journal
 local arguments = require("holt.util.arguments")
 local authors = require("holt.journal.authors")
+local closing = require("holt.util.closing")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -284,7 +285,7 @@ function Log:close(opts)
     return false
   end
   end_use(self)
-  return timed.call("log:close", timeout, function()
+  return timed.call("log:close", timeout, closing.complete, function()
     core.journal_close(self[1])
     self.events:fire("closed")
     return true

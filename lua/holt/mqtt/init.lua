@@ -5,6 +5,7 @@
 -- @module holt.mqtt
 local arguments = require("holt.util.arguments")
 local canonical = require("holt.util.canonical")
+local closing = require("holt.util.closing")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -204,8 +205,11 @@ local function close(self, timeout)
   self.is_closed, link.clients = true, link.clients - 1
   link.subscriber:leave(self.intakes)
   if link.clients == 0 then
-    link.publisher:flush(timeout)
-    link.publisher:close()
+    local deadline = core.now() + timeout
+    closing.complete(function()
+      link.publisher:flush(math.max(0, deadline - core.now()))
+      link.publisher:close()
+    end)
   end
 end
 
@@ -253,9 +257,7 @@ function Client:__tostring()
 end
 
 options.check_self(Client, "mqtt", "publish flush subscribe status close")
-function Client:__close()
-  self:close()
-end
+Client.__close = closing.metamethod(Client.close)
 
 ---@param first? string|table
 ---@param second? table

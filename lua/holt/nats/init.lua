@@ -4,6 +4,7 @@
 -- @module holt.nats
 local arguments = require("holt.util.arguments")
 local canonical = require("holt.util.canonical")
+local closing = require("holt.util.closing")
 local config = require("holt.nats.config")
 local connection = require("holt.nats.connection")
 local core = require("holt.core")
@@ -200,22 +201,20 @@ local function close(self, timeout)
   if self.is_closed then
     return false
   end
-  local line, left = self.connection, 0
+  local line, deadline = self.connection, core.now() + timeout
   self.is_closed = true
   for part in pairs(self.parts) do
     part:close()
   end
-  do
-    local _ <close> = defer(function()
-      scope.remove(self)
-      line.clients[self] = nil
-      left = next(line.clients) and 0 or line:close()
-    end)
+  local left = closing.complete(function()
     local is_shared = next(line.clients) ~= self or next(line.clients, self) ~= nil
     if line.queued > line.confirmed and not is_shared then
-      line:await_pong(line.queued + 1, line.queued, core.now() + timeout)
+      line:await_pong(line.queued + 1, line.queued, deadline)
     end
-  end
+    scope.remove(self)
+    line.clients[self] = nil
+    return next(line.clients) and 0 or line:close()
+  end)
   if left > 0 then
     local cause = line.dialer.problem and "; " .. line.dialer.problem.message or ""
     return fail(self, line:error("unknown", "the client has closed with %d messages that the server has not confirmed%s", left, cause))
@@ -236,9 +235,7 @@ local function close_aloud(self, timeout)
   end
 end
 
-function Client:__close()
-  close_aloud(self)
-end
+Client.__close = closing.metamethod(close_aloud)
 
 function Client:__tostring()
   return ("holt.nats (%s)"):format(self.connection.config.name)

@@ -6,6 +6,7 @@ local arguments = require("holt.util.arguments")
 local attempts = require("holt.workflow.attempts")
 local audit = require("holt.workflow.audit")
 local callable = require("holt.util.callable")
+local closing = require("holt.util.closing")
 local controls = require("holt.workflow.controls")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -62,19 +63,19 @@ function Workflow:close(opts)
   if self.adoption then
     self.adoption:close()
   end
-  for _, workers in ipairs(self.workers) do
-    local _, err = workers:close(deadline and { timeout = math.max(0, deadline - core.now()) })
-    is_late = is_late or err ~= nil
-  end
+  closing.complete(function()
+    for _, workers in ipairs(self.workers) do
+      local _, err = workers:close(deadline and { timeout = math.max(0, deadline - core.now()) })
+      is_late = is_late or err ~= nil
+    end
+  end)
   if is_late then
     return errors.fail("timeout", ("workflow '%s': steps still run after %g s; no further run is taken"):format(self.name, timeout))
   end
   return was_open
 end
 
-function Workflow:__close()
-  self:close()
-end
+Workflow.__close = closing.metamethod(Workflow.close)
 
 ---@return string
 function Workflow:__tostring()
