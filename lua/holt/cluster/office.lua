@@ -149,7 +149,7 @@ function M.on_leader(node, f)
   end
   local self = M.new(node, f)
   self.record = records.of_script(node, "leader", "on_leader", f)
-  scope.add(ON_LEADER, self, node, "")
+  records.tie(self.record, scope.add(ON_LEADER, self, node, ""))
   return self
 end
 

@@ -9,6 +9,7 @@
 local Server = require("holt.http.server")
 local arguments = require("holt.util.arguments")
 local callable = require("holt.util.callable")
+local closing = require("holt.util.closing")
 local connections = require("holt.script.connections")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -77,6 +78,10 @@ local function check_self(self, name)
   end
 end
 
+local function is_serving(self)
+  return not self.server.is_closed
+end
+
 -- A function of the script, with its calls recorded. Any other value stays as it is.
 local function recorded(self, kind, name, f)
   f = callable.to_function(f)
@@ -84,6 +89,7 @@ local function recorded(self, kind, name, f)
     return f
   end
   local record = records.of(self.node, kind, name, f)
+  records.tie(record, self, is_serving)
   if kind == "route" then
     return function(...)
       return invoke.ask(record, f, ...)
@@ -177,13 +183,14 @@ end
 
 function Web:close(opts)
   check_self(self, "close")
-  close(self.server, arguments.timeout_option("web:close", opts) or drain.timeout_of(self.node))
-  scope.remove(self)
+  local deadline = core.now() + (arguments.timeout_option("web:close", opts) or drain.timeout_of(self.node))
+  closing.complete(function()
+    close(self.server, math.max(0, deadline - core.now()))
+    scope.remove(self)
+  end)
 end
 
-function Web:__close()
-  self:close()
-end
+Web.__close = closing.metamethod(Web.close)
 
 function Web:__tostring()
   return ("holt.web (%s)"):format(self.url)

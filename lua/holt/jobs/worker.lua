@@ -13,6 +13,7 @@
 -- - They replace the workers of a former run: each begins once there is room beside the jobs that those still work on.
 -- @module holt.jobs.worker
 local arguments = require("holt.util.arguments")
+local closing = require("holt.util.closing")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -552,16 +553,15 @@ function Workers:close(opts)
   end
   self.is_closed = true
   stop_taking(self)
+  local unless_joined <close> = defer(function() self.is_closed = false end) -- The next call waits again.
   if not join(self, timeout, core.current()) then
-    self.is_closed = false -- The next call waits again.
     return errors.fail("timeout", ("queue '%s': jobs still run after %g s; no further job is taken"):format(self.queue.name, timeout))
   end
+  unless_joined:dismiss()
   return true
 end
 
-function Workers:__close()
-  self:close()
-end
+Workers.__close = closing.metamethod(Workers.close)
 
 ---Take no job for so many seconds. Jobs under way go on.
 ---@param seconds number
@@ -653,7 +653,7 @@ function M.new(queue, settings, f, lease, lease_after)
     local is_paused = self.resumes > 0 and self.resumes > core.now()
     return is_paused or self.is_over()
   end
-  scope.add(WORKER, self, queue.node, queue.name)
+  self.entry = records.tie(self.record, scope.add(WORKER, self, queue.node, queue.name))
   return self
 end
 

@@ -346,13 +346,14 @@ function M.add(log, method, name, f, given)
   log.handlers[#log.handlers + 1] = handler
   records.add_backlog(handler.record, handler, backlog_of)
   if handler.group then -- its lock orders it after its predecessor
-    scope.add(HANDLER, handler, log.node)
+    records.tie(handler.record, scope.add(HANDLER, handler, log.node))
     offices.at_term_end(log.node, function()
       take_off(log, handler)
     end)
     return log
   end
-  scope.add(HANDLER, handler, log.node, table.concat({ log.name, full, given.cursor or "", not given.cursor and given.key or "" }, "\0"))
+  local key = table.concat({ log.name, full, given.cursor or "", not given.cursor and given.key or "" }, "\0")
+  records.tie(handler.record, scope.add(HANDLER, handler, log.node, key))
   return log
 end
 

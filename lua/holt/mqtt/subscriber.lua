@@ -13,6 +13,7 @@ local defer = require("holt.util.defer")
 local dialer = require("holt.connector.dialer")
 local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
+local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -391,17 +392,20 @@ local INTAKE = scope.kind({
 function Subscriber:add(intake, node, timeout)
   intake.subscriber, intake.state, intake.answered = self, "noted", core.gate()
   intake.identifier = core.checksum(0, intake.filter) % IDENTIFIER_MAX + 1
-  scope.add(INTAKE, intake, node)
+  records.tie(intake.record or records.NONE, scope.add(INTAKE, intake, node))
+  local unless_added <close> = defer(function()
+    scope.remove(intake)
+    self:remove(intake)
+  end)
   if intake.state == "active" and not (self.current and self.current == core.current()) then
     intake.is_awaited = true
     intake.answered:wait(timeout or self.settings.timeout)
     intake.is_awaited = false
   end
   if intake.err then
-    scope.remove(intake)
-    self:remove(intake)
     return nil, intake.err
   end
+  unless_added:dismiss()
   return true
 end
 

@@ -408,7 +408,7 @@ function M.new(address, given, handler)
   local self = setmetatable({ port = port, address = port.listener:address(), settings = settings, handler = handler, plan = plan,
     context = context, is_draining = false, owner = scope.current() }, Server)
   self.record = handler and records.of_script(nil, "connection", self.address, handler --[[@as function]])
-  scope.add(SERVER, self)
+  records.tie(self.record or records.NONE, scope.add(SERVER, self))
   return self
 end
 

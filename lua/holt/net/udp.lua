@@ -178,7 +178,7 @@ local function register(self, owner)
     self.record = records.of(nil, "datagram", self.port.address, self.handler, owner)
     records.add_backlog(self.record, self.port, backlog_of)
   end
-  scope.add_to(owner, UDP, self)
+  records.tie(self.record or records.NONE, scope.add_to(owner, UDP, self))
 end
 
 ---@param self holt.UdpSocketState

@@ -374,6 +374,12 @@ function M.poll(watch)
   return self
 end
 
+---@param watch table
+---@return boolean
+local function is_open(watch)
+  return not watch.is_over
+end
+
 ---The running coroutine begins a `for` loop.
 ---@param watch table
 ---@param caller? debuginfo The function with the loop. The record is named after its line.
@@ -389,6 +395,7 @@ function M.begin(watch, caller)
   watch.place = ("%s:%d"):format(caller.short_src, caller.currentline)
   local record = records.of(watch.map.node, "watch", watch.map.name, watch.place)
   records.add_backlog(record, watch, backlog_of)
+  records.tie(record, watch, is_open)
   local self = new(watch, record)
   if self.run then
     record.ends_by_error, record.has_ended = true, nil

@@ -232,7 +232,8 @@ function M.new(pool, siblings, channels, f, given)
   if not pool.is_closed then
     siblings[self] = true
     local key = ("%s\0%s\0%s"):format(pool.target.label, pool.target.keywords.user, sql)
-    self.is_heir = scope.add(LISTENER, self, nil, key).state == "preparing" and former_of(self) ~= nil
+    local entry = records.tie(self.spawner.record, scope.add(LISTENER, self, nil, key))
+    self.is_heir = entry.state == "preparing" and former_of(self) ~= nil
   end
   local line = siblings[self] and not self.is_heir and (self.line or open_line(self, false))
   if line then

@@ -637,7 +637,7 @@ function M.new(node, text, given, f, level)
   self.office = given.leader and offices.new(node, function()
     serve(self)
   end) or nil
-  scope.add(SCHEDULE, self, node, self.id)
+  records.tie(self.record, scope.add(SCHEDULE, self, node, self.id))
   return self
 end
 

@@ -65,6 +65,10 @@ local function check_name(self, what, name)
   end
 end
 
+local function is_listening(listener)
+  return lists.find(listener.emitter.handlers[listener.name] or {}, listener)
+end
+
 -- The events of a listener that wait for the bound.
 local function backlog_of(listener)
   local bound, count = listener.emitter.bounded, 0
@@ -73,7 +77,7 @@ local function backlog_of(listener)
       count = count + 1
     end
   end
-  return lists.find(listener.emitter.handlers[listener.name], listener) and count or 0
+  return is_listening(listener) and count or 0
 end
 
 ---@param self holt.Emitter
@@ -90,6 +94,7 @@ local function add(self, method, name, f)
   local listener = { f = f, is_once = is_once, what = "listener", owner = owner, node = self.node, emitter = self, name = name }
   listener.record = records.of_script(self.node, "listener", ("%s %s"):format(self.what, name), f, owner)
   records.add_backlog(listener.record, listener, backlog_of)
+  records.tie(listener.record, listener, is_listening)
   list[#list + 1] = listener -- It is a holt.Spawner.
   if run then
     scope.group(run, LISTENER).members[self] = true
@@ -145,6 +150,11 @@ function Emitter:off(name, f)
   local kept = lists.filter(list, function(handler) return f and handler ~= first end)
   set_handlers(self, name, kept)
   return #kept < #list
+end
+
+---Take all handlers away, without telling `on_change`.
+function Emitter:clear()
+  self.handlers = {}
 end
 
 -- The handlers that hear an event now; those of `once` are taken away. Handlers of a reload that has not succeeded yet hear nothing.

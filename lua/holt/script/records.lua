@@ -1,7 +1,8 @@
 --- One record for each handler of the script, of every kind: its calls, errors, time, allocation and backlog.
 --
 -- - Handlers with the same node, kind, name and place share a record. Beyond the limits, further names share the record "(others)".
--- - After a reload a handler continues the record of its predecessor. A record without a successor goes when its calls have ended.
+-- - After a reload a handler continues the record of its predecessor.
+-- - A record goes when its handlers are removed, or have no successor, and its calls have ended.
 -- - runtime/script/record.h counts and measures the calls.
 -- @module holt.script.records
 local core = require("holt.core")
@@ -16,6 +17,7 @@ local M = {}
 
 local NAMES_MAX = 64 -- Records for one place in the code.
 local RECORDS_MAX = 500 -- Records of one node, besides one "(others)" for each kind.
+local PRUNE_EVERY = 64 -- Registrations beyond a limit between two searches for unused records, while these find none.
 local NAME_BYTES, MESSAGE_BYTES = 200, 300
 local OTHERS, NOWHERE = "(others)", "?"
 local WEAK_KEYS = { __mode = "k" }
@@ -24,6 +26,8 @@ local WEAK_KEYS = { __mode = "k" }
 M.KINDS = { event = "input", service = "input", job = "input", workflow = "input", step = "input", route = "input", watch = "input",
   journal = "input", listener = "input", subscription = "input", datagram = "input", timer = "clock", schedule = "clock",
   task = "lasting", connection = "lasting", leader = "lasting", hook = "lasting" }
+
+local HELD_BY_CORE = { event = true, service = true }
 
 ---@class holt.HandlerRecord
 ---@field kind string
@@ -38,6 +42,8 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field ends_by_error? boolean It is a loop in a background task, which nothing starts again.
 ---@field has_ended? boolean
 ---@field backlogs table<any, fun(source: any, node: any): integer|nil>
+---@field handlers? table<any, fun(handler: any): any> See `tie`.
+---@field is_tied? boolean Its latest handler is among `handlers`.
 
 ---@class holt.HandlerFigures
 ---@field kind string
@@ -59,6 +65,7 @@ M.KINDS = { event = "input", service = "input", job = "input", workflow = "input
 ---@field by_name table<string, holt.HandlerRecord[]> By kind and name.
 ---@field counts table<string, integer> By place.
 ---@field pruned_for? holt.Scope
+---@field overflows integer Registrations beyond a limit since a record last went.
 
 ---@class holt.Node
 ---@field error_count? integer The errors of all its handlers.
@@ -80,7 +87,7 @@ local last_id = 0
 ---@return holt.RecordSet
 local function set_of(node)
   local key = node or scope.process
-  sets[key] = sets[key] or { list = {}, by_name = {}, counts = {} }
+  sets[key] = sets[key] or { list = {}, by_name = {}, counts = {}, overflows = 0 }
   return sets[key]
 end
 
@@ -96,22 +103,46 @@ end
 
 ---@param record holt.HandlerRecord
 ---@return boolean
+local function has_handler(record)
+  if not record.is_tied then
+    return true
+  end
+  for handler, is_open in pairs(record.handlers) do
+    if is_open(handler) then
+      return true
+    end
+  end
+  return record.has_ended == true
+end
+
+---@param record holt.HandlerRecord
+---@return boolean
 local function is_in_use(record)
+  local _, running, _, _, _, _, is_held = core.record_read(record.counters)
   for owner in pairs(record.places) do
     if owner.state == "closed" then
       record.places[owner] = nil
     end
+    is_held = is_held or owner.state == "preparing"
   end
-  return next(record.places) ~= nil or select(2, core.record_read(record.counters)) > 0
+  if running > 0 then
+    return true
+  elseif next(record.places) == nil then
+    return false
+  elseif HELD_BY_CORE[record.kind] then
+    return is_held
+  end
+  return has_handler(record)
 end
 
--- Drop the records of former runs of the script.
+-- Drop the records of removed handlers, and of former runs of the script.
 ---@param set holt.RecordSet
-local function prune(set)
-  local kept = lists.filter(set.list, is_in_use)
+---@param spared? holt.HandlerRecord
+local function prune(set, spared)
+  local kept = lists.filter(set.list, function(record) return record == spared or is_in_use(record) end)
   set.pruned_for = scope.latest
   if #kept < #set.list then
-    set.list, set.by_name, set.counts = {}, {}, {}
+    set.list, set.by_name, set.counts, set.overflows = {}, {}, {}, 0
     for _, record in ipairs(kept) do
       insert(set, record)
     end
@@ -144,10 +175,25 @@ local function new(node, kind, name, place)
   return record
 end
 
+-- At a limit, the records of removed handlers give way to a new one.
+---@param set holt.RecordSet
+---@param place string
+local function make_room(set, place)
+  if (set.counts[place] or 0) >= NAMES_MAX or #set.list >= RECORDS_MAX then
+    set.overflows = set.overflows + 1
+    if set.overflows % PRUNE_EVERY == 1 then
+      prune(set)
+    end
+  end
+end
+
 ---@return holt.HandlerRecord
 local function register(node, kind, name, place, owner)
   local set = set_of(node)
   local record = find(set, kind, name, place, owner)
+  if not record then
+    make_room(set, place)
+  end
   if not record and (set.counts[place] or 0) >= NAMES_MAX then
     name = OTHERS
     record = find(set, kind, name, place, owner)
@@ -157,9 +203,9 @@ local function register(node, kind, name, place, owner)
     record = find(set, kind, name, place, owner)
   end
   record = record or new(node, kind, name, place)
-  record.place, record.places[owner] = place, place
+  record.place, record.places[owner], record.is_tied = place, place, false
   if set.pruned_for ~= scope.latest then
-    prune(set)
+    prune(set, record)
   end
   return record
 end
@@ -191,6 +237,27 @@ function M.of_script(node, kind, name, f, owner)
     return M.NONE
   end
   return M.of(node, kind, name, f, owner)
+end
+
+---@param entry holt.ScopeEntry
+---@return boolean
+local function is_registered(entry)
+  return entry.state ~= "closed"
+end
+
+---For a handler that can be removed: its record lasts only as long as it, or another of the record's handlers, lives and is open.
+---Handlers of events and services need no such call.
+---@generic T
+---@param record holt.HandlerRecord
+---@param handler T Without `is_open`, the entry of a resource in its scope.
+---@param is_open? fun(handler: any): any
+---@return T handler
+function M.tie(record, handler, is_open)
+  if record ~= M.NONE then
+    record.handlers = record.handlers or setmetatable({}, WEAK_KEYS)
+    record.handlers[handler], record.is_tied = is_open or is_registered, true
+  end
+  return handler
 end
 
 ---@param id? integer By default that of the running task.

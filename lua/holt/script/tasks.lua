@@ -32,6 +32,7 @@ end
 ---@field private is_waiting boolean
 ---@field private is_over boolean
 ---@field private spawner holt.Spawner
+---@field private series? table Of `holt.every`.
 local Timer = {}
 Timer.__index = Timer
 
@@ -44,6 +45,9 @@ function Timer:cancel()
   self.is_over = true
   if self.is_waiting then
     self.task:cancel()
+  end
+  if self.is_waiting and self.series then
+    scope.remove(self.series)
   end
   return true
 end
@@ -132,7 +136,8 @@ function M.every(seconds, f)
     scope.add(SERIES, series, nil, tostring(seconds))
   end
   local record = records.of_script(nil, "timer", ("every %g s"):format(seconds), f)
-  return new_timer("holt.every", record, f, function(timer)
+  local made = new_timer("holt.every", record, f, function(timer)
+    local _ <close> = defer(scope.remove, series)
     local due = now() + seconds
     while not timer.is_over do
       timer.is_waiting = true
@@ -158,6 +163,8 @@ function M.every(seconds, f)
       due = due + seconds * math.max(1, math.floor(late / seconds) + 1)
     end
   end)
+  made.series = series
+  return records.tie(record, made, Timer.is_active)
 end
 
 local function check_functions(what, functions)

@@ -102,6 +102,7 @@ function Object:close()
     count_listeners(self, event, 0)
   end
   self.listening = nil
+  self.events:clear()
   return true
 end
 

@@ -111,6 +111,7 @@ end
 local function handler_of(workflow, call)
   local name = ("%s %s"):format(workflow.name, call.name)
   local handler = records.of(workflow.node, "step", name, call.f, workflow.owner)
+  records.tie(handler, workflow.workers[1].entry)
   if handler.name == name then
     workflow.step_records[call.name] = handler
   end
