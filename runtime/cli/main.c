@@ -33,10 +33,12 @@ struct program {
   bool has_ended;
 };
 
-/* Calls its upvalue, a Lua function that starts a shell. The shell gets the original limit of open files. */
+/* Calls its upvalue, a Lua function that starts a shell. The shell gets the original limit of open files,
+ * and SIGPIPE ends it. */
 static int l_start_shell(lua_State *L) {
   lua_pushvalue(L, lua_upvalueindex(1));
   lua_insert(L, 1);
+  holt_env_uv_survive_writes();
   bool is_lent = holt_limits_lend();
   int rc = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0);
   if (is_lent) holt_limits_return();
@@ -150,7 +152,7 @@ static void leave_hung_disk(struct holt_env *env) {
 
 int main(int argc, char **argv) {
   holt_cli_fork_init();
-  signal(SIGPIPE, SIG_IGN); /* a reader that left shows as a failed write */
+  holt_env_uv_survive_writes(); /* a reader that left shows as a failed write */
   setvbuf(stdout, NULL, _IOLBF, BUFSIZ);
   holt_limits_raise_files();
   struct holt_env *env = holt_env_uv_new();

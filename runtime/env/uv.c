@@ -252,18 +252,32 @@ static void hold_standard_streams(void) {
     if (fcntl(fd, F_GETFD) < 0 && errno == EBADF && open("/dev/null", O_RDWR) < 0) return;
 }
 
-/* A write to a closed pipe, or beyond the file size limit, must fail with an error instead of a signal that
- * ends the process. If the program has its own handler for the latter signal, it stays. */
-static void survive_writes(void) {
-  struct sigaction theirs;
-  signal(SIGPIPE, SIG_IGN);
-  if (sigaction(SIGXFSZ, NULL, &theirs) == 0 && theirs.sa_handler == SIG_DFL) signal(SIGXFSZ, SIG_IGN);
+static void write_signal_cb(int number) {
+  (void)number;
+}
+
+static bool has_action(int number, void (*action)(int)) {
+  struct sigaction now;
+  return sigaction(number, NULL, &now) == 0 && now.sa_handler == action;
+}
+
+/* The signals are caught, not ignored: a child inherits that a signal is ignored, but no handler. */
+void holt_env_uv_survive_writes(void) {
+  struct sigaction ours = {.sa_handler = write_signal_cb, .sa_flags = SA_RESTART};
+  sigaction(SIGPIPE, &ours, NULL);
+  if (has_action(SIGXFSZ, SIG_DFL)) sigaction(SIGXFSZ, &ours, NULL);
+}
+
+/* The handler may lie in a library that is unloaded before the process has made its last write. */
+static __attribute__((destructor)) void remove_write_handler(void) {
+  if (has_action(SIGPIPE, write_signal_cb)) signal(SIGPIPE, SIG_IGN);
+  if (has_action(SIGXFSZ, write_signal_cb)) signal(SIGXFSZ, SIG_IGN);
 }
 
 struct holt_env *holt_env_uv_new(void) {
   hold_standard_streams();
   holt_log_set_clock(log_clock);
-  survive_writes();
+  holt_env_uv_survive_writes();
   struct holt_uv *uv = holt_realloc(NULL, sizeof *uv);
   memset(
       uv, 0,

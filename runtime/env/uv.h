@@ -8,6 +8,11 @@
  * that is closed is opened on /dev/null. */
 struct holt_env *holt_env_uv_new(void);
 
+/* Make a write to a closed pipe, or beyond the limit of a file's size, fail with an error instead of ending
+ * the process; in child programs both signals keep their default. A program's own handler for SIGXFSZ stays.
+ * A new env does this. Call it again before system(3), because some libraries ignore SIGPIPE. */
+void holt_env_uv_survive_writes(void);
+
 /* Streams, listeners, child processes and directories that are open: what a test must have closed at its end.
  */
 struct holt_env_uv_open {
