@@ -197,3 +197,17 @@ describe("a connection that the former script serves", function()
     end
   end
 end)
+
+it("a reload reads the files of time zones again", function()
+  local function install(zone)
+    local file <close> = assert(io.open("/usr/share/zoneinfo/Etc/" .. zone, "rb"))
+    test.write("Town", file:read("a"))
+  end
+  install("GMT-6")
+  local code = HEAD .. "offset = holt.time.format(0, { zone = 'Town', pattern = '%z' })"
+  local a = test.start({ name = "a", script = code, env = { TZDIR = test.folder() } })
+  assert.equal("+0600", a:eval("offset"))
+  install("GMT-5")
+  assert.equal(0, (a:holt("reload"):wait()))
+  assert.equal("+0500", a:eval("offset"))
+end)

@@ -13,6 +13,7 @@ local lists = require("holt.util.lists")
 local log = require("holt.log")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
+local prompt = require("holt.script.prompt")
 local session = require("holt.control.session")
 local wide = require("holt.util.wide")
 
@@ -53,7 +54,7 @@ function operations.eval(context, request)
   if not chunk then
     error(errors.new("script_error", tostring(problem)), 0)
   end
-  return chunk()
+  return prompt.call(chunk)
 end
 
 ---Everything about the node, as `holt status --json` shows it, and the `pid` of its process.

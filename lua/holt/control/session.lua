@@ -13,6 +13,7 @@ local errors = require("holt.errors")
 local jsonable = require("holt.util.jsonable")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local prompt = require("holt.script.prompt")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
 
@@ -247,7 +248,7 @@ function Session:run(request)
       if self.is_canceled then
         error(errors.new("canceled", "interrupted"), 0)
       end
-      return chunk(function(locals)
+      return prompt.call(chunk, function(locals)
         tables.assign(self.kept, locals)
       end)
     end, function(value)

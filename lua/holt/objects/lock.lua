@@ -534,7 +534,7 @@ local function find_former(node, name, limit, run)
     for hold in pairs(lease.name == name and holds(lease) and lease.holds or {}) do
       local taker = hold.taker
       is_own = is_own or taker.scope == run
-      is_former = is_former or taker.scope ~= scope.process and taker.scope.number < run.number
+      is_former = is_former or scope.precedes(taker.scope, run)
       is_top = is_top or taker.role == "top"
     end
     if is_former and not is_own and is_top and lease.limit == limit then

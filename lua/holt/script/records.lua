@@ -149,6 +149,16 @@ local function prune(set, spared)
   end
 end
 
+-- Whether only the scopes that `owner` replaces have registered this record.
+local function is_left_behind(record, owner)
+  for other in pairs(record.places) do
+    if not scope.precedes(other, owner) then
+      return false
+    end
+  end
+  return true
+end
+
 -- The record at this place. An edit moves lines, so a reload also takes one of the same name that it has not registered yet.
 ---@return holt.HandlerRecord|nil
 local function find(set, kind, name, place, owner)
@@ -157,7 +167,7 @@ local function find(set, kind, name, place, owner)
   for _, record in ipairs(set.by_name[kind .. " " .. name] or M.NONE) do
     if (record.places[owner] or record.place) == place then
       return record
-    elseif may_move and not (record.places[owner] or record.places[scope.process]) then
+    elseif may_move and is_left_behind(record, owner) then
       moved = moved or record
     end
   end
