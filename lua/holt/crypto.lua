@@ -57,6 +57,7 @@ end
 ---@field package state holt.CoreHash
 local Hash = {}
 Hash.__index = Hash
+Hash.__name = "holt.hash"
 
 ---@param text string
 ---@return holt.Hash

@@ -169,6 +169,7 @@ end
 ---@class holt.File
 local File = {}
 File.__index = File
+File.__name = "holt.file"
 
 local function check_mode(self, method, is_reading)
   if (self.mode == "r") ~= is_reading then

@@ -100,6 +100,7 @@ end
 ---@class holt.Metric
 local Metric = {}
 Metric.__index = Metric
+Metric.__name = "holt.metric"
 
 local function key_of(labels, level)
   if labels == nil then

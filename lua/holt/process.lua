@@ -30,6 +30,7 @@ local RUN_RULES = {
 ---@class holt.Pipe
 local Pipe = {}
 Pipe.__index = Pipe
+Pipe.__name = "holt.pipe"
 
 local function until_end(self, text, err)
   if text then
@@ -64,6 +65,10 @@ function Pipe:write(text, opts)
   return self.stream:write("", timeout) -- waits until the system has all of it, so that a close cuts nothing off
 end
 
+function Pipe:__close()
+  self:close()
+end
+
 function Pipe:close()
   self.stream:close()
 end
@@ -73,6 +78,7 @@ end
 ---@class holt.Child
 local Child = {}
 Child.__index = Child
+Child.__name = "holt.child"
 
 function Child:wait(opts)
   local timeout = arguments.unwrap_timeout("child:wait", opts)

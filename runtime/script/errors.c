@@ -332,6 +332,12 @@ void holt_script_note_joined(struct holt_script *script, lua_State *co, const ch
   call_hook(script, joined_body, &failure);
 }
 
+void holt_lua_note_unsendable(lua_State *L) {
+  if (!push_hook(L, "unsendable")) return;
+  lua_pushvalue(L, -2);
+  lua_call(L, 1, 0);
+}
+
 void holt_lua_pass_error(lua_State *L, int at) {
   if (!push_hook(L, "for_caller")) return;
   lua_pushvalue(L, at);

@@ -246,7 +246,8 @@ void holt_script_report(struct holt_script *script, lua_State *co, const char *w
 void holt_script_set_sink(lua_State *L);
 
 /* The hooks for failures that do not go to the sink are the table on top of L's stack, which is popped:
- * returned(err, what), for_caller(err) and joined(err, traceback, what). None of them may wait. */
+ * returned(err, what), for_caller(err), joined(err, traceback, what) and unsendable(err). None of them may
+ * wait. */
 void holt_script_set_failure_hooks(lua_State *L);
 /* As holt_script_report, for a task whose failure goes to the task that joins it. */
 void holt_script_note_joined(struct holt_script *script, lua_State *co, const char *what);
@@ -257,6 +258,9 @@ static inline bool holt_lua_has_failed(lua_State *co, int count) {
 /* A function without a caller has returned `nil, err`; its `count` results are on top of `co`. `what` names
  * it; NULL: the record of the task that has just ended does. */
 void holt_script_log_failure(struct holt_script *script, lua_State *co, int count, const char *what);
+/* A value could not be sent or stored, with the error on top of L's stack, which stays there. It is logged
+ * with the script's line if the value is the cause. May raise. */
+void holt_lua_note_unsendable(lua_State *L);
 /* Replace the error at `at`, which a handler has returned, by the one for its caller. May raise. */
 void holt_lua_pass_error(lua_State *L, int at);
 

@@ -151,6 +151,8 @@ void holt__task_ready(struct holt_task *task);
 bool holt__is_task_coroutine(lua_State *L, int index);
 /* Replace coroutine.resume, wrap and close by those that pass a park on. */
 void holt__coroutine_install(lua_State *L);
+/* Only for a state of our own: a host has its own function for warnings. May raise. */
+void holt__warnings_install(lua_State *L);
 /* Free the idle coroutines. */
 void holt__tasks_free_pool(struct holt_script *script);
 /* Cancel the wait of every parked task and free all tasks. */

@@ -117,11 +117,26 @@ static int l_load_plainly(lua_State *L) {
   return lua_tocfunction(L, lua_upvalueindex(1))(L);
 }
 
-static void wrap_load(lua_State *L, const char *name) {
+static int ipairs_end(lua_State *L, int status, lua_KContext context) {
+  (void)L;
+  (void)status;
+  (void)context;
+  return 3;
+}
+
+/* Upvalue 1 is Lua's ipairs, which would show the userdata that a handle has at [1]. */
+static int l_ipairs(lua_State *L) {
+  if (luaL_getmetafield(L, 1, "__holt_ipairs") == LUA_TNIL) return lua_tocfunction(L, lua_upvalueindex(1))(L);
+  lua_pushvalue(L, 1);
+  lua_callk(L, 1, 3, 0, ipairs_end);
+  return 3;
+}
+
+static void wrap_global(lua_State *L, const char *name, lua_CFunction wrapper) {
   int top = lua_gettop(L);
   lua_getglobal(L, name);
   if (lua_iscfunction(L, -1) && lua_getupvalue(L, -1, 1) == NULL) { /* else the host has replaced it */
-    lua_pushcclosure(L, l_load_plainly, 1);
+    lua_pushcclosure(L, wrapper, 1);
     lua_setglobal(L, name);
   }
   lua_settop(L, top);
@@ -145,8 +160,9 @@ static void install(lua_State *L, struct holt_script *script) {
   holt__coroutine_install(L);
   holt__hooks_install(L);
   holt__coverage_install(L);
-  wrap_load(L, "load");
-  wrap_load(L, "loadfile");
+  wrap_global(L, "load", l_load_plainly);
+  wrap_global(L, "loadfile", l_load_plainly);
+  wrap_global(L, "ipairs", l_ipairs);
 }
 
 struct holt_script *holt_script_attach(lua_State *L, struct holt_env *env) {
@@ -196,6 +212,7 @@ static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_siz
 static int l_open(lua_State *L) {
   struct holt_script *script = lua_touserdata(L, 1);
   luaL_openlibs(L);
+  holt__warnings_install(L);
   install(L, script);
   holt__collector_init(&script->collector, L);
   script->reclaim.is_due = true;

@@ -30,6 +30,7 @@ local CANCEL_AGAIN = 1 -- seconds
 ---@field formers? holt.ScopeEntry[] Its predecessors, until they have ended.
 local Office = {}
 Office.__index = Office
+Office.__name = "holt.on_leader"
 
 ---@param self holt.Office
 ---@param before? holt.Gate

@@ -178,6 +178,7 @@ local streams = setmetatable({}, { __mode = "k" }) -- response -> its call
 ---@class holt.HttpResponse
 local Response = {}
 Response.__index = Response
+Response.__name = "holt.response"
 
 function Response:json()
   local value, err = json.decode(self.body or error("response:json: a response with stream = true has no body; use response:read()", 2))

@@ -9,6 +9,7 @@ local json = require("holt.json")
 local options = require("holt.util.options")
 local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
+local unsendable = require("holt.util.unsendable")
 
 local HEAD = "Content-Type: text/event-stream\r\nCache-Control: no-cache, no-transform\r\nConnection: close\r\n"
 local SEND_RULES = { event = { "string" }, id = { "string|integer" }, timeout = { "seconds" } }
@@ -17,6 +18,7 @@ local QUIET = 15 -- seconds between two comments, which keep proxies from closin
 ---@class holt.EventStream
 local Stream = {}
 Stream.__index = Stream
+Stream.__name = "holt.event_stream"
 
 -- In one piece, as several tasks may send.
 local function write(connection, text, timeout)
@@ -50,7 +52,7 @@ function Stream:send(value, opts)
     text, err = json.encode(value)
   end
   if not text then
-    return nil, err
+    return unsendable.pass(nil, err)
   end
   lines[#lines + 1] = "data: " .. text:gsub("\r\n?", "\n"):gsub("\n", "\ndata: ") .. "\n\n"
   self.connection:breathe()

@@ -14,6 +14,7 @@ local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 local semaphore = require("holt.util.semaphore")
 local timed = require("holt.util.timed")
+local unsendable = require("holt.util.unsendable")
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
 local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
@@ -26,6 +27,7 @@ local FAREWELL = 1 -- seconds that the client has to confirm a close
 ---@class holt.WebSocket
 local Socket = {}
 Socket.__index = Socket
+Socket.__name = "holt.websocket"
 
 local function over(self, code)
   self.code = self.code or code
@@ -134,7 +136,7 @@ function Socket:send(value, is_binary, opts)
     text, err = json.encode(value)
   end
   if not text then
-    return nil, err
+    return unsendable.pass(nil, err)
   end
   self.connection:breathe()
   if self.code then
@@ -142,6 +144,10 @@ function Socket:send(value, is_binary, opts)
   end
   local is_text = not is_binary and utf8.len(text)
   return write(self, self.framer:frame(is_text and "text" or "binary", text), timeout)
+end
+
+function Socket:__close()
+  self:close()
 end
 
 function Socket:close(code, reason, opts)

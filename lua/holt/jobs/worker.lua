@@ -54,6 +54,7 @@ local worker_of_task = {}
 ---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
 local Workers = {}
 Workers.__index = Workers
+Workers.__name = "holt.workers"
 
 ---@param err any
 ---@return boolean

@@ -8,6 +8,7 @@ local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local gaps = require("holt.journal.gaps")
+local habits = require("holt.util.habits")
 local handlers = require("holt.journal.handlers")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
@@ -18,6 +19,7 @@ local settings = require("holt.journal.settings")
 local stalls = require("holt.journal.stalls")
 local tables = require("holt.util.tables")
 local timed = require("holt.util.timed")
+local unsendable = require("holt.util.unsendable")
 
 local M = {}
 
@@ -65,6 +67,7 @@ local OPEN_PAUSE, LOCK_WAIT = 0.02, 5 -- seconds between two attempts to open; o
 ---@field mending holt.Gate|nil Readers wait there for damaged entries.
 local Log = {}
 Log.__index = Log
+habits.no_table(Log, "read it with: for entry in log:read() do")
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
@@ -81,9 +84,9 @@ function Log:emit(name, message, opts)
   end
   local bytes, full = encode(self.codecs, name, message)
   if not bytes then
-    return nil, full
+    return unsendable.pass(nil, full)
   elseif opts == nil then
-    return emit(self[1], full, bytes)
+    return unsendable.pass(emit(self[1], full, bytes))
   end
   options.check("log:emit", opts, EMIT_RULES)
   reader.check_key(opts.key, "log:emit")
@@ -91,7 +94,7 @@ function Log:emit(name, message, opts)
   if not timeout and (opts.holders or 0) > 0 then
     timeout = self.node.cluster_settings.request_timeout
   end
-  return emit(self[1], full, bytes, opts.holders, timeout, opts.key)
+  return unsendable.pass(emit(self[1], full, bytes, opts.holders, timeout, opts.key))
 end
 
 --- Handling and reading ----------------------------------------------------------------------------------------------

@@ -8,6 +8,7 @@ local errors = require("holt.errors")
 local filters = require("holt.journal.filters")
 local gaps = require("holt.journal.gaps")
 local garbage = require("holt.util.garbage")
+local habits = require("holt.util.habits")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -118,7 +119,7 @@ local function take_cursor(log, name, who)
   local own = { who = who, run = scope.current() }
   while not is_free(log.cursors_used[name]) do
     local owner = log.cursors_used[name]
-    if not own.run or not owner.run or own.run == owner.run then
+    if not own.run or not owner.run or scope.run_of(own.run) == scope.run_of(owner.run) then
       arguments.refuse(who, "the cursor '%s' is moved by %s already; give each its own, such as '%s.2'", name, owner.who, name)
     elseif is_over(own.run) then
       return own
@@ -148,6 +149,7 @@ end
 ---@field private at integer|nil The position of the entry that was handed out last.
 local Reader = {}
 Reader.__index = Reader
+habits.no_table(Reader, "write: for entry in reader do")
 
 -- All before `position` is dealt with. A cursor that another reader has stays where it is.
 local function move_cursor(self, position)

@@ -117,6 +117,7 @@ end
 ---@field intake holt.MqttIntake
 local Subscription = {}
 Subscription.__index = Subscription
+Subscription.__name = "holt.mqtt.subscription"
 
 ---@return boolean was_open
 function Subscription:close()

@@ -12,6 +12,7 @@ local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local events = require("holt.node.events")
 local fields = require("holt.node.fields")
+local habits = require("holt.util.habits")
 local handlers = require("holt.script.handlers")
 local journal = require("holt.journal")
 local links = require("holt.node.links")
@@ -51,6 +52,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
 local Node = {}
 Node.__index = Node
+habits.no_list(Node, "node:status() lists its peers")
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's
   tables.assign(Node, part.methods)
 end

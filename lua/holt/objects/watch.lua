@@ -2,6 +2,7 @@
 -- @module holt.objects.watch
 local core = require("holt.core")
 local errors = require("holt.errors")
+local habits = require("holt.util.habits")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -28,6 +29,8 @@ local closing = {} -- luacheck: ignore 241
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
+Watch.__name = "holt.watch"
+habits.no_table(Watch, "write: for change in watch do")
 
 local function value_of(self, bytes, is_key)
   if not bytes then

@@ -147,7 +147,12 @@ end
 --- The watches of this member's scripts -------------------------------------------------------------------------------
 
 -- The metatable of a watch while it waits. It has no field `revision` then: its index knows how far the map has changed without it.
-local Waiting = { __call = Watch.__call, __close = Watch.__close, __gc = Watch.__gc }
+local Waiting = {}
+for name, value in pairs(Watch) do
+  if name:find("^__") then
+    Waiting[name] = value
+  end
+end
 
 function Waiting:__index(name)
   if name == "revision" then

@@ -49,6 +49,7 @@ local FINAL = { unsupported = true, remote_error = true } -- as a refused login 
 ---@field package is_heir? boolean It gets its line from its predecessor, when its scope becomes active.
 local Listener = {}
 Listener.__index = Listener
+Listener.__name = "holt.postgres.listener"
 
 -- Run a handler as work of the listener's scope, and wait for its end. What it raises becomes an `error` event.
 ---@param spawner holt.Spawner

@@ -34,6 +34,7 @@ local ENDS = { commit = true, ["end"] = true, abort = true }
 ---@field package cursors integer
 local Transaction = {}
 Transaction.__index = Transaction
+Transaction.__name = "holt.postgres.transaction"
 
 local open = {} ---@type table<any, table<holt.PostgresPool, true>> The pools in which a task has a transaction, by task.
 

@@ -17,6 +17,7 @@ local hints = require("holt.script.hints")
 local lists = require("holt.util.lists")
 local records = require("holt.script.records")
 local tables = require("holt.util.tables")
+local unsendable = require("holt.util.unsendable")
 
 local M = {}
 
@@ -229,6 +230,7 @@ end
 
 core.set_failure_hooks({
   for_caller = M.for_caller,
+  unsendable = unsendable.note,
   returned = function(err, what)
     local _, id = core.record_ids()
     M.log_failure(what or records.get(id) or records.NONE, err)

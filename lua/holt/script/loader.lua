@@ -82,7 +82,7 @@ local function run(name, loader, data)
   if is_holts(name) then
     value = loader(name, data)
   else
-    value = scope.within(modules.begin(name, loader, find_in(beside, name) ~= nil), loader, name, data)
+    value = scope.within(modules.begin(name, loader, find_in(beside, name) ~= nil), core.call, loader, name, data)
   end
   if value ~= nil then
     package.loaded[name] = value

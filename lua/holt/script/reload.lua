@@ -126,6 +126,13 @@ end
 
 --- Running the script ------------------------------------------------------------------------------------------------
 
+---Set the global `arg` as lua5.4 does: the words before the script have negative indices.
+---@param path string
+---@param arguments string[]
+function M.set_arg(path, arguments)
+  rawset(_G, "arg", table.move(arguments, 1, #arguments, 1, { [-2] = core.executable() or "holt", [-1] = "run", [0] = path }))
+end
+
 ---Run the script for the first time, in the running task. Its scope is active at once.
 ---@param path string
 ---@param arguments string[]
@@ -213,6 +220,7 @@ end
 local function reload(new, chunk, path, source)
   local old, globals, loaded = active, tables.merged(_G), tables.merged(package.loaded)
   local look_back = loader.look_again(path)
+  M.set_arg(path, script.arguments)
   modules.prepare(new)
   digest.prepare(source)
   if package.loaded["holt.time.zone"] then

@@ -82,6 +82,12 @@ function core.name_task(task, kind, f) end
 ---@return lightuserdata|nil
 function core.current() end
 
+---Call `f` from C, as Lua's `require` calls a module: a traceback does not name it after a variable, and `error(text, 2)` adds no line.
+---@param f function
+---@param ... any
+---@return any ...
+function core.call(f, ...) end
+
 ---Whether the caller runs in a coroutine that the script has made itself.
 ---@return boolean
 function core.is_in_coroutine() end
@@ -175,6 +181,7 @@ function core.set_error_sink(sink) end
 ---@field for_caller fun(err: any): any Gives the error that the caller of a service gets for the returned one.
 ---@field returned fun(err: any, what: string|nil) A function without a caller has returned `nil, err`. Without `what` it has a record.
 ---@field joined fun(value: any, traceback: string, what: string) A task has raised an error, which its joiner gets.
+---@field unsendable fun(err: any) A value could not be sent or stored.
 
 ---@param hooks holt.FailureHooks
 function core.set_failure_hooks(hooks) end

@@ -267,6 +267,20 @@ function M.is_own(f)
   return debug.getinfo(f, "S").source:sub(1, #OWN) == OWN
 end
 
+---The nearest line of the script on the stack, also behind a function of C such as `ipairs`.
+---@return string|nil place "file:line"
+function M.script_line()
+  for level = 2, math.maxinteger do
+    local frame = debug.getinfo(level, "Slf")
+    if not frame then
+      break
+    elseif frame.currentline > 0 and not M.is_own(frame.func) then
+      return ("%s:%d"):format(frame.short_src, frame.currentline)
+    end
+  end
+  return nil
+end
+
 local function passed(ok, ...)
   if ok then
     return ...

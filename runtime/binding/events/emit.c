@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cold.h"
 #include "base/mem.h"
 #include "binding/events/emit.h"
 #include "binding/node/node_impl.h"
@@ -35,12 +36,17 @@ static void emit_free(struct emit *emit) {
 }
 
 /* A status above 0: the codec refused; nil and what it says lie at 3 and 4. */
-static int push_result(lua_State *L, int status, const struct holt_err *err) {
-  if (status > 0) {
+static HOLT_COLD int push_failure(lua_State *L, int status, const struct holt_err *err) {
+  if (status > 0)
     lua_settop(L, 4);
-    return 2;
-  }
-  if (status != 0) return holt_lua_fail(L, err);
+  else
+    holt_lua_fail(L, err);
+  holt_lua_note_unsendable(L);
+  return 2;
+}
+
+static int push_result(lua_State *L, int status, const struct holt_err *err) {
+  if (status != 0) return push_failure(L, status, err);
   lua_pushboolean(L, 1);
   return 1;
 }

@@ -114,5 +114,7 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
                  subject, more);
   else
     holt_err_set(&err, code, "%s: %s%s%s", subject, holt_err_text(code), then, more);
-  return holt_lua_fail(L, &err);
+  int count = holt_lua_fail(L, &err);
+  if (code == HOLT_ETOOLARGE) holt_lua_note_unsendable(L);
+  return count;
 }

@@ -282,7 +282,12 @@ static int to_bytes(lua_State *L, const struct object_codec *codec, int index, s
 int holt__value_bytes(lua_State *L, const struct lua_object *object, int index, struct holt_writer *scratch,
                       struct holt_buf *out, struct holt_err *err) {
   int rc = to_bytes(L, &object->value, index, scratch, out, err);
-  if (rc != 0) holt_err_prefix(err, "%s '%s': the value", holt_kind_name(object->kind), object->name);
+  if (rc == 0) return 0;
+  holt_err_prefix(err, "%s '%s': the value", holt_kind_name(object->kind), object->name);
+  luaL_checkstack(L, 4, NULL);
+  holt_lua_push_err(L, err);
+  holt_lua_note_unsendable(L);
+  lua_pop(L, 1);
   return rc;
 }
 

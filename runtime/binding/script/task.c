@@ -416,6 +416,19 @@ static int l_is_in_coroutine(lua_State *L) {
   return 1;
 }
 
+static int call_end(lua_State *L, int status, lua_KContext context) {
+  (void)status;
+  (void)context;
+  return lua_gettop(L);
+}
+
+/* call(f, ...) -> what `f` returns; `f` may wait */
+static int l_call(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_callk(L, lua_gettop(L) - 1, LUA_MULTRET, 0, call_end);
+  return lua_gettop(L);
+}
+
 static int l_cancel_by_serial(lua_State *L) {
   uint64_t serial = (uint64_t)lua_tointeger(L, lua_upvalueindex(1));
   lua_pushboolean(L, holt_task_cancel_by_serial(holt_script_of(L), serial));
@@ -594,6 +607,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"task_room", l_task_room},
                                        {"name_task", l_name_task},
                                        {"current", l_current},
+                                       {"call", l_call},
                                        {"is_in_coroutine", l_is_in_coroutine},
                                        {"canceler", l_canceler},
                                        {"lifetime", l_lifetime},
@@ -607,6 +621,10 @@ void holt_binding_tasks(lua_State *L) {
                                        {"go_uncounted", l_go_uncounted},
                                        {NULL, NULL}};
   new_type(L, TASK_TYPE, task_methods, l_task_gc, l_task_tostring);
+  luaL_getmetatable(L, TASK_TYPE);
+  lua_pushcfunction(L, l_task_cancel);
+  lua_setfield(L, -2, "__close");
+  lua_pop(L, 1);
   new_type(L, GATE_TYPE, gate_methods, l_gate_gc, NULL);
   luaL_setfuncs(L, functions, 0);
 }

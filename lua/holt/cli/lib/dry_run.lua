@@ -47,7 +47,7 @@ function M.run(chunk, path, arguments)
     rawset(module, "exit", function() error("the script ends the process", 2) end)
   end
   loader.look_beside(path)
-  _G.arg = table.move(arguments, 1, #arguments, 1, { [0] = path })
+  reload.set_arg(path, arguments)
   local ok, err = reload.prepare_only(chunk, path, arguments)
   for _, node in ipairs(made) do
     node:disconnect() -- It would warn that its peer does not answer.

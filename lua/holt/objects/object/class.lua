@@ -5,8 +5,10 @@ local check_timeout = require("holt.util.arguments").timeout
 local commands = require("holt.objects.object.commands")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local habits = require("holt.util.habits")
 local handle = require("holt.objects.object.handle")
 local kinds = require("holt.objects.object.kinds")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 local registry = require("holt.objects.registry")
 
@@ -298,6 +300,25 @@ function Object:__pairs()
     return self:pairs()
   end
   return next, self
+end
+
+-- What to write instead of `#` or `ipairs`, by kind.
+local READS = { counter = "write counter:get()", emitter = "write emitter.subscriptions:pairs()" }
+
+---`#queue` is `queue:size()`, and raises the error of that call.
+function Object:__len()
+  if self.kind == "counter" then
+    return habits.no_length(self, READS.counter)
+  end
+  return (must(self:size()))
+end
+
+---`ipairs(queue)` is `queue:pairs()`.
+function Object:__holt_ipairs()
+  if self.kind == "queue" then
+    return self:pairs()
+  end
+  return habits.no_items(self, READS[self.kind] or "write pairs")
 end
 
 ---Create a class with all of these methods, or with the named ones; M.finish completes it.

@@ -19,6 +19,7 @@ local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
 
 local Txn = tables.merged(entries.methods, items.methods, jobs.methods, { add = counters.add })
 Txn.__index = Txn
+Txn.__name = "holt.txn"
 Txn.series = {} -- The first run at a member has no series of its own, and only reads this one.
 
 ---An unknown option gets a warning, and a wrong value raises.

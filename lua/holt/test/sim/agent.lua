@@ -119,7 +119,7 @@ local function set_up(plan, prepare)
     require("holt.test.sim.recorder").start(plan.histories, tell)
   end
   require("holt.script.loader").look_beside(plan.script)
-  _G.arg = table.move(plan.args, 1, #plan.args, 1, { [0] = plan.script })
+  require("holt.script.reload").set_arg(plan.script, plan.args)
   if plan.setup then
     compile(plan.setup)()
   end
@@ -154,7 +154,7 @@ local function outcome(ok, ...)
 end
 
 local function call(code, ...)
-  return compile(code)(...)
+  return require("holt.script.prompt").call(compile(code), ...)
 end
 
 local requests = {}
