@@ -16,7 +16,9 @@ local OP = object.ops("queue")
 ---@field items? any[] Nil until the queue is read or cleared.
 ---@field first integer The index of the first item that is not popped.
 ---@field behind integer Number of items with a lower priority, which come after pushed ones.
----@field pushed? any[] Pushed items that wait for the stored ones to be read.
+---@field pushed? any[] Pushed items that wait for the stored ones before them to be read.
+---@field growth integer Number of pushes less the number of pops, since the last clear.
+---@field is_cleared? boolean
 ---@field next_item? function Gives the stored items that are unread.
 ---@field view? any Holds them.
 
@@ -27,7 +29,7 @@ local OP = object.ops("queue")
 local function enter(t, handle, method)
   local _, place, first = objects.enter(t, handle, method, objects.QUEUE)
   t.queues = t.queues or {}
-  t.queues[place] = t.queues[place] or { handle = first, place = place, first = 1, behind = 0 }
+  t.queues[place] = t.queues[place] or { handle = first, place = place, first = 1, behind = 0, growth = 0 }
   return t.queues[place]
 end
 
@@ -42,15 +44,19 @@ end
 ---@param queue holt.TxnQueue
 local function read_next(queue)
   local key, item = queue.next_item()
-  if key then
-    queue.items[#queue.items + 1] = item
-    queue.behind = queue.behind + (core.priority_of_key(key) < 0 and 1 or 0)
+  local is_behind = key and core.priority_of_key(key) < 0
+  if queue.pushed and (is_behind or not key) then
+    table.move(queue.pushed, 1, #queue.pushed, #queue.items + 1, queue.items)
+    queue.pushed = nil
+  end
+  if not key then
+    queue.next_item = nil
     return
   end
-  for _, pushed in ipairs(queue.pushed or {}) do
-    add_item(queue, pushed)
+  queue.items[#queue.items + 1] = item
+  if is_behind then
+    queue.behind = queue.behind + 1
   end
-  queue.next_item, queue.pushed = nil, nil
 end
 
 ---@param t holt.TxnRun
@@ -63,8 +69,7 @@ local function items_of(t, queue, is_first_enough)
     local next_item, _, _, view = must(core.object_pairs(queue.handle[1], true))
     queue.items, queue.next_item, queue.view = {}, next_item, view
   end
-  local needs_all = not is_first_enough or queue.pushed
-  while queue.next_item and (needs_all or queue.items[queue.first] == nil) do
+  while queue.next_item and (not is_first_enough or queue.items[queue.first] == nil) do
     read_next(queue)
   end
   return queue.items
@@ -79,7 +84,9 @@ function Txn.push(t, handle, ...)
       objects.refuse_nil("push")
     end
     t.draft:operate(queue.place, OP.push, nil, must(core.object_encode(handle[1], item)))
-    if queue.items and not queue.next_item then
+    queue.growth = queue.growth + 1
+    local is_place_read = queue.items and (not queue.next_item or queue.behind > 0)
+    if is_place_read then
       add_item(queue, item)
     else
       queue.pushed = queue.pushed or {}
@@ -99,7 +106,7 @@ function Txn.pop(t, handle)
   local queue = enter(t, handle, "pop")
   local item = items_of(t, queue, true)[queue.first]
   if item ~= nil then
-    queue.first = queue.first + 1
+    queue.first, queue.growth = queue.first + 1, queue.growth - 1
     t.draft:operate(queue.place, OP.pop)
   end
   return item
@@ -124,10 +131,10 @@ end
 ---@return integer
 function M.size(t, handle)
   local queue = enter(t, handle, "size")
-  if queue.items or queue.pushed then
-    return #items_of(t, queue) - queue.first + 1
+  if queue.is_cleared then
+    return queue.growth
   end
-  return objects.read_all(t, queue.place, queue.handle)
+  return objects.read_all(t, queue.place, queue.handle) + queue.growth
 end
 
 ---The body has cleared the queue.
@@ -137,6 +144,7 @@ function M.forget(t, handle)
   local queue = enter(t, handle, "clear")
   queue.items, queue.first, queue.behind = {}, 1, 0
   queue.pushed, queue.next_item = nil, nil
+  queue.growth, queue.is_cleared = 0, true
 end
 
 ---@param t holt.TxnRun

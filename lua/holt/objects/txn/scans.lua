@@ -1,8 +1,10 @@
 --- Loops over a map or record in a transaction: the stored entries merged with the draft's writes. A loop over a range requires
 -- that this range stays as it is (runtime/collections/range_read.h); any other loop requires that of the object.
 -- @module holt.objects.txn.scans
+local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local entries = require("holt.objects.txn.entries")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
@@ -131,16 +133,46 @@ function M.pairs(t, place, handle, range)
   end
 end
 
+---@param raw holt.Object
+---@param keys string[]
+---@return integer
+local function count_found(raw, keys)
+  local count = 0
+  for _, key in ipairs(keys) do
+    if must(core.object_item(raw[1], key)) then
+      count = count + 1
+    end
+  end
+  return count
+end
+
+---How many of these keys have a stored entry. A client asks for all of them at once.
+---@param handle table
+---@param keys table<string, true> As bytes.
+---@return integer
+local function count_stored(handle, keys)
+  local raw = { object.view(handle, codecs.raw, codecs.raw) }
+  return (must(handle.node.backend.with_keys(raw, lists.keys(keys), count_found)))
+end
+
+---The stored size, corrected by the draft's writes.
 ---@param t holt.TxnRun
 ---@param place integer
 ---@param handle table
 ---@return integer
 function M.size(t, place, handle)
-  local is_cleared, written = t.draft:writes(place)
-  if is_cleared or written then
-    return #scan(t, place, handle)
+  local is_cleared, written, values = t.draft:writes(place)
+  local size = 0
+  if not is_cleared then
+    size = objects.read_all(t, place, handle)
   end
-  return objects.read_all(t, place, handle)
+  if written and size > 0 then
+    size = size - count_stored(handle, written)
+  end
+  for _ in pairs(values or NONE) do
+    size = size + 1
+  end
+  return size
 end
 
 return M
