@@ -13,6 +13,7 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local ranges = require("holt.objects.range")
 local tables = require("holt.util.tables")
+local update = require("holt.objects.update")
 local watch = require("holt.objects.watch")
 
 local M = {}
@@ -177,6 +178,12 @@ function Map:update_if(key, value, expected, opts)
   check_value(self, "update_if", expected, "expected value")
   options.check("map:update_if", opts, WRITE_RULES)
   return condition(self, "update_if", "set", key, value, expected, opts)
+end
+
+---Replace a value by what `f` makes of it, atomically: true and the new value.
+function Map:update(key, f, opts)
+  check_key(self, "update", key)
+  return update.run(self, key, f, options.check("map:update", opts, WRITE_RULES), update.in_txn)
 end
 
 ---Take a key out: true and what was there, or false.

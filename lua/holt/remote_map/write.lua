@@ -8,6 +8,7 @@ local messages = require("holt.remote_map.messages")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
+local updates = require("holt.objects.update")
 
 local ask, fetch, encode, decode = asking.ask, asking.fetch, asking.encode, asking.decode
 
@@ -104,6 +105,61 @@ function RemoteMap:remove_if(key, expected, opts)
   object.check_key(self, "remove_if", key)
   object.check_value(self, "remove_if", expected, "expected value")
   return write_if(self, "remove_if", { key }, expected, opts)
+end
+
+-- Write `value`, or with nil remove the entry, if its bytes are still `found`.
+local function swap(self, key, found, value, opts)
+  local texts, problem = encode(self, { key, value }, 2)
+  if not texts then
+    return nil, problem
+  end
+  local verb = "insert"
+  if found then
+    verb = value == nil and "remove_if" or "update_if"
+    table.insert(texts, found)
+  end
+  return ask(self, "update", verb, texts, opts, function(done)
+    return done[1], value
+  end)
+end
+
+local function update_in_store(self, key, update)
+  local function left()
+    return { timeout = math.max(0, update.deadline - core.now()), fence = update.fence }
+  end
+  local texts, problem = encode(self, { key }, 1)
+  if not texts then
+    return nil, problem
+  end
+  repeat
+    local found, err = fetch(self, "update", texts, left())
+    local present
+    if found and found[1] then
+      present, err = decode(self, found[1])
+    end
+    if err then
+      return nil, err
+    end
+    local wish, value = updates.decide(update, present)
+    if wish == "fail" then
+      return nil, value
+    elseif wish == "keep" then
+      return false
+    elseif wish == "remove" and not found[1] then
+      return true, nil
+    end
+    local ok, result = swap(self, key, found[1], value, left())
+    if ok ~= false then
+      return ok, result
+    end
+  until core.now() >= update.deadline
+  return object.fail(self, "contended", "others changed it each time before the deadline")
+end
+
+---Replace a value by what `f` makes of it, atomically: true and the new value.
+function RemoteMap:update(key, f, opts)
+  object.check_key(self, "update", key)
+  return updates.run(self, key, f, options.check("remote_map:update", opts, object.WRITE_RULES), update_in_store)
 end
 
 ---Remove all entries. This also resets a map whose store has lost data.

@@ -457,6 +457,15 @@ function Map:insert(key, value, options) end
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:update_if(key, value, expected, options) end
 
+---Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil.
+---If it returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. `f` may run again, and must not wait.
+---@param key any
+---@param f fun(value: any): any, any
+---@param options? holt.MapWriteOptions
+---@return boolean|nil done
+---@return any value The new value. Or the error: contended, fenced, no_quorum, unknown, timeout, closed.
+function Map:update(key, f, options) end
+
 ---Remove a key. Returns true and the old value, or false if it was absent.
 ---@param key any
 ---@param options? holt.MapRemoveOptions

@@ -1,0 +1,175 @@
+--- `map:update(key, f)`: read a value, and write what `f` makes of it, unless another writer has come between; then begin again.
+--
+-- - The updates of one key through one handle take turns, so that they do not make each other begin again.
+-- - The node that has written last reads the new value first, and so would win each race for as long as it has updates. After a time
+--   slice of updates without a break it pauses, and the other nodes get their turn.
+-- @module holt.objects.update
+local arguments = require("holt.util.arguments")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local object = require("holt.objects.object")
+local semaphore = require("holt.util.semaphore")
+
+local M = {}
+
+local SLICE = 0.25 -- seconds
+local PAUSE_MIN = 0.02 -- seconds
+local PAUSE_FACTOR = 4 -- times the duration of an update here: another node needs several trips to the leader.
+
+---The options of one update, and its function.
+---@class holt.Update
+---@field what string For messages.
+---@field f fun(value: any): any, any
+---@field deadline number
+---@field fence? integer
+---@field ttl? number
+
+---The updates of one key.
+---@class holt.KeyUpdates
+---@field key any
+---@field turn holt.LocalSemaphore
+---@field count integer Number of those that run or wait.
+---@field slice_began number
+---@field last_ended number
+---@field last_took number
+
+---By handle: the keys with updates in progress, and the one that has become idle last, because a loop comes back to that.
+---@type table<table, { by_key: table<any, holt.KeyUpdates>, idle?: holt.KeyUpdates }>
+local of_handles = setmetatable({}, { __mode = "k" })
+
+---@param map table
+---@param key any
+---@return holt.KeyUpdates
+---@return any guard Closing it ends this update's part in them.
+local function join(map, key)
+  of_handles[map] = of_handles[map] or { by_key = {} }
+  local own = of_handles[map]
+  local updates = own.by_key[key]
+  if not updates then
+    updates = { key = key, turn = semaphore.new(1), count = 0, slice_began = 0, last_ended = -math.huge, last_took = 0 }
+    own.by_key[key] = updates
+  elseif updates == own.idle then
+    own.idle = nil
+  end
+  updates.count = updates.count + 1
+  return updates, defer(function()
+    updates.count = updates.count - 1
+    if updates.count == 0 then
+      if own.idle then
+        own.by_key[own.idle.key] = nil
+      end
+      own.idle = updates
+    end
+  end)
+end
+
+---Pause if the time slice is over. The pause takes at most half of the time that is left.
+---@param updates holt.KeyUpdates
+---@param deadline number
+local function give_way(updates, deadline)
+  local now = core.now()
+  if now - updates.last_ended >= PAUSE_MIN then
+    updates.slice_began = now
+  elseif now - updates.slice_began >= SLICE then
+    local pause = math.min(math.max(PAUSE_MIN, PAUSE_FACTOR * updates.last_took), SLICE)
+    core.sleep(math.max(0, math.min(pause, (deadline - now) / 2)))
+    updates.slice_began = core.now()
+  end
+end
+
+---@param ... any
+---@return "set"|"remove"|"keep"|"fail"
+---@return any
+local function decision(...)
+  local value, err = ...
+  if value ~= nil then
+    return "set", value
+  elseif err then
+    return "fail", err
+  elseif select("#", ...) == 0 then
+    return "keep"
+  end
+  return "remove"
+end
+
+---What the function of an update wants for the present value. With "set" comes the new value, and with "fail" an error.
+---@param update holt.Update
+---@param present any
+---@return "set"|"remove"|"keep"|"fail"
+---@return any
+function M.decide(update, present)
+  return decision(core.unblockable(update.f, present))
+end
+
+---Run `write(map, key, update)` when the earlier updates of this key have ended.
+---@param map table
+---@param key any
+---@param f any
+---@param opts { timeout?: number, fence?: integer, ttl?: number } Checked.
+---@param write fun(map: table, key: any, update: holt.Update): ...
+---@return boolean|nil is_done
+---@return any value Or the error.
+function M.run(map, key, f, opts, write)
+  local what = map.kind .. ":update"
+  local deadline = core.now() + (opts.timeout or core.cap_timeout(map.timeout))
+  local update = { what = what, f = arguments.handler(what, f), deadline = deadline, fence = opts.fence, ttl = opts.ttl }
+  local updates, _ <close> = join(map, key)
+  local turn <close> = updates.turn:acquire(deadline)
+  if not turn then
+    return object.fail(map, "contended", "earlier updates of this key have not ended before the deadline; nothing was written")
+  end
+  give_way(updates, deadline)
+  local began = core.now()
+  local is_done, value = write(map, key, update)
+  updates.last_ended = core.now()
+  updates.last_took = updates.last_ended - began
+  return is_done, value
+end
+
+---A transaction raises the errors of its steps, which a method of a map returns.
+---@param t holt.Txn
+---@param ok boolean
+---@param result any
+---@return any result
+local function or_abort(t, ok, result)
+  if ok then
+    return result
+  elseif errors.is(result) and result.code ~= "canceled" then
+    t:abort(result)
+  end
+  error(result, 0)
+end
+
+---The `write` of a map in the cluster's state: an optimistic transaction.
+---@param map holt.Map|holt.Object
+---@param key any
+---@param update holt.Update
+---@return boolean|nil is_done
+---@return any value Or the error.
+function M.in_txn(map, key, update)
+  local is_kept
+  local function body(t)
+    local present = or_abort(t, pcall(t.get, t, map, key))
+    local wish, value = M.decide(update, present)
+    if wish == "fail" then
+      t:abort(value)
+    elseif wish == "set" then
+      or_abort(t, pcall(t.set, t, map, key, value, { ttl = update.ttl }))
+    elseif wish == "remove" then
+      t:remove(map, key)
+    end
+    is_kept = wish == "keep"
+    return value
+  end
+  local timeout = math.max(0, update.deadline - core.now())
+  local ok, value = map.node:txn(body, { timeout = timeout, fence = update.fence, optimistic = true })
+  if ok and is_kept then
+    return false
+  elseif not ok and errors.is_own(value) then
+    value.message = value.message:gsub("^node:txn", update.what)
+  end
+  return ok, value
+end
+
+return M
