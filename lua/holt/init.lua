@@ -41,6 +41,7 @@ local M = {
   every = tasks.every,
   all = tasks.all,
   race = tasks.race,
+  channel = lazy("holt.script.channel", "new"),
   require = require("holt.script.loader").require,
   event = core.event,
   null = core.null,

@@ -37,6 +37,11 @@ local ITERATORS = {
   ["remote_map:values"] = function() return remote:values() end,
   ["log:read"] = function() return log:read({}) end,
   ["log:read with a cursor"] = function() return log:read({ cursor = "c" }) end,
+  ["channel:values"] = function()
+    local channel <close> = holt.channel(2)
+    assert(channel:send(1) and channel:send(2))
+    return channel:values()
+  end,
   ["file:lines"] = function() return assert(holt.file.open(path)):lines() end,
   ["pipe:lines"] = function() return assert(holt.process.spawn({ "seq", "2" })).stdout:lines() end,
   ["connection:lines"] = function()

@@ -20,11 +20,11 @@ return {
   { -- They do not wait.
     Crypto = "*", Hash = "*", Uuids = "*", Base64 = "*", Hex = "*", Time = "*", Logger = "*", Errors = "*", Json = "*", Schema = "*",
     Schemas = "*", Codecs = "*", Metric = "*", Shapes = "*", Timer = "*", Emitter = "*", Peer = "*", HttpRequest = "*",
-    holt = "now mark go after every on_stop event array metric exit", Task = "cancel status",
+    holt = "now mark started go channel after every on_stop event array metric exit", Task = "cancel status", Channel = "close",
     Node = [[join members leader is_leader role on_leader map record emitter counter remote_map presence every http on once off
-      serve listen connect
+      subscribe serve listen connect
       disconnect is_open peers stats status settings]],
-    NodeEvents = "on", Service = "close", Office = "close", Schedule = "next close",
+    NodeEvents = "on", Service = "close", Subscription = "close", Office = "close", Schedule = "next close",
     Shared = "once off close", Map = "on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
     Queue = "attach on", Job = "is_held detach", Workers = "pause", Lock = "is_held on detach",
     Log = "on once off skip register_codec heads stats known_peers get cursor", Entry = "ack", Reader = "close", JournalEvents = "on",
@@ -34,7 +34,7 @@ return {
     Postgres = "status", PostgresListener = "close", Redis = "status",
     Server = "connections close", Connection = "tls peer is_draining close", UdpSocket = "status close",
     Processes = "spawn", Child = "kill close", Pipe = "close", File = "seek close", Subscriptions = "on once off",
-    Test = "group folder write free_port free_ports program holt lua sim real",
+    Test = "group folder write free_port free_ports program holt lua sim real pedantic expect_error",
     TestProgram = "output is_running describe_end pause resume close_input",
     TestNode = "address holt", TestGroup = "pause resume",
     Run = "has again start", History = "check", StandIn = "lose stop start publish notify",

@@ -39,7 +39,7 @@ local function environment(context)
 end
 
 ---Run Lua code, an expression or statements. Gives a list of what it returns. It sees the script's globals, `node` and `holt`.
----With `exact`, results that the list would change come as `{ exact = text }`: see holt.util.jsonable.pack.
+---With `exact`, results that the list would change come as `{ exact = text }`, which the test kit reads.
 ---@param request { code: string, exact?: boolean }
 function operations.eval(context, request)
   if type(request.code) ~= "string" then

@@ -96,6 +96,9 @@ function core.is_in_coroutine() end
 ---@return (fun(): boolean)|nil
 function core.canceler() end
 
+---Raise a pending cancel of the running task now, and not at its next wait.
+function core.raise_if_canceled() end
+
 ---A function that tells whether the running task has not ended. nil on the main thread.
 ---@return (fun(): boolean)|nil
 function core.lifetime() end

@@ -91,6 +91,11 @@ function holt.all(functions, options) end
 ---@return any ... Its results, or the error.
 function holt.race(functions, options) end
 
+---Make a channel, which passes values between the tasks of this process.
+---@param capacity integer How many values it holds before a sender waits; at least 1.
+---@return holt.Channel
+function holt.channel(capacity) end
+
 ---The origin of the event or request in a handler of `node:on` or `node:serve`; nil elsewhere.
 ---@return holt.Event event
 function holt.event() end
@@ -168,6 +173,33 @@ function Timer:cancel() end
 ---Whether the function will run again.
 ---@return boolean
 function Timer:is_active() end
+
+---What `holt.channel` returns. `#channel` is the number of values in it. A call that times out or is canceled has moved no value.
+---@class holt.Channel
+---@operator len: integer
+local Channel = {}
+
+---Add a value, by reference. While the channel is full, senders wait in order.
+---@param value any Not nil.
+---@param options? holt.Timeout Default: no limit. With 0 it does not wait.
+---@return true|nil ok
+---@return holt.Error? err closed, timeout.
+function Channel:send(value, options) end
+
+---Take the oldest value. While the channel is empty, receivers wait in order.
+---@param options? holt.Timeout Default: no limit. With 0 it does not wait.
+---@return any value
+---@return holt.Error? err closed, timeout.
+function Channel:receive(options) end
+
+---Receive values in a loop, until the channel is closed and empty.
+---@param options? holt.Timeout For each round; the loop raises `timeout`. Default: no limit.
+---@return fun(): any
+function Channel:values(options) end
+
+---Refuse further values; waiting senders get `closed`. Receivers get it after the values that are left. False if it was closed already.
+---@return boolean
+function Channel:close() end
 
 ---Log lines, on stderr: `2026-12-18T04:17:53.123Z holt: warning: …`. A member logs changes of the members and the leader at `info`, and
 ---the loss of the majority at `warn`.

@@ -32,6 +32,11 @@ end
 
 Semaphore.__close = Semaphore.release
 
+---End all waits without a permit, as at their deadline.
+function Semaphore:dismiss()
+  self.waiters:wake_all()
+end
+
 ---@return boolean
 function Semaphore:is_free()
   return self.free > 0

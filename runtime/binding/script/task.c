@@ -429,6 +429,12 @@ static int l_call(lua_State *L) {
   return lua_gettop(L);
 }
 
+/* raise_if_canceled(): a pending cancel of the running task is raised now, and not at its next wait. */
+static int l_raise_if_canceled(lua_State *L) {
+  if (holt_wait_is_canceled(L)) holt_wait_check(L);
+  return 0;
+}
+
 static int l_cancel_by_serial(lua_State *L) {
   uint64_t serial = (uint64_t)lua_tointeger(L, lua_upvalueindex(1));
   lua_pushboolean(L, holt_task_cancel_by_serial(holt_script_of(L), serial));
@@ -610,6 +616,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"call", l_call},
                                        {"is_in_coroutine", l_is_in_coroutine},
                                        {"canceler", l_canceler},
+                                       {"raise_if_canceled", l_raise_if_canceled},
                                        {"lifetime", l_lifetime},
                                        {"limit_run", l_limit_run},
                                        {"abort_if", l_abort_if},

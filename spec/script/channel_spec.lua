@@ -1,0 +1,156 @@
+-- holt.channel: a bounded queue between tasks.
+local holt = require("holt")
+local test = require("holt.test")
+
+local function code_of(value, err)
+  assert.is_nil(value)
+  return err.code
+end
+
+-- Start a task, and let it run up to its wait.
+local function waiting(f, ...)
+  local task = holt.go(f, ...)
+  test.wait_until("the task waits", function() return task:status() == "waiting" end)
+  return task
+end
+
+local function result_of(task)
+  return select(2, assert(task:join()))
+end
+
+describe("a channel", function()
+  local channel
+  before_each(function()
+    channel = holt.channel(2)
+  end)
+
+  local function fill()
+    assert(channel:send("a") and channel:send("b"))
+  end
+
+  local function rest()
+    local list = {}
+    channel:close()
+    for value in channel:values() do
+      list[#list + 1] = value
+    end
+    return list
+  end
+
+  it("passes values in order and by reference, false too", function()
+    local shared = {}
+    assert(channel:send(shared) and channel:send(false))
+    assert.same({ 2, "holt.channel (2 of 2)" }, { #channel, tostring(channel) })
+    assert.equal(shared, channel:receive())
+    assert.same({ false }, rest())
+    assert.equal(0, #channel)
+  end)
+
+  it("lets senders wait in order while it is full, and no newcomer overtakes them", function()
+    fill()
+    local first, second = waiting(channel.send, channel, "c"), waiting(channel.send, channel, "d")
+    assert.same({ "a", "b" }, { channel:receive(), (channel:receive()) })
+    assert.equal("timeout", code_of(channel:send("late", { timeout = 0 })))
+    assert.is_true(result_of(first) and result_of(second))
+    assert.same({ "c", "d" }, rest())
+  end)
+
+  it("serves receivers in the order of their arrival", function()
+    local first, second = waiting(channel.receive, channel), waiting(channel.receive, channel)
+    fill()
+    assert.same({ "a", "b" }, { result_of(first), (result_of(second)) })
+  end)
+
+  it("moves no value for a call that has timed out", function()
+    assert.equal("timeout", code_of(channel:receive(0.001)))
+    assert.equal("timeout", select(2, pcall(channel:values { timeout = 0 })).code)
+    fill()
+    assert.equal("timeout", code_of(channel:send("c", { timeout = 0.001 })))
+    assert.equal("a", channel:receive { timeout = 0 })
+    assert.same({ "b" }, rest())
+  end)
+
+  it("does not wait with a time-out of 0, so that it works where no task can wait", function()
+    fill()
+    assert.equal("timeout", (("x"):gsub("x", function() return code_of(channel:send("c", 0)) end)))
+  end)
+
+  for _, is_cancel_first in ipairs { true, false } do
+    local when = is_cancel_first and "just before" or "just after"
+
+    local function beside_cancel(task, f)
+      if is_cancel_first then
+        task:cancel()
+      end
+      f()
+      task:cancel()
+      assert.equal("canceled", code_of(task:join()))
+    end
+
+    it("gives a value to the next receiver if the first is canceled " .. when .. " it comes", function()
+      local first, second = waiting(channel.receive, channel), waiting(channel.receive, channel)
+      beside_cancel(first, function() channel:send("a") end)
+      assert.equal("a", result_of(second))
+    end)
+
+    it("gives room to the next sender if the first is canceled " .. when .. " there is some", function()
+      fill()
+      local first, second = waiting(channel.send, channel, "never"), waiting(channel.send, channel, "c")
+      beside_cancel(first, function() channel:receive() end)
+      assert.is_true(result_of(second))
+      assert.same({ "b", "c" }, rest())
+    end)
+  end
+
+  it("passes its last value on if it is closed and the receiver is canceled", function()
+    local first, second, third = waiting(channel.receive, channel), waiting(channel.receive, channel), waiting(channel.receive, channel)
+    assert(channel:send("a") and channel:close() and first:cancel())
+    assert.equal("a", result_of(second))
+    assert.equal("closed", code_of(result_of(third)))
+  end)
+
+  it("keeps nothing of canceled tasks, nor of values that were received", function()
+    local kept = setmetatable({}, { __mode = "k" })
+    local function noted()
+      local value = {}
+      kept[value] = true
+      return value
+    end
+    assert(channel:send(noted()) and channel:send(noted()))
+    waiting(channel.send, channel, noted()):cancel()
+    holt.go(function() return channel:receive() and channel:receive() and true end):join()
+    waiting(channel.receive, channel):cancel()
+    test.wait_until("the values are collected", function()
+      collectgarbage()
+      return next(kept) == nil
+    end)
+    fill()
+    assert.same({ "a", "b" }, rest())
+  end)
+
+  it("ends the waits of senders at its close, and keeps its values", function()
+    fill()
+    local sender = waiting(channel.send, channel, "never")
+    assert.same({ true, false }, { channel:close(), channel:close() })
+    assert.equal("closed", code_of(result_of(sender)))
+    assert.equal("closed", code_of(channel:send("late")))
+    assert.same({ "a", "b" }, rest())
+    assert.equal("closed", code_of(channel:receive { timeout = 0 }))
+  end)
+
+  it("ends the waits of receivers when its variable is closed", function()
+    local receiver = waiting(channel.receive, channel)
+    do
+      local _ <close> = channel
+    end
+    assert.equal("closed", code_of(result_of(receiver)))
+  end)
+
+  it("refuses nil, a wrong capacity and a call without a colon", function()
+    assert.error_matches(function() channel:send(nil) end, "channel:send: the value is nil")
+    assert.error_matches(function() channel.send("a") end, "call it with a colon")
+    for _, capacity in ipairs { 0, 1.5, "2", math.huge } do
+      assert.error_matches(function() holt.channel(capacity) end, "holt.channel: the capacity must be an integer")
+    end
+  end)
+end)
