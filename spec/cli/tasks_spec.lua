@@ -94,7 +94,7 @@ describe("holt tasks", function()
     start([[
       local records = require "holt.script.records"
       local function spin() while true do end end
-      function hang() holt.sleep(2) records.call(records.of(nil, "watch", "m", spin), spin) end]])
+      function hang() holt.sleep(2) require("holt.script.invoke").call(records.of(nil, "watch", "m", spin), spin) end]])
     node:eval("holt.after(0, hang)")
     node:wait_output("has held the loop")
     local answer = list()

@@ -191,9 +191,9 @@ function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)
   local events = self.events
   if type == "insert" then
     self.was_empty = self.was_empty or count == 1
-    events:fire_bounded(bytes, "add", new)
+    events:fire_encoded(bytes, "add", object.decoded, self[1], new)
   elseif type == "remove" then
-    events:fire_bounded(bytes, "remove", old)
+    events:fire_encoded(bytes, "remove", object.decoded, self[1], old)
   end
   if (type == "remove" and count == 0) or type == "clear" then
     self.was_empty = false

@@ -7,10 +7,12 @@
 -- @module holt.net.server
 local Connection = require("holt.net.connection")
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local connections = require("holt.script.connections")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
@@ -130,7 +132,7 @@ local function serve(session)
   if shake_hands(session.server, session.connection) then
     session.is_shaking = false
     local _ <close> = connections.track(session.server.owner, "the server at " .. session.server.address, session.connection)
-    scope.as_work(records.call, session.server.record, session.server.handler, session.connection)
+    scope.as_work(invoke.call, session.server.record, session.server.handler, session.connection)
   end
 end
 
@@ -378,9 +380,7 @@ end
 ---@return holt.Error? err
 function M.new(address, given, handler)
   Connection.check_address("holt.net.listen", address)
-  if type(given) == "function" then
-    given, handler = handler, given
-  end
+  given, handler = callable.options_and_handler(given, handler)
   if handler ~= nil and type(handler) ~= "function" then
     error("holt.net.listen: the handler must be a function, got " .. type(handler), options.script_level())
   end

@@ -9,10 +9,12 @@
 -- - A port on all addresses sends to a peer from the address that this peer has asked last: a connected peer hears no other.
 -- @module holt.net.udp
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -129,7 +131,7 @@ local function pump(port)
     local server = port.server
     if data and server then
       port.working = server
-      scope.as_work(records.call, server.record, server.handler, data, from, server)
+      scope.as_work(invoke.call, server.record, server.handler, data, from, server)
       port.working = nil
     end
     handled = handled + 1
@@ -426,10 +428,11 @@ end
 function M.listen(address, given, handler)
   local what = "holt.net.udp.listen"
   arguments.string(what, "address", address)
-  if type(given) == "function" and handler == nil then
-    given, handler = nil, given
-  elseif handler ~= nil and type(handler) ~= "function" then
-    arguments.refuse(what, "the handler must be a function, got %s", type(handler))
+  if handler == nil and callable.is(given) then
+    given, handler = nil, given --[[@as holt.UdpHandler]]
+  end
+  if handler ~= nil then
+    handler = arguments.handler(what, handler)
   end
   local settings = options.check(what, given --[[@as table]], LISTEN_RULES)
   local numeric, err = resolve(address, settings.timeout or defaults.udp.timeout)

@@ -373,19 +373,28 @@ function Map:copy(_)
   error(("map:copy: map '%s' has no offline copy; open it with offline = true"):format(self.name), options.script_level())
 end
 
+-- The arguments of a listener, from the bytes of a key and of one or two values.
+function Map.internal.decode_change(self, key, first, second)
+  local box = self[1]
+  if second then
+    return object.decoded(box, key, true), object.decoded(box, first), object.decoded(box, second)
+  end
+  return object.decoded(box, key, true), object.decoded(box, first)
+end
+
 function Map.internal.changed(self, type, key, old, new, count, bytes)
-  local events, watches = self.events, self.watches
+  local events, watches, decode = self.events, self.watches, self.internal.decode_change
   if watches and type == "replaced" then
     watches:wake_all()
   elseif watches then
     watches:dispatch()
   end
   if type == "insert" then
-    events:fire_bounded(bytes, "insert", key, new)
+    events:fire_encoded(bytes, "insert", decode, self, key, new)
   elseif type == "update" then
-    events:fire_bounded(bytes, "update", key, old, new)
+    events:fire_encoded(bytes, "update", decode, self, key, old, new)
   elseif type == "remove" or type == "expire" then
-    events:fire_bounded(bytes, type, key, old)
+    events:fire_encoded(bytes, type, decode, self, key, old)
   elseif type == "clear" then
     events:fire_bounded(bytes, "clear")
   elseif type ~= "arrived" then -- A silent import is for watches only.

@@ -195,7 +195,7 @@ local function class_of(base)
   class.internal = tables.merged(base.internal, {
     asked_for = asked_for,
     changed = function(self, type, key, ...)
-      if key == nil or covers(self, key) then
+      if key == nil or not self.prefix or covers(self, object.decoded(self[1], key, true)) then
         base.internal.changed(self, type, key, ...)
       end
     end,

@@ -239,11 +239,15 @@ function Record.internal.import_list(self, given, version)
   return contents.import_marks(self, given, list, version)
 end
 
--- Of the raw box: values are bytes here.
-function Record.internal.changed(self, type, field, old, new, count, bytes)
+function Record.internal.decode_change(self, field, first, second)
   local box = box_of(self, field)
-  maps.changed(self, type, field, object.decode(box, old), object.decode(box, new), count, bytes)
+  if second then
+    return field, object.decode(box, first), (object.decode(box, second))
+  end
+  return field, (object.decode(box, first))
 end
+
+Record.internal.changed = maps.changed
 
 object.finish(Record, "record", "kind", { get = true })
 

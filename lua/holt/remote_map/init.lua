@@ -42,6 +42,14 @@ tables.assign(RemoteMap, tables.merged(require("holt.remote_map.read"), (require
 
 --- Changes from the cluster --------------------------------------------------------------------------------------------
 
+-- The arguments of a listener, from the bytes of a key and of one or two values.
+local function decode_change(self, key, first, second)
+  if second then
+    return decode(self, key, true), decode(self, first), (decode(self, second))
+  end
+  return decode(self, key, true), (decode(self, first))
+end
+
 -- Raise the events of one operation, from its request and the store's answer.
 local function tell(self, asked, answer)
   local done, found = messages.answer(answer)
@@ -66,11 +74,11 @@ local function tell(self, asked, answer)
     local bytes = #key + #(value or "") + #(old or "")
     if not is_done then -- luacheck: ignore 542
     elseif verb == "remove" or verb == "remove_if" then
-      events:fire_bounded(bytes, "remove", decode(self, key, true), (decode(self, old)))
+      events:fire_encoded(bytes, "remove", decode_change, self, key, old)
     elseif old then
-      events:fire_bounded(bytes, "update", decode(self, key, true), decode(self, old), (decode(self, value)))
+      events:fire_encoded(bytes, "update", decode_change, self, key, old, value)
     else
-      events:fire_bounded(bytes, "insert", decode(self, key, true), (decode(self, value)))
+      events:fire_encoded(bytes, "insert", decode_change, self, key, value)
     end
   end
 end

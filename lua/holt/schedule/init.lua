@@ -11,6 +11,7 @@
 --   `is_new` marks an entry whose `due` is the first start, and no claim.
 -- @module holt.schedule
 local arguments = require("holt.util.arguments")
+local callable = require("holt.util.callable")
 local claims = require("holt.schedule.claims")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
@@ -19,6 +20,7 @@ local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local health = require("holt.cluster.health")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
@@ -261,7 +263,7 @@ local function run(self, due)
     end)
     self.runs[own] = true
     core.go_quiet(watch_run, self, own, due, gate)
-    scope.as_work(records.call, self.record, self.f, due)
+    scope.as_work(invoke.call, self.record, self.f, due)
   end), "schedule", self.f)
   gate:wait()
 end
@@ -590,12 +592,12 @@ function M.new(node, text, given, f, level)
   if type(text) == "table" then -- node:every({ interval = 60 }, f)
     options.surplus("node:every", f)
     text, given, f = nil, text, given
-  elseif type(given) == "function" then
+  elseif callable.is_handler_first(given, f) then
     options.surplus("node:every", f)
     given, f = nil, given
   end
   given = options.check("node:every", given, RULES)
-  arguments.expect("node:every", f, "function", "a function to run")
+  f = arguments.callable("node:every", f, "a function to run")
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
   local has_cluster = node.cluster_settings.has_cluster

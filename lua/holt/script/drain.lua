@@ -15,6 +15,7 @@ local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local invoke = require("holt.script.invoke")
 local notify = require("holt.script.notify")
 local reach = require("holt.script.reach")
 local records = require("holt.script.records")
@@ -181,7 +182,7 @@ local HOOK = scope.kind({
 ---Run `f` when this run of the script ends.
 ---@param f fun(reason: "stop"|"reload")
 function M.on_stop(f)
-  arguments.expect("holt.on_stop", f, "function")
+  f = arguments.callable("holt.on_stop", f)
   scope.add(HOOK, { f = f, record = records.of_script(nil, "hook", "on_stop", f) })
 end
 
@@ -190,12 +191,12 @@ end
 local function run_hook(hook, reason)
   hook.current = core.current()
   local _ <close> = defer(function() hook.current = nil end)
-  local ok, err = xpcall(scope.as_work, function(raised)
-    return type(raised) == "table" and raised or debug.traceback(tostring(raised), 2)
-  end, records.call, hook.record, hook.f, reason)
-  if not ok and not (type(err) == "table" and err.code == "canceled") then
-    records.count_error(hook.record, err)
-    core.log("error", "an on_stop hook raised an error: " .. core.error_text(err))
+  local outcome, problem = scope.as_work(invoke.try, hook.record, hook.f, reason)
+  if outcome == "failed" then
+    invoke.log_failure(hook.record, problem)
+  elseif outcome == "raised" and not invoke.is_cancellation(problem) then
+    records.count_error(hook.record, problem.value)
+    invoke.report(problem, "an on_stop hook")
   end
 end
 

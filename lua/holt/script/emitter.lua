@@ -221,12 +221,21 @@ end
 
 --- A bound for handlers that are slow ------------------------------------------------------------------------------
 
--- Run the handlers of one event, counted.
-local function begin(self, name, ...)
-  local bound = self.bounded
-  for _, handler in ipairs(take_hearers(self, name)) do
-    bound.running = bound.running + 1
-    core.name_task(core.go(bound.run, handler, ...), "task", handler.f)
+-- Run the handlers of one event, counted. Each gets values of its own from `decode`.
+local function begin(self, name, decode, ...)
+  local bound, values = self.bounded, table.pack(pcall(decode, ...))
+  if not values[1] then
+    core.log("error", ("%s: reporting a change failed: %s"):format(self.what, core.error_text(values[2])))
+    return
+  end
+  for i, handler in ipairs(take_hearers(self, name)) do
+    if i > 1 then
+      values = table.pack(pcall(decode, ...))
+    end
+    if values[1] then
+      bound.running = bound.running + 1
+      core.name_task(core.go(bound.run, handler, table.unpack(values, 2, values.n)), "task", handler.f)
+    end
   end
 end
 
@@ -291,22 +300,37 @@ end
 ---As `fire`; but while too many handlers run the event waits, and while too many wait it is left out and counted.
 ---@param bytes integer What it weighs.
 ---@param name string
-function Emitter:fire_bounded(bytes, name, ...)
+---@param decode fun(...: any): ... Makes the values for one handler from the further arguments. An event waits undecoded, and so costs
+---what it weighs.
+---@param ... any
+function Emitter:fire_encoded(bytes, name, decode, ...)
   local bound = self.bounded
   if not self:has(name) then
     return
   elseif bound.missed > 0 then
     bound.missed = bound.missed + 1
   elseif bound.first > bound.last and bound.running < bound.tasks then
-    begin(self, name, ...)
+    begin(self, name, decode, ...)
   elseif bound.last - bound.first + 1 >= bound.count_max or (bound.bytes > 0 and bound.bytes + bytes > bound.bytes_max) then
     bound.missed = 1
   else
-    local event = table.pack(name, ...)
+    local event = table.pack(name, decode, ...)
     event.bytes = bytes
     bound.last, bound.bytes = bound.last + 1, bound.bytes + bytes
     bound.waiting[bound.last] = event
   end
+end
+
+local function pass(...)
+  return ...
+end
+
+---As `fire_encoded`, for values that no handler can change.
+---@param bytes integer
+---@param name string
+---@param ... string|number|boolean
+function Emitter:fire_bounded(bytes, name, ...)
+  self:fire_encoded(bytes, name, pass, ...)
 end
 
 return M

@@ -171,19 +171,22 @@ end
 ---@param record holt.HandlerRecord
 ---@param first any
 ---@param err any
+---@return any first
 local function conclude(record, first, err)
   if first == nil and err ~= nil then
     M.log_failure(record, err)
   end
+  return first
 end
 
----Call a function that has no caller. What it raises passes.
+---Call a function whose returned error no caller gets. What it raises passes.
 ---@param record holt.HandlerRecord
 ---@param f function
 ---@param ... any
+---@return any first Its first result.
 function M.call(record, f, ...)
   local _ <close> = record_enter(record.counters)
-  conclude(record, f(...))
+  return conclude(record, f(...))
 end
 
 ---Call a function whose results go to a caller. What it raises passes.

@@ -286,16 +286,6 @@ function M.describe(record)
   return record.node and record.node.name .. ": " .. words or words
 end
 
----Call `f` for a record. An error passes, and counts if it is reported: see `count_reported`.
----@param record holt.HandlerRecord
----@param f function
----@param ... any
----@return any ...
-function M.call(record, f, ...)
-  local _ <close> = core.record_enter(record.counters)
-  return f(...)
-end
-
 ---Count an error, also in the total of the record's node.
 ---@param record holt.HandlerRecord
 ---@param err any

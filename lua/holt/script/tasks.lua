@@ -177,13 +177,13 @@ local function check_functions(what, functions)
   return #functions
 end
 
-local function run_branch(record, log_fields, f)
+local function run_branch(call, record, log_fields, f)
   local _ <close> = log_fields and log_context.provide(table.unpack, log_fields)
-  return invoke.ask(record, f)
+  return call(record, f)
 end
 
 -- Start all; `on_end(i, ok, ...)` runs as each ends. Closing the result cancels them.
-local function start_all(what, functions, on_end)
+local function start_all(what, call, functions, on_end)
   local running = {}
   core.task_room(what, 2 * #functions) -- none begins when there is no room for all
   local context = scope.context()
@@ -191,7 +191,7 @@ local function start_all(what, functions, on_end)
   for i, given in ipairs(functions) do
     local f = callable.to_function(given)
     local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
-    local inner = core.go_quiet(scope.within, context, run_branch, record, log_fields, f)
+    local inner = core.go_quiet(scope.within, context, run_branch, call, record, log_fields, f)
     running[#running + 1] = inner
     running[#running + 1] = go(function()
       on_end(i, inner:join())
@@ -216,7 +216,7 @@ function M.all(functions, opts)
   if left == 0 then
     return results
   end
-  local _ <close> = start_all("holt.all", functions, function(i, ok, value)
+  local _ <close> = start_all("holt.all", invoke.call, functions, function(i, ok, value)
     left = left - 1
     if ok then
       results[i] = value
@@ -246,7 +246,7 @@ function M.race(functions, opts)
     error("holt.race: needs at least one function", 2)
   end
   local gate, outcome = core.gate(), nil
-  local _ <close> = start_all("holt.race", functions, function(i, ok, ...)
+  local _ <close> = start_all("holt.race", invoke.ask, functions, function(i, ok, ...)
     if not outcome then
       outcome = ok and table.pack(i, ...) or table.pack(nil, ...)
       gate:open()

@@ -244,7 +244,8 @@ function core.object_new(node, kind, name, options, key_codec, value_codec, pati
 ---@param box holt.Box
 function core.object_close(box) end
 
----Call `f(self, type, key, old, new, count, is_last)` for each change; for an emitter `f(self, type, event, old, new, id)`.
+---Call `f(self, type, key, old, new, count, bytes, is_last)` for each change, with key and values encoded; for an emitter
+---`f(self, type, event, old, new, id)`.
 ---@param box holt.Box
 ---@param self any
 ---@param f function|nil

@@ -407,6 +407,14 @@ function Emitter:bound(limits) end
 ---@param ... any
 function Emitter:fire_bounded(bytes, name, ...) end
 
+---As `fire_bounded`, with values that `decode(...)` makes for each handler; for the runtime.
+---@package
+---@param bytes integer
+---@param name string
+---@param decode function
+---@param ... any
+function Emitter:fire_encoded(bytes, name, decode, ...) end
+
 ---Events were left out already; for the runtime.
 ---@package
 ---@param missed integer|nil

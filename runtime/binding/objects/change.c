@@ -1,8 +1,7 @@
 /* change.c - what changed in shared objects, told to listeners in Lua.
  *
  * - Applying calls holt__on_change inside the loop: the items are held, the change is queued.
- * - Between turns holt__changes_run tells each in order to the function that object_watch was given, decoded;
- * a change that cannot be decoded becomes an error event.
+ * - Between turns holt__changes_run tells each in order to the function that object_watch was given.
  * - Items that a silent command puts into a queue are one change "arrived", which only wakes waiting tasks.
  * - A snapshot that takes the place of the state: what was queued is told first, then "replaced" to each.
  * - A node that was removed and rejoins applies old entries again: none of these changes are queued, and
@@ -167,44 +166,54 @@ static void push_value(lua_State *L, const struct lua_object *object, const stru
     raise(L, &err);
 }
 
-/* f(self, type, key, old, new, count, bytes, is_last); an emitter's f(self, type, event, old, new, id,
- * bytes); "resync" has the number left out in the place of count or id */
+static void push_bytes(lua_State *L, const struct holt_item *item, bool is_key) {
+  if (item == NULL) {
+    lua_pushnil(L);
+    return;
+  }
+  struct holt_buf bytes = is_key ? holt_item_key(item) : holt_item_value(item);
+  lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
+}
+
+/* event, old, new, id, bytes */
+static int push_subscription(lua_State *L, const struct change *change, const struct holt_item *item) {
+  if (item != NULL) {
+    holt__subscription_push(L, holt_item_key(item));
+  } else {
+    lua_pushnil(L);
+    lua_pushinteger(L, (lua_Integer)change->count);
+  }
+  push_value(L, change->object, change->old);
+  push_value(L, change->object, change->now);
+  lua_rotate(L, -3, -1); /* id behind old and new */
+  lua_pushinteger(L, (lua_Integer)change->bytes);
+  return 5;
+}
+
+/* key, old, new, count, bytes, is_last. The first three stay encoded, since each listener gets its own
+ * values. */
+static int push_entry(lua_State *L, const struct change *change, const struct holt_item *item) {
+  push_bytes(L, change->object->kind == HOLT_KIND_QUEUE ? NULL : item, true);
+  push_bytes(L, change->old, false);
+  push_bytes(L, change->now, false);
+  lua_pushinteger(L, (lua_Integer)change->count);
+  lua_pushinteger(L, (lua_Integer)change->bytes);
+  lua_pushboolean(L, change->is_last);
+  return 6;
+}
+
+/* f(self, type, …); "resync" has the number left out in the place of count or id */
 static void tell(lua_State *L, void *arg) {
   const struct change *change = arg;
   const struct lua_object *object = change->object;
   const struct holt_item *item = change->now != NULL ? change->now : change->old;
-  struct holt_err err;
   lua_settop(L, 0);
   lua_rawgeti(L, LUA_REGISTRYINDEX, object->watch_ref);
   lua_rawgeti(L, LUA_REGISTRYINDEX, object->self_ref);
   lua_pushstring(L, change->type);
-  lua_pushnil(L); /* key */
-  lua_pushnil(L); /* id */
-  if (item != NULL && object->kind == HOLT_KIND_EMITTER) {
-    lua_settop(L, 3);
-    holt__subscription_push(L, holt_item_key(item));
-  } else if (item != NULL && object->kind != HOLT_KIND_QUEUE) {
-    lua_settop(L, 3);
-    if (holt__key_push(L, object, holt_item_key(item), &err) != 0) raise(L, &err);
-    lua_pushnil(L);
-  }
-  push_value(L, object, change->old);
-  push_value(L, object, change->now);
-  if (object->kind == HOLT_KIND_EMITTER) {
-    lua_rotate(L, 5, -1); /* id behind old and new */
-    if (item == NULL) {
-      lua_pushinteger(L, (lua_Integer)change->count);
-      lua_replace(L, 7);
-    }
-    lua_pushinteger(L, (lua_Integer)change->bytes);
-    lua_call(L, 7, 0);
-    return;
-  }
-  lua_remove(L, 5);
-  lua_pushinteger(L, (lua_Integer)change->count);
-  lua_pushinteger(L, (lua_Integer)change->bytes);
-  lua_pushboolean(L, change->is_last);
-  lua_call(L, 8, 0);
+  int count =
+      object->kind == HOLT_KIND_EMITTER ? push_subscription(L, change, item) : push_entry(L, change, item);
+  lua_call(L, 2 + count, 0);
 }
 
 bool holt__changes_run(struct lua_node *node) {

@@ -11,7 +11,6 @@ local follower = require("holt.backend.client.copy.follower")
 local histories = require("holt.backend.client.copy.history")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
-local object = require("holt.objects.object")
 local readers = require("holt.backend.client.copy.readers")
 local tables = require("holt.util.tables")
 local targets = require("holt.backend.client.target")
@@ -217,16 +216,11 @@ end
 ---@param old string|false|nil
 ---@param new string|false|nil
 local function tell_handle(handle, type, key, old, new)
-  local values, bytes = {}, 0
-  for i, part in ipairs({ key or false, old or false, new or false }) do
-    if part then
-      values[i], bytes = object.decoded(handle[1], part, i == 1), bytes + #part
-    end
-  end
   if type == "destroy" then
     handle.events:fire_bounded(0, type)
   else
-    handle.internal.changed(handle, type, values[1], values[2], values[3], nil, bytes)
+    local bytes = #(key or "") + #(old or "") + #(new or "")
+    handle.internal.changed(handle, type, key or nil, old or nil, new or nil, nil, bytes)
   end
 end
 
