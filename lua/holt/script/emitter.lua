@@ -153,7 +153,8 @@ function Emitter:off(name, f)
 end
 
 ---Take all handlers away, without telling `on_change`.
-function Emitter:clear()
+---@param self holt.Emitter
+function M.clear(self)
   self.handlers = {}
 end
 

@@ -4,6 +4,7 @@ local arguments = require("holt.objects.object.arguments")
 local check_timeout = require("holt.util.arguments").timeout
 local commands = require("holt.objects.object.commands")
 local core = require("holt.core")
+local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
 local handle = require("holt.objects.object.handle")
@@ -104,7 +105,7 @@ function Object:close()
     count_listeners(self, event, 0)
   end
   self.listening = nil
-  self.events:clear()
+  emitter.clear(self.events)
   return true
 end
 
