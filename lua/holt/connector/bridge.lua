@@ -8,6 +8,7 @@
 -- @module holt.connector.bridge
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local drain = require("holt.script.drain")
 local echoes = require("holt.connector.echoes")
 local errors = require("holt.errors")
@@ -535,11 +536,12 @@ function M.new(node, client, given)
     return errors.fail("closed", "the node is closed")
   end
   scope.add(BRIDGE, self, node)
+  local unless_open <close> = defer(self.close, self)
   local ok, err = open(self)
   if not ok then
-    self:close()
     return nil, err
   end
+  unless_open:dismiss()
   return self
 end
 

@@ -1,6 +1,7 @@
 --- Nodes: makes one from its options, with the methods of the files beside this one.
 -- @module holt.node
 local admin = require("holt.admin")
+local closing = require("holt.util.closing")
 local cluster = require("holt.cluster")
 local cluster_settings = require("holt.cluster.settings")
 local codec = require("holt.codec")
@@ -102,9 +103,7 @@ for name, method in pairs(Node) do
   end
 end
 
-function Node:__close()
-  self:close()
-end
+Node.__close = closing.metamethod(Node.close)
 
 function Node:__tostring()
   return ("holt.node (%s)"):format(self.name)

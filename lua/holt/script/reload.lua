@@ -79,11 +79,16 @@ local NODE = scope.kind({
       dismiss(node)
     end
   end,
+  close = function(claim, reason)
+    if reason == "close" then
+      lists.remove(made, claim.made)
+    end
+  end,
 })
 
 local function claim(record, run)
   record.asker = run
-  scope.add(NODE, { made = record, scope = run })
+  scope.add(NODE, { made = record, scope = run }, record.node)
 end
 
 local function changed_options(before, now)
@@ -119,7 +124,6 @@ function M.made(node, given)
   if not run then
     return
   end
-  made = lists.filter(made, function(kept) return kept.node:is_open() end)
   made[#made + 1] = { node = node, given = tables.merged(given), maker = run }
   claim(made[#made], run)
 end
