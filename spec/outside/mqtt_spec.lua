@@ -94,6 +94,21 @@ describe("an MQTT client", function()
     assert.same({ "will/a up", "will/a up", "will/a reload", "will/a stop", "will/a up", "will/a dead" }, collected(6))
   end)
 
+  it("keeps the subscription of a kept module on the script's client through reloads", function()
+    local node = test.start { name = "a", script = ([[
+      local holt = require "holt"
+      node, client = holt.node {}, holt.mqtt(%q)
+      function package.preload.meter() assert(client:subscribe("meter", function(payload) table.insert(holt.stash, payload) end)) end
+      require "meter"]]):format(broker.url) }
+    node:wait_for("package.loaded.meter")
+    for i = 1, 3 do
+      assert.equal(0, (node:holt("reload"):wait()))
+      broker:run("pub", "-t", "meter", "-q", "1", "-m", tostring(i))
+      node:wait_for("#holt.stash >= " .. i)
+    end
+    assert.same({ "1", "2", "3" }, node:eval("holt.stash"))
+  end)
+
   it("renews a retained state after its will has fired, as docs/use/mqtt.md says", function()
     local got = {}
     local text = assert(holt.file.read("docs/use/mqtt.md")):match("```lua\n(local device.-)```"):gsub("1883", tostring(broker.port))

@@ -451,6 +451,7 @@ end
 ---@return holt.Broker
 local function broker_of(client)
   if type(client) == "table" and type(client.broker) == "function" then
+    scope.depend_on(client)
     return client:broker()
   elseif type(client) ~= "table" or not (client.publish and client.subscribe) then
     arguments.refuse(WHAT, "the first argument is a client of holt.mqtt or holt.nats, got %s", type(client))

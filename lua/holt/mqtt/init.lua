@@ -147,6 +147,7 @@ local function subscribe(self, intake, opts, node)
     return nil, select(2, counted(self, nil))
   end
   self.intakes[intake] = true
+  scope.depend_on(self)
   local ok, err = counted(self, self.link.subscriber:add(intake, node, opts.timeout))
   if not ok then
     return nil, err

@@ -415,6 +415,7 @@ function Feed:open()
   end
   self.position = position
   self.log.cursors_used[self.cursor], self.client.parts[self] = owner or self.owner, true
+  scope.depend_on(self.client)
   scope.add(FEED, self, self.log.node)
   return self
 end

@@ -318,6 +318,7 @@ function M.open(what, client, subject, f, given, node)
   self.record = records.of_script(node, "subscription", "nats " .. subject, f)
   records.add_backlog(self.record, self, backlog_of)
   client.parts[self] = true
+  scope.depend_on(client)
   records.tie(self.record, scope.add(SUBSCRIPTION, self, node, ("nats %s %s"):format(subject, given.queue or "")))
   if self.refusal then
     self:close()

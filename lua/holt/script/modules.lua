@@ -19,11 +19,21 @@ local M = {}
 ---@class holt.ModulePart: holt.Scope
 ---@field name string
 ---@field requires table<string, true> The modules that its top level has required.
----@field is_beside boolean A reload unloads it. It has a part because a kept module has required it.
+---@field is_beside? boolean A reload unloads it. It has a part because a kept module has required it.
 ---@field is_pinned? boolean Code outside a top level has required it.
 
 local parts = {} ---@type table<string, holt.ModulePart> Of the latest load of each module.
 local parts_before ---@type table<string, holt.ModulePart>|nil While a reload prepares.
+
+---@param run holt.Scope
+---@param name string
+---@param requires table<string, true>
+---@return holt.ModulePart
+local function new_part(run, name, requires)
+  local part = scope.new_part(run) --[[@as holt.ModulePart]]
+  part.name, part.requires = name, requires
+  return part
+end
 
 ---@param part holt.ModulePart|nil
 ---@param run holt.Scope
@@ -82,9 +92,8 @@ function M.begin(name, loader, is_beside)
   if not (context and owner and is_live) or is_beside and owner == owner.run then
     return context
   end
-  local part = scope.new_part(owner.run) --[[@as holt.ModulePart]]
-  part.name, part.requires, part.is_beside = name, {}, is_beside
-  parts[name] = part
+  local part = new_part(owner.run, name, {})
+  parts[name], part.is_beside = part, is_beside
   M.required(name)
   return { role = context.role, scope = part, is_late = context.is_late }
 end
@@ -134,10 +143,9 @@ function M.accept(run)
     table.insert(run.notes, ("the script does not require the module '%s' any more; closing what it has opened"):format(name))
   end
   for name, part in pairs(parts) do
-    if part.is_beside and scope.run_of(part) ~= run then
-      parts[name] = nil
-    else
-      scope.promise(part, run) -- It stays loaded, so its part must still lead to the modules that it has required.
+    if scope.run_of(part) ~= run then
+      -- A module that stays loaded needs a part, which leads to the modules that it has required.
+      parts[name] = not part.is_beside and new_part(run, name, part.requires) or nil
     end
   end
   parts_before = nil

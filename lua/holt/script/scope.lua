@@ -215,6 +215,7 @@ function M.move(scope, state)
     settle_parts(scope)
   end
   if state == "closed" then
+    scope.pending = {}
     lists.remove(runs, scope)
   end
 end
@@ -507,10 +508,24 @@ end
 ---A set with the handles that outlive a reload, because `holt.stash` or a kept module holds them.
 M.stashed = reach.kept
 
+local users = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.Scope> By handle: the part that has set up something on it.
+
+---The running code sets up something that ends with this handle. If the code is a kept module, the handle outlives a reload.
+---@param handle any
+function M.depend_on(handle)
+  local scope = M.current()
+  if scope and scope ~= scope.run then
+    users[handle] = scope
+  end
+end
+
 ---Whether a handle outlives a reload.
 ---@param handle any
 ---@return boolean
 function M.is_stashed(handle)
+  if users[handle] and users[handle].state == "active" then
+    return true
+  end
   return reach.kept()[handle] == true
 end
 
