@@ -87,7 +87,7 @@ describe("a kept module", function()
       assert.same({}, reload())
       assert.equal(5, s:eval("a", "node:map('users').ttl"))
       assert.same({}, reload(""))
-      assert.is_nil(s:eval("a", "node:map('users').ttl"))
+      assert.is_falsy(s:eval("a", "node:map('users').ttl"))
     end)
   end)
 

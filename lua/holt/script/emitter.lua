@@ -21,6 +21,7 @@ local M = {}
 ---@field private on_change? fun(name: string, count: integer)
 local Emitter = {}
 Emitter.__index = Emitter
+Emitter.__name = "holt.events"
 
 ---@param what string What raises these events, for messages: "node.events".
 ---@param names string[] The events there are.

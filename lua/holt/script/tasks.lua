@@ -35,6 +35,7 @@ end
 ---@field private series? table Of `holt.every`.
 local Timer = {}
 Timer.__index = Timer
+Timer.__name = "holt.timer"
 
 ---Run no more. A body that runs now runs to its end. False when the timer was over already.
 ---@return boolean
