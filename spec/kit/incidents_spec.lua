@@ -60,6 +60,12 @@ describe("a failed matcher", function()
     ["a worker"] = 'local queue = member():queue("q") queue:work(f) queue:put(1)',
     ["a step"] = 'member():workflow("w", function(w) w:step("s", f) end):start("r", 1)',
     ["a journal's handler"] = 'local log = holt.node { data = test.folder() .. "/d" }:journal("j") log:on("a", f) log:emit("a", "")',
+    ["a workflow"] = 'member():workflow("w", f):start("r", 1)',
+    ["a leader's function"] = "member():on_leader(f)",
+    ["a schedule"] = 'member():every({ id = "s", interval = 1 }, f)',
+    ["a server's handler"] = 'local server <close> = holt.net.listen(":0", f) local _ <close> = holt.net.connect(server.address)',
+    ["a listener of errors"] = 'holt.node {}.events:on("error", f) holt.go(error)',
+    ["a hook"] = "local node = holt.node {} holt.on_stop(f) node:close()",
     ["a route"] = 'local web = holt.node {}:http { listen = ":0" } web:get("/", f) holt.http.request(web.url)',
     ["a task that raises it again"] = "holt.go(function() assert(pcall(f)) end)",
   }

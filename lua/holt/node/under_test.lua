@@ -70,7 +70,7 @@ end
 ---@param report holt.Report
 ---@return string words For the handler, without an article.
 function M.handler_of(report)
-  return (report.what:gsub("^the ", ""))
+  return (report.what:gsub("^the ", ""):gsub("^an? ", ""))
 end
 
 -- A service refuses a request by an error that has no place in a script, and is not one of holt's own.

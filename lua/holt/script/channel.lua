@@ -6,6 +6,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local habits = require("holt.util.habits")
 local options = require("holt.util.options")
 local semaphore = require("holt.util.semaphore")
 
@@ -19,7 +20,7 @@ local M = {}
 ---@field stock holt.LocalSemaphore
 ---@field capacity integer
 ---@field is_closed boolean
-local Channel = {}
+local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
 
 ---@param permits holt.LocalSemaphore
@@ -126,6 +127,11 @@ Channel.__close = Channel.close
 ---@return integer
 function Channel:__len()
   return self.last - self.first + 1
+end
+
+---@return function
+function Channel:__holt_ipairs()
+  return habits.no_items(self, "write channel:values()")
 end
 
 ---@return string

@@ -20,7 +20,7 @@ function M.failure_in(value)
     end
     return not plain[value.message] and tostring(value) or nil
   end
-  local cause = type(value) == "table" and rawget(value, "cause")
+  local cause = type(value) == "table" and (rawget(value, "raised") or rawget(value, "cause")) -- The errors of workflows and steps.
   return is_from_busted(cause) and M.failure_in(cause) or nil
 end
 

@@ -163,7 +163,10 @@ end
 ---@return holt.Error
 local function error_of(self, raised)
   local text = errors.text(raised)
-  local err = errors.is(raised) and raised or errors.new("script_error", text:find(":%d+: ") and text or self:line() .. ": " .. text)
+  local err = raised
+  if not errors.is(raised) then
+    err = errors.new("script_error", text:find(":%d+: ") and text or self:line() .. ": " .. text, { raised = raised })
+  end
   if err.code == "cannot_block" then
     err = errors.new("script_error", self:line() .. ": a call that waits is outside a step; put it into w:step")
   end

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
+local invoke = require("holt.script.invoke")
 local lines = require("holt.test.sim.inside.lines")
 local parcel = require("holt.test.sim.parcel")
 
@@ -71,13 +72,12 @@ local function watch_nodes(plan)
     end
     return settings, origins
   end
-  local report, is_reporting = nodes.report, false
   function nodes.on_new(node)
     local fire = node.events.fire
-    function node.events.fire(events, name, ...) -- workers and journals report their handlers here; a listener would change what is logged
+    function node.events.fire(events, name, ...) -- A listener would show in the node's records.
       if name == "leader" then
         tell("leader")
-      elseif name == "error" and not is_reporting and ((...).code == "script_error" or (...).handler) then
+      elseif name == "error" and (...).code == "script_error" and not (...).handler then -- Such as the error of a transport in Lua.
         tell("raised", describe(...))
       end
       return fire(events, name, ...)
@@ -86,20 +86,12 @@ local function watch_nodes(plan)
     tell("made")
     return on_new and on_new(node)
   end
-  function nodes.report(raised, ...)
-    tell("raised", describe(raised), select(2, ...):find("^handler of requests"))
-    is_reporting = true
-    local is_told = report(raised, ...)
-    is_reporting = false
-    return is_told
-  end
-  core.set_error_sink(nodes.report)
-  local log = core.log
-  function core.log(level, text) -- the error of a hook, or of the handler of an outside service, is only logged
-    if level == "error" and (text:find("^an on_stop hook raised") or text:find("^the [^\n]* raised an error: ")) then
-      tell("raised", text)
-    end
-    return log(level, text)
+end
+
+---@param report holt.Report
+local function tell_raised(report)
+  if not report.is_joined then
+    tell("raised", describe(report.value), report.what:find("^handler of requests"))
   end
 end
 
@@ -115,6 +107,7 @@ local function set_up(plan, prepare)
   require("holt.script.marks").on_mark = function(name) tell("mark", name) end
   capture_output()
   watch_nodes(plan)
+  invoke.observe(tell_raised)
   if next(plan.histories) then
     require("holt.test.sim.recorder").start(plan.histories, tell)
   end
