@@ -3,6 +3,7 @@
 
 #include "binding/binding.h"
 #include "binding/outside/outside.h"
+#include "binding/events/inbox.h"
 #include "binding/script/task.h"
 #include "binding/sources.h"
 #include "env/memory.h"
@@ -17,7 +18,7 @@ void holt_binding_open(lua_State *L) {
   lua_setfield(L, -2, "version");
   holt_binding_tasks(L);
   holt_binding_task_scan(L);
-  holt_binding_task_queue(L);
+  holt_binding_inboxes(L);
   holt_binding_records(L);
   holt_binding_codecs(L);
   holt_binding_system(L);

@@ -19,7 +19,8 @@ again(_ENV, "job_life")
 again(_ENV, "queue_options")
 again(_ENV, "fences")
 again(_ENV, "tenants")
+again(_ENV, "subscribers")
 again(_ENV, "emitters", {
   ["a member that is gone"] = "only a member can leave",
-  ["lose no event of a burst"] = "it takes too long: each of its 22,000 events is a question to the member",
+  ["lose no event of a burst"] = "it takes too long: each of its 2,000 calls of publish is a question to the member",
 })

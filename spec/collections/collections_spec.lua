@@ -552,9 +552,9 @@ describe("a shared", function()
         heard = err
       end)
       alerts:subscribe("fire", function()
-        error("ouch")
+        error("ouch", 0)
       end)
-      assert.same({ { "n1" }, {} }, { alerts:publish("fire") })
+      assert.same({ { "n1" }, {}, nil, { n1 = "ouch" } }, { alerts:publish("fire") })
       assert.matches("ouch", test.wait_until("the error", function()
         return heard
       end).message)

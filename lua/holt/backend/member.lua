@@ -94,13 +94,10 @@ end
 ---A function that gives event, id, the node's name if it is known, and metadata of the next subscription, and what to close after the last.
 ---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, any
 function M.subscriptions(shared, only)
-  local next_entry, err, _, view = core.object_pairs(shared[1])
+  local next_entry, err, _, view = core.object_pairs(shared[1], false, only.event and only.event .. "\0")
   return next_entry and function()
-    for event, id, meta in next_entry do
-      if event == (only.event or event) then
-        return event, id, nil, meta
-      end
-    end
+    local event, id, meta = next_entry()
+    return event, id, nil, meta
   end, view or err
 end
 
@@ -191,6 +188,23 @@ end
 ---@param node holt.Node
 function M.emitter_opened(node)
   require("holt.objects.emitter").serve(node)
+end
+
+---@class holt.EmitterSender
+---@field notify fun(shared: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
+---@field publish fun(shared: holt.SharedEmitter, event: string, bytes: string): ...
+
+---What sends the events of an emitter.
+---@return holt.EmitterSender
+function M.emitter_sender()
+  return require("holt.objects.emitter.sending")
+end
+
+---This node's subscriptions to these events are gone: wait until the clients of its member do not count on them.
+---@param shared holt.SharedEmitter
+---@param events string[]
+function M.unsubscribed(shared, events)
+  require("holt.backend.server.subscriber_leases").await_recall(shared.node, shared.name, events)
 end
 
 ---The write of a subscription under `id` has ended.

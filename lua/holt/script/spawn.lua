@@ -130,15 +130,4 @@ function M.run(spawner, f, ...)
   run(own, invoke.call, ...)
 end
 
----The same for a function whose results go to a caller.
----@param spawner holt.Spawner
----@param f function
----@param ... any
----@return any ...
-function M.ask(spawner, f, ...)
-  local own = setmetatable(new_work(spawner, f), Spawned)
-  own.cancel, own.group.members[own] = core.canceler(), true
-  return run(own, invoke.ask, ...)
-end
-
 return M

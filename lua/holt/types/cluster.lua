@@ -667,7 +667,7 @@ local SharedEmitter = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Run `f(...)` at each event of this name.
+---Run `f(...)` at each event of this name, with its own copy of the values.
 ---@param event string
 ---@param f function
 ---@param options? { meta?: any, timeout?: number } Other members can read `meta` in `subscriptions`.
@@ -675,7 +675,7 @@ local SharedEmitter = {}
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function SharedEmitter:subscribe(event, f, options) end
 
----Remove a listener; without `f`, all listeners of this event.
+---Remove a listener of this handle; without `f`, all that it has for this event.
 ---@param event string
 ---@param f? function
 ---@param options? { timeout?: number }
@@ -705,6 +705,7 @@ function SharedEmitter:has_subscribers(event, options) end
 ---@return string[]|nil handled The names of the members that handled it.
 ---@return string[]|holt.Error silent The members that did not answer; or the error: too_large, codec, no_quorum, closed.
 ---@return table<string, holt.Error>? why Their errors by name, each with `may_have_run`.
+---@return table<string, any>? errors By name, the error that a listener there raised or returned; nil if there is none.
 function SharedEmitter:publish(event, ...) end
 
 ---Send an event to all members that listen, without an answer. Returns whether there are any. Waits while 16 MiB are under way to a member.

@@ -239,12 +239,6 @@ function core.node_call_patiently(node, subject, timeout, request) end
 ---@return holt.Error? err
 function core.node_post(node, subject, timeout, callback, request) end
 
----Call `f(...)` in a task without a handle, after the calls that were enqueued before have ended or begun to wait.
----@param what string Names the task in the report of its error.
----@param f function
----@param ... any
-function core.enqueue_task(what, f, ...) end
-
 ---@param node table
 ---@param timeout number
 ---@return true|nil ok

@@ -1,6 +1,7 @@
 /* work.c - the handlers that a node has under way, for the drain of a script.
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
+#include "binding/events/inbox.h"
 #include "binding/node/node_impl.h"
 #include "script/record.h"
 
@@ -135,9 +136,10 @@ int holt__l_withdraw(lua_State *L) {
   return 0;
 }
 
-/* is_handler() -> whether the running task handles an event or a request */
+/* is_handler() -> whether the running task handles an event, a request, or an event of an emitter */
 int holt__l_is_handler(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
-  lua_pushboolean(L, task != NULL && (holt__handles_event(task) || holt__handles_request(task)));
+  lua_pushboolean(L, task != NULL && (holt__handles_event(task) || holt__handles_request(task) ||
+                                      holt__calls_subscriber(task)));
   return 1;
 }

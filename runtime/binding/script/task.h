@@ -8,7 +8,5 @@
 const char *holt__task_where(const struct holt_task *task);
 /* Add the functions of task_scan.c to the table on top. */
 void holt_binding_task_scan(lua_State *L);
-/* The same for task_queue.c. */
-void holt_binding_task_queue(lua_State *L);
 
 #endif /* HOLT_BINDING_SCRIPT_TASK_H */

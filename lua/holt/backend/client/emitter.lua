@@ -3,7 +3,6 @@
 -- @module holt.backend.client.emitter
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
-local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
@@ -65,7 +64,8 @@ local function withdraw_namesakes(self)
   end
 end
 
----The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed.
+---The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed. The task for
+---that is canceled with the handle's last subscriber.
 ---@param self holt.SharedEmitter
 ---@param id integer
 ---@param is_done boolean|nil
@@ -73,13 +73,12 @@ function M.subscribed(self, id, is_done)
   if core.cluster_self(self.node) ~= id and self.node:is_open() then
     core.go_quiet(withdraw, self, id) -- it was written in the next session, whose end would not remove it
     return
-  elseif not is_done then
+  elseif not is_done or self.subscriber_count == 0 then
     return
   end
-  self.sentry = self.sentry or core.go_quiet(function()
-    local _ <close> = defer(function() self.sentry = false end)
+  self.tasks.sentry = self.tasks.sentry or core.go_quiet(function()
     withdraw_namesakes(self)
-    while next(self.listeners) and not self.closed do
+    while self.node:is_open() do
       local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name)
       if has_ended then
         self.internal.destroyed(self)

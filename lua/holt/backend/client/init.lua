@@ -72,7 +72,13 @@ return {
   end,
   follow = function() end, -- the member follows the object, and answers the question of the task
   emitter_opened = function() end, -- a client that only publishes needs no right to serve
+  emitter_sender = function()
+    return require("holt.backend.client.sending")
+  end,
   subscribed = emitters.subscribed,
+  unsubscribed = function(shared, events)
+    ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)
+  end,
   listens_as = function(node, id) -- a client can briefly be subscribed under its former id, too: see `subscribed`
     return node.emitter_id == id
   end,

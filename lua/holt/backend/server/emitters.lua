@@ -2,10 +2,11 @@
 -- @module holt.backend.server.emitters
 local core = require("holt.core")
 local wait_queues = require("holt.backend.server.wait_queue")
+local leases = require("holt.backend.server.subscriber_leases")
 local must = require("holt.util.must")
-local subscriptions = require("holt.objects.emitter.subscriptions")
+local outbox = require("holt.objects.emitter.outbox")
 
-local M = { later = {} }
+local M = { now = {}, later = {} }
 
 local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
 
@@ -28,10 +29,11 @@ local RULES = {
 ---@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
 ---@return any[]
 function M.later.list(asker, name, agreement, only)
-  local next_entry, _, _, view = must(core.object_pairs(wait_queues.box(asker, RULES, name, agreement)))
+  local box = wait_queues.box(asker, RULES, name, agreement)
+  local next_entry, _, _, view = must(core.object_pairs(box, false, only.event and only.event .. "\0"))
   local list, _ <close> = {}, view
   for event, id, meta in next_entry do
-    if event == (only.event or event) and id == (only.id or id) then
+    if id == (only.id or id) then
       local node, n = core.cluster_member(asker.node, id) or false, #list
       if node == (only.node or node) then
         list[n + 1], list[n + 2], list[n + 3], list[n + 4] = event, id, node, only.has_meta and meta or false
@@ -49,7 +51,7 @@ end
 ---@return holt.Error? err
 function M.later.is_gone(asker, name, id)
   must(asker:may_read(name))
-  local node, subject = asker.node, subscriptions.SUBJECT:format(id)
+  local node, subject = asker.node, outbox.SUBJECT:format(id)
   if core.node_call_patiently(node, subject, ROUTE, { name, "", "", false }) ~= nil then
     return false
   end
@@ -67,6 +69,18 @@ end
 function M.later.await_end(asker, name)
   wait_queues.open(asker, RULES, name, ""):wait(asker, "", 1)
   return true
+end
+
+M.later.hold_lease = leases.hold
+M.now.release_lease = leases.release
+
+---@param asker holt.Asker
+---@param name string
+---@param events string[]
+function M.later.await_recall(asker, name, events)
+  if asker:may_read(name, true) then
+    leases.await_recall(asker.node, name, events)
+  end
 end
 
 return M

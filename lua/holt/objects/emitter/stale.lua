@@ -1,23 +1,19 @@
---- Removes subscriptions of this member that have no listener: they are from its previous process, or from a closed handle.
+--- Removes subscriptions of this member that have no listener: they are from its previous process, or their
+-- subscribers have ended without a call that could wait.
 -- Every process of a member with a data folder has the same id, so the log alone cannot tell them apart.
 -- @module holt.objects.emitter.stale
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local object = require("holt.objects.object")
-local registry = require("holt.objects.registry")
 
 local M = {}
 
 local ASK_AGAIN = 0.5 -- seconds
 
 local function has_listener(node, name, event)
-  for _, handle in ipairs(registry.open_objects(node, "emitter", name)) do
-    if handle.listeners[event] then
-      return true
-    end
-  end
-  return false
+  local inbox = (node.inboxes or {})[name]
+  return inbox and inbox.subscribers[event]
 end
 
 -- The events that have a subscription of any node, as a set.
@@ -56,10 +52,10 @@ local function withdraw_from(node, emitter, events)
   return not err, err
 end
 
-local function try(node, closed)
+local function try(node, emitter, events)
   local ok = core.cluster_wait(node, "ready", 60) and core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout)
-  if closed then
-    return ok and withdraw_from(node, { name = closed.name, options = closed.agreement }, closed.listeners)
+  if emitter then
+    return ok and withdraw_from(node, { name = emitter.name, options = emitter.agreement }, events)
   end
   for _, found in ipairs(ok and core.cluster_objects(node, nil, false, object.number("emitter")) or {}) do
     ok = ok and withdraw_from(node, found)
@@ -69,10 +65,11 @@ end
 
 ---Remove them in a separate task, which tries until it is done or the node is closed.
 ---@param node holt.Node
----@param closed? holt.SharedEmitter Only those of this handle.
-function M.withdraw(node, closed)
+---@param emitter? holt.SharedEmitter Only those of this emitter …
+---@param events? table<string, true> … and these events.
+function M.withdraw(node, emitter, events)
   core.go_quiet(function()
-    while node:is_open() and not try(node, closed) do
+    while node:is_open() and not try(node, emitter, events) do
       core.sleep(ASK_AGAIN)
     end
   end)

@@ -3,21 +3,23 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local habits = require("holt.util.habits")
 local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
+local outbox = require("holt.objects.emitter.outbox")
 
 local M = {}
 
-M.SUBJECT = "_holt.emitter.%016x" -- a subscriber serves it, with its id
+local object_size = core.object_size
 
 local EVENTS = { "added", "updated", "removed", "resync" }
 
 ---@alias holt.SubscriptionFilter { event?: string, node?: string, id?: integer, has_meta?: boolean }
 
 ---@class holt.Subscriptions
-local Subscriptions = {}
+local Subscriptions = { __name = "holt.subscriptions" }
 Subscriptions.__index = Subscriptions
 
 -- Name of a node; of a member that left, the name it had. Clients come and go, so their names are not kept.
@@ -42,22 +44,50 @@ local function each(self, only)
   return loop.over(must(open_view(self.emitter, only)))
 end
 
----The ids of the nodes that listen to an event, and their names by id.
+---A node that subscribes to an event.
+---@class holt.Receiver
+---@field id integer
+---@field name string
+---@field outbox? holt.Outbox None for this node.
+
+---@param node holt.Node
+---@param id integer
+---@param name? string
+---@return holt.Receiver
+function M.receiver(node, id, name)
+  local receiver = { id = id, name = name or name_of(node, id) }
+  if id ~= core.cluster_self(node) then
+    receiver.outbox = outbox.of(node, id)
+  end
+  return receiver
+end
+
+---The nodes that subscribe to an event. A member keeps each list until the emitter changes, so the caller must not change it.
 ---@param shared holt.SharedEmitter
 ---@param event string
----@return integer[]|nil ids
----@return table<integer, string>|holt.Error names
-function M.listeners_of(shared, event)
+---@return holt.Receiver[]|nil
+---@return holt.Error? err
+function M.receivers(shared, event)
+  local index, size, revision = shared.index, object_size(shared[1], true)
+  if not size or revision ~= index.revision then
+    index.revision, index.receivers = size and revision, {}
+  end
+  local kept = index.receivers
+  if kept[event] then
+    return kept[event]
+  end
   local next_entry, view = open_view(shared, { event = event })
   if not next_entry then
     return nil, view
   end
-  local _ <close> = view
-  local ids, names = {}, {}
+  local receivers, _ <close> = {}, view
   for _, id, name in next_entry do
-    ids[#ids + 1], names[id] = id, name
+    table.insert(receivers, M.receiver(shared.node, id, name))
   end
-  return ids, names
+  if size and receivers[1] then
+    kept[event] = receivers
+  end
+  return receivers
 end
 
 --- Changes -------------------------------------------------------------------------------------------------------------
@@ -208,6 +238,7 @@ function Subscriptions:nodes(event, opts)
 end
 
 emitter.delegate(Subscriptions, "handlers")
+habits.no_table(Subscriptions, "write subscriptions:size() or subscriptions:pairs()")
 
 object.finish(Subscriptions, "subscriptions", "handlers")
 

@@ -1,0 +1,221 @@
+--- `publish` and `notify` at a client, which asks its member who subscribes.
+--
+-- - Each event goes to the subscribers of an answer that was asked for after its call, so it misses none whose `subscribe` has returned.
+-- - `notify` does not wait for that answer while the client holds a lease on the event (holt.backend.server.subscriber_leases).
+--   The event joins a *round*, which asks once for all events of one name.
+-- - Any other call first waits for the rounds before it, to keep the order.
+-- @module holt.backend.client.sending
+local ask = require("holt.backend.client.ask")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local outbox = require("holt.objects.emitter.outbox")
+local reports = require("holt.objects.emitter.reports")
+local sending = require("holt.objects.emitter.sending")
+local snapshots = require("holt.backend.client.snapshot")
+local subscriptions = require("holt.objects.emitter.subscriptions")
+
+local M = {}
+
+local LEASE = 30 -- seconds; a lease that was used meanwhile is renewed
+local ROUND_BYTES = 1024 * 1024
+
+---@class holt.EventLease
+---@field emitter holt.SharedEmitter
+---@field event string
+---@field receivers holt.Receiver[] As of the latest answer.
+---@field is_used boolean
+---@field has_ended? boolean
+
+---@class holt.Round
+---@field items any[] The lease and the bytes of each event.
+---@field size integer
+---@field earlier integer The events of the round before it.
+---@field pending holt.PendingEvents
+---@field has_begun? boolean
+---@field over holt.Gate
+
+local WEAK_KEYS = { __mode = "k" }
+local leases = setmetatable({}, WEAK_KEYS) ---@type table<holt.SharedEmitter, table<string, holt.EventLease>>
+local last_rounds = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, holt.Round> Until they are over.
+local last_id = 0
+
+--- Leases --------------------------------------------------------------------------------------------------------------
+
+---@param lease holt.EventLease
+local function forget(lease)
+  local by_event = leases[lease.emitter]
+  lease.has_ended = true
+  if by_event[lease.event] == lease then
+    by_event[lease.event] = nil
+  end
+end
+
+-- A member of 0.4 grants no lease, so each `notify` there asks.
+---@param lease holt.EventLease
+---@param id integer
+local function hold(lease, id)
+  local self = lease.emitter
+  local _ <close> = defer(function()
+    forget(lease)
+    self.tasks[lease] = nil
+    ask.notify(self.node, "emitters.release_lease", id)
+  end)
+  repeat
+    lease.is_used = false
+    local _, err = ask.call(self.node, LEASE, "emitters.hold_lease", self.name, lease.event, id)
+  until not err or err.code ~= "timeout" or not lease.is_used or lease.has_ended
+end
+
+---@param self holt.SharedEmitter
+---@param event string
+---@param receivers holt.Receiver[]
+---@return holt.EventLease
+local function take_lease(self, event, receivers)
+  leases[self] = leases[self] or {}
+  local lease = leases[self][event]
+  if not lease then
+    lease, last_id = { emitter = self, event = event }, last_id + 1
+    leases[self][event], self.tasks[lease] = lease, core.go_uncounted(hold, lease, last_id)
+  end
+  lease.receivers = receivers
+  return lease
+end
+
+--- Rounds --------------------------------------------------------------------------------------------------------------
+
+-- Ask for the subscribers of a lease's event. The handle may have been closed since its `notify`.
+---@param lease holt.EventLease
+---@return { receivers: holt.Receiver[], err?: holt.Error }
+local function look_up(lease)
+  local self, receivers = lease.emitter, {}
+  local list, err = ask.call(self.node, self.timeout, "emitters.list", self.name, self.agreement, { event = lease.event })
+  if not list then
+    forget(lease)
+    return { receivers = lease.receivers, err = err }
+  end
+  for i = 1, #list, 4 do
+    table.insert(receivers, subscriptions.receiver(self.node, list[i + 1], list[i + 2] or nil))
+  end
+  lease.receivers = receivers
+  return { receivers = receivers }
+end
+
+---@param node holt.Node
+---@param round holt.Round
+---@param turn? holt.Gate Opens when the round before it is over.
+local function run(node, round, turn)
+  local items, asked = round.items, {}
+  local _ <close> = defer(function()
+    if last_rounds[node] == round then
+      last_rounds[node] = nil
+    end
+    reports.settle(round.pending, #items // 2)
+    round.over:open()
+  end)
+  if turn then
+    turn:wait()
+  end
+  round.has_begun = true
+  for i = 1, #items, 2 do
+    asked[items[i]] = asked[items[i]] or core.go_uncounted(look_up, items[i])
+  end
+  local answers = {}
+  for i = 1, #items, 2 do
+    local lease = items[i]
+    local answer = answers[lease] or select(2, assert(asked[lease]:join()))
+    answers[lease] = answer
+    if answer.err then
+      for _, receiver in ipairs(answer.receivers) do
+        reports.drop(lease.emitter, lease.event, receiver.name, answer.err)
+      end
+    else
+      sending.notify_all(lease.emitter, answer.receivers, lease.event, items[i + 1])
+    end
+  end
+end
+
+---@param lease holt.EventLease
+---@param bytes string
+---@param size integer
+local function join_round(lease, bytes, size)
+  local node = lease.emitter.node
+  local round = last_rounds[node]
+  if round and not round.has_begun then
+    round.pending.count = round.pending.count + 1
+  else
+    local before = round
+    round = { items = {}, size = 0, earlier = before and #before.items // 2 or 0, pending = reports.begin(node), over = core.gate() }
+    last_rounds[node] = round
+    core.go(run, node, round, before and before.over)
+  end
+  local items = round.items
+  items[#items + 1] = lease
+  items[#items + 1] = bytes
+  round.size, lease.is_used = round.size + size, true
+end
+
+-- Whether the event can wait in a round. If not, its caller must wait for room, and learn of a node that takes nothing.
+---@param lease holt.EventLease
+---@param size integer
+---@return boolean
+local function has_room(lease, size)
+  local round, receivers = last_rounds[lease.emitter.node], lease.receivers
+  size = size + (round and round.size or 0)
+  for i = 1, #receivers do
+    local box = receivers[i].outbox
+    if box and not box:has_room(size) then
+      return false
+    end
+  end
+  local inbox = lease.emitter.inbox
+  local own = inbox.subscribers[lease.event]
+  if own and not core.inbox_room(inbox.box, round and #own * (round.earlier + #round.items // 2) or 0) then
+    return false
+  end
+  return size <= ROUND_BYTES and receivers[1] ~= nil
+end
+
+---@param node holt.Node
+local function await_rounds(node)
+  if last_rounds[node] then
+    last_rounds[node].over:wait()
+  end
+end
+
+--- Sending -------------------------------------------------------------------------------------------------------------
+
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
+function M.notify(self, event, bytes)
+  local lease, size = leases[self] and leases[self][event], #event + #bytes + outbox.EVENT_COST
+  if lease and has_room(lease, size) then
+    join_round(lease, bytes, size)
+    return true
+  end
+  local may_wait = not snapshots.of(self.node) -- In the body of a transaction only a question can wait.
+  if may_wait then
+    await_rounds(self.node)
+  end
+  local receivers, err = subscriptions.receivers(self, event)
+  if not receivers then
+    return nil, err
+  elseif not receivers[1] then
+    return false
+  elseif not self.closed then
+    lease = take_lease(self, event, receivers)
+  end
+  if lease and not may_wait and last_rounds[self.node] then
+    join_round(lease, bytes, size)
+    return true
+  end
+  return sending.notify_all(self, receivers, event, bytes)
+end
+
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
+function M.publish(self, event, bytes)
+  if not snapshots.of(self.node) then
+    await_rounds(self.node)
+  end
+  return sending.publish(self, event, bytes)
+end
+
+return M

@@ -1,0 +1,217 @@
+--- The subscribers that a node has for one emitter, whichever handles made them. runtime/binding/events/inbox.c calls them.
+-- @module holt.objects.emitter.inbox
+local core = require("holt.core")
+local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
+local lists = require("holt.util.lists")
+
+local M = {}
+
+local ERROR_BYTES_MAX = 16 * 1024
+local NONE = {}
+
+local inbox_publish = core.inbox_publish
+
+---@class holt.Subscriber
+---@field box userdata
+---@field f function
+---@field emitter holt.SharedEmitter
+---@field event string
+---@field record holt.HandlerRecord
+---@field place string Names it in reports.
+---@field is_muted? boolean The write that removes its subscription is in flight.
+---@field has_left? boolean
+---@field last_awaited? integer A stop or a close waits for its calls up to this number.
+---@field opts? table Those of `subscribe`, while its run of the script is preparing.
+
+---@class holt.Inbox
+---@field node holt.Node
+---@field name string
+---@field box userdata
+---@field subscribers table<string, holt.Subscriber[]> By event. No list is empty.
+---@field entries table<string, { id: integer, meta: any }> By event: the subscription that the cluster has.
+---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
+---@field package boxes table<string, userdata[]> By event: those of the subscribers that are not muted.
+---@field package count integer Of its subscribers.
+local Inbox = {}
+Inbox.__index = Inbox
+
+---@param event string
+---@param subscribers holt.Subscriber[]
+function Inbox:set_subscribers(event, subscribers)
+  local change = #subscribers - #(self.subscribers[event] or NONE)
+  core.subscriptions_add(self.node, change)
+  self.count = self.count + change
+  self.node.subscribed_inboxes[self] = self.count > 0 or nil
+  if subscribers[1] then
+    self.subscribers[event] = subscribers
+    self.boxes[event] = lists.pluck(lists.filter(subscribers, function(subscriber) return not subscriber.is_muted end), "box")
+  else
+    self.subscribers[event], self.boxes[event], self.entries[event] = nil, nil, nil
+  end
+end
+
+---The inbox of an emitter. The handles of the emitter keep it alive, and so does the node while it has subscribers.
+---@param node holt.Node
+---@param name string
+---@return holt.Inbox
+function M.of(node, name)
+  if not node.inboxes then
+    node.inboxes, node.subscribed_inboxes = setmetatable({}, { __mode = "v" }), {}
+  end
+  local self = node.inboxes[name]
+  if not self then
+    self = setmetatable({ node = node, name = name, subscribers = {}, boxes = {}, entries = {}, writes = {}, count = 0 }, Inbox)
+    self.box, node.inboxes[name] = core.inbox_new(self.boxes), self
+  end
+  return self
+end
+
+--- Failures ------------------------------------------------------------------------------------------------------------
+
+---What has failed among the events that one sender waits for.
+---@class holt.InboxFailures
+---@field refused? table<integer, holt.Error> By number: the events that have not run.
+---@field bytes? string The first error of a subscriber, encoded.
+---@field log? function Logs that error, if it was returned. A raised one has been reported.
+
+---@param err any
+---@return string
+local function encode_error(err)
+  err = invoke.for_caller(err)
+  local bytes = err and core.msgpack_encode(err, errors.is_marked(err))
+  if bytes and #bytes <= ERROR_BYTES_MAX then
+    return bytes
+  end
+  local code = errors.is(err) and err.code or "remote_error"
+  local substitute = { code = code, message = errors.text(err):sub(1, ERROR_BYTES_MAX), may_have_run = true }
+  return (assert(core.msgpack_encode(substitute, true)))
+end
+
+---The error of a subscriber, from the second result of `publish`.
+---@param bytes string
+---@return any
+function M.decode_error(bytes)
+  local _, err, is_marked = core.msgpack_decode(bytes)
+  return is_marked and core.mark_err(err) or err
+end
+
+core.on_subscriber_failure(function(failures, number, how, err, subscriber)
+  local function log()
+    invoke.log_failure(subscriber.record, err)
+  end
+  if how == "undecodable" then
+    failures.refused = failures.refused or {}
+    failures.refused[number] = errors.new("codec", errors.is(err) and err.message or errors.text(err))
+  elseif not failures.bytes then
+    failures.bytes, failures.log = encode_error(err), how == "failed" and log or nil
+  elseif how == "failed" then
+    log()
+  end
+end)
+
+-- The results of `core.inbox_take` as: how many of `count` events were heard, and the errors of those that have not run, by number.
+---@param self holt.Inbox
+---@param count integer
+---@param heard integer
+---@param failures? holt.InboxFailures
+---@param first_late? integer
+---@return integer heard
+---@return table<integer, holt.Error>? refused
+local function tally(self, count, heard, failures, first_late)
+  local refused = failures and failures.refused
+  for _ in pairs(refused or NONE) do
+    heard = heard - 1
+  end
+  if first_late then
+    local _, waiting = core.inbox_room(self.box)
+    local err = errors.new("busy", ("%d listeners of emitter '%s' run there already"):format(waiting, self.name))
+    refused = refused or {}
+    for number = first_late, count do
+      refused[number] = err
+    end
+  end
+  return heard, refused
+end
+
+--- Events --------------------------------------------------------------------------------------------------------------
+
+---Take an event of this node's `notify`.
+---@param event string
+---@param bytes string
+---@param timeout number
+---@return boolean|nil is_heard
+---@return holt.Error? err
+function Inbox:notify(event, bytes, timeout)
+  local heard, failures, first_late = core.inbox_notify(self.box, event, bytes, timeout)
+  if failures or first_late then
+    local _, refused = tally(self, 1, heard, failures, first_late)
+    return nil, assert(refused)[1]
+  end
+  return heard > 0
+end
+
+---Take an event of this node's `publish`, and wait for its subscribers.
+---@param event string
+---@param bytes string
+---@return boolean|nil is_heard
+---@return string|holt.Error|nil err With true: the first error of a subscriber, encoded.
+function Inbox:publish(event, bytes)
+  local heard, failures = inbox_publish(self.box, event, bytes)
+  if failures and failures.refused then
+    failures.refused[1].may_have_run = false
+    return nil, failures.refused[1]
+  end
+  return heard > 0, failures and failures.bytes
+end
+
+-- The reply to a `publish` whose subscribers have failed.
+---@param failures holt.InboxFailures
+---@param takes_errors? boolean A node of 0.4 does not.
+local function reply_with(failures, takes_errors)
+  if failures.refused then
+    error(failures.refused[1], 0)
+  elseif failures.log and not (takes_errors and core.event().left > 0) then
+    failures.log()
+  end
+  return true, failures.bytes, true
+end
+
+-- The reply to one event of `notify`, or to a batch.
+---@param self holt.Inbox
+---@param request any[]
+local function take(self, request)
+  local left, batch = core.event().left, request[5]
+  if not request[2] then
+    local heard, refused = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left)))
+    return heard, refused, true
+  end
+  local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left))
+  if refused then
+    error(refused[1], 0)
+  end
+  return heard > 0, nil, true
+end
+
+---The handler of the requests that come under this id of the node. holt.objects.emitter.outbox describes them.
+---@param node holt.Node
+---@param id integer
+---@return function
+function M.service(node, id)
+  local inboxes, listens_as = node.inboxes, node.backend.listens_as
+  return function(request)
+    local self = request and inboxes[request[1]] -- A probe may have no request.
+    if not self or node.emitter_id ~= id and not listens_as(node, id) then
+      return false, nil, true
+    elseif not request[4] then
+      return take(self, request)
+    end
+    local heard, failures = inbox_publish(self.box, request[2], request[3])
+    if failures then
+      return reply_with(failures, request[5])
+    end
+    return heard > 0, nil, true
+  end
+end
+
+return M

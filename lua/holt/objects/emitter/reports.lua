@@ -1,0 +1,79 @@
+--- What becomes of the events of `notify`. No caller waits for them, so `dropped` reports their loss, and the end of a node waits.
+--
+-- - That wait comes after the hooks of `holt.on_stop`, which may notify too, and ends with `drain_timeout`.
+-- - It also ends when no event has been answered for a second, so that an absent subscriber does not hold up a stop.
+-- @module holt.objects.emitter.reports
+local core = require("holt.core")
+local drain = require("holt.script.drain")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local SILENCE_MAX = 1 -- seconds
+
+---@class holt.PendingEvents: holt.ResourceGroup
+---@field count integer Events in flight, counted for each subscriber.
+---@field progress? holt.Gate While the node closes, it opens at each answer.
+
+---@param group holt.PendingEvents
+---@param reason holt.EndReason
+local function flush(group, reason)
+  local node = assert(group.node)
+  local deadline = core.now() + drain.time_left(node)
+  while group.count > 0 and core.now() < deadline do
+    group.progress = core.gate()
+    local left = math.max(0, deadline - core.now())
+    if not group.progress:wait(math.min(left, SILENCE_MAX)) then
+      break
+    end
+  end
+  -- After a mere close, the emitters report these events as dropped. A process that stops does not live that long.
+  if group.count > 0 and reason == "stop" then
+    core.log("warn", ("%s: it stops, and %d events of emitter:notify have not been acknowledged"):format(node.name, group.count))
+  end
+end
+
+local PENDING = scope.kind({ name = "subscriber", close = flush })
+
+---Count one more event for which the end of the node waits.
+---@param node holt.Node
+---@return holt.PendingEvents
+function M.begin(node)
+  local group = scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
+  group.count = (group.count or 0) + 1
+  return group
+end
+
+---So many of them were answered, or given up.
+---@param group holt.PendingEvents
+---@param count integer
+function M.settle(group, count)
+  group.count = group.count - count
+  if group.progress then
+    group.progress:open()
+  end
+end
+
+---An event did not get to a node, or nobody can tell. Without a listener for `dropped` there is at most one warning a second.
+---@param emitter holt.SharedEmitter
+---@param event string
+---@param name string Of the node.
+---@param err holt.Error
+function M.drop(emitter, event, name, err)
+  emitter.dropped = emitter.dropped + 1
+  if emitter.events:fire("dropped", event, name, err) then
+    return
+  end
+  emitter.untold, emitter.last_untold = emitter.untold + 1, ("'%s' to %s: %s"):format(event, name, tostring(err))
+  if emitter.untold > 1 then
+    return
+  end
+  core.go_quiet(function()
+    core.sleep(1)
+    local text = "%s: emitter '%s': %d events did not get to a listener; the last, %s"
+    core.log("warn", text:format(emitter.node.name, emitter.name, emitter.untold, emitter.last_untold))
+    emitter.untold = 0
+  end)
+end
+
+return M

@@ -1,0 +1,493 @@
+--- Keeps the cluster's subscriptions of a node in step with its subscribers: it has one for each event with a subscriber.
+--
+-- - A subscriber hears events from before its subscription is written, and until its removal is sent.
+-- - The writes for one event take turns.
+-- - A write fails: the subscribers are as before. If it takes effect later, they and the cluster are reconciled.
+-- - A task is canceled in the middle: its subscriber is gone, and the subscription is removed in the background.
+-- @module holt.objects.emitter.subscribing
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local inboxes = require("holt.objects.emitter.inbox")
+local lists = require("holt.util.lists")
+local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local outbox = require("holt.objects.emitter.outbox")
+local records = require("holt.script.records")
+local scope = require("holt.script.scope")
+local shield = require("holt.objects.shield")
+local stale = require("holt.objects.emitter.stale")
+
+local M = {}
+
+local OP = object.ops("emitter")
+local NONE = {}
+
+---@param self holt.SharedEmitter
+---@return nil
+---@return holt.Error
+function M.fail_closed(self)
+  return errors.fail("closed", ("this handle of emitter '%s' is closed"):format(self.name))
+end
+
+--- Subscribers ---------------------------------------------------------------------------------------------------------
+
+---The first subscriber that this handle has for the event, or the first that is `f`.
+---@param self holt.SharedEmitter
+---@param event string
+---@param f? function
+---@return holt.Subscriber|nil
+function M.find(self, event, f)
+  for _, subscriber in ipairs(self.inbox.subscribers[event] or NONE) do
+    if subscriber.emitter == self and not subscriber.is_muted and (not f or subscriber.f == f) then
+      return subscriber
+    end
+  end
+  return nil
+end
+
+---@param subscriber holt.Subscriber
+local function add(subscriber)
+  local inbox, event = subscriber.emitter.inbox, subscriber.event
+  inbox:set_subscribers(event, lists.joined(inbox.subscribers[event] or NONE, { subscriber }))
+  subscriber.emitter.subscriber_count = subscriber.emitter.subscriber_count + 1
+end
+
+---@param subscriber holt.Subscriber
+local function on_removed(subscriber)
+  local self = subscriber.emitter
+  subscriber.has_left = true
+  self.received, self.subscriber_count = self.received + core.subscriber_counts(subscriber.box), self.subscriber_count - 1
+  if self.subscriber_count == 0 and self.tasks.sentry then
+    self.tasks.sentry:cancel()
+    self.tasks.sentry = nil
+  end
+end
+
+---@param inbox holt.Inbox
+---@param event string
+---@param is_meant? fun(subscriber: holt.Subscriber): boolean By default all are.
+---@return boolean was_last
+local function remove(inbox, event, is_meant)
+  local before = inbox.subscribers[event] or NONE
+  local kept = {}
+  for _, subscriber in ipairs(before) do
+    if is_meant and not is_meant(subscriber) then
+      table.insert(kept, subscriber)
+    else
+      on_removed(subscriber)
+    end
+  end
+  inbox:set_subscribers(event, kept)
+  return before[1] ~= nil and not kept[1]
+end
+
+---@param subscriber holt.Subscriber
+---@return boolean was_last
+local function remove_one(subscriber)
+  return remove(subscriber.emitter.inbox, subscriber.event, function(other) return other == subscriber end)
+end
+
+---Drop the subscribers of an event whose subscription has gone, with the emitter or by a late write. A client waits here.
+---@param inbox holt.Inbox
+---@param event string
+function M.forget_if_gone(inbox, event)
+  local id, entry = core.cluster_self(inbox.node), inbox.entries[event]
+  if not entry or entry.id ~= id or inbox.writes[event] then
+    return
+  end
+  local revision, err = core.object_item(inbox.subscribers[event][1].emitter[1], core.subscription_key(id, event))
+  local is_gone = not revision and (not err or err.code == "wrong_kind" or err.code == "option_conflict")
+  if is_gone and inbox.entries[event] == entry and not inbox.writes[event] and core.cluster_self(inbox.node) == id then
+    remove(inbox, event)
+  end
+end
+
+--- Writes --------------------------------------------------------------------------------------------------------------
+
+---One operation on this node's subscription to an event.
+---@param self holt.SharedEmitter
+---@param op integer
+---@param event string
+---@param timeout number
+---@param meta? any
+---@param expected? any
+---@return boolean|nil done
+---@return any found Or an error.
+function M.write(self, op, event, timeout, meta, expected)
+  local id = core.cluster_self(self.node)
+  if not id then
+    return errors.fail("closed", ("emitter '%s': the node is closed"):format(self.name))
+  end
+  local bytes, expected_bytes, err = false, false, nil
+  if op ~= OP.remove then
+    bytes, err = core.object_encode(self[1], meta)
+  end
+  if op == OP.update_if and bytes then
+    expected_bytes, err = core.object_encode(self[1], expected)
+  end
+  if err then
+    return nil, err
+  end
+  local ops = { 1, op, core.subscription_key(id, event), bytes, expected_bytes }
+  local ok, done, answers = core.command(self.node, timeout, false, { self[1] }, {}, ops)
+  if op == OP.set then
+    self.node.backend.subscribed(self, id, ok)
+  end
+  if not ok then
+    return nil, done
+  elseif op ~= OP.remove and (op == OP.set or done[1]) and self.inbox.subscribers[event] then
+    self.inbox.entries[event] = { id = id, meta = meta }
+  end
+  return done[1], object.decode(self[1], answers[1])
+end
+
+-- Whether a write of unknown outcome may have taken effect. It waits until that is known, or nobody can tell any more.
+local function may_be_done(self, err)
+  local done
+  repeat
+    done, err = err:outcome(10)
+  until done or err.code ~= "unknown" or self.closed
+  return done or self.closed
+end
+
+-- Wait until no write for the event is in flight.
+local function await_writes(inbox, event, timeout)
+  while inbox.writes[event] do
+    local ok, err = inbox.writes[event]:wait(timeout)
+    if not ok then
+      return nil, err
+    end
+  end
+  return true
+end
+
+-- Take the turn to write, and return the function that ends it.
+local function begin_write(inbox, event)
+  local gate = core.gate()
+  inbox.writes[event] = gate
+  return function()
+    inbox.writes[event] = nil
+    gate:open()
+  end
+end
+
+-- Remove the subscription in the background, if the event has no subscriber.
+local function tidy(self, event)
+  if not self.inbox.subscribers[event] then
+    stale.withdraw(self.node, self, { [event] = true })
+  end
+end
+
+--- Subscribing ---------------------------------------------------------------------------------------------------------
+
+local function has_other_meta(subscriber, opts)
+  local entry = subscriber.emitter.inbox.entries[subscriber.event] or NONE
+  return opts.meta ~= nil and not codecs.same(opts.meta, entry.meta)
+end
+
+-- Add the first subscriber that a handle has for an event, and write the subscription.
+local function add_first(subscriber, meta, timeout)
+  local self, event = subscriber.emitter, subscriber.event
+  local inbox = self.inbox
+  local entry = inbox.entries[event]
+  if meta == nil and entry then
+    meta = entry.meta
+  end
+  M.serve(self.node)
+  local end_write = begin_write(inbox, event)
+  local function write()
+    local _ <close> = defer(end_write)
+    local done, err = M.write(self, OP.set, event, timeout, meta)
+    if done == nil then
+      remove_one(subscriber)
+    end
+    if done == nil and err.outcome then
+      core.go_quiet(function() return may_be_done(self, err) and tidy(self, event) end)
+    elseif done ~= nil or entry then
+      tidy(self, event) -- A cancel, a reload or a close may have ended the subscriber meanwhile.
+    end
+    if done == nil then
+      return nil, err
+    end
+    return true
+  end
+  local function leave()
+    return remove_one(subscriber) and not inbox.writes[event] and tidy(self, event)
+  end
+  add(subscriber)
+  return shield(write, leave, leave)
+end
+
+---@param subscriber holt.Subscriber
+---@param opts { meta?: any, timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err
+local function subscribe(subscriber, opts)
+  local self, event = subscriber.emitter, subscriber.event
+  local timeout = opts.timeout or self.timeout
+  repeat
+    local ok, err = await_writes(self.inbox, event, timeout)
+    if not ok then
+      return nil, err
+    end
+    M.forget_if_gone(self.inbox, event) -- A snapshot may have brought the news that the emitter was destroyed.
+  until not self.inbox.writes[event]
+  if self.closed then
+    return M.fail_closed(self)
+  elseif subscriber.has_left then
+    return true
+  end
+  local has_room, err = core.subscription_room(self.node)
+  if not has_room then
+    return nil, err
+  end
+  self.node.backend.follow(self)
+  if not M.find(self, event) then
+    return add_first(subscriber, opts.meta, timeout)
+  end
+  add(subscriber)
+  if has_other_meta(subscriber, opts) then
+    options.warn("emitter:subscribe: option 'meta' is ignored, since this node has subscribed to the event; call update_meta")
+  end
+  return true
+end
+
+-- Beside another subscriber of its event, one is added or removed without waiting: so a reload exchanges them in one step.
+local SUBSCRIBER = scope.kind({
+  name = "subscriber",
+  start = function(subscriber)
+    local self, event, opts = subscriber.emitter, subscriber.event, subscriber.opts
+    if not opts then -- It has subscribed already.
+      return
+    end
+    local other = (self.inbox.subscribers[event] or NONE)[1]
+    local may_join = other and not other.is_muted and other.emitter.agreement == self.agreement
+    if may_join and not self.inbox.writes[event] and not self.closed then
+      add(subscriber)
+      self.node.backend.follow(self)
+      if has_other_meta(subscriber, opts) then
+        core.go(function() assert(self:update_meta(event, opts.meta)) end)
+      end
+      return self.node.backend.subscribed(self, core.cluster_self(self.node), true)
+    end
+    core.go(function()
+      local ok, err = subscribe(subscriber, opts)
+      if not ok then
+        core.log("warn", ("%s: emitter '%s': the listener of '%s' is missing: %s"):format(self.node.name, self.name, event, tostring(err)))
+      end
+    end)
+  end,
+  drain = function(subscriber, reason)
+    if reason ~= "reload" then
+      subscriber.last_awaited = core.subscriber_counts(subscriber.box)
+      return
+    end
+    subscriber.has_left = true
+    if remove_one(subscriber) then
+      tidy(subscriber.emitter, subscriber.event)
+    end
+  end,
+  work = function(subscriber, visit)
+    local received, begun = core.subscriber_counts(subscriber.box)
+    local last = subscriber.last_awaited or received
+    for _, task in ipairs(core.subscriber_calls(subscriber.box, last)) do
+      if visit(task, "the %s", subscriber.place) then
+        return true
+      end
+    end
+    return begun < last and visit(nil, "the %s", subscriber.place)
+  end,
+  cancel = function(subscriber, spared, reason)
+    if reason ~= "reload" and reason ~= "close" then
+      core.subscriber_cancel(subscriber.box, spared)
+    end
+  end,
+})
+
+---@param subscriber holt.Subscriber
+---@return integer
+local function backlog_of(subscriber)
+  local received, begun = core.subscriber_counts(subscriber.box)
+  return received - begun
+end
+
+---@param subscriber holt.Subscriber
+---@return boolean
+local function is_open(subscriber)
+  return not subscriber.has_left
+end
+
+---Subscribe; in a run of the script that is preparing, once it is active.
+---@param self holt.SharedEmitter
+---@param event string
+---@param f function
+---@param opts { meta?: any, timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err
+function M.subscribe(self, event, f, opts)
+  if self.closed then
+    return M.fail_closed(self)
+  end
+  local owner = scope.current() or scope.process
+  local record = records.of(self.node, "listener", ("emitter '%s' %s"):format(self.name, event), f)
+  local subscriber = { f = f, emitter = self, event = event, record = record, place = "listener at " .. core.place_of(f) }
+  local decode = self.payloads[event] and self.payloads[event].decode
+  subscriber.box = core.subscriber_new(f, decode, subscriber.place, subscriber, record.counters)
+  subscriber.opts = owner.state == "preparing" and opts or nil
+  records.add_backlog(record, subscriber, backlog_of)
+  records.tie(record, subscriber, is_open)
+  scope.add_to(owner, SUBSCRIBER, subscriber, self.node)
+  if subscriber.opts then
+    return true
+  end
+  return subscribe(subscriber, opts)
+end
+
+--- Unsubscribing -------------------------------------------------------------------------------------------------------
+
+-- Remove all subscribers of these events by a write. `on_end` runs when its outcome is known.
+---@param self holt.SharedEmitter
+---@param events string[]
+---@param on_end function
+---@param write fun(): boolean|nil, any
+local function withdraw(self, events, on_end, write)
+  local inbox, leaving = self.inbox, {}
+  for _, event in ipairs(events) do
+    for _, subscriber in ipairs(inbox.subscribers[event]) do
+      leaving[subscriber] = true
+    end
+  end
+  local function mute(is_muted)
+    for subscriber in pairs(leaving) do
+      subscriber.is_muted = is_muted
+    end
+    for _, event in ipairs(events) do
+      inbox:set_subscribers(event, inbox.subscribers[event] or NONE)
+    end
+  end
+  local function remove_all()
+    for _, event in ipairs(events) do
+      remove(inbox, event, function(subscriber) return leaving[subscriber] end)
+    end
+  end
+  local function settle_late(err)
+    local is_done = may_be_done(self, err)
+    on_end()
+    for _, event in ipairs(is_done and events or NONE) do
+      M.forget_if_gone(inbox, event)
+    end
+  end
+  local function run()
+    local done, err = write()
+    if done ~= nil then
+      remove_all()
+      on_end()
+      self.node.backend.unsubscribed(self, events)
+      return true
+    end
+    mute(false)
+    if err.outcome then
+      core.go_quiet(settle_late, err)
+    else
+      on_end()
+    end
+    return nil, err
+  end
+  mute(true)
+  return shield(run, function(is_done)
+    if not is_done then
+      remove_all()
+      stale.withdraw(self.node, self, lists.set(events))
+    end
+  end)
+end
+
+---Remove one subscriber of this handle, or all that it has for the event. The node's last one takes the subscription along.
+---@param self holt.SharedEmitter
+---@param event string
+---@param only? holt.Subscriber
+---@param timeout number
+---@return true|nil ok
+---@return holt.Error? err
+function M.unsubscribe(self, event, only, timeout)
+  local inbox = self.inbox
+  local function is_meant(subscriber)
+    return subscriber == only or not only and subscriber.emitter == self
+  end
+  local function are_last()
+    local subscribers = inbox.subscribers[event]
+    return subscribers and #lists.filter(subscribers, is_meant) == #subscribers
+  end
+  if are_last() then
+    local on_cancel <close> = defer(function() return remove(inbox, event, is_meant) and tidy(self, event) end)
+    local ok, err = await_writes(inbox, event, timeout)
+    on_cancel:dismiss()
+    if not ok then
+      return nil, err
+    end
+  end
+  if are_last() then
+    return withdraw(self, { event }, begin_write(inbox, event), function() return M.write(self, OP.remove, event, timeout) end)
+  end
+  remove(inbox, event, is_meant)
+  return true
+end
+
+---Remove all subscribers and subscriptions of the node.
+---@param self holt.SharedEmitter
+---@param timeout number
+---@return true|nil ok
+---@return holt.Error? err
+function M.clear(self, timeout)
+  local ops = { 1, OP.withdraw, core.number_key(core.cluster_self(self.node) or 0), false, false }
+  return withdraw(self, lists.keys(self.inbox.subscribers), function() end, function()
+    return core.command(self.node, timeout, false, { self[1] }, {}, ops)
+  end)
+end
+
+---The handle has closed: remove its subscribers, and in the background the subscriptions that no other handle needs.
+---@param self holt.SharedEmitter
+function M.close(self)
+  local unheard = {}
+  for event in pairs(self.inbox.subscribers) do
+    unheard[event] = remove(self.inbox, event, function(subscriber) return subscriber.emitter == self end) or nil
+  end
+  if next(unheard) and self.node:is_open() then
+    stale.withdraw(self.node, self, unheard)
+  end
+end
+
+--- Serving -------------------------------------------------------------------------------------------------------------
+
+-- The node has a new id, under which it subscribes again.
+local function renew(inbox, event)
+  while inbox.subscribers[event] do
+    local self, entry = inbox.subscribers[event][1].emitter, inbox.entries[event]
+    local is_due = entry and not inbox.writes[event]
+    if is_due and M.write(self, OP.set, event, self.timeout, entry.meta) ~= nil then
+      return tidy(self, event)
+    end
+    core.sleep(0.1)
+  end
+end
+
+---Answer what others send, under this node's present id.
+---@param node holt.Node
+function M.serve(node)
+  local id = core.cluster_self(node)
+  if not id or node.emitter_id == id then
+    return
+  end
+  node.emitter_id = id
+  core.node_serve(node, outbox.SUBJECT:format(id), inboxes.service(node, id), nil, true)
+  for _, name in ipairs(lists.keys(node.inboxes)) do
+    local inbox = inboxes.of(node, name)
+    for event in pairs(inbox.subscribers) do
+      core.go_quiet(renew, inbox, event)
+    end
+  end
+end
+
+return M

@@ -1,0 +1,76 @@
+-- `notify` at a client, which sends without a round trip while it knows subscribers.
+local test = require("holt.test")
+
+describe("notify at a client", function()
+  local SCRIPT = [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 1 }, request_timeout = 5 }
+    news, heard, lost = node:emitter("news"), {}, {}
+    news:on("dropped", function(event, name) lost[#lost + 1] = event .. " " .. name end)
+    function hear(value) heard[#heard + 1] = value end
+    function waits(f, ...) -- Whether the call lets another task run.
+      local has_waited = false
+      holt.go(function() has_waited = true end)
+      assert(f(...))
+      return has_waited
+    end
+  ]]
+
+  local function simulate(f)
+    test.sim("a member and two clients", { script = test.write("node.lua", SCRIPT), nodes = 1, clients = 2, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("n1", "assert(news:subscribe('sport', hear))")
+      assert.is_true(s:eval("c1", "waits(news.notify, news, 'sport', 1)"))
+      s:run(1)
+      f(s)
+    end)
+  end
+
+  it("does not wait while it knows subscribers, and reaches a new one too, in order with publish", function()
+    simulate(function(s)
+      s:eval("c2", "assert(news:subscribe('sport', hear))")
+      assert.is_false(s:eval("c1", "local has_waited = waits(news.notify, news, 'sport', 2) news:publish('sport', 3) return has_waited"))
+      assert.same({ { 1, 2, 3 }, { 2, 3 } }, { s:eval("n1", "heard"), s:eval("c2", "heard") })
+    end)
+  end)
+
+  it("returns false once the last unsubscribe has returned, however far the client is", function()
+    simulate(function(s)
+      s:delay(0.05, "c1", "n1")
+      s:eval("n1", "assert(news:unsubscribe('sport'))")
+      assert.is_false(s:eval("c1", "news:notify('sport', 2)"))
+    end)
+  end)
+
+  it("learns that a subscriber has gone without unsubscribe", function()
+    simulate(function(s)
+      s:eval("n1", "news:close()")
+      s:run(1)
+      assert.is_false(s:eval("c1", "news:notify('sport', 2)"))
+    end)
+  end)
+
+  it("holds up no unsubscribe while it is frozen", function()
+    simulate(function(s)
+      s:pause("c1")
+      assert.is_true(s:eval("n1", "news:unsubscribe('sport')"))
+    end)
+  end)
+
+  it("sends the event of a handle that is closed at once", function()
+    simulate(function(s)
+      s:eval("c1", "assert(news:notify('sport', 2)) news:close()")
+      s:run(1)
+      assert.same({ 1, 2 }, s:eval("n1", "heard"))
+    end)
+  end)
+
+  it("reports an event for which it cannot ask its member", function()
+    simulate(function(s)
+      s:cut("c1", "n1")
+      assert.is_true(s:eval("c1", "news:notify('sport', 2)"))
+      s:run(6)
+      assert.same({ "sport n1" }, s:eval("c1", "lost"))
+    end)
+  end)
+end)

@@ -1,0 +1,59 @@
+-- Emitters between members and clients of the last release and of this one.
+local releases = require("spec.helper.releases")
+local test = require("holt.test")
+
+local SCRIPT = [[
+  node = require("holt").node { cluster = { members = 2, election_timeout = 0.5 }, request_timeout = 30 }
+  news, last, is_ordered = node:emitter("news"), {}, true
+  assert(news:subscribe("count", function(from, number)
+    is_ordered = is_ordered and number == (last[from] or 0) + 1
+    last[from] = number
+  end))
+  assert(news:subscribe("fail", function() return nil, "no pump" end))
+  function send(first, count)
+    for number = first, first + count - 2 do assert(news:notify("count", node.name, number)) end
+    return news:publish("count", node.name, first + count - 1)
+  end
+  is_up = true
+]]
+
+describe("emitters of two releases", function()
+  releases.one("HOLT_OLD", "reach each other in order, through members of both", function(OLD, NEW)
+    local script, nodes, names = test.write("node.lua", SCRIPT), {}, { "c1", "c2", "c3", "c4", "new", "old" }
+    for i, program in ipairs { NEW, OLD, NEW, NEW, OLD, OLD } do
+      test.executable = program
+      local name = ({ "new", "old" })[i] or "c" .. i - 2
+      nodes[i] = test.run(script, { name = name, client = i > 2, connect = nodes[i > 2 and i % 2 + 1 or 1] })
+    end
+    test.executable = NEW
+    local all = test.group(nodes)
+    all:wait_for("is_up and news.subscriptions:size() == 12")
+    for _, node in ipairs(nodes) do
+      assert.same({ names, {} }, { node:eval("local handled, silent = send(1, 50) return handled, silent") })
+      assert.same(names, (node:eval("send(51, 50)")))
+    end
+    for _, node in ipairs(nodes) do
+      assert.same({ true, { c1 = 100, c2 = 100, c3 = 100, c4 = 100, new = 100, old = 100 } }, { node:eval("return is_ordered, last") })
+    end
+    assert.same(names, (nodes[2]:eval("news:publish('fail')")))
+    assert.equal("no pump", nodes[1]:eval("select(4, news:publish('fail')).c1"))
+    all:eval("assert(news:unsubscribe('count'))")
+    all:wait_for("not news:notify('count')")
+  end)
+
+  releases.one("HOLT_OLD", "lose no event of a batch at a member that has gone back to the last release", function(OLD, NEW)
+    local script, data = test.write("node.lua", SCRIPT), test.folder()
+    test.executable = OLD
+    local member = test.run(script, { name = "member", options = { data = data .. "/member" } })
+    test.executable = NEW
+    local sender = test.run(script, { name = "sender", connect = member, options = { data = data .. "/sender" } })
+    sender:wait_for("is_up and news.subscriptions:size() == 4")
+    sender:eval([[
+      local receivers = require("holt.objects.emitter.subscriptions").receivers(news, "count")
+      local outbox = receivers[1].outbox or receivers[2].outbox
+      outbox.takes_batches = true -- So it is after a reply of this release.
+      for number = 1, 50 do assert(news:notify("count", "sender", number)) end]])
+    member:wait_for("last.sender == 50")
+    assert.same({ true, 0 }, { member:eval("is_ordered"), sender:eval("news:stats().dropped") })
+  end)
+end)
