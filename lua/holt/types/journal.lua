@@ -240,7 +240,7 @@ local Reader = {}
 ---@return holt.Error? err timeout
 function Reader:next(options) end
 
----End reading. False if already closed.
+---End reading; a task that waits in `next` gets nil. False if already closed.
 ---@return boolean
 function Reader:close() end
 
