@@ -69,7 +69,7 @@ function tells.no_peer(node, _, told)
   node.events:fire("dropped", nil, told.number, told.err)
   local limits_now = core.node_limits(node)
   if limits_now and limits_now.subscriptions.used > 0 and #core.node_peers(node) == 0 then
-    told.err.message = told.err.message .. "; a node's own handlers do not hear its events, unless they have own = true"
+    told.err.message = told.err.message .. "; a node's own handlers do not hear its events"
   end
   local now = core.now()
   node.unheard = (node.unheard or 0) + told.number
