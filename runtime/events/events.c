@@ -78,10 +78,10 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__checkpoint_greet(el);
     break;
   case HOLT_EDGE_UP:
+    holt__start_link_up(el);
     if (!edge->is_neighbour) break;
     holt__backlog_link_up(el);
     holt_events_merged(edge);
-    holt__start_link_up(events);
     holt__start_ticking(events);
     break;
   case HOLT_EDGE_SYNCED:

@@ -82,6 +82,9 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
 /* Kept events that no subscription has covered become a gap. Harmless without a start. A node that has begun
  * to stop leaves them to its next start. */
 void holt_events_end_start(struct holt_events *events);
+/* This client has had a member before, perhaps the former start of this node. No neighbour may be left to
+ * tell what that start listened to, so all events of this connection wait for the first subscriptions. */
+void holt_events_note_return(struct holt_edge *client);
 
 #define HOLT_MEMBERSHIPS_MAX 256 /* of one node */
 

@@ -131,6 +131,7 @@ struct holt_events_link {
   struct holt_edge *edge;
   struct holt_link *link;
   uint64_t made_ms;
+  uint64_t kept_before_ms;        /* a starting node keeps the events from before this time (start.c) */
   uint64_t slot;                  /* its bit in holt_origin.carriers */
   uint64_t told_changes;          /* last numbers were told up to this change … */
   uint64_t told_sequence;         /* … and of our own events up to this one */
@@ -389,7 +390,7 @@ int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t
 const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire);
 /* The event has been handed to the subscriptions of `match`, and the caller still owes it. */
 void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
-void holt__start_link_up(struct holt_events *events);
+void holt__start_link_up(struct holt_events_link *el);
 void holt__start_part(struct holt_events *events);
 void holt__start_free(struct holt_events *events);
 

@@ -1,7 +1,8 @@
 /* start.c - events wait for the subscriptions that the owner of a node makes while it starts.
  *
- * - An event is kept if it was emitted before its link came up, or if it is *expected*: the former start of
- *   this node listened to its subject, or it was chosen for this node in a group. It is passed on at once.
+ * - An event is kept if it was emitted before its link came up, if a client sends it that was served before,
+ *   or if it is *expected*: the former start of this node listened to its subject, or it was chosen for this
+ *   node in a group. It is passed on at once.
  * - Each new subscription gets the kept events in order, ahead of later ones. One that replaces an ended
  *   subscription of its pattern does not get them again, and neither does a second one of a group.
  * - An expected event is not acknowledged until as many patterns cover it as at the former start, so its
@@ -134,6 +135,7 @@ static void make_room(struct holt_events *events) {
     HOLT_LIST_EACH(&start->kept, node, next)
       if (is_served(events, kept_at(node))) drop(start, kept_at(node));
   start->has_overflowed = true;
+  /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&start->kept, node, next) {
     if (start->bytes <= start->bytes_max) break;
     if (is_missed(events, kept_at(node))) note_gap(events, kept_at(node));
@@ -166,7 +168,7 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
   struct holt_wire_event wire = wire_of(e);
   unsigned former_patterns = holt_graph_former_patterns(events->graph, wire.subject);
   bool is_expected = former_patterns > 0 || awaits_group(events, &wire, &(struct holt_set){0});
-  bool has_waited = e->from->is_neighbour && e->msg->born_ms < e->from->neighbour.up_ms;
+  bool has_waited = e->msg->born_ms < holt__link_at(e->from)->kept_before_ms;
   if ((!is_expected && !has_waited) || HOLT_BUS_BUG(KEEP_NOTHING)) return;
   struct kept *kept = holt_alloc(sizeof *kept);
   *kept = (struct kept){.delivery = e,
@@ -278,7 +280,13 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
   events->on_sub = on_sub;
 }
 
-void holt__start_link_up(struct holt_events *events) {
+void holt_events_note_return(struct holt_edge *client) {
+  holt__link_at(client)->kept_before_ms = UINT64_MAX;
+}
+
+void holt__start_link_up(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  el->kept_before_ms = holt_env_now_ms(events->env);
   if (events->start == NULL || holt_timer_is_active(&events->start->timer)) return;
   events->start->linked_ms = holt_env_now_ms(events->env);
   if (holt_env_now_ms(events->env) >= events->start->deadline_ms)
@@ -305,6 +313,7 @@ void holt_events_end_start(struct holt_events *events) {
     set_timer(events);
     return;
   }
+  /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&start->kept, node, next) note_gap(events, kept_at(node));
   holt__start_free(events);
   holt_graph_disinherit(events->graph, holt_env_now_ms(events->env));

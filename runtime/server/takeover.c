@@ -15,7 +15,8 @@
  * The client may lack events that no member has kept or counted. Then the member says DOUBT
  * (clients/uplink.c):
  *
- * - It has not listened to one of the client's patterns for all of the absence.
+ * - It has not listened to one of the client's patterns for all of the absence, or has started so shortly
+ *   before it that the events then on their way to the client have passed it by.
  * - The client is in a group, and its former member is gone without a handover, or this one has started
  *   meanwhile. */
 #include <stdlib.h>
@@ -23,6 +24,8 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "server/broker_impl.h"
+
+enum { UNDER_WAY_MS = 500 }; /* that an event may take from its origin to a client */
 
 /* The window of the client's link bounds them. */
 struct deferred {
@@ -116,12 +119,15 @@ void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
 
 static bool is_doubtful(const struct holt_broker *broker, const struct holt_party *party, bool is_orphan) {
   uint64_t number, absent_ms = party->takeover->absent_ms;
-  bool is_unhanded = broker->overlay->started_ms >= absent_ms || is_orphan;
+  uint64_t started_ms = broker->overlay->started_ms;
+  bool is_unhanded = started_ms >= absent_ms || is_orphan;
+  bool is_fresh = started_ms + UNDER_WAY_MS >= absent_ms;
   void *value;
   for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &value);) {
     const struct holt_want *want = value;
     if (want->since_ms > absent_ms) continue; /* it was made meanwhile */
     if (want->topic->pool != NULL ? is_unhanded : want->topic->made_ms >= absent_ms) return true;
+    if (want->topic->pool == NULL && is_fresh && want->since_ms < started_ms) return true;
   }
   return false;
 }
@@ -228,6 +234,7 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
   party->is_live = true;
+  if (party->connection > 1) holt_events_note_return(party->edge);
   holt__recent_replay(broker, party, holt_reader(positions));
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
     holt__tell_moved(broker, party);

@@ -163,6 +163,28 @@ describe("a node that starts slowly", function()
     end)
   end)
 
+  it("gets as the only member what its client has emitted meanwhile", function()
+    local nodes = { "ear", { name = "source", connect = { "ear" }, client = true } }
+    after_stop(nodes, "{ cluster = { members = 1 }, backoff_max = 0.5 }", "hear('a')", function(s)
+      s:eval("source", "emit('a', 1, 2)")
+      start(s, "hear_gaps() holt.sleep(8) hear('a')")
+      s:run(6)
+      assert.is_true(s:eval("source", "node:flush { timeout = 1 }"))
+      s:eval("source", "emit('a', 3, 3)")
+      assert.equal("a1, a2, a3", heard(s))
+    end)
+  end)
+
+  it("leaves them to its next start if its top level exits", function()
+    after_stop(PAIR, "{}", "hear('a')", function(s)
+      s:eval("source", "emit('a', 1, 2)")
+      start(s, "holt.sleep(3) holt.exit(0)")
+      s:run(10)
+      start(s, "hear_gaps() hear('a')")
+      assert.equal("a1, a2", heard(s))
+    end)
+  end)
+
   it("reports no gap as a member for the events of clients", function()
     local nodes = { table.unpack(MESH) }
     nodes[4] = { name = "client", connect = { "hub" }, client = true }
@@ -189,6 +211,21 @@ describe("a node without a top level of its own", function()
     local got
     ear:on("a", function(n) got = n end)
     assert.equal(1, test.wait_until("the handler", function() return got end))
+  end)
+end)
+
+describe("a script for plain Lua", function()
+  it("has started at holt.run, and not before", function()
+    local program = test.lua([[
+      local holt, startup = require "holt", require "holt.script.startup"
+      local node = holt.node {}
+      holt.sleep(0)
+      print(startup.has_started())
+      holt.go(function() print(startup.has_started()) node:close() end)
+      holt.run()
+    ]])
+    assert.equal(0, (program:wait()))
+    assert.equal("false\ntrue", program:output("stdout"))
   end)
 end)
 

@@ -132,17 +132,20 @@ static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
   (void)state;
   static const struct {
     uint64_t seed;
-    bool has_faults;
+    enum kind kind;
   } rare[] = {
-      {139, true},  /* the chosen pool of a closing member has had only the origin */
-      {5101, true}, /* a client dies at its next member before its events are handed over */
-      {5215, true}, /* the former member of a client returns during the takeover */
-      {525, true},  /* the same, and its greeting is still on the way */
-      {386, false}, /* a member stops again while a hole below its last checkpoint is open */
+      {139, FAULTS},      /* the chosen pool of a closing member has had only the origin */
+      {5101, FAULTS},     /* a client dies at its next member before its events are handed over */
+      {5215, FAULTS},     /* the former member of a client returns during the takeover */
+      {525, FAULTS},      /* the same, and its greeting is still on the way */
+      {386, ORDERLY},     /* a member stops again while a hole below its last checkpoint is open */
+      {209, SLOW_STARTS}, /* a member has started before it knows the topics of clients */
+      {718, SLOW_STARTS}, /* it stops again before it knows them */
+      {848, SLOW_STARTS_UNDER_FAULTS}, /* a client moves to a member that has just started */
   };
   for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {
     struct holt_bus_sim_result result;
-    holt_bus_sim_run_fleet(rare[i].seed, rare[i].has_faults, &result);
+    run_fleet(rare[i].seed, rare[i].kind, &result);
     if (!result.is_ok) fail_msg("seed %llu: %s", (unsigned long long)rare[i].seed, result.what);
   }
 }
