@@ -20,7 +20,10 @@ function M.failure_in(value)
     end
     return not plain[value.message] and tostring(value) or nil
   end
-  local cause = type(value) == "table" and (rawget(value, "raised") or rawget(value, "cause")) -- The errors of workflows and steps.
+  if type(value) ~= "table" then
+    return nil
+  end
+  local cause = rawget(value, "raised") or rawget(value, "cause") -- The errors of workflows and steps wrap what was raised.
   return is_from_busted(cause) and M.failure_in(cause) or nil
 end
 
@@ -31,7 +34,7 @@ end
 ---@param busted table
 function M.watch(busted)
   busted.bindfenv(require("luassert"), "error", function(message, level)
-    local _, placed = pcall(error, message, level > 0 and level + 2 or 0)
+    local placed = select(2, pcall(error, message, level > 0 and level + 2 or 0)) ---@type any
     plain[placed] = true
     return busted.fail(message, level) -- A tail call, so that the place of the failure stays that of the spec.
   end)
