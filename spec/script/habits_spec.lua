@@ -29,6 +29,7 @@ local HANDLES = {
     .. "size = function() return 7 end } })", length = "7", ipairs = WARNS, is_open = "it:size()" },
   counter = { "node:counter 'c'", length = WARNS, ipairs = WARNS, is_open = "it:get()" },
   emitter = { "node:emitter 'e'", length = "0", ipairs = WARNS, is_open = "it:size()" },
+  subscriptions = { "node:emitter('e').subscriptions", length = WARNS, ipairs = WARNS, pairs = WARNS },
   node = { "node", length = WARNS, ipairs = WARNS },
   journal = { "node:journal 'j'", length = WARNS, ipairs = WARNS, pairs = WARNS, is_open = "it:emit('A', 'a')" },
   reader = { "node:journal('j'):read {}", length = WARNS, ipairs = WARNS, pairs = WARNS, is_open = "not it.is_closed" },
@@ -98,7 +99,7 @@ end)
 
 --- Values that can never be sent ---------------------------------------------------------------------------------------
 
-local SENDS = { "node:emit('a', value)",
+local SENDS = { "node:emit('a', value)", "node:emitter('e'):notify('a', value)", "node:emitter('e'):publish('a', value)",
   "node:journal('j', { codec = 'json' }):emit('A', value)", "node:map('m'):set('k', value)", "node:record('r'):set('f', value)",
   "node:queue('q'):push(value)", "node:queue('q'):put(value)" }
 
