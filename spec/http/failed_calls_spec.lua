@@ -1,0 +1,64 @@
+-- A call through the API whose handler has run, and has returned an error: no program repeats it.
+local holt = require("holt")
+local test = require("holt.test")
+
+local SHOP = [[
+  local holt = require "holt"
+  node, charges = holt.node { cluster = { members = 1 } }, 0
+  node:serve("checkout", function(how)
+    charges = charges + 1
+    if how == "own" then
+      return nil, { code = "sold_out", message = "none left" }
+    end
+    return node:call("receipt")
+  end)
+  web = node:http { listen = "127.0.0.1:0", api = true }
+]]
+
+local PROGRAMS = {
+  Python = { "python3", "-c", [[
+import holt
+try:
+    holt.connect().request("POST", "/calls/checkout", {"value": 1})
+except holt.HoltError as error:
+    print(error.code, error.may_have_run is True)
+]], prints = "no_responder True" },
+  Node = { "node", "--input-type=module", "-e", [[
+import { connect } from "./examples/languages/node/holt.mjs";
+await connect().request("POST", "/calls/checkout", { value: 1 }).catch((error) => console.log(error.code, String(error.mayHaveRun)));
+]], prints = "no_responder true" },
+}
+
+describe("a call whose handler has returned an error", function()
+  local shop, url
+
+  before_each(function()
+    shop = test.start { name = "shop", script = SHOP }
+    url = shop:wait_for("web and node:ready(1) and web.url")
+  end)
+
+  local function post(value, key)
+    local options = { method = "POST", body = { value = value }, headers = { ["Idempotency-Key"] = key } }
+    local response = assert(holt.http.request(url .. "/v1/calls/checkout", options))
+    local answer = response:json()
+    return { response.status, answer.code, answer.may_have_run }
+  end
+
+  it("has the status 502, and its repeat gets that answer again", function()
+    for _ = 1, 2 do
+      assert.same({ 502, "no_responder", true }, post("holt's", "first"))
+      assert.same({ 502, "sold_out", true }, post("own", "second"))
+    end
+    assert.equal(2, shop:eval("charges"))
+  end)
+
+  for language, words in pairs(PROGRAMS) do
+    it("is not repeated by the library for " .. language, function()
+      local env = { HOLT_URL = url, PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = "1" }
+      local program = test.program { env = env, table.unpack(words) }
+      assert.equal(0, (program:wait()), program:output())
+      assert.equal(words.prints, program:output("stdout"))
+      assert.equal(1, shop:eval("charges"))
+    end)
+  end
+end)
