@@ -38,6 +38,9 @@ local BEHAVIOURS = {
     return true
   end,
   computes = function(probe)
+    while probe.is_held and probe.calls == 1 do
+      holt.sleep(0.01)
+    end
     probe.first_turn, probe.last_turn = probe.first_turn or turns, turns
     compute(0.00005)
     return true
@@ -100,12 +103,18 @@ function M.send_burst(node, name, id, address, env)
   assert(holt.all(functions))
 end
 
----Count the turns that another task gets, until the handler has had `count` calls.
+---Let a backlog form behind the first call.
+function M.hold(id)
+  probes[id].is_held = true
+end
+
+---Let the handler go on, and count the turns that another task gets until it has had `count` calls.
 function M.count_turns(id, count)
+  probes[id].is_held = false
   holt.go(function()
     while probes[id] and probes[id].calls < count do
       turns = turns + 1
-      holt.sleep(0)
+      coroutine.yield()
     end
   end)
 end

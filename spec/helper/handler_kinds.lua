@@ -17,6 +17,7 @@
 -- | `is_shared` | Two handlers with one id both get each value. |
 -- | `is_kept` | What is sent to a node that is away waits for it; or only "at members". |
 -- | `burst`   | A number of calls that makes a backlog; or why there is none. |
+-- | `is_serial` | A call begins when the one before it has ended. |
 -- | `server`  | The module of spec/helper that starts its server. `env.url` is its address. |
 local core = require("holt.core")
 local holt = require("holt")
@@ -76,7 +77,7 @@ local ONE_AT_A_TIME = "no call is due before the last has ended"
 
 return {
   event = {
-    record = "event", passes = "copy", value = first, is_shared = true, is_kept = "at members", burst = 3000,
+    record = "event", passes = "copy", value = first, is_shared = true, is_kept = "at members", is_serial = true, burst = 3000,
     listen = function(node, id, f)
       assert(node:on(id, f, { own = true }))
       return function() assert(node:off(id, f)) end
@@ -142,8 +143,20 @@ return {
     end,
     send = function(node, id, value) assert(node:queue(id):push(value)) end,
   },
+  ["listener of subscriptions"] = {
+    record = "listener", passes = "copy", value = function(_, _, metadata) return metadata end, is_shared = true,
+    burst = "as the listener of a map",
+    listen = function(node, id, f)
+      assert(node:emitter(id).subscriptions:on("added", f))
+      return function() assert(node:emitter(id).subscriptions:off("added", f)) end
+    end,
+    send = function(node, id, value)
+      serial = serial + 1
+      assert(node:emitter(id):subscribe("e" .. serial, nothing, { meta = value }))
+    end,
+  },
   watch = { -- The script calls the body of its loop itself.
-    record = "watch", passes = "copy", value = first, is_shared = true, burst = 3000, calls_max = 1,
+    record = "watch", passes = "copy", value = first, is_shared = true, is_serial = true, burst = 3000, calls_max = 1,
     listen = function(node, id, f)
       local watch = node:map(id):watch { since = 0 }
       local task = holt.go(function()
@@ -162,7 +175,7 @@ return {
     end,
   },
   job = {
-    record = "job", passes = "copy", value = first, is_kept = true, burst = 300,
+    record = "job", passes = "copy", value = first, is_kept = true, is_serial = true, burst = 300,
     listen = function(node, id, f) return closer(node:queue(id, RETRIED_LATE):work(f)) end,
     send = function(node, id, value) assert(node:queue(id, RETRIED_LATE):put(value)) end,
   },
@@ -180,7 +193,7 @@ return {
     send = start_run,
   },
   journal = {
-    record = "journal", passes = "copy", value = first, is_shared = true, is_kept = true, burst = 1500,
+    record = "journal", passes = "copy", value = first, is_shared = true, is_kept = true, is_serial = true, burst = 1500,
     listen = function(node, id, f)
       assert(journal_of(node, id):on("A", f, { from = "start" }))
       return function() assert(journal_of(node, id):off("A", f)) end
@@ -230,7 +243,7 @@ return {
     send = function(_, id, _, _, env) assert(client("mqtt", env.url):publish(id, "x")) end,
   },
   ["NATS subscription"] = {
-    record = "subscription", passes = "bytes", server = "nats", burst = 3000,
+    record = "subscription", passes = "bytes", server = "nats", is_serial = true, burst = 3000,
     listen = function(_, id, f, env)
       local close = closer(client("nats", env.url):subscribe(id, f))
       assert(client("nats", env.url):flush())

@@ -306,7 +306,7 @@ describe("msgpack", function()
           t[KEYS[below(#KEYS) + 1]] = nil -- leaves a dead key behind
         end
         if below(5) == 0 then
-          setmetatable(t, { __index = error, __pairs = error, __len = error })
+          setmetatable(t, { __index = error, __pairs = next(t) ~= nil and error or nil, __len = error })
         end
         return t
       end

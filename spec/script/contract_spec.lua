@@ -201,8 +201,14 @@ local LINES = {
     "lets other tasks run during a backlog",
     function(cell, kind)
       cell:listen("computes")
+      if kind.is_serial then
+        cell.at:eval((cell:code("hold($ID)")))
+        cell:send("send_burst")
+      end
       cell.at:eval((cell:code("count_turns($ID, %d)", kind.burst)))
-      cell:send("send_burst")
+      if not kind.is_serial then
+        cell:send("send_burst")
+      end
       assert.is_true(cell:await(kind.burst).turns > 0)
     end,
     unless = function(kind) return type(kind.burst) == "string" end,
@@ -245,7 +251,7 @@ describe("the contract of handlers", function()
 
   for _, name in ipairs(lists.keys(kinds)) do
     local kind = kinds[name]
-    describe("holds for a " .. name .. ": it", function()
+    describe("holds for the kind '" .. name .. "', which", function()
       local servers, url = kind.server and require("spec.helper." .. kind.server), nil
       setup(function()
         url = servers and servers.start(kind.server == "mosquitto" and "allow_anonymous true" or nil).url

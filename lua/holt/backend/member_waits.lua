@@ -103,6 +103,7 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
     return nil
   end
   if #self.spares < SPARES_MAX then
+    waiter.is_over = nil -- It would keep closed workers alive.
     self.spares[#self.spares + 1] = waiter
   end
   return new_turn(dispatcher, self.rate, covered)

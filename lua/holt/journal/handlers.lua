@@ -30,6 +30,7 @@ local RULES = {
   retry_returned = { "boolean" },
 }
 local RETRY_MIN, RETRY_MAX = 0.1, 10
+local BATCH = 1024 -- Entries that a handler gets before other tasks have a turn.
 
 -- The journal's listeners hear of an error, or else the node's.
 ---@param log holt.Log
@@ -165,7 +166,12 @@ local function remove(log, handler)
 end
 
 local function handle_all(log, handler)
+  local handled = 0
   while not handler.is_off do
+    handled = handled + 1
+    if handled % BATCH == 0 then
+      pause(handler, 0)
+    end
     local entry = next_entry(log, handler)
     if not entry or handler.is_off then
       break

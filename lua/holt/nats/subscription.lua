@@ -22,6 +22,7 @@ local M = {}
 local OVERHEAD = message.OVERHEAD
 local SUBSCRIPTIONS_MAX = 10000
 local SHIFT_AFTER = 10000 -- messages
+local BATCH = 1024 -- Messages that a handler gets before other tasks have a turn.
 local DRAIN_WAIT = 1 -- seconds that the server has to confirm that it sends no more
 
 ---@class holt.NatsInlet
@@ -69,7 +70,7 @@ end
 
 ---@param inlet holt.NatsInlet
 local function handle_all(inlet)
-  local task = assert(core.current())
+  local task, handled = assert(core.current()), 0
   while inlet.first <= inlet.last do
     local subscription, slots, following = inlet.subscription, inlet.slots, inlet.first + 1
     local at, bare_header, busy = 5 * following - 5, subscription.bare_header, subscription.busy
@@ -93,6 +94,10 @@ local function handle_all(inlet)
       report(subscription, inlet.subject, problem)
     elseif outcome == "failed" then
       invoke.log_failure(subscription.record, problem)
+    end
+    handled = handled + 1
+    if handled % BATCH == 0 then
+      core.sleep(0)
     end
   end
 end

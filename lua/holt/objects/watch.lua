@@ -13,6 +13,7 @@ local watch_loop = require("holt.objects.watch_loop")
 local M = {}
 
 local CATCH_UP = 1 -- seconds
+local BATCH = 1024 -- Changes that a loop gets before other tasks have a turn.
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
 -- The watches of a script that is ending. The collector must not take one before its unread changes are counted.
@@ -159,6 +160,15 @@ local function take(self, list, upto)
   return #self.waiting > 0
 end
 
+-- A backlog never makes the loop wait, so it lets other tasks run now and then.
+local function take_turn(self)
+  self.unpaused = self.unpaused + 1
+  if self.unpaused >= BATCH and coroutine.isyieldable() then
+    self.unpaused = 0
+    core.sleep(0)
+  end
+end
+
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
 ---@return holt.Change|nil
 function Watch:__call(_, control)
@@ -181,6 +191,7 @@ function Watch:__call(_, control)
     end
   end
   scope.await_active()
+  take_turn(self)
   local deadline = self.timeout and core.now() + self.timeout or math.huge
   if own and own.is_ending then
     own:stop_if_finished()
@@ -280,6 +291,7 @@ function M.new(map, opts)
     known = opts.resync and not opts.since and {} or nil,
     waiting = {},
     at = 1,
+    unpaused = 0,
     counted_upto = 0,
     unfetched = 0,
     gate = core.gate(),

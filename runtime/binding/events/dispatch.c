@@ -457,25 +457,28 @@ static void run_handler(struct delivery delivery, struct slice *slice) {
   end_delivery((struct delivery){.sub = run.sub, .event = run.event});
 }
 
-/* Events that waited behind a parked handler. The lane lives while it runs one: its own activity counts. */
-static void run_lane(struct lane *lane) {
+/* Events that waited behind a parked handler. The lane lives while it runs one: its own activity counts.
+ * Each handler takes one from `budget`. */
+static void run_lane(struct lane *lane, unsigned *budget) {
   struct lua_node *node = lane->sub->node;
   lane->active++; /* keeps it */
-  while (lane->waiting.count > 0 &&
+  while (lane->waiting.count > 0 && *budget > 0 &&
          lane->active - 1 < (lane->sub->concurrency == 0 ? 1u << 30 : lane->sub->concurrency) &&
-         holt__handler_has_room(node))
+         holt__handler_has_room(node)) {
+    --*budget;
     run_handler(holt__queue_shift(&lane->waiting), NULL);
+  }
   lane->active--;
   if (lane->active == 0 && lane->waiting.count == 0)
     holt__lane_free(lane);
   else if (lane->waiting.count > 0 && has_room(lane) && holt_list_is_empty(&lane->runnable))
-    holt_list_push(&node->lanes, &lane->runnable); /* it has stopped for want of handlers */
+    holt_list_push(&node->lanes, &lane->runnable); /* it has stopped for want of handlers, or of budget */
 }
 
-static void resume_lane(struct lane *lane) {
+static void resume_lane(struct lane *lane, unsigned *budget) {
   struct lua_sub *sub = lane->sub;
   sub->refs++;
-  run_lane(lane);
+  run_lane(lane, budget);
   holt__sub_release(sub);
 }
 
@@ -491,7 +494,7 @@ static HOLT_COLD bool dispatch_echoes(struct lua_node *node) {
     struct lane *lane = HOLT_CONTAINER(at, struct lane, runnable);
     if (!is_echo_next(&lane->waiting) || !holt__handler_has_room(node)) continue;
     holt_list_remove(at);
-    resume_lane(lane);
+    resume_lane(lane, &(unsigned){BATCH});
     return true; /* its handlers may have changed the list */
   }
   for (size_t left = node->queue.count; left > 0; left--) {
@@ -508,8 +511,9 @@ static HOLT_COLD bool dispatch_echoes(struct lua_node *node) {
 
 bool holt__dispatch(struct lua_node *node) {
   if (node->is_held) return dispatch_echoes(node);
-  while (!holt_list_is_empty(&node->lanes) && holt__handler_has_room(node))
-    resume_lane(HOLT_CONTAINER(holt_list_shift(&node->lanes), struct lane, runnable));
+  for (unsigned budget = BATCH;
+       budget > 0 && !holt_list_is_empty(&node->lanes) && holt__handler_has_room(node);)
+    resume_lane(HOLT_CONTAINER(holt_list_shift(&node->lanes), struct lane, runnable), &budget);
   struct slice slice = {.node = node};
   if (node->queue.count > BATCH) slice.until_ns = holt_env_clock_ns(holt_script_env(node->script)) + SLICE_NS;
   for (struct delivery delivery; take_next(&slice, &delivery);) run_handler(delivery, &slice);

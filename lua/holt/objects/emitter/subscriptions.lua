@@ -101,6 +101,11 @@ local function learn_names(self, only)
   end
 end
 
+-- Each listener gets metadata of its own.
+local function copy_all(...)
+  return select(2, core.msgpack_decode(assert(core.msgpack_encode(...))))
+end
+
 local function tell(self, type, event, old, new, id, bytes)
   local handlers, shared = self.handlers, self.emitter
   if type ~= "insert" and type ~= "update" and type ~= "remove" then
@@ -115,11 +120,11 @@ local function tell(self, type, event, old, new, id, bytes)
   local name = self.names[key] or name_of(shared.node, id)
   self.names[key] = type ~= "remove" and name or nil
   if type == "insert" then
-    handlers:fire_bounded(bytes, "added", event, name, new)
+    handlers:fire_encoded(bytes, "added", copy_all, event, name, new)
   elseif type == "update" then
-    handlers:fire_bounded(bytes, "updated", event, name, new, old)
+    handlers:fire_encoded(bytes, "updated", copy_all, event, name, new, old)
   else
-    handlers:fire_bounded(bytes, "removed", event, name, old)
+    handlers:fire_encoded(bytes, "removed", copy_all, event, name, old)
   end
 end
 
