@@ -206,7 +206,8 @@ M.ROWS = {
       end }
       connection.library, connection.new = nothing, function()
         return { handle = handle, connect = function() return true end, wait = function() holt.sleep(0.05) end, wake = nothing,
-          failure = nothing, close = nothing, error = nothing, keep_alive = nothing }
+          failure = nothing, close = nothing, error = function(_, code, text) return holt.errors.new(code, text) end,
+          keep_alive = nothing }
       end
       require("holt.mqtt").new({ timeout = 0.001 }):subscribe("piece", work)]],
     give = "table.insert(holt.stash.inbox, n)", giver = "a", is_serial = true, outlives_node = true,
