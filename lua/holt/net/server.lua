@@ -54,6 +54,7 @@ local RULES = Connection.rules({ tls = { "string|table" }, insecure = { "boolean
 ---@class holt.ServerState: holt.Server
 ---@field port holt.Port
 ---@field settings holt.ListenOptions
+---@field owner? holt.Scope The scope that has made it.
 ---@field record? holt.HandlerRecord
 ---@field handler? fun(connection: holt.Connection)
 ---@field plan? holt.TlsPlan

@@ -413,7 +413,7 @@ local function inherit(address)
   for port in pairs(run and ports or {}) do
     local is_free = port.asked == address
     for _, owner in pairs(port.sockets) do
-      is_free = is_free and scope.precedes(owner, run)
+      is_free = is_free and scope.precedes(owner, run --[[@as holt.Scope]])
     end
     found = is_free and not (found and found.address < port.address) and port or found
   end
