@@ -296,6 +296,7 @@ static struct message *next_message(const struct inbox *inbox) {
   if (is_crowded && inbox->publications == 0) return NULL;
   HOLT_LIST_EACH(&inbox->messages, at, next) {
     struct message *message = HOLT_CONTAINER(at, struct message, node);
+    /* A message leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
     if (!is_crowded || message->is_publication) return message;
   }
   return NULL;

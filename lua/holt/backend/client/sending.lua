@@ -74,7 +74,7 @@ local function take_lease(self, event, receivers)
   leases[self] = leases[self] or {}
   local lease = leases[self][event]
   if not lease then
-    lease, last_id = { emitter = self, event = event }, last_id + 1
+    lease, last_id = { emitter = self, event = event, receivers = receivers, is_used = false }, last_id + 1
     leases[self][event], self.tasks[lease] = lease, core.go_uncounted(hold, lease, last_id)
   end
   lease.receivers = receivers

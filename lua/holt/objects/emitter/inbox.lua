@@ -24,6 +24,10 @@ local inbox_publish = core.inbox_publish
 ---@field last_awaited? integer A stop or a close waits for its calls up to this number.
 ---@field opts? table Those of `subscribe`, while its run of the script is preparing.
 
+---@class holt.Node
+---@field inboxes? table<string, holt.Inbox> By the name of the emitter; its values are weak.
+---@field subscribed_inboxes? table<holt.Inbox, true>
+
 ---@class holt.Inbox
 ---@field node holt.Node
 ---@field name string
@@ -181,7 +185,7 @@ end
 ---@param self holt.Inbox
 ---@param request any[]
 local function take(self, request)
-  local left, batch = core.event().left, request[5]
+  local left, batch = assert(core.event().left), request[5]
   if not request[2] then
     local heard, refused = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left)))
     return heard, refused, true
@@ -198,7 +202,7 @@ end
 ---@param id integer
 ---@return function
 function M.service(node, id)
-  local inboxes, listens_as = node.inboxes, node.backend.listens_as
+  local inboxes, listens_as = assert(node.inboxes), node.backend.listens_as
   return function(request)
     local self = request and inboxes[request[1]] -- A probe may have no request.
     if not self or node.emitter_id ~= id and not listens_as(node, id) then

@@ -35,7 +35,8 @@ local EVENTS = { "dropped", "close" }
 ---@field index { revision?: integer, receivers: table<string, holt.Receiver[]> } At a member: by event, as of that revision.
 ---@field bytes_max integer An event's name and values fit into a frame up to this size.
 ---@field tasks table<any, holt.Task> Those of a client's backend; they end with the handle.
----@field events holt.Emitter
+---@field events table
+---@field payloads table<string, table> The codecs of events that have their own.
 ---@field received integer The events of its subscribers that have left.
 ---@field subscriber_count integer
 ---@field sent integer

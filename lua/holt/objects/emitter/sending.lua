@@ -31,7 +31,7 @@ function M.notify_all(self, receivers, event, bytes)
       is_taken, err = self.inbox:notify(event, bytes, timeout)
       self.sent = self.sent + (is_taken and 1 or 0)
     end
-    if is_taken == nil then
+    if err then
       lost = err
       err.node, err.message = receiver.name, ("emitter:notify: '%s' to %s: %s"):format(event, receiver.name, err.message)
       reports.drop(self, event, receiver.name, err)
@@ -133,7 +133,7 @@ function M.publish(self, event, bytes)
   end
   self.sent = self.sent + 1
   if err then
-    return { only.name }, {}, nil, { [only.name] = inbox.decode_error(err) }
+    return { only.name }, {}, nil, { [only.name] = inbox.decode_error(err --[[@as string]]) }
   end
   return { only.name }, {}, nil
 end

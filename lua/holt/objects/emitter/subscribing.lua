@@ -94,7 +94,7 @@ end
 ---@param event string
 function M.forget_if_gone(inbox, event)
   local id, entry = core.cluster_self(inbox.node), inbox.entries[event]
-  if not entry or entry.id ~= id or inbox.writes[event] then
+  if not id or not entry or entry.id ~= id or inbox.writes[event] then
     return
   end
   local revision, err = core.object_item(inbox.subscribers[event][1].emitter[1], core.subscription_key(id, event))
@@ -120,7 +120,7 @@ function M.write(self, op, event, timeout, meta, expected)
   if not id then
     return errors.fail("closed", ("emitter '%s': the node is closed"):format(self.name))
   end
-  local bytes, expected_bytes, err = false, false, nil
+  local bytes, expected_bytes, err = false, false, nil ---@type any, any, holt.Error?
   if op ~= OP.remove then
     bytes, err = core.object_encode(self[1], meta)
   end
@@ -140,7 +140,7 @@ function M.write(self, op, event, timeout, meta, expected)
   elseif op ~= OP.remove and (op == OP.set or done[1]) and self.inbox.subscribers[event] then
     self.inbox.entries[event] = { id = id, meta = meta }
   end
-  return done[1], object.decode(self[1], answers[1])
+  return done[1], object.decode(self[1], assert(answers)[1])
 end
 
 -- Whether a write of unknown outcome may have taken effect. It waits until that is known, or nobody can tell any more.
