@@ -94,6 +94,6 @@ summary() {
 
 # The names on standard input, those of long tests first: a long one that starts last keeps all waiting.
 longest_first() {
-  sort | awk '/_sim|_search|_power|_book|faults|lifecycle|wrong_values|kept|survival|stop_|jobs_|delivery|leadership|emitters|http_/ { print; next }
+  sort | awk '/_sim|_search|_power|_book|faults|lifecycle|cancels|contract|wrong_values|kept|survival|stop_|jobs_|delivery|leadership|emitters|http_/ { print; next }
               { rest = rest $0 "\n" } END { printf "%s", rest }'
 }

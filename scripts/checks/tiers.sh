@@ -23,6 +23,8 @@ slow=(
   'spec/kit/keys_spec.lua' 'spec/cli/workflow_cli_spec.lua' 'spec/clients/client_networks_spec.lua' 'spec/http/run_figures_spec.lua'
   'spec/project/(docs|examples_faults|guide|install|kubernetes|layers|package|parts)_spec.lua'
   'spec/http/(libraries_node|failed_calls)_spec.lua' 'spec/script/contract_spec.lua'
+  'spec/bus/(own_events|start)_spec.lua' 'spec/kit/(incidents|values)_spec.lua' 'spec/collections/update_spec.lua'
+  'spec/script/(cancels|habits|handle_names|reload_modules)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'

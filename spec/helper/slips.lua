@@ -44,6 +44,7 @@ local objects = {
   Schema = { (holt.schema('syntax = "proto3"; message A { int32 a = 1; }')) },
 }
 local nats = holt.nats { url = "nats://" .. silent:address(), timeout = 0.01 }
+objects.Subscription, objects.Channel = { (node:subscribe("s", nothing)) }, { holt.channel(1) }
 objects.Nats, objects.NatsSubscription = { nats }, { nats:subscribe("a", nothing) }
 objects.NatsFeed = { nats:feed(log, { stream = "S", subject = "a" }) }
 objects.NatsMessage = { setmetatable({ reply = "a" }, nats.message_class) }

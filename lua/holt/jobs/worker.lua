@@ -52,6 +52,7 @@ local worker_of_task = {}
 
 ---@class holt.Workers
 ---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
+---@field entry holt.ScopeEntry
 local Workers = {}
 Workers.__index = Workers
 Workers.__name = "holt.workers"

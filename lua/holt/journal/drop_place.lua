@@ -32,7 +32,7 @@ return function(log, name, given)
       return errors.fail("locked", ("%s: group '%s' is in use; remove its handler at every node first"):format(WHAT, given.group))
     end
   end
-  local ok, result = pcall(drop, log, id, given.timeout)
+  local ok, result = pcall(drop, log, id, given.timeout) ---@type boolean, any
   if ok then
     return result
   elseif not errors.is(result) or result.code == "canceled" then

@@ -123,6 +123,9 @@ function M.dispatch(node, kind, told, ...)
   end
 end
 
+---@class holt.Node
+---@field last_error? { at: number, code: string, message: string } Of its handlers and tasks.
+
 ---Raise the event `error` for a handler or task that raised: at its own node, or at all if it has none.
 ---@param value any
 ---@param traceback string
@@ -135,7 +138,7 @@ function M.raised(value, traceback, what, owner)
     local is_heard = false
     for _, node in ipairs(owner and { owner } or nodes.all()) do
       node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }
-      is_heard = node.events:fire("error", err) or is_heard
+      is_heard = node.events:fire("error", err) or is_heard ---@diagnostic disable-line: invisible
     end
     return is_heard
   end)

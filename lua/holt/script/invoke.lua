@@ -54,7 +54,7 @@ function M.log_failure(handler, err)
   if handler == records.NONE or errors.is(err) and err.code == "canceled" then
     return
   end
-  local what = type(handler) == "string" and handler or records.describe(handler)
+  local what = type(handler) == "string" and handler or records.describe(handler --[[@as holt.HandlerRecord]])
   local now, period = core.now(), quiet[what]
   if period and now < period.ends then
     period.left_out = period.left_out + 1

@@ -94,7 +94,7 @@ end
 ---@param events holt.Emitter
 function M.bound(self, events)
   events.node = self.node
-  events:bound({
+  events:bound({ ---@diagnostic disable-line: invisible
     tasks = math.min(self.events_max, LISTENERS_MAX),
     count = self.events_max,
     bytes = EVENTS_BYTES,
