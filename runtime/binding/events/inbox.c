@@ -294,9 +294,9 @@ static void begin(struct message *message) {
 static struct message *next_message(const struct inbox *inbox) {
   bool is_crowded = inbox->parked >= CALLS_MAX;
   if (is_crowded && inbox->publications == 0) return NULL;
+  /* A message leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&inbox->messages, at, next) {
     struct message *message = HOLT_CONTAINER(at, struct message, node);
-    /* A message leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
     if (!is_crowded || message->is_publication) return message;
   }
   return NULL;

@@ -21,15 +21,15 @@ function M.notify_all(self, receivers, event, bytes)
   local timeout, began, lost = self.timeout, receivers[2] and core.now(), nil
   for i = 1, #receivers do
     local receiver = receivers[i]
-    local is_taken, err
+    local _, is_heard, err
     if i > 1 then
       timeout = math.max(0, began + self.timeout - core.now())
     end
     if receiver.outbox then
-      is_taken, err = receiver.outbox:notify(self, receiver.name, event, bytes, timeout)
+      _, err = receiver.outbox:notify(self, receiver.name, event, bytes, timeout)
     else
-      is_taken, err = self.inbox:notify(event, bytes, timeout)
-      self.sent = self.sent + (is_taken and 1 or 0)
+      is_heard, err = self.inbox:notify(event, bytes, timeout)
+      self.sent = self.sent + (is_heard and 1 or 0)
     end
     if err then
       lost = err
