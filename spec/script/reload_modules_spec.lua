@@ -117,6 +117,20 @@ describe("a kept module", function()
       assert.same({ "admin", "newest", 403 }, { get(s, "/admin"), get(s, "/page"), get(s, "/secret") })
     end)
   end)
+
+  for who, code in pairs({ ["a handler"] = "node:serve('load', load) holt.go(node.call, node, 'load')", ["a task"] = "holt.go(load)" }) do
+    it(("keeps its routes, and the modules that it has required, if %s has loaded it"):format(who), function()
+      test.write("beside.lua", LOBBY)
+      local admin = "require 'beside' web:get('/admin', function() return 'admin' end)"
+      play("web = node:http {} local function load() require 'admin' end " .. code, { admin = admin }, function(s, reload)
+        s:run(1)
+        assert.equal(1, ticket(s))
+        assert.same({}, reload())
+        assert.same({}, reload())
+        assert.same({ "admin", 2 }, { get(s, "/admin"), ticket(s) })
+      end)
+    end)
+  end
 end)
 
 describe("a handle that outlives a reload", function()

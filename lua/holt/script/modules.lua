@@ -62,17 +62,25 @@ function M.required(name)
   if not part then
     return
   end
-  local context = scope.context()
-  local owner = context and context.role == "top" and context.scope --[[@as holt.ModulePart]]
-  if not owner then
-    part.is_pinned = not part.is_beside
-    return
-  end
-  if owner.requires then
+  local context = scope.context() or {}
+  local owner = context.scope --[[@as holt.ModulePart]]
+  if context.is_of_module then
     owner.requires[name] = true
   end
-  if owner.state == "preparing" then
+  if context.role ~= "top" then
+    part.is_pinned = not part.is_beside
+  elseif owner.state == "preparing" then
     pass_on(part, owner.run)
+  end
+end
+
+-- The scope in which a module begins to load. A handler has none, and counts as a part of the latest run.
+---@param context holt.TaskContext|nil
+---@return holt.Scope|nil
+local function loading_scope(context)
+  local owner = context and (context.scope or scope.latest)
+  if owner and owner ~= scope.process and (owner.state == "preparing" or owner.state == "active") then
+    return owner
   end
 end
 
@@ -83,19 +91,18 @@ end
 ---@return holt.TaskContext|nil context The one to run it in.
 function M.begin(name, loader, is_beside)
   local context = scope.context()
-  local owner = context and context.scope
+  local owner = loading_scope(context)
   reach.loaded(name, not is_beside and debug.getinfo(loader, "S").source or nil)
   if parts[name] then
     parts[name].next_run, parts[name] = nil, nil
   end
-  local is_live = owner and (owner.state == "preparing" or owner.state == "active")
-  if not (context and owner and is_live) or is_beside and owner == owner.run then
+  if not (context and owner) or is_beside and owner == owner.run then
     return context
   end
   local part = new_part(owner.run, name, {})
   parts[name], part.is_beside = part, is_beside
   M.required(name)
-  return { role = context.role, scope = part, is_late = context.is_late }
+  return { role = context.role, scope = part, is_late = context.is_late, is_of_module = true }
 end
 
 ---A reload begins, and has unloaded the modules beside the script.
