@@ -68,9 +68,10 @@ describe("a node with strict globals", function()
     end
   end)
 
-  it("keeps nil and null apart", function()
+  it("keeps null inside a table, and gives nil for one outside, as nodes do", function()
     assert.same({ nil, { holt.null }, nil, n = 3 }, table.pack(heard(nil, { holt.null }, nil)))
-    assert.same({ holt.null, nil, n = 2 }, table.pack(ada:eval("holt.null, nil")))
+    assert.same({ nil, { holt.null }, nil, n = 3 }, table.pack(ada:eval("holt.null, { holt.null }, nil")))
+    assert.same({ nil, math.huge, n = 2 }, table.pack(ada:eval("holt.null, 1 / 0")))
   end)
 
   it("gives a number key by its text too, and describes a function beside it", function()

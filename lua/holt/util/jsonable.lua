@@ -194,7 +194,7 @@ function M.exact(value)
   return is_lossy and form or nil
 end
 
----Several values as a text for `unpack`, if `list` would change any of them.
+---Several values as a text for `unpack`, if `list` would change any of them. A null among them counts as nil.
 ---@param ... any
 ---@return string|nil text
 function M.pack(...)
@@ -202,8 +202,8 @@ function M.pack(...)
   for i = 1, boxes.n do
     local value = boxes[i]
     local form, is_changed = exact(value, 1, {})
-    is_lossy = is_lossy or is_changed or value == json.null
-    boxes[i] = { is_nil = value == nil, form = form }
+    is_lossy = is_lossy or is_changed
+    boxes[i] = { is_nil = value == nil or value == json.null, form = form }
   end
   boxes.n = nil
   return is_lossy and M.encode(boxes) or nil
