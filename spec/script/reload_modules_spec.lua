@@ -161,6 +161,15 @@ describe("a handle that outlives a reload", function()
     end)
   end
 
+  it("is an emitter of which only a listener of its subscriptions is left", function()
+    play("", nil, function(s, reload)
+      s:eval("a", "node:emitter('e').subscriptions:on('added', function(event) added = event end)")
+      reload()
+      s:eval("a", "collectgarbage() collectgarbage() assert(node:emitter('e'):subscribe('fire', print)) holt.sleep(1)")
+      assert.equal("fire", s:eval("a", "added"))
+    end)
+  end)
+
   it("is a map with a codec, which goes on working", function()
     local code = "holt.stash.map = holt.stash.map or node:map('m', { codec = { encode = string.upper, decode = tostring } })"
     play(code, nil, function(s, reload)
@@ -233,4 +242,27 @@ it("a reload reads the files of time zones again", function()
   install("GMT-5")
   assert.equal(0, (a:holt("reload"):wait()))
   assert.equal("+0500", a:eval("offset"))
+end)
+
+describe("a kept module keeps, on the script's client of NATS,", function()
+  for what, module in pairs({
+    ["its subscription"] = "local nats = nats nats:subscribe('in', function(n) nats:publish('done', n) end)",
+    ["its bridge"] = "node:bridge(nats, { import = 'in', export = 'done' }) node:on('in', function(n) node:emit('done', n) end)",
+  }) do
+    it(what, function()
+      local nats = require("spec.helper.nats")
+      finally(nats.stop_all)
+      local server = nats.start()
+      local witness = server:witness():subscribe("done")
+      local code = ("nats = holt.nats %q require 'kept' is_up = nats:flush()"):format(server.url)
+      local a = test.run(script(code, { kept = module }), { name = "a" })
+      a:wait_for("is_up")
+      for round = 1, 2 do
+        assert.equal(0, (a:holt("reload"):wait()))
+        witness:publish("in", tostring(round))
+        witness:await(round)
+      end
+      assert.equal(2, #witness:sync())
+    end)
+  end
 end)

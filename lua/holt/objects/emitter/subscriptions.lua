@@ -251,7 +251,10 @@ object.finish(Subscriptions, "subscriptions", "handlers")
 ---@return holt.Subscriptions
 function M.new(shared)
   local self = setmetatable({ emitter = shared }, Subscriptions)
-  self.handlers = emitter.new(("subscriptions of emitter '%s'"):format(shared.name), EVENTS, function()
+  local heard = {} -- The events that have listeners.
+  self.handlers = emitter.new(("subscriptions of emitter '%s'"):format(shared.name), EVENTS, function(event, count)
+    heard[event] = count > 0 or nil
+    object.set_heard(shared, next(heard) ~= nil)
     object.follow(shared)
     if not self.names then
       self.names = {}

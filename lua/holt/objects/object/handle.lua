@@ -17,7 +17,7 @@ local WEAK_VALUES = { __mode = "v" }
 
 -- The C side holds a handle that follows changes by its `anchor`, which is weak if the handle is left over and has no listeners.
 local function set_anchor(self)
-  local is_weak = self.anchor.is_left_over
+  local is_weak = self.anchor.is_left_over and not self.anchor.is_heard
   for _, count in pairs(self.listening or {}) do
     is_weak = is_weak and count == 0
   end
@@ -27,6 +27,12 @@ end
 ---@param is_left_over boolean Only former runs of the script have asked for the handle.
 function M.set_left_over(self, is_left_over)
   self.anchor.is_left_over = is_left_over
+  set_anchor(self)
+end
+
+---@param is_heard boolean Something that lives in the handle, such as the subscriptions of an emitter, has listeners.
+function M.set_heard(self, is_heard)
+  self.anchor.is_heard = is_heard
   set_anchor(self)
 end
 
