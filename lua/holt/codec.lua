@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
@@ -83,19 +84,24 @@ local function refuse(format, ...)
   error("holt.node: " .. format:format(...), options.script_level())
 end
 
+local function fail(label, cause)
+  invoke.note_joined(cause, nil, label)
+  return errors.fail("codec", ("%s: %s"):format(label, errors.text(cause)), { cause = cause })
+end
+
 ---A codec of the user's, whose functions take and return plain values, in the shape the runtime calls. Errors begin with `label`.
 function M.wrap(label, codec)
   return function(...)
     local ok, bytes, problem = pcall(codec.encode, ...)
     if not ok or type(bytes) ~= "string" then
       local cause = ok and (problem or ("encode gave a " .. type(bytes) .. ", not a string")) or bytes
-      return errors.fail("codec", ("%s: %s"):format(label, errors.text(cause)), { cause = cause })
+      return fail(label, cause)
     end
     return bytes
   end, function(bytes)
     local results = table.pack(pcall(codec.decode, bytes))
     if not results[1] then
-      return errors.fail("codec", ("%s: %s"):format(label, errors.text(results[2])), { cause = results[2] })
+      return fail(label, results[2])
     end
     return table.unpack(results, 1, results.n) -- true, and the values
   end

@@ -67,6 +67,11 @@ describe("a failed matcher", function()
     ["a listener of errors"] = 'holt.node {}.events:on("error", f) holt.go(error)',
     ["a hook"] = "local node = holt.node {} holt.on_stop(f) node:close()",
     ["a route"] = 'local web = holt.node {}:http { listen = ":0" } web:get("/", f) holt.http.request(web.url)',
+    ["an encoder"] = 'member():map("m", { value_codec = { encode = f, decode = tostring } }):set(1, 1)',
+    ["a decoder"] = 'local map = member():map("m", { value_codec = { encode = tostring, decode = f } }) map:set(1, 1) map:get(1)',
+    ["a store"] = 'member():remote_map("r", { store = { get = f, set = f, remove = f, clear = f, size = f, keys = f } }):get(1)',
+    ["an atomic store"] = [[local store = { get = f, set = f, remove = f, clear = f, size = f, keys = f }
+      function store.atomic(change) change() end member():remote_map("r", { store = store }):set(1, 1)]],
     ["a task that raises it again"] = "holt.go(function() assert(pcall(f)) end)",
   }
   local results

@@ -7,6 +7,7 @@
 -- @module holt.remote_map.functions
 local core = require("holt.core")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local messages = require("holt.remote_map.messages")
 local must = require("holt.util.must")
 
@@ -113,9 +114,18 @@ local function write(self, asked)
   end)
 end
 
+-- As `pcall`, for code that calls the user's functions.
+local function protected(f, ...)
+  local ok, result = pcall(f, ...)
+  if not ok then
+    invoke.note_joined(result, nil, "store of a remote map")
+  end
+  return ok, result
+end
+
 -- The answer of `f`, or its error, which is returned to the caller.
 local function tried(f, ...)
-  local ok, answer = pcall(f, ...)
+  local ok, answer = protected(f, ...)
   if ok then
     return answer
   elseif errors.is(answer) and answer.code == "canceled" then
@@ -158,12 +168,12 @@ local function once(self, map, asked)
     end
     return kept
   end
-  local ok, why = pcall(self.functions.atomic, change)
+  local ok, why = protected(self.functions.atomic, change)
   if not ok and errors.is(why) and why.code == "canceled" then
     error(why, 0)
   elseif not ok then -- nothing was done: store the refusal, if the store can
     refusal = messages.refusal(tostring(why))
-    ok, why = pcall(self.functions.atomic, change)
+    ok, why = protected(self.functions.atomic, change)
   end
   if not ok then
     return nil, errors.new("script_error", "the store's function atomic: " .. tostring(why))

@@ -92,7 +92,7 @@ end
 ---@field what string The handler, in words.
 ---@field error? holt.Error What the listeners of `error` get.
 ---@field is_heard? boolean A listener of `error` has got it.
----@field is_joined? boolean It has ended a task that another one waits for, and so is neither an event nor logged.
+---@field is_joined? boolean A caller gets it, such as a task that joins, and so it is neither an event nor logged.
 
 local observers = {} ---@type fun(report: holt.Report)[]
 
@@ -110,6 +110,14 @@ end
 function M.observe(observer)
   table.insert(observers, observer)
   return function() lists.remove(observers, observer) end
+end
+
+---Tell the observers what a function has raised, if holt hands that to a caller and does not report it.
+---@param value any
+---@param traceback string|nil
+---@param what string
+function M.note_joined(value, traceback, what)
+  tell_observers({ value = value, traceback = traceback, what = what, is_joined = true })
 end
 
 ---The error table for what was raised: the value itself, if it is one.
@@ -238,9 +246,7 @@ core.set_failure_hooks({
     local _, id = core.record_ids()
     M.log_failure(what or records.get(id) or records.NONE, err)
   end,
-  joined = function(value, traceback, what)
-    tell_observers({ value = value, traceback = traceback, what = what, is_joined = true })
-  end,
+  joined = M.note_joined,
 })
 
 return M
