@@ -5,12 +5,13 @@
  *   node in a group. It is passed on at once.
  * - Each new subscription gets the kept events in order, ahead of later ones. One that replaces an ended
  *   subscription of its pattern does not get them again, and neither does a second one of a group.
- * - An expected event is not acknowledged until as many patterns cover it as at the former start, so its
- *   sender still has it for the next start. If the start ends and none does, the event is a gap.
+ * - An expected event is *held*: it is not acknowledged, so its sender still has it for the next start. If
+ *   the start ends and no pattern covers it, the event is a gap.
  * - The former start of a member also listened for clients. An event that clients still want is no gap, so
  *   a member that would report one first waits until the other members have told it their topics.
- * - Acknowledgements are cumulative, so one event holds up its link. Once HOLD_BYTES have arrived behind it,
- *   all kept events are acknowledged. If the node closes after that, the expected ones are a gap.
+ * - Acknowledgements are cumulative, so one event holds up its link. It is acknowledged once a subscription
+ *   gets it or a later event, which the next start would otherwise handle again, or once HOLD_BYTES have
+ *   arrived behind it. If the node closes after that, the expected ones are a gap.
  * - The kept events exceed their bound: those that a subscription has had are dropped, then the oldest. */
 #include <stdlib.h>
 
@@ -27,6 +28,7 @@ enum {
 
 struct kept {
   struct holt_list node;
+  struct holt_list held;          /* linked while its acknowledgement waits for this file */
   struct holt_delivery *delivery; /* retained */
   struct holt_set groups;         /* the groups that have been offered it */
   struct holt_set patterns;       /* hashes of the patterns that have covered it */
@@ -34,11 +36,11 @@ struct kept {
   uint64_t serial;
   bool is_expected;
   bool is_tapped; /* clients wanted it when it arrived */
-  bool is_held;   /* its acknowledgement waits for this file */
 };
 
 struct holt_start {
   struct holt_list kept; /* oldest first */
+  struct holt_list held; /* among them, in the same order */
   uint64_t serial;       /* of the newest kept event */
   size_t bytes, bytes_max;
   bool is_over;          /* only the report of a member is left, which waits for the topics */
@@ -106,10 +108,22 @@ static void note_gap(struct holt_events *events, const struct kept *kept) {
 
 /* --- Keeping ----------------------------------------------------------------------------------------- */
 
+static bool is_held(const struct kept *kept) {
+  return !holt_list_is_empty(&kept->held);
+}
+
 static void acknowledge(struct kept *kept) {
-  if (!kept->is_held) return;
-  kept->is_held = false;
+  if (!is_held(kept)) return;
+  holt_list_remove(&kept->held);
   holt_event_done(&kept->delivery->event);
+}
+
+static void acknowledge_up_to(struct holt_start *start, uint64_t serial) {
+  HOLT_LIST_EACH(&start->held, node, next) {
+    struct kept *kept = HOLT_CONTAINER(node, struct kept, held);
+    if (kept->serial > serial) break;
+    acknowledge(kept);
+  }
 }
 
 static void drop(struct holt_start *start, struct kept *kept) {
@@ -155,7 +169,7 @@ static void note_offer(struct kept *kept, const struct holt_match *match) {
 
 /* A sender that lives for one event must not wait for a handler that a member's script may never have had. */
 static bool needs_hold(const struct holt_events *events, const struct kept *kept) {
-  if (events->start->unacknowledged > HOLD_BYTES || !kept->is_expected || is_served(events, kept))
+  if (events->start->unacknowledged > HOLD_BYTES || !kept->is_expected || kept->patterns.count > 0)
     return false;
   struct holt_wire_event wire = wire_of(kept->delivery);
   bool is_backlog = kept->delivery->msg->born_ms <= events->overlay->started_ms;
@@ -164,6 +178,7 @@ static bool needs_hold(const struct holt_events *events, const struct kept *kept
 
 void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match) {
   struct holt_start *start = events->start;
+  if (match->count > 0) acknowledge_up_to(start, start->serial);
   if (start->is_over) return;
   struct holt_wire_event wire = wire_of(e);
   unsigned former_patterns = holt_graph_former_patterns(events->graph, wire.subject);
@@ -176,13 +191,14 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
                         .serial = ++start->serial,
                         .is_expected = is_expected,
                         .is_tapped = is_for_clients(events, wire.subject)};
+  holt_list_init(&kept->held);
   holt_event_retain(&e->event);
   holt_list_push(&start->kept, &kept->node);
   start->bytes += cost_of(e);
   note_offer(kept, match);
   if (is_expected) events->was_heard = true;
   if (needs_hold(events, kept)) {
-    kept->is_held = true;
+    holt_list_push(&start->held, &kept->held);
     e->owed++;
     if (start->unacknowledged == 0) start->unacknowledged = e->msg->len + HOLT_WIRE_HEADER;
   }
@@ -214,7 +230,7 @@ static void offer(struct holt_events *events, struct kept *kept, struct holt_mat
   holt__delivery_reopen(e);
   holt__hand_out(events, e, takers);
   holt_event_done(&e->event);
-  if (is_served(events, kept)) acknowledge(kept);
+  acknowledge_up_to(events->start, kept->serial);
 }
 
 static void catch_up(void *arg) {
@@ -230,8 +246,7 @@ static void catch_up(void *arg) {
 static void count_unacknowledged(struct holt_start *start, size_t len) {
   if (start->unacknowledged == 0 || start->unacknowledged > HOLD_BYTES) return;
   start->unacknowledged += len + HOLT_WIRE_HEADER;
-  if (start->unacknowledged <= HOLD_BYTES) return;
-  HOLT_LIST_EACH(&start->kept, node, next) acknowledge(kept_at(node));
+  if (start->unacknowledged > HOLD_BYTES) acknowledge_up_to(start, start->serial);
 }
 
 const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire) {
@@ -275,6 +290,7 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
   start->offered = events->subs.made;
   start->deadline_ms = holt_env_now_ms(events->env) + timeout_ms;
   holt_list_init(&start->kept);
+  holt_list_init(&start->held);
   holt_timer_init(&start->timer, events->env, on_timer, events);
   holt_post_init(&start->catch_up, catch_up, events);
   events->on_sub = on_sub;
@@ -329,7 +345,7 @@ void holt__start_part(struct holt_events *events) {
   holt_timer_stop(&events->start->timer);
   HOLT_LIST_EACH(&events->start->kept, node, next) {
     const struct kept *kept = kept_at(node);
-    if (kept->is_held || !kept->is_expected || is_served(events, kept)) continue;
+    if (is_held(kept) || !kept->is_expected || is_served(events, kept)) continue;
     /* Until the script has started, it may be about to set a handler for an event that clients want too. */
     if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);
   }

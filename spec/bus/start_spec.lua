@@ -135,6 +135,33 @@ describe("a node that starts slowly", function()
     end)
   end
 
+  for case, subject in pairs({ ["was removed"] = "a", ["was replaced by a new one"] = "new" }) do
+    it("handles no event twice after a stop during its start, if a handler " .. case, function()
+      after_stop(PAIR, "{}", "hear('a') hear('b')", function(s)
+        local on = ("hear('%s')"):format(subject)
+        s:eval("source", "emit('b', 1, 1)")
+        start(s, on .. " holt.sleep(99)")
+        s:run(1)
+        s:eval("source", ("emit('%s', 2, 2) emit('b', 3, 3)"):format(subject))
+        assert.equal(subject .. "2", heard(s, 1))
+        s:stop("ear")
+        start(s, on .. " hear('b')")
+        assert.equal("b3", heard(s))
+      end)
+    end)
+  end
+
+  it("handles no event twice if a handler was removed, and its top level always exits", function()
+    after_stop(PAIR, "{}", "hear('a') hear('b')", function(s)
+      for n = 1, 3 do
+        s:eval("source", ("emit('b', %d, %d) emit('a', %d, %d)"):format(n, n, n, n))
+        start(s, "hear('a') holt.sleep(2) holt.exit(0)")
+        assert.equal("a" .. n, heard(s, 1))
+        s:run(3)
+      end
+    end)
+  end)
+
   it("goes on attracting the events of its former start for as long as start_timeout allows", function()
     after_stop(SHAPES["a chain"], "{ start_timeout = 200 }", "hear('a')", function(s)
       start(s, "hear_gaps() holt.sleep(120) hear('a')")
