@@ -9,6 +9,8 @@ local SHOP = [[
     charges = charges + 1
     if how == "own" then
       return nil, { code = "sold_out", message = "none left" }
+    elseif how == "unpaid" then
+      return nil, { code = "unpaid", message = "pay first", http_status = 402 }
     end
     return node:call("receipt")
   end)
@@ -50,6 +52,10 @@ describe("a call whose handler has returned an error", function()
       assert.same({ 502, "sold_out", true }, post("own", "second"))
     end
     assert.equal(2, shop:eval("charges"))
+  end)
+
+  it("has the status that the error names", function()
+    assert.same({ 402, "unpaid", true }, post("unpaid"))
   end)
 
   for language, words in pairs(PROGRAMS) do

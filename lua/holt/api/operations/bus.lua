@@ -55,7 +55,7 @@ local function for_program(err)
   if errors.is_marked(err) and not err.may_have_run then
     return err
   end
-  local status = places.STATUSES[err.code]
+  local status = err.http_status or places.STATUSES[err.code]
   if not status or status == 503 then
     status = 502
   end
