@@ -1,4 +1,5 @@
 -- `notify` at a client, which sends without a round trip while it knows subscribers.
+local holt = require("holt")
 local test = require("holt.test")
 
 describe("notify at a client", function()
@@ -62,6 +63,45 @@ describe("notify at a client", function()
       s:eval("c1", "assert(news:notify('sport', 2)) news:close()")
       s:run(1)
       assert.same({ 1, 2 }, s:eval("n1", "heard"))
+    end)
+  end)
+
+  for change, code in pairs({
+    ["unsubscribes"] = "assert(news:unsubscribe('sport'))",
+    ["closes the handle"] = "news:close()",
+    ["adds a subscriber"] = "assert(news:subscribe('sport', hear))",
+  }) do
+    it("reaches the own subscribers of that moment, if the client then " .. change, function()
+      simulate(function(s)
+        s:eval("c1", "assert(news:subscribe('sport', hear))")
+        s:eval("c1", "assert(news:notify('sport', 2)) " .. code)
+        s:run(1)
+        assert.same({ { 1, 2 }, { 2 } }, { s:eval("n1", "heard"), s:eval("c1", "heard") })
+      end)
+    end)
+  end
+
+  it("has sent its event when a flush returns", function()
+    local address = "127.0.0.1:" .. test.free_port()
+    local member <close> = holt.node({ name = "member", listen = address, cluster = { members = 1 } })
+    local client <close> = holt.node({ name = "client", connect = address, cluster = { client = true } })
+    local news, last = client:emitter("news"), nil
+    assert(client:ready(10))
+    assert(member:emitter("news"):subscribe("sport", function(number) last = number end))
+    test.wait_until("the subscription", function() return news:has_subscribers("sport") end)
+    for number = 1, 3 do
+      assert(news:notify("sport", number))
+      assert(client:flush())
+      assert.equal(number, last)
+    end
+  end)
+
+  it("has its events acknowledged before its node closes", function()
+    simulate(function(s)
+      s:delay(0.05, "c1", "n1")
+      local code = "for n = 2, 4 do assert(news:notify('sport', n)) end node:close() holt.sleep(0) return news:stats()"
+      local stats = s:eval("c1", code)
+      assert.same({ 4, 0 }, { stats.sent, stats.dropped })
     end)
   end)
 

@@ -200,6 +200,12 @@ function M.emitter_sender()
   return require("holt.objects.emitter.sending")
 end
 
+---Wait until the events that `emitter:notify` has taken are on their way; false after the time-out. A member sends them at once.
+---@type fun(node: holt.Node, timeout: number): boolean
+function M.await_notifications()
+  return true
+end
+
 ---This node's subscriptions to these events are gone: wait until the clients of its member do not count on them.
 ---@param shared holt.SharedEmitter
 ---@param events string[]

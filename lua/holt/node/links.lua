@@ -161,6 +161,9 @@ function Node:flush(timeout)
     end
     core.sleep(0.002)
   end
+  if not self.backend.await_notifications(self, math.max(0, deadline - core.now())) then
+    return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
+  end
   return core.node_flush(self, math.max(0, deadline - core.now()))
 end
 

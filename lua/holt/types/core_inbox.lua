@@ -37,10 +37,9 @@ function core.inbox_notify(inbox, event, bytes, timeout) end
 function core.inbox_publish(inbox, event, bytes) end
 
 ---@param inbox userdata
----@param more? integer As if so many further calls were queued.
 ---@return boolean has_room
 ---@return integer waiting Calls of subscribers that have begun, and wait.
-function core.inbox_room(inbox, more) end
+function core.inbox_room(inbox) end
 
 ---@param handler function
 ---@param decode? fun(bytes: string): true|nil, ... By default MessagePack.

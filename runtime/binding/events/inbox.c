@@ -379,8 +379,8 @@ static int await(lua_State *L, struct inbox *inbox, lua_Integer count, uint64_t 
   return holt_wait_park(L, &sender->wait);
 }
 
-static bool has_room(const struct inbox *inbox, size_t more) {
-  return inbox->queued + inbox->parked + more < CALLS_MAX && inbox->bytes < BYTES_MAX;
+static bool has_room(const struct inbox *inbox) {
+  return inbox->queued + inbox->parked < CALLS_MAX && inbox->bytes < BYTES_MAX;
 }
 
 /* Queue the event at 2 and 3. Returns the number of messages. */
@@ -419,7 +419,7 @@ static int l_take(lua_State *L) {
 static int l_notify(lua_State *L) {
   struct inbox *inbox = check_box(L, 1, INBOX_TYPE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 4);
-  if (has_room(inbox, 0)) {
+  if (has_room(inbox)) {
     lua_pushinteger(L, enqueue_one(L, inbox, false));
     return 1;
   }
@@ -436,11 +436,10 @@ static int l_publish(lua_State *L) {
   return await(L, inbox, count, UINT64_MAX);
 }
 
-/* inbox_room(inbox, more) -> whether inbox_notify would return at once after so many more calls, the calls
- * that are parked */
+/* inbox_room(inbox) -> whether inbox_notify would return at once, the calls that are parked */
 static int l_room(lua_State *L) {
   const struct inbox *inbox = check_box(L, 1, INBOX_TYPE);
-  lua_pushboolean(L, has_room(inbox, (size_t)luaL_optinteger(L, 2, 0)));
+  lua_pushboolean(L, has_room(inbox));
   lua_pushinteger(L, (lua_Integer)inbox->parked);
   return 2;
 }

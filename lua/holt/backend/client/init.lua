@@ -75,6 +75,9 @@ return {
   emitter_sender = function()
     return require("holt.backend.client.sending")
   end,
+  await_notifications = function(node, timeout)
+    return not node.inboxes or require("holt.backend.client.sending").await_rounds(node, timeout)
+  end,
   subscribed = emitters.subscribed,
   unsubscribed = function(shared, events)
     ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)

@@ -2,12 +2,13 @@
 --
 -- - Each event goes to the subscribers of an answer that was asked for after its call, so it misses none whose `subscribe` has returned.
 -- - `notify` does not wait for that answer while the client holds a lease on the event (holt.backend.server.subscriber_leases).
---   The event joins a *round*, which asks once for all events of one name.
+--   The client's own subscribers get the event at once. For other nodes it joins a *round*, which asks once for all events of one name.
 -- - Any other call first waits for the rounds before it, to keep the order.
 -- @module holt.backend.client.sending
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local lists = require("holt.util.lists")
 local outbox = require("holt.objects.emitter.outbox")
 local reports = require("holt.objects.emitter.reports")
 local sending = require("holt.objects.emitter.sending")
@@ -29,7 +30,6 @@ local ROUND_BYTES = 1024 * 1024
 ---@class holt.Round
 ---@field items any[] The lease and the bytes of each event.
 ---@field size integer
----@field earlier integer The events of the round before it.
 ---@field pending holt.PendingEvents
 ---@field has_begun? boolean
 ---@field over holt.Gate
@@ -83,7 +83,13 @@ end
 
 --- Rounds --------------------------------------------------------------------------------------------------------------
 
--- Ask for the subscribers of a lease's event. The handle may have been closed since its `notify`.
+---@param receivers holt.Receiver[]
+---@return holt.Receiver[]
+local function other_nodes(receivers)
+  return lists.filter(receivers, function(receiver) return receiver.outbox end)
+end
+
+-- Ask which other nodes subscribe to a lease's event. The handle may have been closed since its `notify`.
 ---@param lease holt.EventLease
 ---@return { receivers: holt.Receiver[], err?: holt.Error }
 local function look_up(lease)
@@ -91,13 +97,13 @@ local function look_up(lease)
   local list, err = ask.call(self.node, self.timeout, "emitters.list", self.name, self.agreement, { event = lease.event })
   if not list then
     forget(lease)
-    return { receivers = lease.receivers, err = err }
+    return { receivers = other_nodes(lease.receivers), err = err }
   end
   for i = 1, #list, 4 do
     table.insert(receivers, subscriptions.receiver(self.node, list[i + 1], list[i + 2] or nil))
   end
   lease.receivers = receivers
-  return { receivers = receivers }
+  return { receivers = other_nodes(receivers) }
 end
 
 ---@param node holt.Node
@@ -144,7 +150,7 @@ local function join_round(lease, bytes, size)
     round.pending.count = round.pending.count + 1
   else
     local before = round
-    round = { items = {}, size = 0, earlier = before and #before.items // 2 or 0, pending = reports.begin(node), over = core.gate() }
+    round = { items = {}, size = 0, pending = reports.begin(node), over = core.gate() }
     last_rounds[node] = round
     core.go(run, node, round, before and before.over)
   end
@@ -152,6 +158,21 @@ local function join_round(lease, bytes, size)
   items[#items + 1] = lease
   items[#items + 1] = bytes
   round.size, lease.is_used = round.size + size, true
+end
+
+-- The own subscribers cannot wait for the round: the script may add or remove one as soon as `notify` has returned.
+---@param lease holt.EventLease
+---@param bytes string
+---@param size integer
+---@return true|nil ok
+---@return holt.Error? err
+local function notify_under(lease, bytes, size)
+  local self, event = lease.emitter, lease.event
+  join_round(lease, bytes, size)
+  if self.inbox.subscribers[event] then
+    return sending.notify_all(self, { { id = core.cluster_self(self.node), name = self.node.name } }, event, bytes)
+  end
+  return true
 end
 
 -- Whether the event can wait in a round. If not, its caller must wait for room, and learn of a node that takes nothing.
@@ -168,18 +189,19 @@ local function has_room(lease, size)
     end
   end
   local inbox = lease.emitter.inbox
-  local own = inbox.subscribers[lease.event]
-  if own and not core.inbox_room(inbox.box, round and #own * (round.earlier + #round.items // 2) or 0) then
+  if inbox.subscribers[lease.event] and not core.inbox_room(inbox.box) then
     return false
   end
   return size <= ROUND_BYTES and receivers[1] ~= nil
 end
 
+---Wait until the events that `notify` has taken so far are on their way.
 ---@param node holt.Node
-local function await_rounds(node)
-  if last_rounds[node] then
-    last_rounds[node].over:wait()
-  end
+---@param timeout? number
+---@return boolean are_sent
+function M.await_rounds(node, timeout)
+  local round = last_rounds[node]
+  return not round or round.over:wait(timeout) == true
 end
 
 --- Sending -------------------------------------------------------------------------------------------------------------
@@ -188,12 +210,11 @@ end
 function M.notify(self, event, bytes)
   local lease, size = leases[self] and leases[self][event], #event + #bytes + outbox.EVENT_COST
   if lease and has_room(lease, size) then
-    join_round(lease, bytes, size)
-    return true
+    return notify_under(lease, bytes, size)
   end
   local may_wait = not snapshots.of(self.node) -- In the body of a transaction only a question can wait.
   if may_wait then
-    await_rounds(self.node)
+    M.await_rounds(self.node)
   end
   local receivers, err = subscriptions.receivers(self, event)
   if not receivers then
@@ -204,8 +225,7 @@ function M.notify(self, event, bytes)
     lease = take_lease(self, event, receivers)
   end
   if lease and not may_wait and last_rounds[self.node] then
-    join_round(lease, bytes, size)
-    return true
+    return notify_under(lease, bytes, size)
   end
   return sending.notify_all(self, receivers, event, bytes)
 end
@@ -213,7 +233,7 @@ end
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
 function M.publish(self, event, bytes)
   if not snapshots.of(self.node) then
-    await_rounds(self.node)
+    M.await_rounds(self.node)
   end
   return sending.publish(self, event, bytes)
 end

@@ -15,6 +15,9 @@ local SILENCE_MAX = 1 -- seconds
 ---@field count integer Events in flight, counted for each subscriber.
 ---@field progress? holt.Gate While the node closes, it opens at each answer.
 
+---@class holt.Node
+---@field pending_events? holt.PendingEvents
+
 ---@param group holt.PendingEvents
 ---@param reason holt.EndReason
 local function flush(group, reason)
@@ -39,7 +42,9 @@ local PENDING = scope.kind({ name = "subscriber", close = flush })
 ---@param node holt.Node
 ---@return holt.PendingEvents
 function M.begin(node)
-  local group = scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
+  -- The node keeps its group: a client's events go on into their outboxes while its close waits for that group.
+  local group = node.pending_events or scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
+  node.pending_events = group
   group.count = (group.count or 0) + 1
   return group
 end
