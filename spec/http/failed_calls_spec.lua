@@ -1,4 +1,4 @@
--- A call through the API whose handler has run, and has returned an error: no program repeats it.
+-- A call through the API or the shell whose handler has run, and has returned an error: no program repeats it.
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -56,6 +56,13 @@ describe("a call whose handler has returned an error", function()
 
   it("has the status that the error names", function()
     assert.same({ 402, "unpaid", true }, post("unpaid"))
+  end)
+
+  it("does not give the shell the exit code for a call that no node serves", function()
+    assert.equal(1, (shop:holt("call", "checkout"):wait()))
+    assert.equal(1, (test.program { test.executable, "call", "checkout", "--connect", shop:address() }:wait()))
+    assert.equal(7, (shop:holt("call", "receipt"):wait()))
+    assert.equal(2, shop:eval("charges"))
   end)
 
   for language, words in pairs(PROGRAMS) do

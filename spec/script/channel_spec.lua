@@ -154,3 +154,46 @@ describe("a channel", function()
     end
   end)
 end)
+
+describe("a channel in a reload", function()
+  local SCRIPT = [[
+    local holt, core = require "holt", require "holt.core"
+    node, lines, got = holt.node {}, lines or {}, got or {}
+    core.log = function(_, text) table.insert(lines, text) end
+    local moves = %s
+    node:on("move", function(number) return moves:send(number) end, { own = true })
+    holt.go(function()
+      for number in moves:values() do
+        table.insert(got, number)
+        holt.sleep(1)
+      end
+    end)
+  ]]
+
+  -- Six moves come at once, and the script is reloaded while the first is being handled.
+  local function play(channel, check)
+    test.sim("a reload", { script = test.write("moves.lua", SCRIPT:format(channel)), nodes = 1, seeds = 1 }, function(s)
+      s:run(1)
+      s:eval("n1", "for number = 1, 6 do assert(node:emit('move', number)) end")
+      s:run(0.5)
+      s:reload("n1")
+      s:run(8)
+      check(s:eval("n1", "got"), table.concat(s:eval("n1", "lines"), "\n"))
+    end)
+  end
+
+  it("is closed, so its sender goes on, and the log has what it has lost", function()
+    play("holt.channel(2)", function(got, log)
+      assert.same({ 1, 5, 6 }, got)
+      assert.matches("moves.lua:4: a reload has dropped 2 values that were in this channel", log, 1, true)
+      assert.matches("returned an error: channel:send: a reload has closed the channel", log, 1, true)
+    end)
+  end)
+
+  it("loses nothing in holt.stash", function()
+    play("holt.stash.moves or holt.channel(2) holt.stash.moves = moves", function(got, log)
+      assert.same({ 1, 2, 3, 4, 5, 6 }, got)
+      assert.not_matches("channel", log)
+    end)
+  end)
+end)

@@ -7,7 +7,7 @@ local EVENTS = { "sigterm", "close", "reload", "refused", "leader", "stall" }
 it("every kind of resource has a row", function()
   local kinds, rows = {}, { child = true, nats = true, postgres = true }
   rows["offline map"] = true -- It runs no work. spec/clients/offline_copy_spec.lua reloads it.
-  rows.handle = true -- Nor does this. spec/script/reload_modules_spec.lua reloads it.
+  rows.handle, rows.channel = true, true -- Nor do these. spec/script/reload_modules_spec.lua and channel_spec.lua reload them.
   for _, kind in ipairs(require("holt.script.scope").KINDS) do
     kinds[kind] = true
   end

@@ -58,7 +58,8 @@ local HANDLERS = {
   postgres = { subscription = "c = holt.postgres(URL) c:listen('a', bad) c:query('notify a')" },
 }
 local SERVERS = { mqtt = "mosquitto", nats = "nats", postgres = "postgres" }
-local WITHOUT_HANDLERS = { "connection", "node", "job", "lock", "offline map", "codec", "remote map", "child", "bridge", "handle" }
+local WITHOUT_HANDLERS = { "connection", "node", "job", "lock", "offline map", "codec", "remote map", "child", "bridge", "handle",
+  "channel" }
 
 describe("the kinds of handlers", function()
   it("are all tried here", function()

@@ -238,7 +238,7 @@ end
 local function recorded_error(err)
   local fields = jsonable.error(err) --[[@as table]]
   if err.may_have_run then
-    fields.may_have_run, fields.http_status = true, err.http_status
+    fields.http_status = err.http_status
   end
   return fields
 end

@@ -9,7 +9,7 @@ local verb = {
   usage = "holt call SUBJECT [VALUE...] [options]",
   summary = "Call the nearest node that serves a subject, and print the answer. A value that is not JSON is a text; several values are "
     .. "sent as a list. A text is printed as it is, and any other value as JSON. "
-    .. "Exit codes: 7 no node serves it, 4 no answer in time, 1 the handler raised an error.",
+    .. "Exit codes: 7 no node serves it, 4 no answer in time, 1 the handler has failed.",
   examples = {
     { "holt call price apple --node n1", "ask with a text" },
     { "holt call add 1 2", "ask with the list [1, 2]" },

@@ -36,8 +36,12 @@ local BATCH = 1024 -- Entries that a handler gets before other tasks have a turn
 ---@param log holt.Log
 ---@param err holt.Error
 ---@return boolean is_heard
+---@return boolean is_contained
 local function fire_error(log, err)
-  return log.events:fire("error", err) or log.node.events:fire("error", err)
+  if log.events:fire("error", err) then
+    return true, true
+  end
+  return log.node.events:fire("error", err), false
 end
 
 ---@param log holt.Log

@@ -53,7 +53,8 @@ local function report(subscription, subject, raised)
   end
   records.count_error(subscription.record, raised.value)
   invoke.report(raised, ("the NATS handler of '%s'"):format(subject), function(err)
-    return subscription.client.events:fire("error", err)
+    local is_heard = subscription.client.events:fire("error", err)
+    return is_heard, is_heard
   end)
 end
 

@@ -2,12 +2,16 @@
 --
 -- A sender needs a permit of `room`, and a receiver one of `stock`. A value moves only while its own task runs, and after that task
 -- was checked for a cancel. So a call that times out or is canceled has moved nothing, and its permit passes to the next task.
+--
+-- A reload closes the channels of the former script that the new one cannot reach, so that no old handler waits in them for ever.
 -- @module holt.script.channel
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
 local options = require("holt.util.options")
+local reach = require("holt.script.reach")
+local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
 
 local M = {}
@@ -20,6 +24,9 @@ local M = {}
 ---@field stock holt.LocalSemaphore
 ---@field capacity integer
 ---@field is_closed boolean
+---@field serves_task? boolean A background task has sent or received, and a reload cancels such a task.
+---@field is_retired? boolean A reload has closed it.
+---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
 
@@ -46,6 +53,25 @@ local function is_finished(self)
   return self.is_closed and self.last < self.first
 end
 
+---@param self holt.ChannelState
+local function note_user(self)
+  if not self.serves_task then
+    local context = scope.context()
+    self.serves_task = context ~= nil and context.role == "task"
+  end
+end
+
+---@param self holt.ChannelState
+---@param what string
+---@return nil
+---@return holt.Error err
+local function fail_closed(self, what)
+  if self.is_retired then
+    return errors.fail("closed", what .. ": a reload has closed the channel; to keep it open, put it into holt.stash")
+  end
+  return errors.fail("closed", what .. ": the channel is closed")
+end
+
 ---@param value any
 ---@param opts? holt.Timeout
 ---@return true|nil ok
@@ -55,9 +81,10 @@ function Channel:send(value, opts)
   if value == nil then
     arguments.refuse("channel:send", "the value is nil; to send an empty value, pass holt.null")
   end
+  note_user(self)
   local has_room = not self.is_closed and acquire(self.room, timeout)
   if self.is_closed then
-    return errors.fail("closed", "channel:send: the channel is closed")
+    return fail_closed(self, "channel:send")
   elseif not has_room then
     return errors.fail("timeout", ("channel:send: the channel is still full after %g s"):format(timeout))
   end
@@ -73,9 +100,10 @@ end
 ---@return any value
 ---@return holt.Error? err
 local function receive(self, what, timeout)
+  note_user(self)
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
-    return errors.fail("closed", what .. ": the channel is closed")
+    return fail_closed(self, what)
   elseif not has_value then
     return errors.fail("timeout", ("%s: the channel is still empty after %g s"):format(what, timeout))
   end
@@ -141,6 +169,66 @@ end
 
 options.check_self(Channel, "channel", "send receive values close")
 
+---@param group holt.ResourceGroup
+---@return fun(): holt.ChannelState|nil # Gives the channels that do not outlive a reload.
+local function each_left_behind(group)
+  local kept, channel = reach.kept(), nil
+  return function()
+    repeat
+      channel = next(group.members, channel)
+    until not kept[channel]
+    return channel
+  end
+end
+
+local retired = setmetatable({}, { __mode = "k" }) ---@type table<holt.ResourceGroup, holt.ChannelState[]> Keeps them for the warning.
+
+---@param group holt.ResourceGroup
+---@param channel holt.ChannelState
+local function retire(group, channel)
+  channel.is_retired = Channel.close(channel) or channel.is_retired
+  retired[group] = retired[group] or {}
+  table.insert(retired[group], channel)
+end
+
+local CHANNELS = scope.kind({
+  name = "channel",
+  drain = function(group, reason)
+    if reason ~= "reload" then
+      return
+    end
+    for channel in each_left_behind(group) do
+      if channel.serves_task then
+        retire(group, channel)
+      end
+    end
+  end,
+  overdue = function(group)
+    for channel in each_left_behind(group) do
+      retire(group, channel)
+    end
+  end,
+  close = function(group, reason)
+    if reason ~= "reload" then
+      return
+    end
+    for channel in each_left_behind(group) do
+      retire(group, channel)
+      if #channel > 0 then
+        local text = "%s: a reload has dropped %d values that were in this channel; to keep them, put it into holt.stash"
+        core.log("warn", text:format(channel.place, #channel))
+      end
+    end
+  end,
+  is_weak = true,
+})
+
+---@return string
+local function place_in_script()
+  local frame = debug.getinfo(options.script_level(), "Sl")
+  return ("%s:%d"):format(frame.short_src, frame.currentline)
+end
+
 ---@param capacity integer
 ---@return holt.ChannelState
 function M.new(capacity)
@@ -148,8 +236,12 @@ function M.new(capacity)
   if not count or count < 1 then
     arguments.refuse("holt.channel", "the capacity must be an integer of at least 1, got %s", tostring(capacity))
   end
-  local self = { buffer = {}, first = 1, last = 0, capacity = count, is_closed = false }
+  local self = { buffer = {}, first = 1, last = 0, capacity = count, is_closed = false, place = place_in_script() }
   self.room, self.stock = semaphore.new(count --[[@as integer]]), semaphore.new(0)
+  local owner = scope.current()
+  if owner then
+    scope.group(owner, CHANNELS).members[self] = true
+  end
   return setmetatable(self, Channel)
 end
 

@@ -92,6 +92,7 @@ end
 ---@field what string The handler, in words.
 ---@field error? holt.Error What the listeners of `error` get.
 ---@field is_heard? boolean A listener of `error` has got it.
+---@field is_contained? boolean The listener is one of a journal or a connector, so the error has not reached the node.
 ---@field is_joined? boolean A caller gets it, such as a task that joins, and so it is neither an event nor logged.
 
 local observers = {} ---@type fun(report: holt.Report)[]
@@ -135,15 +136,21 @@ function M.as_error(raised)
   return err
 end
 
+---Fires the event `error`. Returns the report's `is_heard` and `is_contained`.
+---@alias holt.ErrorTeller fun(err: holt.Error): boolean, boolean?
+
 ---Tell the listeners of `error` what a handler has raised.
 ---@param raised holt.Raised
 ---@param what string The handler, in words.
----@param tell? fun(err: holt.Error): boolean Fires the event, and returns whether it was heard. Without it there is no event.
+---@param tell? holt.ErrorTeller Without it there is no event.
 ---@return holt.Report
 function M.announce(raised, what, tell)
   local err = M.as_error(raised)
   err.handler = what
-  local report = { value = raised.value, traceback = raised.traceback, what = what, error = err, is_heard = tell ~= nil and tell(err) }
+  local report = { value = raised.value, traceback = raised.traceback, what = what, error = err }
+  if tell then
+    report.is_heard, report.is_contained = tell(err)
+  end
   tell_observers(report)
   return report
 end
@@ -159,7 +166,7 @@ end
 ---As `announce`; an error that no listener hears is logged.
 ---@param raised holt.Raised
 ---@param what string
----@param tell? fun(err: holt.Error): boolean
+---@param tell? holt.ErrorTeller
 function M.report(raised, what, tell)
   local report = M.announce(raised, what, tell)
   if not report.is_heard then

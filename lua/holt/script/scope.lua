@@ -21,7 +21,7 @@ local M = {}
 M.KINDS = { "server", "connection",
   "node", "handler", "service", "listener", "subscriber", "worker", "job", "schedule", "on_leader", "lock", "watch", "offline map",
   "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats", "postgres",
-  "handle" }
+  "handle", "channel" }
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
 local LOOK = 0.01 -- seconds between two checks whether the work of a former run has ended

@@ -192,7 +192,7 @@ local function start_all(what, call, functions, on_end)
   for i, given in ipairs(functions) do
     local f = callable.to_function(given)
     local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
-    local inner = core.go_quiet(scope.within, context, run_branch, call, record, log_fields, f)
+    local inner = core.name_task(core.go_quiet(scope.within, context, run_branch, call, record, log_fields, f), "task", f)
     running[#running + 1] = inner
     running[#running + 1] = go(function()
       on_end(i, inner:join())

@@ -85,13 +85,24 @@ function M.check_operator(values)
   end
 end
 
+-- The exit codes for no quorum and no responder say that nothing was done, so the error of a handler that has run gets neither.
+---@param err holt.Error
+---@return integer exit
+local function exit_of_answer(err)
+  local invites_repeat = err.code == "no_quorum" or err.code == "no_responder"
+  if invites_repeat and err.may_have_run then
+    return 1
+  end
+  return M.EXIT[err.code] or 1
+end
+
 ---@param err holt.Error Of --connect.
 ---@return integer exit
 function M.exit_of(err)
   if err.code == "invalid" then
     return 2
   end
-  return M.EXIT[err.code] or 1
+  return exit_of_answer(err)
 end
 
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
@@ -489,7 +500,7 @@ function M.question(client, values, request, changes)
   elseif has_answered and (err.message:find("^there is no method") or err.message:find("^there is no op ")) then
     return nil, ("%s; this node runs an older holt: restart it with this release"):format(tostring(err)), 1
   elseif has_answered then
-    return nil, tostring(err), M.EXIT[err.code] or 1
+    return nil, tostring(err), exit_of_answer(err)
   end
   return nil, lost_answer(err, changes and was_asked)
 end

@@ -101,9 +101,19 @@ local function learn_names(self, only)
   end
 end
 
+local function copy(metadata)
+  if type(metadata) ~= "table" then
+    return metadata
+  end
+  return (select(2, core.msgpack_decode(assert(core.msgpack_encode(metadata)))))
+end
+
 -- Each listener gets metadata of its own.
-local function copy_all(...)
-  return select(2, core.msgpack_decode(assert(core.msgpack_encode(...))))
+local function copy_all(event, name, first, second)
+  if second ~= nil then
+    return event, name, copy(first), copy(second)
+  end
+  return event, name, copy(first)
 end
 
 local function tell(self, type, event, old, new, id, bytes)

@@ -90,7 +90,7 @@ end
 
 ---@param report holt.Report
 local function tell_raised(report)
-  if not report.is_joined then
+  if not report.is_joined and not report.is_contained then
     tell("raised", describe(report.value), report.what:find("^handler of requests"))
   end
 end
