@@ -79,6 +79,9 @@ bool holt_events_has_listened(const struct holt_events *events);
  * events that other nodes have kept for this one wait for them, within `bytes_max` (start.c). Call it
  * before the first link. */
 void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, size_t bytes_max);
+/* The owner cannot say when its first subscriptions are made. So an event that all former patterns have had
+ * is dropped: a later subscription would take it for a new one. */
+void holt_events_keep_unserved_only(struct holt_events *events);
 /* Kept events that no subscription has covered become a gap. Harmless without a start. A node that has begun
  * to stop leaves them to its next start. */
 void holt_events_end_start(struct holt_events *events);

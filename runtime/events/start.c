@@ -44,7 +44,7 @@ struct holt_start {
   uint64_t serial;       /* of the newest kept event */
   size_t bytes, bytes_max;
   bool is_over;          /* only the report of a member is left, which waits for the topics */
-  bool has_overflowed;   /* covered events are not kept any more */
+  bool drops_served;     /* an event is not kept once `is_served` holds */
   size_t unacknowledged; /* bytes that have arrived since the first held event */
   uint64_t offered;      /* the subscriptions up to this number have been offered all kept events */
   struct holt_map ended; /* hash of a pattern -> `serial` when its last subscription ended */
@@ -145,10 +145,10 @@ static bool is_served(const struct holt_events *events, const struct kept *kept)
 
 static void make_room(struct holt_events *events) {
   struct holt_start *start = events->start;
-  if (!start->has_overflowed)
+  if (!start->drops_served)
     HOLT_LIST_EACH(&start->kept, node, next)
       if (is_served(events, kept_at(node))) drop(start, kept_at(node));
-  start->has_overflowed = true;
+  start->drops_served = true;
   /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&start->kept, node, next) {
     if (start->bytes <= start->bytes_max) break;
@@ -202,7 +202,7 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
     e->owed++;
     if (start->unacknowledged == 0) start->unacknowledged = e->msg->len + HOLT_WIRE_HEADER;
   }
-  if (start->has_overflowed && is_served(events, kept)) drop(start, kept);
+  if (start->drops_served && is_served(events, kept)) drop(start, kept);
   if (start->bytes > start->bytes_max) make_room(events);
 }
 
@@ -238,7 +238,12 @@ static void catch_up(void *arg) {
   struct holt_start *start = events->start;
   struct holt_match takers = {0};
   if (start->offered == events->subs.made) return;
-  HOLT_LIST_EACH(&start->kept, node, next) offer(events, kept_at(node), &takers);
+  /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+  HOLT_LIST_EACH(&start->kept, node, next) {
+    struct kept *kept = kept_at(node);
+    offer(events, kept, &takers);
+    if (start->drops_served && is_served(events, kept)) drop(start, kept);
+  }
   start->offered = events->subs.made;
   free(takers.subs);
 }
@@ -294,6 +299,10 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
   holt_timer_init(&start->timer, events->env, on_timer, events);
   holt_post_init(&start->catch_up, catch_up, events);
   events->on_sub = on_sub;
+}
+
+void holt_events_keep_unserved_only(struct holt_events *events) {
+  if (events->start != NULL) events->start->drops_served = true;
 }
 
 void holt_events_note_return(struct holt_edge *client) {

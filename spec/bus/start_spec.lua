@@ -268,3 +268,53 @@ describe("the state of a script's start", function()
     end)
   end
 end)
+
+describe("a member that restarts slowly", function()
+  local SUBSCRIBE = "for _, name in ipairs { %s } do node:emitter('e'):subscribe(name, function(n) note(name .. n) end) end "
+  local NOTIFY = "for n = %d, %d do for _, name in ipairs { 'a', 'b' } do assert(node:emitter('e'):notify(name, n)) end end"
+
+  -- Events are sent while the ear is away, while its top level waits, and afterwards.
+  local function heard_after(top_level)
+    local result
+    after_stop(MESH, MEMBERS, SUBSCRIBE:format("'a', 'b'"), function(s)
+      s:eval("source", NOTIFY:format(1, 1))
+      start(s, "hear_gaps() node:emitter('e') assert(node:ready()) " .. top_level)
+      s:run(2)
+      s:eval("source", NOTIFY:format(2, 3))
+      s:run(5)
+      s:eval("source", "node:emitter('e'):notify('a', 4)")
+      result = heard(s)
+    end)
+    return result
+  end
+
+  it("gets the events of notify that were sent to its former subscriptions, in order", function()
+    assert.equal("a1, a2, a3, b1, b2, b3, a4", heard_after("holt.sleep(4) " .. SUBSCRIBE:format("'a', 'b'")))
+  end)
+
+  it("gets those that it has subscribed to at once, and a gap for the others", function()
+    assert.equal("a1, a2, a3, gap source 3, a4", heard_after(SUBSCRIBE:format("'a'") .. "holt.sleep(4)"))
+  end)
+end)
+
+describe("a node that a spec makes again", function()
+  it("does not give a later handler the events that an earlier one has had", function()
+    local source <close> = holt.node { name = "source", transport = "memory", listen = "again" }
+    local function new_ear(heard_numbers)
+      local ear = holt.node { name = "ear", transport = "memory", connect = "again" }
+      ear:on("tick", function(number) table.insert(heard_numbers, number) end)
+      assert(ear:ready())
+      assert(ear:flush())
+      return ear
+    end
+    assert(new_ear({}):close())
+    assert(source:emit("tick", 1))
+    local numbers, once = {}, nil
+    local ear <close> = new_ear(numbers)
+    assert(source:emit("tick", 2))
+    test.wait_until("both are heard", function() return #numbers == 2 end)
+    ear:once("tick", function(number) once = number end)
+    assert(source:emit("tick", 3))
+    assert.equal(3, test.wait_until("the next is heard", function() return once end))
+  end)
+end)

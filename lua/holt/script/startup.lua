@@ -5,12 +5,14 @@
 -- `start_timeout` ends.
 -- @module holt.script.startup
 local core = require("holt.core")
+local scope = require("holt.script.scope")
 
 local M = {}
 
 local WEAK_KEYS = { __mode = "k" }
 
 local deadlines = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, number> Of the nodes whose start `finish` has not ended.
+local of_top_level = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, boolean> Whether a top level has made the node.
 local script_deadline = math.huge -- The earliest deadline of all nodes; `finish` moves it into the past.
 local change = core.gate() -- Opens when `script_deadline` moves.
 
@@ -26,7 +28,9 @@ end
 ---@param timeout number
 ---@param buffer_bytes integer A neighbour's full buffer has to fit, with the memory around each event.
 function M.begin(node, timeout, buffer_bytes)
-  core.node_begin_start(node, timeout, 2 * math.min(buffer_bytes, math.maxinteger // 2))
+  local context = scope.context()
+  of_top_level[node] = context ~= nil and context.role == "top"
+  core.node_begin_start(node, timeout, 2 * math.min(buffer_bytes, math.maxinteger // 2), of_top_level[node])
   deadlines[node] = core.now() + timeout
   start_by(deadlines[node])
 end
@@ -44,6 +48,21 @@ end
 ---@return boolean
 function M.is_starting(node)
   return deadlines[node] ~= nil and core.now() < deadlines[node]
+end
+
+---Whether the node starts, and the end of a top level will end that.
+---@param node holt.Node
+---@return boolean
+function M.awaits_top_level(node)
+  return of_top_level[node] == true and M.is_starting(node)
+end
+
+---Wait until the start of this node is over.
+---@param node holt.Node
+function M.wait_for(node)
+  while M.is_starting(node) do
+    change:wait(math.max(0, deadlines[node] - core.now()))
+  end
 end
 
 ---@return boolean

@@ -190,7 +190,8 @@ function core.node_hold(node, is_held) end
 ---@param node table
 ---@param timeout number
 ---@param max_bytes integer
-function core.node_begin_start(node, timeout, max_bytes) end
+---@param has_top_level boolean Without one, an event waits only until its first handler.
+function core.node_begin_start(node, timeout, max_bytes, has_top_level) end
 
 ---@param node table
 function core.node_end_start(node) end

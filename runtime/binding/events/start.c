@@ -3,14 +3,15 @@
 
 #include "binding/node/node_impl.h"
 
-/* begin_start(node, timeout, max_bytes) */
+/* begin_start(node, timeout, max_bytes, has_top_level) */
 int holt__l_begin_start(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   lua_Integer bytes_max = luaL_checkinteger(L, 3);
   luaL_argcheck(L, bytes_max > 0, 3, "the bound must be positive");
-  if (node->node != NULL)
-    holt_events_begin_start(holt_node_events(node->node), timeout_ms, (size_t)bytes_max);
+  if (node->node == NULL) return 0;
+  holt_events_begin_start(holt_node_events(node->node), timeout_ms, (size_t)bytes_max);
+  if (!lua_toboolean(L, 4)) holt_events_keep_unserved_only(holt_node_events(node->node));
   return 0;
 }
 

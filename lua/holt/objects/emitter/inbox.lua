@@ -1,6 +1,7 @@
 --- The subscribers that a node has for one emitter, whichever handles made them. runtime/binding/events/inbox.c calls them.
 -- @module holt.objects.emitter.inbox
 local core = require("holt.core")
+local early = require("holt.objects.emitter.early")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
@@ -197,6 +198,37 @@ local function take(self, request)
   return heard > 0, nil, true
 end
 
+-- The reply to `notify` while the script starts. An event that is kept counts as heard.
+---@param self holt.Inbox
+---@param request any[]
+local function take_early(self, request)
+  local is_batch = not request[2]
+  local batch = is_batch and request[5] or { request[2], request[3] }
+  local others, numbers = early.keep(self.node, self.name, batch)
+  if #others == #batch then
+    return take(self, request)
+  elseif not is_batch then
+    return true, nil, true
+  end
+  local heard, refused = take(self, { self.name, false, false, false, others })
+  local by_number = refused and {}
+  for number, err in pairs(refused or NONE) do
+    by_number[numbers[number]] = err
+  end
+  return heard + (#batch - #others) // 2, by_number, true
+end
+
+---Give a new subscriber the events that have waited for it since the start of the script.
+---@param event string
+function Inbox:release_early(event)
+  early.release(self.node, self.name, event, function(batch)
+    local _, failures = core.inbox_take(self.box, batch, math.huge)
+    for _, err in pairs(failures and failures.refused or NONE) do
+      invoke.log_failure(("%s: a subscriber of emitter '%s'"):format(self.node.name, self.name), err)
+    end
+  end)
+end
+
 ---The handler of the requests that come under this id of the node. holt.objects.emitter.outbox describes them.
 ---@param node holt.Node
 ---@param id integer
@@ -204,6 +236,12 @@ end
 function M.service(node, id)
   local inboxes, listens_as = assert(node.inboxes), node.backend.listens_as
   return function(request)
+    local is_starting = early.is_active(node)
+    if is_starting and request and not request[4] and node.emitter_id == id then
+      return take_early(M.of(node, request[1]), request)
+    elseif is_starting then
+      early.await_claimed(node)
+    end
     local self = request and inboxes[request[1]] -- A probe may have no request.
     if not self or node.emitter_id ~= id and not listens_as(node, id) then
       return false, nil, true

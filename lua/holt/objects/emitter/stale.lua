@@ -6,6 +6,7 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local object = require("holt.objects.object")
+local startup = require("holt.script.startup")
 
 local M = {}
 
@@ -69,6 +70,9 @@ end
 ---@param events? table<string, true> … and these events.
 function M.withdraw(node, emitter, events)
   core.go_quiet(function()
+    if not emitter and startup.awaits_top_level(node) then -- The script may subscribe again, and its events are kept until then.
+      startup.wait_for(node)
+    end
     while node:is_open() and not try(node, emitter, events) do
       core.sleep(ASK_AGAIN)
     end

@@ -51,6 +51,7 @@ end
 local function add(subscriber)
   local inbox, event = subscriber.emitter.inbox, subscriber.event
   inbox:set_subscribers(event, lists.joined(inbox.subscribers[event] or NONE, { subscriber }))
+  inbox:release_early(event)
   subscriber.emitter.subscriber_count = subscriber.emitter.subscriber_count + 1
 end
 

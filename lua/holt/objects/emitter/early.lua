@@ -1,0 +1,142 @@
+--- Events of `notify` that reach a member before its starting script has subscribed. They were sent to a subscription of the member's
+-- former process, which had the same id.
+--
+-- - The first subscriber of such an event gets them, ahead of later ones.
+-- - Those that are left when the script has started, and those beyond the bound, are a `gap`.
+-- @module holt.objects.emitter.early
+local core = require("holt.core")
+local lists = require("holt.util.lists")
+local startup = require("holt.script.startup")
+
+local M = {}
+
+local BYTES_MAX = 16 * 1024 * 1024 -- For all emitters of a node.
+local EVENT_COST = 64 -- Bytes of memory that an event takes beside its values.
+
+---The events of one name, which wait for a subscriber.
+---@class holt.EarlyBacklog
+---@field batch string[] The name and the bytes of each.
+---@field counts table<string, integer> By origin.
+---@field state "waiting"|"claimed"|"over" "claimed": a task is about to hand them to their subscriber.
+
+---@class holt.EarlyEvents
+---@field backlogs table<string, holt.EarlyBacklog> By emitter and event.
+---@field bytes integer
+---@field missed table<string, integer> By origin.
+---@field claimed integer The number of claimed backlogs.
+---@field is_over? boolean The script has started.
+
+local of_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.EarlyEvents>
+
+---@param counts table<string, integer>
+---@param origin string
+---@param count integer
+local function add_to(counts, origin, count)
+  counts[origin] = (counts[origin] or 0) + count
+end
+
+---@param node holt.Node
+---@param self holt.EarlyEvents
+local function report_at_end(node, self)
+  startup.wait_for(node)
+  self.is_over = true
+  for _, backlog in pairs(self.backlogs) do
+    if backlog.state == "waiting" then
+      backlog.state = "over"
+      for origin, count in pairs(backlog.counts) do
+        add_to(self.missed, origin, count)
+      end
+    end
+  end
+  for _, origin in ipairs(lists.keys(self.missed)) do
+    if not node.events:fire("gap", origin, self.missed[origin]) then ---@diagnostic disable-line: invisible
+      local text = "%s: %d events that %s has sent to an emitter are lost, because the starting script has not taken them"
+      core.log("warn", text:format(node.name, self.missed[origin], origin))
+    end
+  end
+  coroutine.yield() -- The tasks of claimed backlogs come first.
+  of_node[node] = nil
+end
+
+---@param node holt.Node
+---@param emitter string
+---@param event string
+---@return holt.EarlyBacklog|nil
+local function backlog_of(node, emitter, event)
+  local self, key = of_node[node], emitter .. "\0" .. event
+  if not self.backlogs[key] and not self.is_over then
+    self.backlogs[key] = { batch = {}, counts = {}, state = "waiting" }
+  end
+  return self.backlogs[key]
+end
+
+---Whether events may have to be kept for this node.
+---@param node holt.Node
+---@return boolean
+function M.is_active(node)
+  if of_node[node] then
+    return true
+  elseif not startup.awaits_top_level(node) or not node.cluster_settings.is_durable then
+    return false
+  end
+  of_node[node] = { backlogs = {}, bytes = 0, missed = {}, claimed = 0 }
+  core.go_uncounted(report_at_end, node, of_node[node])
+  return true
+end
+
+---Keep the events of a request that have had no subscriber yet. Call it only while `is_active`.
+---@param node holt.Node
+---@param emitter string
+---@param batch string[] The name and the bytes of each event.
+---@return string[] others
+---@return integer[] numbers The number of each of the others in `batch`.
+function M.keep(node, emitter, batch)
+  local self, origin = of_node[node], assert(core.event()).origin
+  local others, numbers = {}, {}
+  for i = 1, #batch, 2 do
+    local backlog, cost = backlog_of(node, emitter, batch[i]), #batch[i + 1] + EVENT_COST
+    if not backlog or backlog.state == "over" then
+      table.move(batch, i, i + 1, #others + 1, others)
+      table.insert(numbers, (i + 1) // 2)
+    elseif self.bytes + cost > BYTES_MAX then
+      add_to(self.missed, origin, 1)
+    else
+      self.bytes = self.bytes + cost
+      table.move(batch, i, i + 1, #backlog.batch + 1, backlog.batch)
+      add_to(backlog.counts, origin, 1)
+    end
+  end
+  return others, numbers
+end
+
+---Let the events that have just got their subscriber go ahead of the caller's. Call it only while `is_active`.
+---@param node holt.Node
+function M.await_claimed(node)
+  if of_node[node].claimed > 0 then
+    coroutine.yield()
+  end
+end
+
+---An event has got a subscriber.
+---@param node holt.Node
+---@param emitter string
+---@param event string
+---@param deliver fun(batch: string[]) It runs in a task of its own, if events have waited.
+function M.release(node, emitter, event, deliver)
+  local backlog = M.is_active(node) and backlog_of(node, emitter, event)
+  if not backlog or backlog.state ~= "waiting" then
+    return
+  elseif not backlog.batch[1] then
+    backlog.state = "over"
+    return
+  end
+  local self = of_node[node]
+  backlog.state, self.claimed = "claimed", self.claimed + 1
+  core.go(function()
+    local batch = backlog.batch
+    backlog.state, backlog.batch, self.claimed = "over", {}, self.claimed - 1
+    deliver(batch)
+  end)
+end
+
+return M
