@@ -6,6 +6,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local prompt = require("holt.script.prompt")
 local registry = require("holt.objects.registry")
 
 local CODECS = { [0] = "raw", "msgpack", "json" }
@@ -141,6 +142,10 @@ return function(node, name, opts)
   end
   local given, has_unknown_codec = options_of(kind, about and about.options or "")
   if has_unknown_codec and not opts.any_codec then
+    local of_prompt = prompt.call(registry.first_of_script, node, kind, name) -- No other handle can read this object.
+    if of_prompt then
+      return of_prompt, false
+    end
     return errors.fail("unsupported", ("%s '%s' has a codec of its script's own; open it in the script"):format(kind, name))
   end
   return classes.of(kind).new(node, name, given, 1), true

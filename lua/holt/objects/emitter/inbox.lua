@@ -237,7 +237,8 @@ function M.service(node, id)
   local inboxes, listens_as = assert(node.inboxes), node.backend.listens_as
   return function(request)
     local is_starting = early.is_active(node)
-    if is_starting and request and not request[4] and node.emitter_id == id then
+    local is_notify = request and not request[4]
+    if is_starting and is_notify and node.emitter_id == id then
       return take_early(M.of(node, request[1]), request)
     elseif is_starting then
       early.await_claimed(node)
