@@ -7,7 +7,8 @@
 local holt = require("holt")
 
 local node = holt.node { cluster = { name = "chat", members = 1 } }
-local rooms, room = node:emitter("rooms"), nil
+local rooms = node:emitter("rooms")
+local room ---@type string
 
 local function show(from, text)
   print(("[%s] %s: %s"):format(room, from, text))

@@ -49,7 +49,7 @@ end
 
 ---The error of a call, for a program. One that the handler has returned says that the handler has run, and has no status that asks for a
 ---repeat.
----@param err holt.Error
+---@param err holt.Error|table
 ---@return holt.Error
 local function for_program(err)
   if errors.is_marked(err) and not err.may_have_run then

@@ -170,7 +170,8 @@ local function notify_under(lease, bytes, size)
   local self, event = lease.emitter, lease.event
   join_round(lease, bytes, size)
   if self.inbox.subscribers[event] then
-    return sending.notify_all(self, { { id = core.cluster_self(self.node), name = self.node.name } }, event, bytes)
+    local own = { id = core.cluster_self(self.node) or 0, name = self.node.name }
+    return sending.notify_all(self, { own }, event, bytes)
   end
   return true
 end
