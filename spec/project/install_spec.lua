@@ -73,7 +73,7 @@ describe("holt, installed into a folder that was moved since,", function()
     local said = as_documented("holt new trips --from booking && cd trips && HOLT_TEST_TIMEOUT=60 holt test")
     assert.matches("\n5 successes / 0 failures / 0 errors", said, 1, true)
     assert.equal(output_of("find -L examples/booking -type f ! -name '*.pyc' -printf '%f\\n' | sort"),
-      as_documented("find trips -type f ! -name .luarc.json -printf '%f\\n' | sort"))
+      as_documented("find trips -type f ! -name .luarc.json ! -name .busted ! -name holt_helper.lua -printf '%f\\n' | sort"))
     assert.matches("^1%s*$", as_documented('grep -cF "$(realpath $prefix)/share/lua/5.4/holt/types" trips/.luarc.json'))
     assert.equal("", as_documented("grep -r examples/booking trips || true"))
     assert.matches("the examples are not installed",
