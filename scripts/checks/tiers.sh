@@ -26,6 +26,7 @@ slow=(
   'spec/bus/(own_events|start)_spec.lua' 'spec/kit/(incidents|values)_spec.lua' 'spec/collections/(subscribers|update)_spec.lua'
   'spec/clients/client_notify_spec.lua' 'spec/compat/emitters_upgrade_spec.lua'
   'spec/script/(cancels|habits|handle_names|reload_modules)_spec.lua'
+  'spec/kit/sim_(outside|quiet)_spec.lua' 'spec/journal/missed_spec.lua' 'spec/workflow/workflow_(attempts|deadlines)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'
