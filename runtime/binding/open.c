@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "binding/binding.h"
-#include "binding/outside/outside.h"
 #include "binding/events/inbox.h"
+#include "binding/outside/outside.h"
 #include "binding/script/task.h"
 #include "binding/sources.h"
 #include "env/memory.h"
