@@ -15,6 +15,7 @@ local must = require("holt.util.must")
 local options = require("holt.util.options")
 local prompt = require("holt.script.prompt")
 local session = require("holt.control.session")
+local startup = require("holt.script.startup")
 local wide = require("holt.util.wide")
 
 local M = {}
@@ -57,11 +58,12 @@ function operations.eval(context, request)
   return prompt.call(chunk)
 end
 
----Everything about the node, as `holt status --json` shows it, and the `pid` of its process.
+---Everything about the node, as `holt status --json` shows it, the `pid` of its process, and whether its script has `started`.
 function operations.status(context)
   local node = context.nodes[#context.nodes]
   local status = node and node:status() or {}
   status.pid = core.pid()
+  status.started = startup.has_started()
   return status
 end
 
