@@ -1,6 +1,6 @@
 -- What the kit carries between a spec and its nodes, and what it takes for a function.
 local holt = require "holt"
-local literal = require "holt.test.literal"
+local literal = require "holt.util.literal"
 local test = require "holt.test"
 
 local SCRIPT = [[

@@ -76,7 +76,7 @@ local verb = {
     { "trace", help = "keep the latest steps of events, for holt why" },
     { "secret-file", value = "FILE", help = "the secret that all nodes of the cluster share (HOLT_SECRET)" },
     { "insecure", help = "may listen outside this machine without encryption" },
-    { "topology", "t", value = "FILE", help = "take this node's settings from a topology file" },
+    { "topology", "t", value = "FILE", help = "take this node's settings, args and env from a topology file" },
     { "control", value = "PATH", help = "place of the control socket, or \"none\"" },
     { "log-level", value = "LEVEL", help = "trace debug info warn error silent", values = config.rules.log_level.values },
     { "log-format", value = "FORMAT", help = "text, or json: an object a line (HOLT_LOG_FORMAT)", values = { "text", "json" } },
@@ -108,6 +108,7 @@ end
 ---@param values table Flags.
 ---@return table flags
 ---@return table launcher
+---@return holt.OwnRow? row
 function verb.layers(values)
   local flags = {}
   for key, value in pairs(values) do
@@ -126,13 +127,11 @@ function verb.layers(values)
   problem = level and level ~= "" and options.problem("HOLT_LOG_LEVEL", level, config.rules.log_level)
   if problem then
     term.stop(2, "run: %s", (problem:gsub("^option '(%S+)'", "%1")))
-  elseif not values.topology then
+  elseif not values.topology and not os.getenv("HOLT_PLAN") then
     return flags, {}
   end
-  local topology = require("holt.topology")
-  local file = must(topology.load(values.topology))
-  must(values.name, "--topology needs --name too: which node of the file is to run?")
-  return flags, must(topology.settings(file, values.name))
+  local row = require("holt.cli.lib.own_row").read(values.topology, values.name)
+  return flags, row.settings, row
 end
 
 -- The script's own lines of a traceback; nothing when the message says as much by itself.
@@ -259,7 +258,11 @@ end
 
 function verb.run(values, arguments, rest)
   local path = arguments[1]
-  local flags, launcher = verb.layers(values)
+  local flags, launcher, row = verb.layers(values)
+  if row then
+    rest = require("holt.cli.lib.own_row").apply(row, values.topology, path, rest)
+    config.set_own_cluster(row.own_cluster)
+  end
   local source, err = text.read_lua(path)
   if not source then
     local unreadable = err.code == "not_found" and "cannot read the script %s; give the path of a Lua file" or "%s"

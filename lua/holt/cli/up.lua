@@ -3,10 +3,12 @@ local children = require("holt.cli.lib.children")
 local config = require("holt.node.config")
 local core = require("holt.core")
 local follow = require("holt.cli.lib.follow")
+local handover = require("holt.topology.handover")
 local json = require("holt.json")
 local keeper = require("holt.cli.lib.keeper")
 local launched = require("holt.cli.lib.launched")
 local lists = require("holt.util.lists")
+local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
 local provide = require("holt.cli.keys.provide")
 local signals = require("holt.cli.lib.signals")
@@ -52,10 +54,7 @@ function verb.command_of(kept, file, values)
     command[#command + 1] = value and "--" .. flag .. (value ~= true and "=" .. value or "")
   end
   command = lists.joined(command, node.args[1] and { "--" }, node.args)
-  command.env = {}
-  for name, value in pairs(node.env) do
-    command.env[name] = tostring(value)
-  end
+  command.env = merged(node.env, handover.variables(node))
   command.env.HOLT_UP = tostring(core.pid())
   command.env.HOLT_UP_FILE = core.real_path(file) or file
   command.env.HOLT_UP_RESTARTS = tostring(kept.count)

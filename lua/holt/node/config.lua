@@ -77,6 +77,7 @@ M.rules = {
 -- From the strongest to the weakest; the script itself stands below all of them.
 local order = { "flags", "environment", "file" }
 local layers = {}
+local own_cluster = nil
 local is_taken = false
 
 ---Set what one place says: "flags" or "file". Unknown options and wrong types raise.
@@ -87,6 +88,13 @@ function M.set_layer(name, values)
     error("holt.node.config.set_layer: a layer is 'flags' or 'file', not " .. tostring(name), 2)
   end
   layers[name] = options.check("settings from the " .. (name == "flags" and "command line" or "file"), values, M.rules)
+end
+
+---Set the `cluster` of the node's row, if the layer "file" has it merged over the file's.
+---A client or a `join_only` node takes the row's alone, wherever it is made one.
+---@param cluster? table
+function M.set_own_cluster(cluster)
+  own_cluster = cluster
 end
 
 -- The text of a HOLT_* variable as a value of its option.
@@ -149,6 +157,9 @@ function M.resolve(script)
       values[name], origins[name] = value, order[i]
     end
   end
+  if own_cluster and (values.client or values.join_only) then
+    values.cluster = own_cluster
+  end
   return values, origins
 end
 
@@ -159,7 +170,7 @@ end
 
 ---Forget all layers, and that a node has taken them: for tests.
 function M.reset()
-  layers, is_taken = {}, false
+  layers, own_cluster, is_taken = {}, nil, false
 end
 
 return M

@@ -2,7 +2,7 @@
 -- their own, which runs lua/holt/test/network.lua.
 -- @module holt.test.links
 local folder = require("holt.test.folder")
-local literal = require("holt.test.literal")
+local literal = require("holt.util.literal")
 local node = require("holt.test.node")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")

@@ -428,6 +428,15 @@ function core.lease_read(cluster, kind, name, text) end
 ---@return holt.Error? err
 function core.spawn(options) end
 
+---Replace the program of this process. Returns only if that fails.
+---@param command table The path of the program and its arguments, and `env` as for `spawn`.
+---@return nil
+---@return string why
+function core.exec(command) end
+
+---@param name string
+function core.unsetenv(name) end
+
 ---@param address string
 ---@param timeout? number
 ---@return holt.Stream|nil

@@ -171,6 +171,24 @@ static int l_spawn(lua_State *L) {
   return 1;
 }
 
+/* exec { "path", "argument" …, env = } -> nil, err: replaces the program of this process. */
+static int l_exec(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  lua_settop(L, 1);
+  const char **args = push_arguments(L, 1);
+  luaL_argcheck(L, args[0] != NULL, 1, "the program to start was expected as the first element");
+  luaL_argcheck(L, lua_getfield(L, 1, "env") == LUA_TTABLE, 1, "a table was expected as env");
+  const char **env = push_environment(L, lua_gettop(L));
+  execve(args[0], (char *const *)args, (char *const *)env);
+  return luaL_fileresult(L, 0, args[0]);
+}
+
+/* unsetenv(name) */
+static int l_unsetenv(lua_State *L) {
+  luaL_argcheck(L, unsetenv(luaL_checkstring(L, 1)) == 0, 1, "not the name of a variable");
+  return 0;
+}
+
 /* --- A process ------------------------------------------------------------------------------------ */
 
 static struct lua_process *check_process(lua_State *L) {
@@ -276,7 +294,8 @@ void holt__binding_process(lua_State *L) {
                                      {"pid", l_process_pid},
                                      {"is_running", l_process_is_running},
                                      {NULL, NULL}};
-  static const luaL_Reg functions[] = {{"spawn", l_spawn}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"spawn", l_spawn}, {"exec", l_exec}, {"unsetenv", l_unsetenv}, {NULL, NULL}};
   luaL_newmetatable(L, PROCESS);
   lua_newtable(L);
   luaL_setfuncs(L, process, 0);

@@ -46,7 +46,7 @@ return function(allowed)
   guard(holt.stdin, "holt.stdin:", nil, "read read_line lines")
   guard(os, "os.", nil, "setlocale")
   guard(io, "io.", nil, "read")
-  guard(core, "holt.core.", nil, "stdio spawn control_open keys_folder file_begin")
+  guard(core, "holt.core.", nil, "stdio spawn exec unsetenv control_open keys_folder file_begin")
   io.stdin = {}
   guard(io.stdin, "io.stdin:", nil, "read lines")
 

@@ -1,5 +1,5 @@
 --- Plain data as the text of a Lua expression, to hand it to another process.
--- @module holt.test.literal
+-- @module holt.util.literal
 
 local M = {}
 
@@ -19,6 +19,7 @@ function M.of(value, what)
     local name = what and ("%s.%s"):format(what, key) or tostring(key)
     parts[#parts + 1] = ("[%s] = %s"):format(M.of(key, name), M.of(item, name))
   end
+  table.sort(parts) -- Equal tables give equal texts.
   return "{ " .. table.concat(parts, ", ") .. " }"
 end
 
