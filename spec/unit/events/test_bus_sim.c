@@ -12,6 +12,12 @@ static unsigned seeds(void) {
   return text == NULL ? 3000 : (unsigned)atoi(text);
 }
 
+/* The quick tier runs one seed of each kind. The slow tier also runs the tests that choose their own seeds.
+ */
+static void skip_if_quick(void) {
+  if (seeds() == 1) skip();
+}
+
 static void run_or_fail(const struct holt_bus_sim_config *config, struct holt_bus_sim_result *result) {
   char line[300];
   holt_bus_sim_run(config, result);
@@ -130,6 +136,7 @@ static void rare_seeds_keep_them_too(void **state) {
 
 static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
   (void)state;
+  skip_if_quick();
   static const struct {
     uint64_t seed;
     enum kind kind;
@@ -152,6 +159,7 @@ static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
 
 static void two_hundred_nodes_with_flapping_links_converge(void **state) {
   (void)state;
+  skip_if_quick();
   unsigned count = seeds() / 600 + 1;
   for (uint64_t seed = 1; seed <= count; seed++) {
     struct holt_bus_sim_config config = holt_bus_sim_draw_large(seed);
@@ -165,6 +173,7 @@ static void two_hundred_nodes_with_flapping_links_converge(void **state) {
 
 static void every_seeded_bug_of_interest_is_noticed(void **state) {
   (void)state;
+  skip_if_quick();
   for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = 0;
@@ -181,6 +190,7 @@ static void every_seeded_bug_of_interest_is_noticed(void **state) {
 
 static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
   (void)state;
+  skip_if_quick();
   for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = 0;
@@ -197,7 +207,7 @@ static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
 
 static void one_seed_gives_one_run(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 50; seed++) {
+  for (uint64_t seed = 1; seed <= 50 && seed <= seeds(); seed++) {
     struct holt_bus_sim_config config = holt_bus_sim_draw(seed);
     struct holt_bus_sim_result first, second;
     run_or_fail(&config, &first);
