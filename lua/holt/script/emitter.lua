@@ -19,6 +19,7 @@ local M = {}
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
 ---@field private on_change? fun(name: string, count: integer)
+---@field advise? fun(method: string, name: string): string What a script may have meant by a name that is not among the events.
 local Emitter = {}
 Emitter.__index = Emitter
 Emitter.__name = "holt.events"
@@ -59,10 +60,12 @@ local LISTENER = scope.kind({
   end,
 })
 
-local function check_name(self, what, name)
+local function check_name(self, method, name)
+  local what = ("%s:%s"):format(self.what, method)
   arguments.expect(what, name, "string", "the name of an event")
   if not lists.find(self.names, name) then
-    arguments.refuse(what, "there is no event '%s'%s", name, options.suggest(name, self.names))
+    local advice = self.advise and self.advise(method, name) or ""
+    arguments.refuse(what, "there is no event '%s'%s%s", name, options.suggest(name, self.names), advice)
   end
 end
 
@@ -87,7 +90,7 @@ end
 ---@param f function
 local function add(self, method, name, f)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
-  check_name(self, what, name)
+  check_name(self, method, name)
   f = arguments.handler(what, f)
   local list, run = self.handlers[name] or {}, scope.current()
   run = run and (run.state == "preparing" or run.state == "active") and run or nil
@@ -142,7 +145,7 @@ end
 ---@return boolean found
 function Emitter:off(name, f)
   local what = ("%s:off"):format(self.what)
-  check_name(self, what, name)
+  check_name(self, "off", name)
   if f ~= nil then
     f = arguments.handler(what, f)
   end

@@ -52,6 +52,23 @@ local function check_event(method, event)
   end
 end
 
+-- An event is named by any string, so a name that looks like a pattern is valid.
+local function warn_of_wildcards(method, event)
+  local words = "." .. event .. "."
+  if words:find(".*.", 1, true) or words:find("%.>%.$") or event:find("%*$") then
+    local text = "emitter:%s: an emitter has no wildcards: '%s' names only the event of exactly this name; "
+      .. "subscribe to each event, or use node:on and node:emit, which have patterns"
+    options.warn(text:format(method, event))
+  end
+end
+
+-- `on`, `once` and `off` are for the events of the handle itself.
+local function advise(method, event)
+  local meant = method == "off" and "unsubscribe" or "subscribe"
+  local text = "%s For the events of publish and notify, call emitter:%s(%q, f)"
+  return text:format(options.nearest(event, EVENTS) and "" or ".", meant, event)
+end
+
 -- Why this handle has no subscription to the event.
 local function fail_unsubscribed(self, event)
   if self.closed then
@@ -65,6 +82,7 @@ function Emitter:subscribe(event, f, opts)
   check_event("subscribe", event)
   f = arguments.handler("emitter:subscribe", f)
   opts = options.check("emitter:subscribe", opts, SUBSCRIBE_RULES)
+  warn_of_wildcards("subscribe", event)
   return subscribing.subscribe(self, event, f, opts)
 end
 
@@ -107,6 +125,7 @@ end
 function Emitter:has_subscribers(event, opts)
   check_event("has_subscribers", event)
   opts = options.check("emitter:has_subscribers", opts, HAS_RULES)
+  warn_of_wildcards("has_subscribers", event)
   if opts.linearizable then
     local ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or self.timeout)
     if not ok then
@@ -274,6 +293,7 @@ function M.new(node, name, given, level)
     events = EVENTS,
     options = given,
   })
+  self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
   self.received, self.sent, self.dropped, self.untold, self.subscriber_count = 0, 0, 0, 0, 0
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
