@@ -17,7 +17,7 @@ a:on("note", function(text)
   print("note: " .. text)
 end)
 
-assert(b:ready()) -- close, below, waits for linked nodes only
+assert(b:ready { peers = 1 }) -- close, below, waits for linked nodes only
 b:emit("reading.roof", 7, 21.375, 1700000000)
 b:emit("note", "this one is msgpack")
 local ok, err = b:emit("reading.roof", "seven", 21.375, 1700000000)

@@ -107,6 +107,7 @@ struct holt_events_flush {
   struct holt_list node;
   void (*cb)(void *arg, int status);
   void *arg;
+  bool asks_to_keep; /* nodes that are starting keep all later events for their subscriptions (start.c) */
 };
 /* Wait until this node and all that it is connected with, over any number of links, know each other's
  * subscriptions. HOLT_ECLOSED: `cb` will not run. */

@@ -391,6 +391,8 @@ const struct holt_match *holt__start_arrival(struct holt_events *events, const s
 /* The event has been handed to the subscriptions of `match`, and the caller still owes it. */
 void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
 void holt__start_link_up(struct holt_events_link *el);
+/* If the node is starting, it attracts and keeps all events until its start ends. */
+void holt__start_keep_all(struct holt_events *events);
 void holt__start_part(struct holt_events *events);
 void holt__start_free(struct holt_events *events);
 

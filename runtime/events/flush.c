@@ -4,6 +4,7 @@
  *   again meanwhile, it answers at once.
  * - A link is asked once its adverts are exchanged. An older holt is not asked: it gets and sends everything.
  * - A gateway asks its listeners in a roll call. A sparse node waits until it has a neighbour.
+ * - A wave may ask the nodes that are starting to keep all events. Their adverts for that precede the answer.
  * - A link breaks before its answer: the wave is incomplete, and the node that began it begins another. */
 #include <stdlib.h>
 
@@ -12,6 +13,9 @@
 
 enum { WAVES_MAX = 4096, RETRY_MS = 20 };
 
+/* The last byte of FLUSH. An older holt reads both as a plain one. */
+enum { ASK_PLAIN = 1, ASK_TO_KEEP = 2 };
+
 struct holt_wave {
   struct holt_list node;
   uint64_t id;
@@ -19,11 +23,12 @@ struct holt_wave {
   struct holt_map unasked, awaited; /* of links */
   uint64_t roll;                    /* the roll call that it waits for; 0: none */
   bool is_whole;
+  bool asks_to_keep;
 };
 
-static void send_wave(struct holt_events_link *el, enum holt_gossip_kind kind, uint64_t id, bool is_whole) {
+static void send_wave(struct holt_events_link *el, enum holt_gossip_kind kind, uint64_t id, uint8_t detail) {
   struct holt_events *events = el->events;
-  uint8_t body[10] = {(uint8_t)kind, [9] = is_whole};
+  uint8_t body[10] = {(uint8_t)kind, [9] = detail};
   holt_put_u64(body + 1, id);
   holt_overlay_hurry_interest(events->overlay);
   if (holt_graph_has_groups(events->graph))
@@ -58,16 +63,17 @@ static void end_if_answered(struct holt_events *events, struct holt_wave *wave) 
 
 static void ask(struct holt_wave *wave, struct holt_events_link *el) {
   if (el->edge->neighbour.state == HOLT_SYNC_SYNCED)
-    send_wave(el, HOLT_GOSSIP_FLUSH, wave->id, true);
+    send_wave(el, HOLT_GOSSIP_FLUSH, wave->id, wave->asks_to_keep ? ASK_TO_KEEP : ASK_PLAIN);
   else if (el->edge->neighbour.state == HOLT_SYNC_OLD)
     holt_map_remove(&wave->awaited, (uintptr_t)el);
   else
     holt_map_set(&wave->unasked, (uintptr_t)el, el);
 }
 
-static void begin_wave(struct holt_events *events, uint64_t id, struct holt_events_link *parent) {
+static void begin_wave(struct holt_events *events, uint64_t id, struct holt_events_link *parent,
+                       bool asks_to_keep) {
   struct holt_wave *wave = holt_alloc(sizeof *wave);
-  *wave = (struct holt_wave){.id = id, .parent = parent, .is_whole = true};
+  *wave = (struct holt_wave){.id = id, .parent = parent, .is_whole = true, .asks_to_keep = asks_to_keep};
   if (events->gateway.call_roll != NULL) wave->roll = events->gateway.call_roll(events->gateway_arg);
   holt_list_push(&events->flushes.waves, &wave->node);
   events->flushes.wave_count++;
@@ -85,18 +91,19 @@ static void begin_wave(struct holt_events *events, uint64_t id, struct holt_even
 void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, struct holt_reader *in) {
   struct holt_events *events = el->events;
   uint64_t id = holt_read_u64(in);
-  bool is_whole = holt_read_u8(in) != 0;
+  uint8_t detail = holt_read_u8(in);
   struct holt_wave *wave = NULL;
   if (in->failed) return;
   HOLT_LIST_EACH(&events->flushes.waves, node, next)
     if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
       wave = HOLT_CONTAINER(node, struct holt_wave, node);
   if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->flushes.wave_count < WAVES_MAX) {
-    begin_wave(events, id, el);
+    if (detail == ASK_TO_KEEP) holt__start_keep_all(events);
+    begin_wave(events, id, el, detail == ASK_TO_KEEP);
   } else if (kind == HOLT_GOSSIP_FLUSH) {
     send_wave(el, HOLT_GOSSIP_FLUSHED, id, wave != NULL);
   } else if (wave != NULL && holt_map_remove(&wave->awaited, (uintptr_t)el) != NULL) {
-    wave->is_whole = wave->is_whole && is_whole;
+    wave->is_whole = wave->is_whole && detail != 0;
     end_if_answered(events, wave);
   }
 }
@@ -143,13 +150,19 @@ void holt__flush_link_lost(struct holt_events_link *el) {
 
 /* --- Callers -------------------------------------------------------------------------------------- */
 
+static bool any_asks_to_keep(struct holt_list *callers) {
+  HOLT_LIST_EACH(callers, node, next)
+    if (HOLT_CONTAINER(node, struct holt_events_flush, node)->asks_to_keep) return true;
+  return false;
+}
+
 static void on_begin(void *arg) {
   struct holt_events *events = arg;
   struct holt_flushes *flushes = &events->flushes;
   if (flushes->own != NULL || holt_list_is_empty(&flushes->waiting)) return;
   holt_list_move(&flushes->riding, &flushes->waiting);
   holt_graph_narrow(events->graph, holt_env_now_ms(events->env));
-  begin_wave(events, holt_env_random(events->env), NULL);
+  begin_wave(events, holt_env_random(events->env), NULL, any_asks_to_keep(&flushes->riding));
 }
 
 void holt_events_round_trip(struct holt_events *events, struct holt_events_flush *flush) {

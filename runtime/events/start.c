@@ -3,6 +3,8 @@
  * - An event is kept if it was emitted before its link came up, if a client sends it that was served before,
  *   or if it is *expected*: the former start of this node listened to its subject, or it was chosen for this
  *   node in a group. It is passed on at once.
+ * - A flush may ask the node to keep all events. It then announces interest in every subject until its start
+ *   ends. That makes no event expected, so one that no subscription takes is no gap.
  * - Each new subscription gets the kept events in order, ahead of later ones. One that replaces an ended
  *   subscription of its pattern does not get them again, and neither does a second one of a group.
  * - An expected event is *held*: it is not acknowledged, so its sender still has it for the next start. If
@@ -44,6 +46,7 @@ struct holt_start {
   uint64_t serial;       /* of the newest kept event */
   size_t bytes, bytes_max;
   bool is_over;          /* only the report of a member is left, which waits for the topics */
+  bool keeps_all;        /* a flush has asked for it */
   bool drops_served;     /* an event is not kept once `is_served` holds */
   size_t unacknowledged; /* bytes that have arrived since the first held event */
   uint64_t offered;      /* the subscriptions up to this number have been offered all kept events */
@@ -184,7 +187,8 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
   unsigned former_patterns = holt_graph_former_patterns(events->graph, wire.subject);
   bool is_expected = former_patterns > 0 || awaits_group(events, &wire, &(struct holt_set){0});
   bool has_waited = e->msg->born_ms < holt__link_at(e->from)->kept_before_ms;
-  if ((!is_expected && !has_waited) || HOLT_BUS_BUG(KEEP_NOTHING)) return;
+  bool is_wanted = is_expected || has_waited || start->keeps_all;
+  if (!is_wanted || HOLT_BUS_BUG(KEEP_NOTHING)) return;
   struct kept *kept = holt_alloc(sizeof *kept);
   *kept = (struct kept){.delivery = e,
                         .former_patterns = former_patterns,
@@ -320,6 +324,16 @@ void holt__start_link_up(struct holt_events_link *el) {
     set_timer(events);
 }
 
+static void set_keeps_all(struct holt_events *events, bool keeps_all) {
+  events->start->keeps_all = keeps_all;
+  holt_graph_want_all(events->graph, keeps_all, holt_env_now_ms(events->env));
+}
+
+void holt__start_keep_all(struct holt_events *events) {
+  if (events->start == NULL || events->start->is_over) return;
+  if (events->overlay->phase == HOLT_PHASE_OPEN) set_keeps_all(events, true);
+}
+
 static bool awaits_topics(const struct holt_events *events) {
   bool is_member = events->gateway.listens != NULL;
   return is_member && holt_env_now_ms(events->env) < events->start->linked_ms + TOPICS_MS;
@@ -330,6 +344,7 @@ void holt_events_end_start(struct holt_events *events) {
   if (start == NULL) return;
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
+  set_keeps_all(events, false);
   HOLT_LIST_EACH(&start->kept, node, next)
     if (!is_missed(events, kept_at(node))) drop(start, kept_at(node));
   if (!holt_list_is_empty(&start->kept) && awaits_topics(events)) {

@@ -123,6 +123,7 @@ static void sweep(struct holt_graph *graph, bool may_linger) {
   if (graph->own.limits & HOLT_LIMITS_EVENTS) add_key(&keys, HOLT_LIMITS_EVENTS);
   if (graph->own.limits & HOLT_LIMITS_CALLS) add_key(&keys, HOLT_LIMITS_CALLS);
   for (size_t i = 0; i < graph->own.inherited.count; i++) add_key(&keys, graph->own.inherited.items[i]);
+  if (graph->own.wants_all) add_key(&keys, holt_key_of(holt_buf_text(">"), graph->own.depth));
   bool has_room = lingering->count <= KEYS_MAX && keys.count + lingering->count <= HOLT_KEYS_MAX;
   graph->own.ended = may_linger && has_room ? lingering->count : 0;
   for (size_t i = 0; i < graph->own.ended; i++) add_key(&keys, lingering->items[i]);
@@ -143,6 +144,14 @@ void holt__announce_sweep(struct holt_graph *graph, bool may_linger) {
 void holt_graph_set_limits(struct holt_graph *graph, unsigned limits) {
   if (graph->is_client || limits == graph->own.limits) return;
   graph->own.limits = limits;
+  sweep(graph, true);
+}
+
+void holt_graph_want_all(struct holt_graph *graph, bool wants_all, uint64_t now_ms) {
+  if (graph->phase == HOLT_PHASE_CLOSED || wants_all == graph->own.wants_all) return;
+  HOLT_ASSERT(!graph->is_client);
+  graph->now_ms = now_ms;
+  graph->own.wants_all = wants_all;
   sweep(graph, true);
 }
 
@@ -300,6 +309,7 @@ void holt_graph_withdraw(struct holt_graph *graph) {
 
 void holt_graph_close(struct holt_graph *graph, uint64_t now_ms) {
   graph->now_ms = now_ms;
+  holt_graph_want_all(graph, false, now_ms); /* The next boot would take that interest for a subscription. */
   graph->phase = HOLT_PHASE_CLOSED;
   holt__announce_route(graph);
 }

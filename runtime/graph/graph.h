@@ -228,6 +228,9 @@ unsigned holt_graph_former_patterns(const struct holt_graph *graph, struct holt_
 void holt_graph_inherit(struct holt_graph *graph);
 void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms);
 
+/* Announce interest in every subject, beside that of the subscriptions, or withdraw it, as a close does. */
+void holt_graph_want_all(struct holt_graph *graph, bool wants_all, uint64_t now_ms);
+
 /* Announce what this node's certificate limits, as a sum of enum holt_limits. */
 void holt_graph_set_limits(struct holt_graph *graph, unsigned limits);
 

@@ -14,6 +14,7 @@ local tls = require("holt.link.tls")
 local M = {}
 
 local CONNECT_RULES = { attempts = { "integer", min = 1 } }
+local READY_RULES = { peers = { "integer", min = 0 }, timeout = { "seconds" } }
 local READY_TIMEOUT = 30
 
 local Node = {}
@@ -151,6 +152,10 @@ local function unlinked(node)
   return #list > 0 and table.concat(list, ", ") or nil
 end
 
+local function seconds_until(deadline)
+  return math.max(0, deadline - core.now())
+end
+
 ---Wait until this node and all that it is connected with know each other's subscriptions.
 function Node:flush(timeout)
   timeout = arguments.timeout("node:flush", timeout)
@@ -161,15 +166,83 @@ function Node:flush(timeout)
     end
     core.sleep(0.002)
   end
-  if not self.backend.await_notifications(self, math.max(0, deadline - core.now())) then
+  if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  return core.node_flush(self, math.max(0, deadline - core.now()))
+  return core.node_flush(self, seconds_until(deadline))
+end
+
+-- The names of the nodes to which a link is up, sorted. Several peers may lead to one node.
+local function linked_names(node)
+  local names = {}
+  for _, status in ipairs(core.node_peers(node)) do
+    if status.up then
+      names[status.boot] = status.name
+    end
+  end
+  local list = {}
+  for _, name in pairs(names) do
+    table.insert(list, name)
+  end
+  table.sort(list)
+  return list
+end
+
+local function describe_shortage(node, names, count)
+  local text = ("%d of %d peers are linked"):format(#names, count)
+  if names[1] then
+    text = ("%s (%s)"):format(text, table.concat(names, ", "))
+  end
+  local missing, lost = unlinked(node), given_up(node)
+  if missing then
+    text = text .. "; no link yet to " .. missing
+  end
+  if lost then
+    text = text .. "; gave up " .. lost
+  end
+  return text
+end
+
+local function await_links(node, count, deadline)
+  while node:is_open() do
+    local names = linked_names(node)
+    if #names >= count then
+      return true
+    elseif core.now() >= deadline then
+      return errors.fail("timeout", describe_shortage(node, names, count))
+    end
+    core.sleep(math.min(0.01, seconds_until(deadline)))
+  end
+  return errors.fail("closed", "the node was closed before it was ready")
+end
+
+-- The flush brings the subscriptions of the peers, and makes those that are starting keep events for their later handlers.
+local function await_peers(node, count, timeout)
+  if node.cluster_settings.is_client and count > 1 then
+    local text = "node:ready: a client has one link, so it cannot wait for %d peers; give peers = 1, which covers all nodes behind it"
+    return errors.fail("unsupported", text:format(count))
+  end
+  local deadline = core.now() + timeout
+  local ok, err = await_links(node, count, deadline)
+  if ok and node.cluster_settings.has_cluster then
+    ok, err = cluster.methods.ready(node, seconds_until(deadline))
+  end
+  if not ok then
+    return nil, err
+  end
+  return core.node_flush(node, seconds_until(deadline), true)
 end
 
 ---Wait until every address this node dials has been linked; in a cluster, until it is a member and a leader is known. An address
 ---that was given up (`attempts` of `connect`) is `unreachable` until it is dialled again, or its peer is closed.
+---With `{ peers = n }`, wait for links to n nodes instead of the addresses, and until the next event reaches these nodes.
 function Node:ready(timeout)
+  if type(timeout) == "table" then
+    local opts = options.check("node:ready", timeout, READY_RULES)
+    if opts.peers then
+      return await_peers(self, opts.peers, opts.timeout or READY_TIMEOUT)
+    end
+  end
   if self.cluster_settings.has_cluster then
     return cluster.methods.ready(self, timeout)
   end
@@ -184,7 +257,7 @@ function Node:ready(timeout)
     elseif core.now() >= deadline then
       return errors.fail("timeout", "no link yet to " .. missing)
     end
-    core.sleep(math.max(0, math.min(0.01, deadline - core.now())))
+    core.sleep(math.min(0.01, seconds_until(deadline)))
   end
   return errors.fail("closed", "the node was closed before it was ready")
 end

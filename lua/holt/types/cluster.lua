@@ -46,12 +46,19 @@ local Node = {}
 ---@field after? any Only keys after this key, which need not exist.
 ---@field limit? integer The most entries to return.
 
+---@class holt.ReadyOptions
+---@field peers? integer How many other nodes must be linked. A member counts its clients too; a client has one link.
+---@field timeout? number Default 30.
+
 ---At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each dialled address. An
 ---address that was given up (`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
 ---Outside a cluster, a time-out names each address without a link, and why.
----@param options? holt.Timeout Default time-out: 30.
+---
+---With `peers`, wait for links to that many nodes, whichever side dials, and until an event that is emitted next
+---[reaches them](../use/events.md#waiting-for-peers). The count replaces the wait for each dialled address.
+---@param options? holt.ReadyOptions|number
 ---@return true|nil ok
----@return holt.Error? err no_quorum, timeout, unreachable, closed
+---@return holt.Error? err no_quorum, timeout, unreachable, unsupported, closed
 function Node:ready(options) end
 
 ---Leave the cluster; a leader hands over first. The node stays open. Its reads and writes return an error until `join`.

@@ -242,9 +242,10 @@ function core.node_post(node, subject, timeout, callback, request) end
 
 ---@param node table
 ---@param timeout number
+---@param asks_to_keep? boolean Nodes whose scripts are starting keep all later events for their handlers.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_flush(node, timeout) end
+function core.node_flush(node, timeout, asks_to_keep) end
 
 ---A simulated machine room; runtime/binding/sim/room.c has its methods.
 ---@param seed integer

@@ -42,7 +42,7 @@ return {
   needs_tls = "Start this node with --keys FILE; `holt keys issue NAME` makes the file.",
   no_certificate = "Start this node with --keys FILE; `holt keys issue NAME` makes the file.",
   no_memory = "End other programs, or give the node more memory. A member then recovers by itself.",
-  no_peer = "The event had no peer to go to. Call node:ready() before you emit.",
+  no_peer = "The event had no peer to go to. Call node:ready { peers = 1 } before you emit.",
   no_quorum = "Nothing was done. Start the missing members.",
   no_responder = "Check the subject, and start a node that serves it.",
   no_tls = "Start the other node with --keys FILE too. While a cluster moves to TLS, use --accept-plain.",

@@ -49,7 +49,7 @@ static void on_timeout(void *arg) {
   holt_wait_wake(&flush->wait);
 }
 
-/* flush(node, timeout) -> true | nil, err */
+/* flush(node, timeout, asks_to_keep?) -> true | nil, err */
 int holt__l_flush(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
@@ -57,7 +57,8 @@ int holt__l_flush(lua_State *L) {
   holt_wait_check(L);
   struct flush *flush = holt_alloc(sizeof *flush);
   flush->events = holt_node_events(node->node);
-  flush->request = (struct holt_events_flush){.cb = on_flushed, .arg = flush};
+  flush->request =
+      (struct holt_events_flush){.cb = on_flushed, .arg = flush, .asks_to_keep = lua_toboolean(L, 3)};
   int rc = holt_events_flush(flush->events, &flush->request);
   if (rc != 0) {
     free(flush);
