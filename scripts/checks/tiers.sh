@@ -13,6 +13,7 @@ slow=(
   'spec/cluster/(chain_of_shops|deploys|disk|faults|formation|growth|guaranteed|health|jobs_under_changes|joiner|log_memory|members|old_copy|rolling|sick_process|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
   'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'
   'spec/compat/(api_upgrade|clients_upgrade|job_lists_upgrade|jobs_upgrade|journal_upgrade|mixed|upgrade|verbs|workflow_signals_upgrade|workflow_upgrade)_spec.lua'
+  'spec/cli/(launchers|plan)_spec.lua'
   'spec/cli/(top|planted_problems)_spec.lua' 'spec/http/handler_metrics_spec.lua'
   'spec/compat/workflow_steps_upgrade_spec.lua'
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'

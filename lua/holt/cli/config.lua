@@ -9,6 +9,7 @@ local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local nodes = require("holt.node")
 local run = require("holt.cli.run")
+local same_plan = require("holt.cli.lib.same_plan")
 local secret = require("holt.util.secret")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
@@ -72,9 +73,10 @@ end
 ---@param command table From `holt up`.
 ---@return { values: table, origins: table<string, string> }
 local function settle(name, command)
-  local flags, launcher = run.layers((assert(args.parse(run, table.move(command, 3, #command, 1, {})))))
+  local flags, launcher, row = run.layers((assert(args.parse(run, table.move(command, 3, #command, 1, {})))))
   config.set_layer("flags", flags)
   config.set_layer("file", launcher)
+  config.set_own_cluster(row and row.own_cluster)
   local problem, values, origins = problem_with({})
   local given, lacks_keys = {}, not values.keys and tls.problem(values)
   if lacks_keys then
@@ -239,7 +241,12 @@ end
 
 function verb.run(values, arguments)
   local file, list, is_checked = arguments[1], {}, {}
-  for i, node in ipairs(up.chosen(file, values.only)) do
+  local planned = up.chosen(file, values.only)
+  if os.getenv(same_plan.ASKED) then
+    term.print(table.concat(same_plan.fingerprint(planned), "\n"))
+    return 0
+  end
+  for i, node in ipairs(planned) do
     local broken = not is_checked[node.script] and script_problem(node.script)
     if broken then
       term.stop(2, "%s: the script of node '%s' is broken: %s", file, node.name, broken)
@@ -247,6 +254,11 @@ function verb.run(values, arguments)
     list[i], is_checked[node.script] = shown_node(node, file, values), true
   end
   warn(list, not values.only)
+  local difference = same_plan.difference(file, planned, values.only)
+  if difference then
+    term.say("warning: %s gives another plan in a second process: %s. Nodes that holt run starts from it will disagree; "
+      .. "sort each list that is made with pairs, and use no clock or random number", file, difference)
+  end
   if values.json then
     term.print(assert(json.encode(jsonable.value(list))))
   else

@@ -33,7 +33,10 @@ local function names_of(what, names)
         error(("%s: two nodes are called '%s'; each needs a name of its own"):format(what, copy.name), 3)
       end
       seen[copy.name] = true
-      copy.connect = lists.joined(rows.listed(node.connect))
+      copy.connect = {}
+      for k, entry in ipairs(rows.listed(node.connect)) do
+        copy.connect[k] = tostring(entry)
+      end
       rows.added[copy.connect] = lists.set(copy.connect)
       nodes[#nodes + 1] = copy
     end

@@ -18,7 +18,7 @@
 ---A node of a topology file.
 ---@class holt.TopologyNode
 ---@field name string Without spaces; each node has its own.
----The nodes that it dials: names from this file, or addresses. By default a client dials all nodes that are not clients.
+---The nodes that it dials: names from this file, or addresses. A shape adds to them. By default a client dials all nodes that are not clients.
 ---`holt up` starts the clients when those nodes are ready, and spreads them over the members.
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
@@ -29,7 +29,7 @@
 ---@field script? string Default: the file's.
 ---@field args? string[] Default: the file's.
 ---@field env? table<string, string> Merged over the file's.
----@field options? holt.NodeOptions Merged over the file's.
+---@field options? holt.NodeOptions Merged over the file's; so is `cluster`, unless it has `members`, `join` or `client`.
 ---@field restart? "always"|"on-failure"|"never" Default: the file's.
 
 ---What `require "holt.topology"` returns: functions that say who dials whom. They take names, or nodes as above.

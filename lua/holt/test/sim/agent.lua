@@ -63,6 +63,7 @@ local function watch_nodes(plan)
   local nodes, config = require("holt.node"), require("holt.node.config")
   local on_new, resolve = nodes.on_new, config.resolve
   config.set_layer("flags", plan.options)
+  config.set_own_cluster(plan.own_cluster)
   function config.resolve(given)
     local settings, origins = resolve(given)
     if plan.data and not first_node then

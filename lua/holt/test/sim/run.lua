@@ -5,6 +5,7 @@ local errors = require("holt.errors")
 local incidents = require("holt.test.incidents")
 local ledger = require("holt.test.sim.ledger")
 local lists = require("holt.util.lists")
+local merged = require("holt.util.tables").merged
 local parcel = require("holt.test.sim.parcel")
 
 local M = {}
@@ -88,6 +89,17 @@ function Run:add(plan)
   return node
 end
 
+---@param machines holt.test.sim.Machines
+---@param list string[] Names of nodes, or addresses.
+---@return string[]
+local function addresses_of(machines, list)
+  local addresses = {}
+  for i, other in ipairs(list) do
+    addresses[i] = other:find(":", 1, true) and other or machines:address(other)
+  end
+  return addresses
+end
+
 ---@param node holt.test.sim.Node
 function Run:start(node)
   local settings, machines, histories, stand_ins = self.settings, self.machines, {}, lists.pluck(self.stand_ins, "place")
@@ -98,10 +110,7 @@ function Run:start(node)
   elseif node.listen and not node.listen[1] then
     given = { listen = {} }
   end
-  given.name, given.connect = node.name, {}
-  for i, other in ipairs(node.connect) do
-    given.connect[i] = other:find(":", 1, true) and other or machines:address(other)
-  end
+  given.name, given.connect = node.name, addresses_of(machines, node.connect)
   given = settings.listen ~= false and given or {}
   given.client = node.is_client or nil
   local keys
@@ -110,6 +119,9 @@ function Run:start(node)
   end
   for option, value in pairs(node.options) do
     given[option] = given[option] or value
+  end
+  if node.join and settings.listen ~= false then
+    given.cluster = merged(given.cluster, { join = addresses_of(machines, node.join) })
   end
   for _, history in ipairs(self.histories) do
     histories[history.name] = { reads = history.reads }
@@ -123,7 +135,7 @@ function Run:start(node)
   machines:send(node.name, parcel.to_node("start", {
     script = node.script, source = node.source, args = node.args, env = node.env, options = given, data = settings.data ~= false and data,
     setup = node ~= self.outside and settings.setup, allowed = settings.allowed, histories = histories, stand_ins = stand_ins,
-    starts = node.starts, hosts = self.hosts, is_real = settings.is_real, folder = data, keys = keys,
+    starts = node.starts, hosts = self.hosts, is_real = settings.is_real, folder = data, keys = keys, own_cluster = node.own_cluster,
   }))
 end
 

@@ -1,6 +1,8 @@
 --- The options of a simulation: checked, and turned into a plan for each node.
 -- @module holt.test.sim.settings
+local addresses = require("holt.topology.addresses")
 local changes = require("holt.test.sim.changes")
+local config = require("holt.node.config")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local faults = require("holt.test.sim.faults")
@@ -8,6 +10,7 @@ local grants = require("holt.link.grants")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
+local rows = require("holt.topology.rows")
 local text = require("holt.util.text")
 local topology = require("holt.topology")
 local waiting = require("holt.test.waiting")
@@ -43,6 +46,8 @@ local RULES = {
 ---@field script string
 ---@field source string
 ---@field connect string[] Names of nodes, or addresses.
+---@field join? string[] The same for `join` of its option `cluster`.
+---@field own_cluster? table As in the plan of a topology.
 ---@field is_client? boolean
 ---@field listen string[] Empty for a node that only dials.
 ---@field is_copy? boolean A drawn change has added it.
@@ -79,26 +84,48 @@ function M.file(path)
   return { script = path, source = source }
 end
 
-local function plans_of(given, resolved, err)
+-- The machines have addresses of their own. So each address of a node of the plan becomes its name, however it is spelled.
+local function names_for(list, owners)
   local names = {}
-  for _, node in ipairs((resolved or refuse("%s", err.message)).nodes) do
-    if node.listen[1] then
-      names[node.listen[1]] = node.name
+  for i, address in ipairs(list) do
+    names[i] = owners[addresses.canonical(address)] or address
+  end
+  return names
+end
+
+-- A simulated node gets its options as flags. As at a real node, a variable wins over the file's option, though not over the spec's.
+local function leave_to_variables(node, given)
+  for name, value in pairs(node.options) do
+    local variable = node.env["HOLT_" .. name:upper()] or ""
+    if variable ~= "" and config.rules[name][1] ~= "table" and value ~= given[name] then
+      node.options[name] = nil
     end
   end
+end
+
+local function plans_of(given, resolved, err)
+  local owners = addresses.owners((resolved or refuse("%s", err.message)).nodes)
   for _, node in ipairs(resolved.nodes) do
     if not node.name:find(node.is_client and "^[%w_][%w_.#-]*$" or "^[%w_][%w_.-]*$") or #node.name > 63 or node.name == "localhost" then
       refuse("'%s' cannot name a simulated machine; use up to 63 letters, digits, - and _", node.name)
-    end
-    for i, address in ipairs(node.connect) do
-      node.connect[i] = names[address] or address
     end
     if node.grant then
       node.options.keys = nil -- The machines provide them.
     end
     node.source = M.file(node.script).source
     if resolved.path == given.topology then
-      node.args, node.env, node.options = given.args or node.args, merged(node.env, given.env), merged(node.options, given.options)
+      node.args, node.env = given.args or node.args, merged(node.env, given.env)
+      node.options.advertise = nil
+      node.options = merged(node.options, given.options)
+      if (given.options or {}).cluster then
+        node.own_cluster = nil
+      end
+      leave_to_variables(node, given.options or {})
+      node.connect = addresses.of(node, "connect")
+    end
+    node.connect = names_for(node.connect, owners)
+    if node.options.cluster and node.options.cluster.join then
+      node.join = names_for(rows.listed(node.options.cluster.join), owners)
     end
   end
   return resolved.nodes
@@ -250,6 +277,9 @@ function M.plan_of_newcomer(self, what, present, used)
   end
   local plan = resolve(self.topology and model or self, { node }, self.script or model.script)[1]
   plan.connect = connect
+  if plan.options.cluster == model.options.cluster then
+    plan.join = model.join
+  end
   if plan.grant and not (node.allow or node.deny) then
     plan.grant = grants.like(model.grant, plan.name)
   end
