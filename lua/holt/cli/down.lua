@@ -81,7 +81,7 @@ function verb.run(values, arguments)
   end
   local asked = core.now()
   for _, up in ipairs(list) do
-    local deadline = asked + 2 * (up.drain_timeout + GRACE) -- the clients end first, then the others
+    local deadline = asked + 4 * up.drain_timeout + 2 * GRACE -- The work and the hooks of the clients, then those of the others.
     while up.is_asked and launched.is_running(up.pid) and core.now() < deadline do
       core.sleep(0.05)
     end

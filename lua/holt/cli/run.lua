@@ -173,20 +173,18 @@ end
 
 -- SIGHUP reloads the script; it ends the process if the terminal was closed, and does nothing under nohup.
 local function watch_hangup(context)
-  local file <close> = io.open("/proc/self/status")
-  local ignored = tonumber(file and file:read("a"):match("SigIgn:%s*(%x+)") or "0", 16)
-  if ignored & 1 == 1 then
-    return
-  end
   local had_terminal = has_terminal()
-  core.on_signal("SIGHUP", function()
+  signals.on_hangup(function()
     if had_terminal and has_terminal() then
       core.sleep(SHELL_END_MAX)
     end
-    if had_terminal and not has_terminal() then
-      context.stop()
-    else
+    if not had_terminal or has_terminal() then
       reload.log()
+    elseif os.getenv("HOLT_LAUNCHED") then -- `holt up` decides. Under nohup the node lives on, and later signals reload it.
+      core.sleep(SHELL_END_MAX)
+      had_terminal = false
+    else
+      context.stop()
     end
   end)
 end

@@ -66,6 +66,7 @@ local function stop()
 end
 core.on_signal("SIGINT", stop)
 core.on_signal("SIGTERM", stop)
+core.on_signal("SIGHUP", function() end) -- holt test gets it too, and decides
 run({ standalone = false })
 ]]
 
@@ -144,11 +145,12 @@ function verb.run(values, paths, rest)
   if not process then
     return term.stop(1, "cannot start %s: %s", lua, err.message)
   end
-  signals.on_end(function() -- what the specs have started ends with their process
+  local on_hangup = signals.on_end(function() -- what the specs have started ends with their process
     process:kill("TERM")
   end, function()
     process:kill("KILL")
   end)
+  signals.on_hangup(on_hangup)
   local code, signal = process:wait()
   if counters and code ~= MISSING then
     report_coverage(counters.path, values, paths)

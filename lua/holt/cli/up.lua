@@ -236,12 +236,13 @@ function verb.run(values, arguments)
     stopped:open()
     group:stop(grace)
   end
-  signals.on_end(function()
+  local on_hangup = signals.on_end(function()
     term.note("stopping %d nodes", #keepers)
     core.go(stop, 10)
   end, function()
     group:kill()
   end)
+  signals.on_hangup(on_hangup)
   local _ <close> = launched.write_pid_file(file)
 
   for _, node in ipairs(clients_last(list)) do

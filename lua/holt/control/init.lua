@@ -1,8 +1,8 @@
 --- The control socket: what a running node answers to this user's other programs.
 -- One JSON object a line: { "id": 1, "op": "eval", "code": "return 1+1" } gives { "id": 1, "ok": true, "value": [2] };
 -- a failure gives { "id": 1, "ok": false, "error": { "code": …, "message": … } }.
--- The operations eval, status, clients, why, session and stop concern this process. All others are those of holt.api: emit, call and
--- object only translate the requests of the shell.
+-- The operations eval, status, clients, why, session, stop and stop_step concern this process. All others are those of holt.api: emit,
+-- call and object only translate the requests of the shell.
 -- @module holt.control
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -10,6 +10,7 @@ local held = require("holt.control.held")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
+local lockstep = require("holt.script.lockstep")
 local log = require("holt.log")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
@@ -141,6 +142,17 @@ end
 ---Close the node and end the process.
 function operations.stop(context)
   context.stop()
+  return true
+end
+
+---How `holt up` stops nodes together. After the step "prepare", a stop pauses after its "work" and after its "hooks", until the next
+---step is asked for or `timeout` seconds have passed. The answer comes when the step is finished; for "exit" it comes at once.
+---@param request { step: "prepare"|"work"|"hooks"|"exit", timeout: number }
+function operations.stop_step(_, request)
+  if not lockstep.STEPS[request.step] or type(request.timeout) ~= "number" then
+    error(errors.new("invalid", "stop_step needs \"step\" (prepare, work, hooks or exit) and \"timeout\", in seconds"), 0)
+  end
+  lockstep.allow(request.step, request.timeout)
   return true
 end
 

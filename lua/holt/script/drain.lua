@@ -7,6 +7,8 @@
 -- 5. Locks and jobs are given back, and child programs are ended.
 --
 -- - The process stops: every scope, within `drain_timeout`. Then the nodes close.
+-- - It stops together with others: as above, but it answers calls until all have ended their work, and its nodes close when all have
+--   taken step 5. See holt.script.lockstep.
 -- - A node closes: its resources in every scope, within its `drain_timeout`. The hooks run if it is the last one.
 -- - A reload succeeds: the former run. Its background tasks are canceled at once; only work that holds up its successor has a time limit.
 -- - A reload is refused: the new run, from step 4 on.
@@ -16,10 +18,12 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local invoke = require("holt.script.invoke")
+local lockstep = require("holt.script.lockstep")
 local notify = require("holt.script.notify")
 local reach = require("holt.script.reach")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -258,6 +262,38 @@ local function finish_work(self, has_hooks)
   await_work(self, core.now() + GRACE)
 end
 
+---@param entry holt.ScopeEntry
+---@return boolean
+local function is_service(entry)
+  return entry.kind.name == "service"
+end
+
+-- Steps 1 and 2 for all but the services, which the work of other nodes may still call. Of the calls, only those that were in progress
+-- at the beginning are waited for.
+---@param self holt.Drain
+local function finish_own_work(self)
+  local services = new(self.reason, is_service, self.timeout, self.label)
+  local others = new(self.reason, function(entry)
+    return not is_service(entry)
+  end, self.timeout, self.label)
+  ---@param among? table<lightuserdata, true>
+  local function calls_in_progress(among)
+    local tasks = {}
+    each_work(services, function(task)
+      if task and (not among or among[task]) then
+        tasks[task] = true
+      end
+    end)
+    return tasks
+  end
+  stop_intake(others)
+  local calls, pauses = calls_in_progress(), backoff.new(LOOK_MIN, LOOK_MAX, false)
+  while (next(calls) or each_work(others, any)) and core.now() < self.deadline do
+    pauses:sleep(self.deadline)
+    calls = calls_in_progress(calls)
+  end
+end
+
 ---Whether the node has begun to close, or the process to stop.
 ---@param node holt.Node
 ---@return boolean
@@ -334,6 +370,7 @@ function M.join(task, timeout)
 end
 
 local asked_at ---@type number|nil When the signal came, if Lua has computed since.
+local paused = 0 -- seconds for which the stop has waited for the work of other nodes
 
 ---For how long after the signal the running task may compute. It is called in the middle of that task: see core.on_grace.
 ---@param nodes holt.Node[]
@@ -346,7 +383,7 @@ function M.grace(nodes, timeout, waited)
   local is_work = (scope.context() or {}).role == "work" or each_work(new("stop", any, 0, ""), function(task)
     return task == current
   end)
-  return is_work and (M.longest_timeout(nodes) or timeout or TIMEOUT) or 0
+  return is_work and (M.longest_timeout(nodes) or timeout or TIMEOUT) + paused or 0
 end
 
 ---Stop the process, up to its exit. Call it once.
@@ -376,10 +413,15 @@ function M.stop(nodes, timeout)
     end
   end
   move("active", "draining")
-  finish_work(self, true)
+  if lockstep.is_paced() then
+    finish_own_work(self)
+  end
+  paused = lockstep.pause_after("work")
+  finish_work(tables.merged(self, { deadline = self.deadline + paused }), true) -- The pause takes no time from the hooks.
   local last = scope.select(any)
   move("draining", "closed")
   close(self)
+  lockstep.pause_after("hooks")
   stopped:open()
   for _, node in ipairs(nodes) do
     scope.as_work(node.close, node) -- as work, so that a close under way is not hurried

@@ -7,6 +7,7 @@ local lists = require("holt.util.lists")
 local progress_bar = require("holt.util.progress")
 local shell = require("holt.util.shell")
 local tables = require("holt.util.tables")
+local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -98,11 +99,12 @@ end
 ---@return holt.BenchStage
 function M.new(what, on_result)
   local self = setmetatable({ what = what, on_result = on_result, group = children.new(), told = {}, news = wait_queue.new() }, Stage)
-  core.on_signal("SIGINT", function()
+  local function abort()
     self.group:kill()
     self:remove_folder() ---@diagnostic disable-line: invisible
     core.exit(1)
-  end)
+  end
+  signals.on_hangup(signals.on_end(abort, abort))
   return self
 end
 

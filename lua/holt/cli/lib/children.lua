@@ -1,6 +1,8 @@
 --- Child processes of one command: started together, their lines passed on, stopped together.
 -- @module holt.cli.lib.children
 local core = require("holt.core")
+local lists = require("holt.util.lists")
+local together = require("holt.cli.lib.together")
 local under_test = require("holt.node.under_test")
 
 local M = {}
@@ -89,11 +91,19 @@ local function grace_of(child, grace)
   return child.drain_timeout and math.max(grace, child.drain_timeout + AFTER_DRAIN) or grace
 end
 
+-- A second SIGTERM would end a node at once.
+local function ask_to_end(child)
+  if child.is_running and not child.is_asked then
+    child.is_asked = true
+    child.process:kill("TERM")
+  end
+end
+
 ---Ask one to end with SIGTERM; after `grace` seconds, and after its drain, it gets SIGKILL. Returns when it has ended.
 ---@param child table
 ---@param grace number
 function M.end_one(child, grace)
-  child.process:kill("TERM")
+  ask_to_end(child)
   if not child.process:wait(grace_of(child, grace)) then
     child.process:kill("KILL")
   end
@@ -101,15 +111,18 @@ function M.end_one(child, grace)
 end
 
 local function end_all(list, grace)
-  local asked = core.now()
+  local asked, paused = core.now(), {}
+  if #list > 1 and next(lists.pluck(list, "control")) then
+    paused = together.stop(list, ask_to_end)
+  end
+  local resumed = core.now()
   for _, child in ipairs(list) do
-    if child.is_running then
-      child.process:kill("TERM")
-    end
+    ask_to_end(child)
   end
   for _, child in ipairs(list) do
     if child.is_running then
-      local code = child.process:wait(math.max(0, asked + grace_of(child, grace) - core.now()))
+      local deadline = (paused[child] and resumed or asked) + grace_of(child, grace)
+      local code = child.process:wait(math.max(0, deadline - core.now()))
       if not code then
         child.process:kill("KILL")
       end
@@ -119,13 +132,15 @@ local function end_all(list, grace)
 end
 
 ---Ask all to end with SIGTERM; one that outlasts `grace` seconds and its drain gets SIGKILL. Returns when all have ended.
----Clients end first: they need their members while they drain.
+---Clients end first: they need their members while they drain. Nodes with a known `control` socket stop together.
 ---@param grace number
 function Children:stop(grace)
   self.is_stopping = true
   local clients, others = {}, {}
   for _, child in ipairs(self.list) do
-    table.insert(child.is_client and clients or others, child)
+    if child.is_running then
+      table.insert(child.is_client and clients or others, child)
+    end
   end
   end_all(clients, grace)
   end_all(others, grace)

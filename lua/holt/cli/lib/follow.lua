@@ -1,10 +1,12 @@
---- `holt up --watch`: nodes whose files changed are restarted one at a time, each when the one before is ready again.
+--- `holt up --watch`: nodes whose files changed are restarted one at a time, each when the script of the one before has started.
 --
 -- - A file is looked at once it is the same in two looks: an editor may be writing it.
 -- - A script or topology file with an error is not taken; its nodes go on as they are.
 -- - A node that does not come back well with the new files holds up the others: they keep what they have.
+-- - Nodes that are down come first, so that a second broken script does not take down a second node.
 -- @module holt.cli.lib.follow
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local reload = require("holt.script.reload")
 local sources = require("holt.cli.lib.sources")
 local topology = require("holt.topology")
@@ -58,6 +60,15 @@ local function renew(self, keeper, node, why, mark)
   end
 end
 
+-- A copy of the list of keepers, in the order in which they are renewed.
+local function down_first(keepers)
+  local down, running = {}, {}
+  for _, keeper in ipairs(keepers) do
+    table.insert(keeper.child.is_running and running or down, keeper)
+  end
+  return lists.joined(down, running)
+end
+
 local function look_at_topology(self)
   local host = self.host
   local found = sources.read(host.file)
@@ -80,7 +91,7 @@ local function look_at_topology(self)
       keeper:remove()
     end
   end
-  for _, keeper in ipairs({ table.unpack(host.keepers) }) do
+  for _, keeper in ipairs(down_first(host.keepers)) do
     local node = plan.by_name[keeper.name]
     if not host.is_over() and not reload.is_alike(keeper.node, node) then
       renew(self, keeper, node, "its description changed", found.mark)
@@ -96,7 +107,7 @@ end
 
 local function look_at_scripts(self)
   local found, settled = {}, {}
-  for _, keeper in ipairs({ table.unpack(self.host.keepers) }) do
+  for _, keeper in ipairs(down_first(self.host.keepers)) do
     local script = keeper.node.script
     if not found[script] then
       found[script] = sources.read(script)

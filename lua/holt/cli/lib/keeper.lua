@@ -13,6 +13,7 @@ local sources = require("holt.cli.lib.sources")
 local M = {}
 
 local READY_AFTER_MAX = 30 -- seconds until we stop looking whether a node is ready
+local LOOK = 0.05 -- seconds between two questions to a node
 local GRACE = 10 -- seconds between SIGTERM and SIGKILL
 local LAST_LINES = 5
 
@@ -65,8 +66,8 @@ function M.new(host, node, policy)
   }, Keeper)
 end
 
--- Look until the node answers on its control socket.
-local function wait_ready(child)
+-- Look until the node answers on its control socket. Its status; nil if it has ended, or stays silent.
+local function await_status(child)
   local path = core.control_path(child.name)
   local deadline = core.now() + READY_AFTER_MAX
   while path and child.is_running and core.now() < deadline do
@@ -76,12 +77,22 @@ local function wait_ready(child)
       client:close()
     end
     if type(status) == "table" and status.pid == child.process:pid() then
-      child.drain_timeout = tonumber(status.drain_timeout)
-      return true
+      child.control, child.drain_timeout = path, tonumber(status.drain_timeout)
+      return status
     end
-    core.sleep(0.05)
+    core.sleep(LOOK)
   end
-  return false
+  return nil
+end
+
+-- Look until the script of a ready node has started. False if the node ends or falls silent before.
+local function wait_started(child)
+  local status = await_status(child)
+  while status and status.started == false do -- Release 0.4 lacks the field.
+    core.sleep(LOOK)
+    status = await_status(child)
+  end
+  return status ~= nil
 end
 
 ---Start its process, in the place of the one before.
@@ -104,7 +115,7 @@ function Keeper:start()
   child.settled, child.is_client = core.gate(), self.node.is_client
   self.child = child
   core.go(function()
-    child.is_ready = wait_ready(child)
+    child.is_ready = await_status(child) ~= nil
     if child.is_ready then
       host.on_ready(self)
       self.has_been_ready = true
@@ -175,7 +186,7 @@ function Keeper:run()
   end
 end
 
----End its process and start it anew, at once; returns when the new one is ready, or has ended. Whether it is well.
+---End its process and start it anew, at once; returns when its script has started, or it has ended. Whether it is well.
 ---@param node table Its description, which may have changed.
 ---@return boolean
 function Keeper:renew(node)
@@ -192,8 +203,16 @@ function Keeper:renew(node)
   while self.child == old and not self.has_failed and not is_over(self) do
     core.sleep(0.02)
   end
-  self.child.settled:wait()
-  return self.child ~= old and (self.child.is_running or self.child.code == 0)
+  local new = self.child
+  if new == old then
+    return false
+  end
+  new.settled:wait()
+  local has_started = not new.is_ready or wait_started(new) -- A node without a control socket cannot be asked.
+  if new.is_running then
+    return has_started
+  end
+  return new.code == 0 and not new.signal
 end
 
 ---It is not wanted any more: end it.

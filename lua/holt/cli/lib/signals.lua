@@ -7,10 +7,19 @@ local M = {}
 
 local ECHO_MAX = 0.5 -- seconds; as in runtime/script/watch.c
 
+---Whether the process was started with SIGHUP ignored, as by nohup(1). Ask this before a handler is set.
+---@return boolean
+local function ignores_hangup()
+  local file <close> = io.open("/proc/self/status")
+  local ignored = tonumber(file and file:read("a"):match("SigIgn:%s*(%x+)") or "0", 16)
+  return ignored & 1 == 1
+end
+
 ---Handle SIGINT and SIGTERM.
 ---@param first fun(name: string) Runs once: end cleanly.
 ---@param again fun(name: string) Runs for each later request: end at once.
 ---@param is_final? boolean See core.on_signal.
+---@return fun(name: string) on_hangup For `M.on_hangup`. A hang-up is never a later request: the shell and the kernel both send it.
 function M.on_end(first, again, is_final)
   local heard_at
   local function handler(name)
@@ -24,6 +33,19 @@ function M.on_end(first, again, is_final)
   end
   core.on_signal("SIGINT", handler, is_final)
   core.on_signal("SIGTERM", handler, is_final)
+  return function(name)
+    if not heard_at then
+      handler(name)
+    end
+  end
+end
+
+---Handle SIGHUP, except under nohup.
+---@param f fun(name: string)
+function M.on_hangup(f)
+  if not ignores_hangup() then
+    core.on_signal("SIGHUP", f)
+  end
 end
 
 return M
