@@ -35,6 +35,7 @@ slow=(
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'
   'spec/workflow/workflow_(operations|orphans|overdraft|generated|planted|races)_spec.lua'
+  'spec/kit/(addresses|waits_and_cuts)_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
 

@@ -10,6 +10,7 @@ local options = require("holt.util.options")
 local peers = require("holt.link.peers")
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
+local under_test = require("holt.node.under_test")
 
 local M = {}
 
@@ -110,7 +111,7 @@ end
 function Node:connect(address, opts)
   check_address("connect", address)
   opts = options.check("node:connect", opts, CONNECT_RULES)
-  local number, err = core.node_connect(self, address)
+  local number, err = core.node_connect(self, under_test.address(address))
   if not number then
     return nil, err
   end

@@ -1,5 +1,6 @@
 --- What differs for a node that a spec has started. The test kit says so through the variables HOLT_TEST_*.
 -- @module holt.node.under_test
+local addresses = require("holt.util.addresses")
 local cluster_settings = require("holt.cluster.settings")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -52,6 +53,21 @@ function M.data(path)
     return M.substitute(prefix, path)
   end
   return path
+end
+
+---The addresses of the spec's nodes, by the keys of those in their topology. In the process of the spec, the kit replaces this function.
+---@return table<string, string>|nil
+function M.addresses()
+  local text = os.getenv("HOLT_TEST_ADDRESSES")
+  return text and json.decode(text)
+end
+
+---The address to dial for one that a script or a setting names. Outside a spec it is the same.
+---@param address string
+---@return string
+function M.address(address)
+  local by_key = M.addresses()
+  return by_key and addresses.find(by_key, address) or address
 end
 
 ---`test.run` offers an address to a script before it knows whether that is a client. A client declines it.

@@ -4,7 +4,9 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-local folder
+local SHORT_PATH_MAX = 48 -- The path of a socket has at most 107 bytes. This leaves room for the name of a node.
+
+local folder, socket_folder
 local has_sockets = false -- whether its folder for control sockets is there
 
 ---Run a shell command and return what it prints.
@@ -17,11 +19,23 @@ end
 
 M.quote = require("holt.util.shell").quote
 
----A folder for the files of this spec. It is made at the first call and removed at the end of the spec.
+-- A new folder in `parent`, or in /tmp if that fails.
+local function make(parent)
+  return M.shell(("mktemp -d %s/holt-spec-XXXXXX 2>/dev/null || mktemp -d /tmp/holt-spec-XXXXXX"):format(M.quote(parent)))
+end
+
+---A folder for the files of this spec, in TMPDIR. It is made at the first call and removed at the end of the spec.
 ---@return string
 function M.path()
-  folder = folder or M.shell("mktemp -d /tmp/holt-spec-XXXXXX")
+  folder = folder or make((os.getenv("TMPDIR") or ""):match("^(/.-)/*$") or "/tmp")
   return folder
+end
+
+---A folder for the sockets of this spec: the same, unless its path is too long.
+---@return string
+function M.sockets()
+  socket_folder = socket_folder or (#M.path() <= SHORT_PATH_MAX and M.path() or make("/tmp"))
+  return socket_folder
 end
 
 ---Write a file into that folder, and return its path.
@@ -43,7 +57,7 @@ end
 ---@param env? table<string, string|false> More of them.
 ---@return table<string, string|false>
 function M.environment(env)
-  return tables.merged({ XDG_RUNTIME_DIR = M.path() }, env)
+  return tables.merged({ XDG_RUNTIME_DIR = M.sockets() }, env)
 end
 
 ---Where the control socket of a node lies in that environment.
@@ -51,10 +65,10 @@ end
 ---@return string
 function M.control_path(name)
   if not has_sockets then
-    os.execute("mkdir -p -m 700 " .. M.quote(M.path() .. "/holt"))
+    os.execute("mkdir -p -m 700 " .. M.quote(M.sockets() .. "/holt"))
     has_sockets = true
   end
-  return ("%s/holt/%s.sock"):format(M.path(), name)
+  return ("%s/holt/%s.sock"):format(M.sockets(), name)
 end
 
 ---@return boolean
@@ -65,8 +79,8 @@ end
 ---Remove the folder with all that is in it.
 function M.remove()
   if folder then
-    os.execute("rm -rf " .. M.quote(folder))
-    folder, has_sockets = nil, false
+    os.execute("rm -rf " .. M.quote(folder) .. " " .. M.quote(socket_folder or folder))
+    folder, socket_folder, has_sockets = nil, nil, false
   end
 end
 

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local incidents = require("holt.test.incidents")
 local links = require("holt.test.links")
 local lists = require("holt.util.lists")
 local node = require("holt.test.node")
@@ -24,13 +25,19 @@ local M = {}
 ---@field eval fun(self: holt.test.Group, code: string, timeout?: number): table<string, any> What each returns first.
 ---@field emit fun(self: holt.test.Group, subject: string, ...: any)
 ---@field wait_for fun(self: holt.test.Group, condition: string|function, timeout?: number): table<string, any>
----@field wait_output fun(self: holt.test.Group, pattern: string, timeout?: number): table<string, string>
+---@field wait_output fun(self: holt.test.Group, pattern: string, opts?: number|table): table<string, string>
 ---@field cut fun(self: holt.test.Group, other?: holt.test.Others, how?: { silent?: boolean, timeout?: number })
 ---@field heal fun(self: holt.test.Group, other?: holt.test.Others, opts?: { timeout?: number })
 ---@field delay fun(self: holt.test.Group, seconds: number, other?: holt.test.Others, opts?: { timeout?: number })
 ---@field settle fun(self: holt.test.Group, timeout?: number)
 local Group = {}
 M.Group = Group
+
+local function describe_unknown(name, names)
+  local near = options.nearest(name, names)
+  local hint = near and (", did you mean '%s'?"):format(near) or ""
+  return ("there is no node '%s'%s; there are: %s"):format(name, hint, table.concat(names, ", "))
+end
 
 Group.__index = function(self, key)
   local method = rawget(Group, key)
@@ -41,9 +48,7 @@ Group.__index = function(self, key)
   if self[1] and type(self[1][key]) == "function" then
     waiting.fail(("'%s' is a method of one node, not of a group; the nodes are: %s"):format(key, table.concat(names, ", ")))
   end
-  local near = options.nearest(key, names)
-  waiting.fail(("there is no node '%s'%s; there are: %s"):format(key, near and (", did you mean '" .. near .. "'?") or "",
-    table.concat(names, ", ")))
+  waiting.fail(describe_unknown(key, names))
 end
 
 ---A group of these nodes.
@@ -92,11 +97,23 @@ end
 
 -- --- Links, for nodes and groups --------------------------------------------------------------------------------
 
+-- A name that no node has is a slip, unless that node starts later.
+local function check_name(name)
+  local names = lists.pluck(lists.joined(node.all(), require("holt.node").all()), "name")
+  if name == "*" or lists.find(names, name) or links.ask("knows", name) then
+    return
+  elseif incidents.is_pedantic() then
+    waiting.fail(describe_unknown(name, names))
+  end
+  core.log("warn", describe_unknown(name, names))
+end
+
 -- The names of a node, of a group or list of nodes, or of nothing in particular: then all.
 local function names_of(what)
   if what == nil then
     return { "*" }
   elseif type(what) == "string" then
+    check_name(what)
     return { what }
   elseif getmetatable(what) == node.Node then
     if rawget(what, "_is_direct") then
@@ -120,13 +137,25 @@ local function skip_others(other, opts)
   return other, opts
 end
 
----Cut the links to other nodes. They end at once, and new ones are refused until `heal`.
+-- Whether test.up or test.run has started a node that is not among these.
+local function has_others(names)
+  for _, one in ipairs(node.all()) do
+    if not one._is_direct and not lists.find(names, one.name) then
+      return true
+    end
+  end
+  return false
+end
+
+---Cut the links to other nodes; the group of all nodes cuts each from each. Links end at once, and new ones are refused until `heal`.
 ---@param other? holt.test.Others Default all others.
 ---@param how? { silent?: boolean, timeout?: number } silent: links stay, and bytes are held up.
 local function cut(self, other, how)
   other, how = skip_others(other, how)
   how = options.check("cut", how, { silent = { "boolean" }, timeout = { "seconds" } })
-  links.ask_within(how.timeout, "cut", names_of(self), names_of(other), { is_hard = not how.silent })
+  local names = names_of(self)
+  local spares_group = other == nil and has_others(names)
+  links.ask_within(how.timeout, "cut", names, names_of(other), { is_hard = not how.silent, spared = spares_group and names or nil })
 end
 
 ---Let bytes pass again.

@@ -17,6 +17,7 @@ node = require("holt").node { transport = "memory" }
 
 ---@type holt.test.Node|nil
 local network
+local socket_count = 0
 
 ---Run a method of holt.test.Network, if a node has needed the network.
 ---@param timeout number|nil
@@ -43,17 +44,29 @@ end
 local Door = {}
 Door.__index = Door
 
+---An address that is the spec's own.
+---@param is_unix? boolean
+---@return string
+function M.free_address(is_unix)
+  if not is_unix then
+    return ports.address()
+  end
+  socket_count = socket_count + 1
+  return ("unix:%s/.link%d"):format(folder.sockets(), socket_count)
+end
+
 ---A new way to the node `name`. Connections wait until it opens.
 ---@param name string
+---@param is_unix? boolean
 ---@return holt.test.Door
-function M.door(name)
+function M.door(name, is_unix)
   if not (network and network:is_running()) then
-    network = node.launch({ name = "network", script = folder.write(".network.lua", SCRIPT), control = folder.path() .. "/.network",
+    network = node.launch({ name = "network", script = folder.write(".network.lua", SCRIPT), control = folder.sockets() .. "/.network",
       program = program.own })
     network.is_hidden = true
     network:wait_start()
   end
-  return setmetatable({ name = name, address = M.ask("door", name, ports.address()) }, Door)
+  return setmetatable({ name = name, address = M.ask("door", name, M.free_address(is_unix)) }, Door)
 end
 
 ---The node listens at `target` now.

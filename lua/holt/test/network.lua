@@ -1,9 +1,10 @@
---- The network between the nodes of a spec: TCP proxies that can be cut, healed and slowed down, pair by pair and way by way.
+--- The network between the nodes of a spec: proxies that can be cut, healed and slowed down, pair by pair and way by way.
 -- Each node listens behind a door and tells others the door's address. Who dials is read from the hello of the link; where it is
 -- encrypted, the system tells which process has the other end. The kit runs this module in a process of its own, so that a spec that
 -- is busy does not hold up the nodes; lua/holt/test/links.lua is its other half.
 -- @module holt.test.network
 local core = require("holt.core")
+local tables = require("holt.util.tables")
 local wait_queue = require("holt.util.wait_queue")
 local waiting = require("holt.test.waiting")
 
@@ -29,13 +30,14 @@ local SEGMENT = 0.005 -- seconds that one read takes on a link with limited band
 ---@field package held holt.WaitQueue The tasks that wait behind a cut.
 ---@field private doors table<string, table> By the name of the node.
 ---@field private pids table<integer, string> Names of nodes by process.
+---@field private dialers table<string, true> Names of the nodes that have dialled.
 local Network = {}
 Network.__index = Network
 
 ---@return holt.test.Network
 function M.new()
   return setmetatable({ cuts = {}, delays = {}, rates = {}, uplinks = {}, free_at = {}, counts = {}, doors = {}, pids = {}, pairs = {},
-    held = wait_queue.new(), connections = 0, resets = 0, allowances = {} }, Network)
+    held = wait_queue.new(), connections = 0, resets = 0, allowances = {}, dialers = {} }, Network)
 end
 
 -- --- Rules for pairs of nodes -----------------------------------------------------------------------------------
@@ -209,6 +211,9 @@ end
 local function serve(self, near, door)
   self.connections = self.connections + 1
   local first, dialer = greet(self, near)
+  if dialer then
+    self.dialers[dialer] = true
+  end
   local is_open = first and pass(self, dialer, door.name) and pass(self, door.name, dialer)
   while is_open and door.is_expected do
     door.changed:wait()
@@ -270,6 +275,13 @@ function Network:know(name, pid)
   self.pids[pid] = name
 end
 
+---Whether a node of this name has a door, or has dialled one.
+---@param name string
+---@return boolean
+function Network:knows(name)
+  return self.doors[name] ~= nil or self.dialers[name] ~= nil
+end
+
 ---Close all doors and end all connections.
 function Network:close()
   self.is_closed = true
@@ -304,12 +316,17 @@ end
 ---network that drops packets; with `is_hard` they end at once, and new ones are refused.
 ---@param from string[]
 ---@param to string[]
----@param given? { one_way?: boolean, is_hard?: boolean }
+---@param given? { one_way?: boolean, is_hard?: boolean, spared?: string[] } The ways among the nodes of `spared` stay as they are.
 function Network:cut(from, to, given)
   given = given or {}
+  local kept = {}
+  each_way(given.spared or {}, given.spared, true, function(a, b)
+    kept[a .. " " .. b] = find(self.cuts, a, b) or false
+  end)
   each_way(from, to, given.one_way, function(a, b)
     set(self.cuts, a, b, given.is_hard and "hard" or "silent")
   end)
+  tables.assign(self.cuts, kept)
   for pair in pairs(self.pairs) do
     local a, b = pair.names[1], pair.names[2]
     if find(self.cuts, a, b) == "hard" or find(self.cuts, b, a) == "hard" then

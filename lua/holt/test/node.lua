@@ -46,6 +46,8 @@ M.Node = Node
 ---@field env? table<string, string|false>
 ---@field prefix? string[] Words in front of the command.
 ---@field input? boolean
+---@field handover? fun(): table<string, string>|nil The variables with its part of the plan, for each start.
+---@field addresses? table<string, string> See holt.test.Program.
 ---@field program? string Default: `test.executable`.
 ---@field control? string Path of the control socket; default: in the folder of the spec.
 
@@ -62,7 +64,8 @@ local function command_of(self)
     command[#command + 1] = "--connect=" .. (type(target) == "table" and target:address() or target)
   end
   command = lists.joined(command, given.flags, given.args and given.args[1] and { "--" }, given.args)
-  command.env, command.input = merged(self.data_variables, { HOLT_TEST_ERRORS = incidents.path() }, given.env), given.input
+  command.env = merged(self.data_variables, { HOLT_TEST_ERRORS = incidents.path() }, given.handover and given.handover(), given.env)
+  command.input = given.input
   return command
 end
 
@@ -72,11 +75,19 @@ end
 ---@return holt.test.Node
 function M.launch(given, door)
   local self = setmetatable({ name = given.name, script = given.script, given = given, lines = {}, door = door }, Node)
-  self.is_node = true
-  self.control = given.control or folder.path() .. "/" .. given.name .. ".sock"
+  self.is_node, self.addresses = true, given.addresses
+  self.control = given.control or folder.sockets() .. "/" .. given.name .. ".sock"
   self.data_variables = data.variables(lists.joined(given.args, given.flags), given.env)
   self:relaunch()
   return self
+end
+
+---The nodes that the spec has started, also those that have ended.
+---@return holt.test.Node[]
+function M.all()
+  return lists.filter(program.all(), function(one)
+    return one.is_node and not one.is_hidden
+  end)
 end
 
 -- A request that runs `code` with the node of the kit as `node`, also if the script makes several.
@@ -119,6 +130,18 @@ function Node:wait_start(timeout)
   end
 end
 
+---In pedantic mode, wait until the script has started. The node's `start_timeout` is the limit. A crash meanwhile is an incident.
+---@param self holt.test.Node
+function M.wait_script(self)
+  while incidents.is_pedantic() do
+    local status = self:request({ op = "status" })
+    if not status or status.started ~= false then
+      return
+    end
+    core.sleep(PAUSE)
+  end
+end
+
 ---Runs after each end of the process.
 ---@protected
 function Node:ended()
@@ -139,6 +162,7 @@ function Node:restart(opts)
   end
   self:relaunch()
   self:wait_start(timeout)
+  M.wait_script(self)
 end
 
 ---The first half of `restart`: the process is there, the node does not answer yet.

@@ -14,6 +14,7 @@ local CLAIM = "127.104.%d.%d:14999"
 local ATTEMPTS = 1000
 
 local claims = {} -- in the order of their making
+local is_avoided = {}
 
 -- The ports that the system chooses from.
 local function ephemeral_range()
@@ -24,6 +25,9 @@ end
 
 -- The claim comes first: a trial listener must not get in the way of the port's owner.
 local function claim(port)
+  if is_avoided[port] then
+    return nil, "a topology names it"
+  end
   local socket, err = core.udp(CLAIM:format(port >> 8, port & 255), false)
   if not socket then
     return nil, err
@@ -83,6 +87,12 @@ function M.prefer(port)
     return port
   end
   return M.reserve(1)
+end
+
+---Never reserve the port of this address. A dial of it leads to the node that has it in a topology.
+---@param address string
+function M.avoid(address)
+  is_avoided[tonumber(address:match(":(%d+)$")) or 0] = true
 end
 
 ---How many ports are reserved.

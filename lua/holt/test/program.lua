@@ -4,7 +4,9 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local folder = require("holt.test.folder")
 local incidents = require("holt.test.incidents")
+local json = require("holt.json")
 local lists = require("holt.util.lists")
+local options = require("holt.util.options")
 local tables = require("holt.util.tables")
 local waiting = require("holt.test.waiting")
 
@@ -12,7 +14,7 @@ local M = {}
 
 ---Variables for every program besides those of this process; false removes one.
 ---@type table<string, string|false>
-M.environment = { HOLT_LAUNCHED = false, HOLT_CONTROL = false, HOLT_TOPOLOGY = false, HOLT_DATA = false }
+M.environment = { HOLT_LAUNCHED = false, HOLT_CONTROL = false, HOLT_TOPOLOGY = false, HOLT_DATA = false, HOLT_PLAN = false }
 
 -- Processes that a program has started may hold its output after its end: so many seconds their lines are waited for.
 local LAST_LINES_MAX = waiting.scaled(1)
@@ -31,6 +33,8 @@ local started = {}
 ---@field name string
 ---@field process table See holt.core.spawn.
 ---@field lines { which: "stdout"|"stderr", text: string }[] What it has printed.
+---@field addresses? table<string, string> Where the nodes of its topology are dialled, by the keys of their addresses in the topology.
+---@field package earlier_lines integer How many of the lines its earlier processes have printed.
 ---@field private readers holt.Task[]
 ---@field is_paused boolean
 ---@field is_node? boolean
@@ -93,6 +97,18 @@ function M.on_terminal(command)
   return { "script", "-qefc", line, "/dev/null", input = true, env = env, directory = command.directory, name = name }
 end
 
+---The `addresses` of all programs; the latest win.
+---@param own? table<string, string> These win over all.
+---@return table<string, string>|nil
+function M.addresses(own)
+  local all = {}
+  for _, one in ipairs(started) do
+    tables.assign(all, one.addresses or {})
+  end
+  tables.assign(all, own or {})
+  return next(all) and all
+end
+
 ---Start the process of a program that is new, or whose last process has ended.
 ---@param self holt.test.Program
 ---@param command table As for holt.core.spawn.
@@ -107,14 +123,17 @@ function M.launch(self, command)
     env[name] = type(value) == "number" and tostring(value) or value
   end
   if env.HOLT_SOCKETS == nil then -- verbs find the nodes of this spec, and no others
-    env.HOLT_SOCKETS = (env.XDG_RUNTIME_DIR or folder.path()) .. "/holt"
+    env.HOLT_SOCKETS = (env.XDG_RUNTIME_DIR or folder.sockets()) .. "/holt"
   end
+  local addresses = M.addresses(self.addresses)
+  env.HOLT_TEST_ADDRESSES = addresses and json.encode(addresses)
   command.env = env
   local process, err = core.spawn(command)
   if not process then
     waiting.fail(("cannot start %s: %s"):format(command[1], err.message))
   end
   self.process, self.is_paused, self.is_end_known = process, false, false
+  self.earlier_lines = #self.lines
   self.readers = { core.go(gather, self, process.stdout, "stdout"), core.go(gather, self, process.stderr, "stderr") }
   if not self.is_listed then
     self.is_listed = true
@@ -315,15 +334,24 @@ end
 
 ---Wait until it has printed something.
 ---@param pattern string A Lua pattern.
----@param opts? holt.Timeout
+---@param opts? number|{ timeout?: number, since_restart?: boolean } since_restart: only what the present process has printed.
 ---@return string match Or the first capture.
 function Program:wait_output(pattern, opts)
+  local skipped = 0
+  if type(opts) == "table" and opts.since_restart ~= nil then
+    opts = options.check("program:wait_output", opts, { timeout = { "seconds" }, since_restart = { "boolean" } })
+    skipped = opts.since_restart and self.earlier_lines or 0
+    opts = opts.timeout
+  end
   local timeout = arguments.unwrap_timeout("program:wait_output", opts)
+  local function search()
+    return table.concat(lists.pluck(self.lines, "text"), "\n", skipped + 1):match(pattern)
+  end
   return waiting.until_true(function()
-    local found = self:output():match(pattern)
+    local found = search()
     if not found and not self:is_running() then
       M.reap(self)
-      found = self:output():match(pattern)
+      found = search()
       if not found then
         waiting.fail(("%s %s and never printed %q"):format(self.name, self:describe_end(), pattern))
       end

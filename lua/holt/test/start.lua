@@ -1,16 +1,20 @@
 --- Starts nodes for a spec: one, or those of a topology.
 -- @module holt.test.start
+local addresses = require("holt.util.addresses")
 local arguments = require("holt.util.arguments")
 local config = require("holt.node.config")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
+local handover = require("holt.topology.handover")
 local links = require("holt.test.links")
 local lists = require("holt.util.lists")
 local literal = require("holt.util.literal")
 local merged = require("holt.util.tables").merged
 local node = require("holt.test.node")
 local options = require("holt.util.options")
+local paths = require("holt.util.paths")
+local planned = require("holt.topology.addresses")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local records = require("holt.script.records")
@@ -55,9 +59,7 @@ local serial = 0 -- of the files that are written for topologies
 
 -- The nodes that run, in the order of their start.
 local function started()
-  return lists.filter(program.all(), function(one)
-    return getmetatable(one) == node.Node and not one.is_hidden and one:is_running()
-  end)
+  return lists.filter(node.all(), node.Node.is_running)
 end
 
 local function free_name()
@@ -90,83 +92,48 @@ local function variables(given)
   return env
 end
 
----@class holt.test.Plan
----@field name string
----@field script string
----@field wants string[] Names of nodes that it dials.
----@field connect string[] Addresses that it dials besides.
----@field listen boolean
----@field is_client? boolean
----@field only_dials? boolean As for a client, its door leads nowhere, and only tells the network which process it is.
----@field args? string[]
----@field env? table<string, string>
----@field input? boolean
----@field options? table Those that win over the topology and the script.
----@field own_options? table Those of the topology.
----@field timeout? number
----@field topology? string The file that has more options for it.
+local function check_unused(name)
+  if lists.find_by(started(), "name", name) then
+    waiting.fail(("a node called '%s' runs already; give the new node another name"):format(name))
+  end
+end
 
--- Start the processes of all plans, then wait until they answer. Doors come first, so that nodes can dial those that start later.
-local function start(plans, timeout)
-  local doors, list = {}, {}
-  for _, other in ipairs(started()) do
-    doors[other.name] = other.door
+-- Start the process of a node. The door of one that does not listen leads nowhere, and only tells the network which process it is.
+---@param command holt.test.Command
+---@param door? holt.test.Door
+---@param role "listens"|"dials"|"client"
+local function launch(command, door, role)
+  command.env, command.control = folder.environment(command.env), folder.control_path(command.name)
+  if role == "client" then
+    table.insert(command.flags, "--client")
+  elseif role == "listens" and door then
+    table.insert(command.flags, "--advertise=" .. door.address)
+    command.listen = { links.free_address(door.address:find("^unix:") ~= nil) }
   end
-  for _, plan in ipairs(plans) do
-    if lists.find_by(started(), "name", plan.name) then
-      waiting.fail(("a node called '%s' runs already; give the new node another name"):format(plan.name))
-    end
-    doors[plan.name] = plan.listen and links.door(plan.name) or nil
-  end
-  for i, plan in ipairs(plans) do
-    local connect = { table.unpack(plan.connect) }
-    for _, name in ipairs(plan.wants) do
-      connect[#connect + 1] = doors[name].address
-    end
-    local door = plan.listen and doors[plan.name] or nil
-    local only_dials = plan.is_client or plan.only_dials
-    local listens = door and not only_dials or nil
-    local flags = { plan.is_client and "--client" or listens and "--advertise=" .. door.address }
-    flags[#flags + 1] = plan.topology and "--topology=" .. plan.topology or nil
-    list[i] = node.launch({
-      name = plan.name,
-      script = plan.script,
-      listen = listens and { ports.address() },
-      connect = connect,
-      flags = flags,
-      args = plan.args,
-      env = folder.environment(merged(variables(merged(quick(plan.own_options), plan.options)), plan.env)),
-      input = plan.input,
-      control = folder.control_path(plan.name),
-    }, door)
-    list[i].wants, list[i].is_client = plan.wants, plan.is_client
-  end
-  for _, one in ipairs(list) do
-    one:wait_start(timeout)
-  end
-  return list
+  local one = node.launch(command, door)
+  one.is_client = role == "client"
+  return one
 end
 
 -- --- One node ---------------------------------------------------------------------------------------------------
 
--- What `connect` says, as names of nodes of the kit and as addresses.
+-- What `connect` says: the addresses, and the names of those nodes among them that have a door.
 local function targets(connect)
-  local wants, addresses = {}, {}
+  local list, wants = {}, {}
   if type(connect) == "string" or getmetatable(connect) == node.Node then
     connect = { connect }
   end
-  for _, target in ipairs(connect or {}) do
+  for i, target in ipairs(connect or {}) do
     if getmetatable(target) ~= node.Node then
-      addresses[#addresses + 1] = target
+      list[i] = target
     elseif target.is_client then
       waiting.fail(("node %s is a client, which does not listen; connect to a member"):format(target.name))
-    elseif target.door then
-      wants[#wants + 1] = target.name
     else
-      addresses[#addresses + 1] = target:address()
+      list[i] = (lists.find_by(started(), "name", target.name) or target):address()
+      wants[#wants + 1] = target.door and target.name
     end
   end
-  return wants, addresses
+  return list, wants
 end
 
 ---Start one node, and wait until it answers and has a link to each running node in `connect`; a client, until a member serves it.
@@ -183,22 +150,19 @@ function M.run(script, given)
   elseif not file then
     waiting.fail(("there is no script %s; test.write(\"name.lua\", text) makes one from a text"):format(script))
   end
-  local wants, addresses = targets(given.connect)
-  if given.client and #wants + #addresses == 0 then
+  local connect, wants = targets(given.connect)
+  if given.client and #connect == 0 then
     waiting.fail("test.run: a client needs a member to dial, as in { client = true, connect = nodes.n1 }")
   end
-  local one = start({ {
-    name = given.name or free_name(),
-    script = script,
-    wants = wants,
-    connect = addresses,
-    listen = given.listen ~= false or given.client,
-    is_client = given.client,
-    args = given.args,
-    env = merged(given.env, { HOLT_TEST_LISTEN = "1" }),
-    input = given.input,
-    options = given.options,
-  } }, given.timeout)[1]
+  local name = given.name or free_name()
+  check_unused(name)
+  local env = merged(variables(merged(QUICK, given.options)), given.env, { HOLT_TEST_LISTEN = "1" })
+  local has_door = given.listen ~= false or given.client
+  local door = has_door and links.door(name, env.HOLT_TRANSPORT == "unix") or nil
+  local command = { name = name, script = script, connect = connect, flags = {}, args = given.args, env = env, input = given.input }
+  local one = launch(command, door, given.client and "client" or "listens")
+  one.wants = wants
+  one:wait_start(given.timeout)
   if #wants > 0 then
     settle.wait(M.running, given.timeout, "links")
   end
@@ -234,7 +198,7 @@ function M.direct(given)
   local command = setmetatable({ -- a spec may change `given` before a restart
     script = given.file or folder.write(given.name .. ".lua", given.script or BARE_SCRIPT),
     listen = listen and { listen } or {},
-    control = given.control and folder.path() .. "/" .. given.control .. ".sock",
+    control = given.control and folder.sockets() .. "/" .. given.control .. ".sock",
     env = next(added) and merged(given.env, added),
   }, { __index = given, __newindex = given })
   local one = node.launch(command)
@@ -245,6 +209,8 @@ end
 
 -- --- A topology -------------------------------------------------------------------------------------------------
 
+local NO_PORTS = { host = "spec.invalid", base_port = 1 } -- No script dials these addresses by chance.
+
 -- A topology as holt.topology gives it, from a path or a table, and the path of a file with the options of its nodes. In a table the
 -- ports may be left out.
 local function resolve(what, env)
@@ -252,7 +218,7 @@ local function resolve(what, env)
   if type(what) == "string" then
     plan, err = topology.load(what, merged(program.environment, env))
   elseif type(what) == "table" then
-    plan, err = topology.resolve(merged({ base_port = 1 }, what), "the topology")
+    plan, err = topology.resolve(merged(not what.base_port and NO_PORTS or {}, what), "the topology")
   else
     waiting.fail(("test.up: expected the path of a topology file or a table, got %s"):format(type(what)))
   end
@@ -287,6 +253,31 @@ local function free_http_address(one, chosen)
   return chosen[port] ~= port and ("%s:%d"):format(host, chosen[port]) or nil
 end
 
+-- A door for each node by its name; and the address of that door by the key of each address that the topology has for the node.
+local function open_doors(plan)
+  local doors, by_key = {}, {}
+  for _, one in ipairs(plan.nodes) do
+    check_unused(one.name)
+    doors[one.name] = links.door(one.name, (one.env.HOLT_TRANSPORT or one.options.transport) == "unix")
+    for _, address in ipairs(lists.joined(one.listen, planned.of(one, "listen"), planned.of(one, "advertise"))) do
+      by_key[addresses.key(address)] = doors[one.name].address
+      ports.avoid(address)
+    end
+  end
+  return doors, by_key
+end
+
+-- The names of the nodes that one dials: by its topology, or by its script so far.
+local function dialled(one, list)
+  local is_dialled, status = lists.set(one.given.connect), one:status()
+  for _, peer in ipairs(status and status.peers or {}) do
+    is_dialled[peer.address or ""] = true
+  end
+  return lists.pluck(lists.filter(list, function(other)
+    return other ~= one and is_dialled[other:address()]
+  end), "name")
+end
+
 ---Start the nodes of a topology, as `holt up` does but on free ports, and wait until all have their links; those of a cluster, until it
 ---has a leader and serves its clients.
 ---@param what string|table Path of a topology file, or what such a file returns.
@@ -296,38 +287,34 @@ function M.up(what, given)
   given = options.check("test.up", given, UP_RULES)
   local env = merged(variables(given.options or {}), given.env)
   local plan, path = resolve(what, env)
-  local by_address, plans, http_ports = {}, {}, {}
+  local text, list, http_ports = paths.read(path), {}, {}
   for _, one in ipairs(plan.nodes) do
-    if one.listen[1] then
-      by_address[one.listen[1]] = one.name
-    end
+    one.env = merged(variables(merged(quick(one.options), given.options)), one.env, given.env, data.variables(given.args, given.env), {
+      HOLT_DATA = env.HOLT_DATA or data.substitute(one, given.env or {}, type(what) == "table"),
+      HOLT_HTTP = env.HOLT_HTTP or free_http_address(one, http_ports),
+      HOLT_KEYS = one.grant and data.keys(one.grant),
+    })
   end
+  local doors, by_key = open_doors(plan)
   for i, one in ipairs(plan.nodes) do
-    local wants, addresses = {}, {}
-    for _, address in ipairs(one.connect) do
-      table.insert(by_address[address] and wants or addresses, by_address[address] or address)
+    local command = { name = one.name, script = one.script, connect = {}, flags = { "--topology=" .. path }, args = given.args or one.args,
+      env = one.env, addresses = by_key }
+    function command.handover() -- After the spec has rewritten the file, a restarted node reads its options there.
+      return paths.read(path) == text and handover.variables(one) or nil
     end
-    local place = env.HOLT_DATA or data.substitute(one, given.env or {}, type(what) == "table")
-    plans[i] = {
-      name = one.name,
-      script = one.script,
-      wants = wants,
-      connect = addresses,
-      listen = true,
-      is_client = one.is_client,
-      only_dials = not one.listen[1],
-      args = given.args or one.args,
-      env = merged(one.env, given.env, data.variables(given.args, given.env), {
-        HOLT_DATA = place,
-        HOLT_HTTP = env.HOLT_HTTP or free_http_address(one, http_ports),
-        HOLT_KEYS = one.grant and data.keys(one.grant),
-      }),
-      options = given.options,
-      own_options = one.options,
-      topology = path,
-    }
+    for j, address in ipairs(planned.of(one, "connect")) do -- A node of an older release does not map them itself.
+      command.connect[j] = addresses.find(by_key, address) or address
+    end
+    local role = one.listen[1] and "listens" or "dials"
+    list[i] = launch(command, doors[one.name], one.is_client and "client" or role)
   end
-  local list = start(plans, given.timeout)
+  for _, one in ipairs(list) do
+    one:wait_start(given.timeout)
+  end
+  for _, one in ipairs(list) do
+    node.wait_script(one)
+    one.wants = dialled(one, list)
+  end
   settle.wait(M.running, given.timeout, "start")
   return group.new(list)
 end
@@ -343,11 +330,12 @@ local function caller_source()
   return caller and caller.source or ""
 end
 
----Nodes that the spec makes with holt.node get the same quick options, and keep out of real data folders too.
+---Nodes that the spec makes with holt.node get the same quick options, and keep away from real data folders and nodes too.
 function M.quicken()
   local holt = require("holt")
   local new = holt.node
   under_test.inherited_data = os.getenv("HOLT_DATA")
+  under_test.addresses = program.addresses
   function holt.node(given)
     if given == nil or type(given) == "table" then
       given = merged(QUICK, given)

@@ -2,22 +2,15 @@
 -- @module holt.topology.addresses
 local lists = require("holt.util.lists")
 local rows = require("holt.topology.rows")
+local spellings = require("holt.util.addresses")
 
 local M = {}
-
-local IS_THIS_MACHINE = lists.set({ "", "localhost", "127.0.0.1", "0.0.0.0", "[::]", "[::1]" })
 
 ---One spelling for all that reach the same port of this machine, or the same path.
 ---@param address string
 ---@return string
 function M.canonical(address)
-  local host, port = address:lower():match("^([^/]*):0*(%d+)$")
-  if not host then
-    return (address:gsub("^unix:", ""):gsub("^%./+", ""))
-  elseif IS_THIS_MACHINE[host] then
-    return ":" .. port
-  end
-  return host .. ":" .. port
+  return (spellings.key(address):gsub("^%*:", "127.0.0.1:"))
 end
 
 ---An option with addresses as the node gets it: a variable of its `env` wins over the file.

@@ -197,7 +197,7 @@ function Program:resume() end
 
 ---Wait until it has printed something.
 ---@param pattern string A Lua pattern.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart`: read only the output of the present process.
 ---@return string match The match, or its first capture.
 function Program:wait_output(pattern, options) end
 
@@ -330,11 +330,12 @@ function Group:wait_for(condition, options) end
 
 ---Wait until each node has printed something.
 ---@param pattern string A Lua pattern.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart`: read only the output of the present processes.
 ---@return table<string, string> matches The matches by name.
 function Group:wait_output(pattern, options) end
 
----End the links between this group and other nodes, and refuse new ones until `heal`.
+---End the links between this group and other nodes, and refuse new ones until `heal`. The links inside the group stay. The group of all
+---nodes of `test.up` and `test.run` cuts each from each.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
 ---@param options? { silent?: boolean, timeout?: number } `silent`: links stay, and their bytes are held up.
 ---@overload fun(self: holt.TestGroup, options: { silent?: boolean, timeout?: number })
