@@ -118,6 +118,26 @@ local function parse(variable, text, rule)
   return text
 end
 
+---The variables that give these options.
+---@param values table<string, any>
+---@return table<string, string>|nil variables
+---@return string? name Of an option that no variable can hold.
+function M.as_variables(values)
+  local variables = {}
+  for name, value in pairs(values) do
+    if type(value) == "table" then
+      if #value == 0 or (M.rules[name] or {})[1] == "table" then
+        return nil, name
+      end
+      value = table.concat(value, ",")
+    elseif type(value) == "boolean" then
+      value = value and "1" or "0"
+    end
+    variables["HOLT_" .. name:upper()] = tostring(value)
+  end
+  return variables
+end
+
 -- What HOLT_NAME, HOLT_LISTEN and their like say.
 local function from_environment()
   local values = {}

@@ -9,7 +9,6 @@ local group = require("holt.test.group")
 local handover = require("holt.topology.handover")
 local links = require("holt.test.links")
 local lists = require("holt.util.lists")
-local literal = require("holt.util.literal")
 local merged = require("holt.util.tables").merged
 local node = require("holt.test.node")
 local options = require("holt.util.options")
@@ -81,15 +80,8 @@ end
 
 -- Options of holt.node as variables of the environment, which win over a topology and a script.
 local function variables(given)
-  local env = {}
-  for name, value in pairs(given) do
-    if type(value) == "table" and (#value == 0 or config.rules[name] and config.rules[name][1] == "table") then
-      waiting.fail(("option '%s' is a table: write it into the script, or into the options of a topology"):format(name))
-    end
-    env["HOLT_" .. name:upper()] = type(value) == "table" and table.concat(value, ",") or value == true and "1" or value == false and "0"
-      or tostring(value)
-  end
-  return env
+  local env, name = config.as_variables(given)
+  return env or waiting.fail(("option '%s' is a table: write it into the script, or into the options of a topology"):format(name))
 end
 
 local function check_unused(name)
@@ -227,19 +219,9 @@ local function resolve(what, env)
   elseif type(what) == "string" then
     return plan, what
   end
-  local nodes = {}
-  for i, one in ipairs(plan.nodes) do
-    nodes[i] = { name = one.name, options = one.options, client = one.is_client, connect = one.is_client and one.connect or nil }
-    if not one.listen[1] then
-      nodes[i].listen = false
-    end
-  end
-  local ok, text = pcall(literal.of, nodes, "nodes")
-  if not ok then
-    waiting.fail(text)
-  end
+  local ok, text = pcall(handover.file_text, plan)
   serial = serial + 1
-  return plan, folder.write((".topology%d.lua"):format(serial), ("return { script = 'none', base_port = 1, nodes = %s }"):format(text))
+  return plan, folder.write((".topology%d.lua"):format(serial), ok and text or waiting.fail(text))
 end
 
 -- Another address for a node whose `http` port is taken, or nil. Nodes that share a port find the same one in `chosen`.
@@ -259,7 +241,7 @@ local function open_doors(plan)
   for _, one in ipairs(plan.nodes) do
     check_unused(one.name)
     doors[one.name] = links.door(one.name, (one.env.HOLT_TRANSPORT or one.options.transport) == "unix")
-    for _, address in ipairs(lists.joined(one.listen, planned.of(one, "listen"), planned.of(one, "advertise"))) do
+    for _, address in ipairs(planned.all(one)) do
       by_key[addresses.key(address)] = doors[one.name].address
       ports.avoid(address)
     end

@@ -25,13 +25,20 @@ function M.of(node, option)
   return node[option] or rows.listed(node.options[option])
 end
 
----The names of the nodes, by the canonical spelling of each address at which the file says that they can be reached.
+---Each address at which the file says that a node can be reached.
+---@param node holt.PlannedNode
+---@return string[]
+function M.all(node)
+  return lists.joined(node.listen, M.of(node, "listen"), M.of(node, "advertise"))
+end
+
+---The names of the nodes, by the canonical spelling of each of their addresses.
 ---@param nodes holt.PlannedNode[]
 ---@return table<string, string>
 function M.owners(nodes)
   local names = {}
   for _, node in ipairs(nodes) do
-    for _, address in ipairs(lists.joined(node.listen, M.of(node, "listen"), M.of(node, "advertise"))) do
+    for _, address in ipairs(M.all(node)) do
       local spelling = M.canonical(address)
       names[spelling] = names[spelling] or node.name
     end

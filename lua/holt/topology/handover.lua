@@ -1,11 +1,10 @@
 --- How a launcher hands a node its part of the plan, so that the node need not evaluate the file to the same result.
 --
--- The variable HOLT_PLAN holds a Lua table as text, or `@` and the path of a file with that text. A node of an earlier release ignores it.
+-- The variable HOLT_PLAN holds a Lua table as text. A node of an earlier release ignores it.
 -- Options that cannot be written as text stay behind, and the node takes them from the topology file.
 -- @module holt.topology.handover
 local lists = require("holt.util.lists")
 local literal = require("holt.util.literal")
-local paths = require("holt.util.paths")
 local plans = require("holt.topology.plan")
 
 local M = {}
@@ -64,25 +63,27 @@ function M.variables(node)
   return { [M.VARIABLE] = literal.of(M.of(node)) }
 end
 
----The variables for a node that has no topology file. Raises if an option holds a function.
----@param node holt.PlannedNode
----@param write fun(text: string): string Keeps the text in a file, and gives its path.
----@return table<string, string>
-function M.variables_without_file(node, write)
-  local settings = literal.of(plans.settings(node), node.name .. ".options")
-  local text = ("{ settings = %s, own_cluster = %s, unsent = {} }"):format(settings, literal.of(node.own_cluster))
-  return { [M.VARIABLE] = "@" .. write(text) }
+---The text of a topology file with the options of a plan that was given as a table. Raises if an option holds a function.
+---@param plan holt.Plan
+---@return string
+function M.file_text(plan)
+  local rows = {}
+  for i, node in ipairs(plan.nodes) do
+    rows[i] = { name = node.name, options = node.options, client = node.is_client }
+    if node.is_client then
+      rows[i].connect = node.connect
+    elseif not node.listen[1] then
+      rows[i].listen = false
+    end
+  end
+  return ("return { script = 'none', base_port = 1, nodes = %s }"):format(literal.of(rows, "nodes"))
 end
 
 ---What the launcher of this process has handed over for the node of this name; nil if nothing.
 ---@param name? string
 ---@return holt.Handover|nil
 function M.received(name)
-  local text = os.getenv(M.VARIABLE) or ""
-  if text:sub(1, 1) == "@" then
-    text = paths.read(text:sub(2)) or ""
-  end
-  local chunk = load("return " .. text, "=" .. M.VARIABLE, "t", {})
+  local chunk = load("return " .. (os.getenv(M.VARIABLE) or ""), "=" .. M.VARIABLE, "t", {})
   local found = chunk and select(2, pcall(chunk))
   if type(found) ~= "table" or type(found.settings) ~= "table" or type(found.unsent) ~= "table" then
     return nil
