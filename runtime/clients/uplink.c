@@ -5,9 +5,11 @@
  * with events that it has not passed on, so the next member gets the latest events again.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
  * its member says was lost, or doubtful (server/takeover.c).
+ * - An origin may have restarted since the client last heard it. Its new boot then takes over the doubt.
  * - An event of a group may come twice after a move, or behind a copy for a plain listener. So the client
  * remembers separately what it was chosen for. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "base/rand.h"
@@ -60,6 +62,7 @@ struct position {
   uint64_t from, to; /* above the first, up to the second; 0: the origin is newer than the connection */
   bool is_bounded;   /* an event from after the return has come */
   bool is_doubted;   /* the member has said DOUBT, so they are a gap */
+  bool is_successor; /* it is newer than the connection, but an earlier boot of its name is not */
 };
 
 static struct position *position_of(struct holt_origin *origin) {
@@ -202,11 +205,24 @@ static void note_gap(struct holt_uplink *uplink, const struct holt_origin *origi
 /* The numbers up to this one may have passed during the absence, too. */
 static void extend_doubt(struct holt_uplink *uplink, struct holt_origin *origin, uint64_t number) {
   struct position *position = position_of(origin);
-  if (position->to == 0) return;
+  if (position->to == 0 && !position->is_successor) return;
   if (number > position->to) position->to = number;
   if (!position->is_doubted) return;
   note_gap(uplink, origin, position->to - position->from);
   position->from = position->to;
+}
+
+/* If no boot of this name has been heard since the absence, the first numbers of the new one may lie in it.
+ */
+static void succeed_namesakes(struct holt_uplink *uplink, struct holt_origin *origin) {
+  bool has_namesake = false, is_doubted = true;
+  for (struct holt_origin *other = NULL; (other = holt_events_next_origin(uplink->events, other)) != NULL;) {
+    if (other == origin || strcmp(other->name, origin->name) != 0) continue;
+    if (position_of(other)->is_bounded) return;
+    has_namesake = true;
+    is_doubted = is_doubted && position_of(other)->is_doubted;
+  }
+  if (has_namesake) *position_of(origin) = (struct position){.is_successor = true, .is_doubted = is_doubted};
 }
 
 static void on_arrival(void *arg, struct holt_origin *origin, uint64_t number, uint64_t age_ms) {
@@ -218,6 +234,7 @@ static void on_arrival(void *arg, struct holt_origin *origin, uint64_t number, u
   }
   uplink->heard_ms = now;
   if (position_of(origin)->is_bounded) return;
+  if (origin->highest == 0 && uplink->connections > 1) succeed_namesakes(uplink, origin);
   extend_doubt(uplink, origin, number - 1);
   position_of(origin)->is_bounded = age_ms < now - uplink->up_ms;
 }

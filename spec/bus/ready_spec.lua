@@ -48,7 +48,7 @@ describe("the first events of a node that has waited for its peers", function()
     ["after a slow start"] = "holt.sleep(3)",
     ["after they have waited for peers too"] = "assert(node:ready { peers = 1 })",
   }) do
-    it("reach a mesh whose nodes listen " .. when .. " #slow", function()
+    it("reach a mesh whose nodes listen " .. when, function()
       local file = script({ OPTIONS = "{}", PEERS = 2, WAIT = wait })
       test.sim("a mesh", { script = file, nodes = MESH, seeds = 10 }, both_hear_and_no_gap)
     end)
@@ -59,17 +59,17 @@ describe("the first events of a node that has waited for its peers", function()
     test.sim("a chain", { script = file, nodes = CHAIN, seeds = 3 }, both_hear_and_no_gap)
   end)
 
-  it("reach slow members from a member #slow", function()
+  it("reach slow members from a member", function()
     local file = script({ OPTIONS = "{ cluster = { members = 3 } }", PEERS = 2, WAIT = "holt.sleep(6)" })
     test.sim("members", { script = file, nodes = MESH, seeds = 5 }, both_hear_and_no_gap)
   end)
 
-  it("reach slow members from a client #slow", function()
+  it("reach slow members from a client", function()
     local file = script({ OPTIONS = "{ cluster = { members = 2 } }", PEERS = 1, WAIT = "holt.sleep(6)" })
     test.sim("a client", { script = file, nodes = WITH_CLIENT, seeds = 5 }, both_hear_and_no_gap)
   end)
 
-  it("reach a mesh of real processes #slow", function()
+  it("reach a mesh of real processes", function()
     local wait = "if node.name == 'a' then node:ready { peers = 2 } end"
     test.real("a mesh", { script = script({ OPTIONS = "{}", PEERS = 2, WAIT = wait }), nodes = MESH }, both_hear)
   end)
