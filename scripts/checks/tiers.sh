@@ -6,7 +6,7 @@ CONFORMANCE='spec/outside/conformance/[a-z]+_conformance_spec.lua' # needs only 
 slow=(
   'scripts/checks/raft-bugs' 'spec/fuzz/.*'
   'examples/(bugs|cache|gateway|orders)/[a-z]+_spec.lua'
-  'spec/bus/(crowd|delivery|graphs|host_names|links)_spec.lua'
+  'spec/bus/(crowd|delivery|graphs|host_names|links)_spec.lua' 'spec/bus/ready_spec.lua' 'spec/clients/all_members_restart_spec.lua'
   'spec/cli/(bad_input|commands|import|queue_cli|repl|shell|shell_verbs|up|verb_convention)_spec.lua'
   'spec/clients/(offline_disk|again_(changes|held|jobs|maps|objects|remote)|client_(fleet|histories|idle|machines|kit|rights|starved|verbs|workers))_spec.lua'
   'spec/clients/guaranteed_events_spec.lua'
