@@ -73,6 +73,11 @@ local function wait_draining(...)
   end
 end
 
+-- A signal within half a second counts as an echo of the first.
+local function outlast_echo()
+  core.sleep(0.6)
+end
+
 describe("the stop of holt up", function()
   local CLUSTER = "drain_timeout = 60, data = 'data/{name}', cluster = { members = 3 }"
   local SHOP = [[
@@ -115,14 +120,33 @@ describe("the stop of holt up", function()
     assert.equal(0, (up:stop()))
   end)
 
+  it("does not wait for a stream of calls to end", function()
+    write([[
+      if node.name == "a" then
+        node:serve("price", function() holt.sleep(0.2) served = true end)
+      else
+        for _ = 1, 20 do
+          holt.go(function()
+            while true do
+              local _, err = node:call("price")
+              if err then holt.sleep(0.02) end
+            end
+          end)
+        end
+      end
+    ]], "'a', 'b'", "drain_timeout = 600")
+    local up = start()
+    nodes.wait_until(function() return eval("a", "served == true") end)
+    assert.equal(0, (up:stop()))
+    assert.matches("^. hook\n. hook\n$", notes())
+  end)
+
   it("ends at once with a second signal", function()
     local up = start_job()
     up.process:kill("INT")
     wait_draining("a", "b", "c")
-    nodes.wait_until(function() -- A signal within half a second counts as an echo of the first.
-      up.process:kill("INT")
-      return not up:is_running()
-    end)
+    outlast_echo()
+    up.process:kill("INT")
     assert.equal(1, (up:wait()))
     assert.equal("a begun\n", notes())
   end)
@@ -226,13 +250,37 @@ describe("a hang-up", function()
     assert.matches("b hook", notes())
   end)
 
+  it("lets holt bench remove its folder", function()
+    local function has_folder()
+      return require("holt.file").list(nodes.folder() .. "/scratch")[1] ~= nil
+    end
+    assert(os.execute("mkdir " .. nodes.folder() .. "/scratch"))
+    local bench = nodes.holt({ env = { TMPDIR = nodes.folder() .. "/scratch" }, "bench", "journal", "--seconds=100" })
+    nodes.wait_until(has_folder)
+    assert.equal(1, (bench:stop("HUP")))
+    assert.is_false(has_folder())
+  end)
+
+  it("lets holt test remove the folder of its spec", function()
+    nodes.write("waits_spec.lua", [[
+      it("waits", function()
+        io.stderr:write("in ", require("holt.test").folder(), ";\n")
+        require("holt").sleep(600)
+      end)
+    ]])
+    local test = nodes.holt(command("test", "waits_spec.lua"))
+    local folder = test:wait_output("in /[^\n]+;"):match("(/.+);")
+    assert.equal(1, (test:stop("HUP")))
+    assert.is_nil((io.open(folder)))
+  end)
+
   it("is no second request to stop", function()
     write("holt.on_stop(function() note('waits') await('go') end)", "'a'", "drain_timeout = 60")
     local up = start()
     wait_started("a")
     up.process:kill("HUP")
     wait_note("a waits")
-    eval("a", "require('holt').sleep(0.6)") -- A signal within half a second counts as an echo of the first.
+    outlast_echo()
     up.process:kill("HUP")
     nodes.write("go", "")
     assert.equal(0, (up:wait()))

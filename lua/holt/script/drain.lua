@@ -40,6 +40,7 @@ local NAMES_MAX = 10 -- in a warning
 ---@field deadline number
 ---@field label string What warnings begin with.
 ---@field is_hurried? boolean No step waits.
+---@field is_serving? boolean Services still take calls. A call that began after the task of the drain does not count as work.
 
 local closers = {} ---@type table<lightuserdata, true> Tasks that wait for a node to close: they are not waited for, nor canceled.
 local drains = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.Drain> Of nodes that have begun to close.
@@ -76,7 +77,7 @@ local function each_work(self, visit)
     return not (task and closers[task]) and visit(task, ...)
   end
   for _, entry in ipairs(scope.select(self.covers)) do
-    if entry.kind.work and entry.kind.work(entry.resource, visit_other) then
+    if entry.kind.work and entry.kind.work(entry.resource, visit_other, self.is_serving) then
       return true
     end
   end
@@ -262,36 +263,14 @@ local function finish_work(self, has_hooks)
   await_work(self, core.now() + GRACE)
 end
 
----@param entry holt.ScopeEntry
----@return boolean
-local function is_service(entry)
-  return entry.kind.name == "service"
-end
-
--- Steps 1 and 2 for all but the services, which the work of other nodes may still call. Of the calls, only those that were in progress
--- at the beginning are waited for.
+-- Steps 1 and 2, but the services stay open for the work of other nodes.
 ---@param self holt.Drain
 local function finish_own_work(self)
-  local services = new(self.reason, is_service, self.timeout, self.label)
-  local others = new(self.reason, function(entry)
-    return not is_service(entry)
-  end, self.timeout, self.label)
-  ---@param among? table<lightuserdata, true>
-  local function calls_in_progress(among)
-    local tasks = {}
-    each_work(services, function(task)
-      if task and (not among or among[task]) then
-        tasks[task] = true
-      end
-    end)
-    return tasks
+  local function is_no_service(entry)
+    return entry.kind.name ~= "service"
   end
-  stop_intake(others)
-  local calls, pauses = calls_in_progress(), backoff.new(LOOK_MIN, LOOK_MAX, false)
-  while (next(calls) or each_work(others, any)) and core.now() < self.deadline do
-    pauses:sleep(self.deadline)
-    calls = calls_in_progress(calls)
-  end
+  stop_intake(tables.merged(self, { covers = is_no_service }))
+  await_work(tables.merged(self, { is_serving = true }), self.deadline)
 end
 
 ---Whether the node has begun to close, or the process to stop.

@@ -48,9 +48,10 @@ local served = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, tabl
 ---@param visit holt.WorkVisitor
 ---@param are_requests boolean
 ---@param format string
+---@param only_earlier? boolean See core.node_work.
 ---@return boolean
-local function visit_running(group, visit, are_requests, format)
-  local list = core.node_work(group.node, group.scope.number, are_requests)
+local function visit_running(group, visit, are_requests, format, only_earlier)
+  local list = core.node_work(group.node, group.scope.number, are_requests, only_earlier)
   for i = 1, #list, 2 do
     if visit(list[i] or nil, format, list[i + 1]) then
       return true
@@ -328,8 +329,8 @@ local SERVICE = scope.kind({
       end
     end
   end,
-  work = function(group, visit)
-    return visit_running(group, visit, true, "the handler of requests for '%s'")
+  work = function(group, visit, is_serving)
+    return visit_running(group, visit, true, "the handler of requests for '%s'", is_serving)
   end,
   cancel = function(group, spared, reason)
     if reason == "stop" or reason == "close" then

@@ -43,7 +43,8 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field is_passive? boolean It does nothing by itself, and its owner loses nothing when it ends.
 ---@field start? fun(resource: any) Begin to take events, jobs or due times.
 ---@field drain? fun(resource: any, reason: holt.EndReason) Take nothing new. Also called without a `start` before.
----@field work? fun(resource: any, visit: holt.WorkVisitor): boolean? Show its work and its canceled tasks, until `visit` returns true.
+---@field work? fun(resource: any, visit: holt.WorkVisitor, is_serving?: boolean): boolean? Show its work and its canceled tasks, until
+---`visit` returns true. `is_serving` is that of holt.Drain.
 ---@field cancel? fun(resource: any, spared: table<lightuserdata, true>, reason: holt.EndReason) Cancel its tasks, except the spared ones.
 ---@field overdue? fun(resource: any) A reload's `drain_timeout` is over: cancel the work that holds up its successor.
 ---@field close? fun(resource: any, reason: holt.EndReason) Give back what it holds.

@@ -171,8 +171,9 @@ function core.node_off_run(node, run, spares_groups) end
 ---@param node table
 ---@param run integer
 ---@param are_requests boolean
+---@param only_earlier? boolean Only the handlers that began before the running task.
 ---@return any[]
-function core.node_work(node, run, are_requests) end
+function core.node_work(node, run, are_requests, only_earlier) end
 
 ---Cancel those handlers.
 ---@param node table

@@ -9,16 +9,23 @@ static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requ
   return work->run == run && work->is_request == are_requests;
 }
 
-/* work(node, run, are_requests) -> { task | false, subject, … } of the handlers of that run of the script. A
- * task is what current() gives in it; false: the request waits for its handler. */
+static bool began_before(const struct lua_work *work, const struct holt_task *task) {
+  return work->task != NULL && holt_task_serial(work->task) < holt_task_serial(task);
+}
+
+/* work(node, run, are_requests, only_earlier) -> { task | false, subject, … } of the handlers of that run of
+ * the script. A task is what current() gives in it; false: the request waits for its handler. With
+ * `only_earlier`, only the handlers that began before the running task are listed. */
 int holt__l_work(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer run = luaL_checkinteger(L, 2), count = 0;
   bool are_requests = lua_toboolean(L, 3);
+  const struct holt_task *limit = lua_toboolean(L, 4) ? holt_task_current(holt_script_of(L)) : NULL;
   lua_newtable(L);
   HOLT_LIST_EACH(&node->work, at, next) {
     const struct lua_work *work = HOLT_CONTAINER(at, struct lua_work, of_node);
     if (!is_meant(work, run, are_requests)) continue;
+    if (limit != NULL && !began_before(work, limit)) continue;
     if (work->task != NULL)
       lua_pushlightuserdata(L, work->task);
     else
