@@ -68,7 +68,7 @@ end
 
 -- Look until the node answers on its control socket. Its status; nil if it has ended, or stays silent.
 local function await_status(child)
-  local path = core.control_path(child.name)
+  local path = child.control
   local deadline = core.now() + READY_AFTER_MAX
   while path and child.is_running and core.now() < deadline do
     local client = control.connect(path, 1)
@@ -77,7 +77,7 @@ local function await_status(child)
       client:close()
     end
     if type(status) == "table" and status.pid == child.process:pid() then
-      child.control, child.drain_timeout = path, tonumber(status.drain_timeout)
+      child.drain_timeout = tonumber(status.drain_timeout)
       return status
     end
     core.sleep(LOOK)
@@ -113,6 +113,7 @@ function Keeper:start()
     return nil, err
   end
   child.settled, child.is_client = core.gate(), self.node.is_client
+  child.control = core.control_path(child.name)
   self.child = child
   core.go(function()
     child.is_ready = await_status(child) ~= nil

@@ -34,6 +34,15 @@ local function for_all(nodes, f)
   end
 end
 
+---@param child table
+---@return holt.ControlClient|nil client Nil if the child has no control socket. Another process may have one of its name.
+local function connect(child)
+  if child.control and core.control_pid(child.control) == child.process:pid() then
+    return (control.connect(child.control, ANSWER_MAX))
+  end
+  return nil
+end
+
 ---@param node holt.StoppingNode
 ---@param step holt.StopStep
 ---@param deadline number
@@ -73,7 +82,7 @@ end
 function M.stop(children, signal)
   local nodes, paused = describe(children), {}
   for_all(nodes, function(node)
-    node.client = node.child.control and control.connect(node.child.control, ANSWER_MAX)
+    node.client = connect(node.child)
     take_step(node, "prepare", core.now() + ANSWER_MAX)
   end)
   local asked = core.now()
