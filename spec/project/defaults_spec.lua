@@ -8,6 +8,7 @@ local UNITS = { KiB = 1 << 10, MiB = 1 << 20 }
 -- For each row of holt.util.defaults, the classes of options or the functions that describe it.
 local DESCRIBED_BY = {
   node = { "NodeOptions" },
+  ready = { "ReadyOptions" },
   on = { "Node.on" },
   journal = { "JournalOptions" },
   codec = { "CustomCodec" },

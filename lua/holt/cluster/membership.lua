@@ -9,7 +9,7 @@ local options = require("holt.util.options")
 
 local M = {}
 
-local READY_TIMEOUT = 30
+local READY_TIMEOUT = require("holt.util.defaults").ready.timeout
 local TRANSFER_RULES = { timeout = { "seconds" } }
 
 local Node = {}

@@ -16,7 +16,7 @@ local M = {}
 
 local CONNECT_RULES = { attempts = { "integer", min = 1 } }
 local READY_RULES = { peers = { "integer", min = 0 }, timeout = { "seconds" } }
-local READY_TIMEOUT = 30
+local READY_TIMEOUT = require("holt.util.defaults").ready.timeout
 
 local Node = {}
 M.methods = Node
