@@ -3,6 +3,7 @@
 -- - A file is looked at once it is the same in two looks: an editor may be writing it.
 -- - A script or topology file with an error is not taken; its nodes go on as they are.
 -- - A node that does not come back well with the new files holds up the others: they keep what they have.
+--   That includes the nodes of other scripts that share one of the changed modules.
 -- - Nodes that are down come first, so that a second broken script does not take down a second node.
 -- @module holt.cli.lib.follow
 local core = require("holt.core")
@@ -28,7 +29,7 @@ Follower.__index = Follower
 
 ---@param host holt.FollowHost
 function M.new(host)
-  local self = setmetatable({ host = host, seen = {}, told = {}, refused = {} }, Follower)
+  local self = setmetatable({ host = host, seen = {}, told = {}, refused = {}, suspects = {} }, Follower)
   self.topology = sources.read(host.file).mark
   for _, keeper in ipairs(host.keepers) do
     self.told[keeper.node.script] = keeper.mark -- the node itself tells its first errors
@@ -49,13 +50,44 @@ local function is_settled(self, path, found)
   return not found.problem
 end
 
+-- A node has failed with its present files: suspect those that were not among its files `before`, or were suspected then.
+local function suspect(self, keeper, before)
+  local old, earlier, suspects = sources.versions(before), self.suspects[keeper] or {}, {}
+  for version in pairs(sources.versions(keeper.mark)) do
+    if earlier[version] or not old[version] then
+      suspects[version] = true
+    end
+  end
+  self.suspects[keeper] = suspects
+end
+
+-- Whether the files of `mark` would give a running node a file with which another node has failed.
+local function would_spread(self, keeper, mark)
+  if not keeper.child.is_running then
+    return false
+  end
+  local old, new = sources.versions(keeper.mark), sources.versions(mark)
+  for _, other in ipairs(self.host.keepers) do
+    for version in pairs(self.suspects[other] or {}) do
+      if new[version] and not old[version] then
+        return true
+      end
+    end
+  end
+  return false
+end
+
 local function renew(self, keeper, node, why, mark)
   if self.refused[mark] then
     return
   end
   self.host.say("%s: %s; restarting it", keeper.name, why)
-  if not keeper:renew(node) and not self.host.is_over() then
+  local before = keeper.mark
+  if keeper:renew(node) then
+    self.suspects[keeper] = nil
+  elseif not self.host.is_over() then
     self.refused[mark] = true
+    suspect(self, keeper, before)
     self.host.say("%s failed to restart; the other nodes keep their old files until these change again", keeper.name)
   end
 end
@@ -114,7 +146,8 @@ local function look_at_scripts(self)
       settled[script] = is_settled(self, script, found[script])
     end
     local mark = found[script].mark
-    if settled[script] and keeper.mark ~= mark and not self.host.is_over() then
+    local is_due = settled[script] and keeper.mark ~= mark
+    if is_due and not (self.host.is_over() or would_spread(self, keeper, mark)) then
       renew(self, keeper, keeper.node, "its script changed", mark)
     end
   end

@@ -1,13 +1,14 @@
 --- The Lua files a script consists of: itself, and the modules beside it that it requires by a literal name.
 -- @module holt.cli.lib.sources
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local paths = require("holt.util.paths")
 local text = require("holt.util.text")
 
 local M = {}
 
 ---@class holt.Sources
----@field mark string Another text when a file has changed.
+---@field mark string Another text when a file has changed. It has a line for the version of each file.
 ---@field problem? string The first syntax error, or why the script cannot be read.
 
 ---Read a script and its modules.
@@ -38,6 +39,13 @@ function M.read(script)
     i = i + 1
   end
   return { mark = table.concat(marks, "\n"), problem = problem }
+end
+
+---The versions of the files in a mark, as a set.
+---@param mark string
+---@return table<string, true>
+function M.versions(mark)
+  return lists.set(lists.matches(mark, "[^\n]+"))
 end
 
 return M
