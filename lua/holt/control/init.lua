@@ -147,12 +147,16 @@ end
 
 ---How `holt up` stops nodes together. After the step "prepare", a stop pauses after its "work" and after its "hooks", until the next
 ---step is asked for or `timeout` seconds have passed. The answer comes when the step is finished; for "exit" it comes at once.
+---It is true, except that "prepare" answers "stopping" if the stop has begun.
 ---@param request { step: "prepare"|"work"|"hooks"|"exit", timeout: number }
 function operations.stop_step(_, request)
   if not lockstep.STEPS[request.step] or type(request.timeout) ~= "number" then
     error(errors.new("invalid", "stop_step needs \"step\" (prepare, work, hooks or exit) and \"timeout\", in seconds"), 0)
   end
   lockstep.allow(request.step, request.timeout)
+  if request.step == "prepare" and require("holt.node").is_ending then
+    return "stopping"
+  end
   return true
 end
 

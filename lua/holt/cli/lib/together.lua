@@ -1,6 +1,7 @@
 --- Stops several nodes together, so that none exits while another needs it for a call or for a majority.
 --
--- - Each node is asked on its control socket to pause between the steps of its stop (holt.script.lockstep). Then all get the signal.
+-- - Each node is asked on its control socket to pause between the steps of its stop (holt.script.lockstep). Then it gets the signal,
+--   unless it is stopping already: a service manager may have signalled all processes, and a second signal would end the node at once.
 -- - When all have finished their work, they run their hooks and give back their jobs and locks.
 -- - When all have done that, they may exit.
 -- - A node that cannot pause, such as one of an older release, stops at its own pace. The others wait for its exit.
@@ -21,6 +22,7 @@ local PAUSE_MARGIN = 10 -- seconds for which a paused node outwaits the slowest 
 ---@field drain_timeout number
 ---@field pause_max number Seconds after which it continues without the launcher.
 ---@field client? holt.ControlClient Nil if it cannot pause.
+---@field asked? number When it was asked to stop.
 ---@field has_finished? boolean It has finished the latest step in time.
 
 -- Run `f(node)` for all nodes at once, and wait for all.
@@ -50,8 +52,11 @@ local function take_step(node, step, deadline)
   local client = node.client
   if client then
     local request = { op = "stop_step", step = step, timeout = node.pause_max }
-    local is_done, _, is_refused = client:request(request, math.max(0.01, deadline - core.now()))
-    node.has_finished = is_done == true
+    local answer, _, is_refused = client:request(request, math.max(0.01, deadline - core.now()))
+    node.has_finished = answer == true
+    if answer == "stopping" then
+      node.child.is_asked = true
+    end
     if is_refused then
       client:close()
       node.client = nil
@@ -77,21 +82,19 @@ end
 
 ---Take the nodes through their stop, up to their exit.
 ---@param children table[] Of holt.cli.lib.children; `control` is the path of a child's control socket.
----@param signal fun(child: table) Asks one to stop.
+---@param signal fun(child: table) Asks one to stop, unless it `is_asked`.
 ---@return table<table, true> paused The children that have waited for the others until now.
 function M.stop(children, signal)
   local nodes, paused = describe(children), {}
   for_all(nodes, function(node)
     node.client = connect(node.child)
     take_step(node, "prepare", core.now() + ANSWER_MAX)
-  end)
-  local asked = core.now()
-  for_all(nodes, function(node)
+    node.asked = core.now()
     signal(node.child)
-    take_step(node, "work", asked + node.drain_timeout + ANSWER_MAX)
+    take_step(node, "work", node.asked + node.drain_timeout + ANSWER_MAX)
   end)
   for_all(nodes, function(node)
-    local from = node.has_finished and core.now() or asked -- A pause does not count against a node's drain_timeout.
+    local from = node.has_finished and core.now() or node.asked -- A pause does not count against a node's drain_timeout.
     take_step(node, "hooks", from + node.drain_timeout + HOOKS_MAX)
   end)
   for_all(nodes, function(node)
