@@ -62,6 +62,15 @@ describe("a spec beside the running nodes of its topology", function()
     assert_untouched()
   end)
 
+  it("dials the node that the row names, if two have spellings of one address", function()
+    local nodes = test.up { script = script, nodes = {
+      { name = "a", listen = "127.0.0.1:" .. port },
+      { name = "b", listen = "[::1]:" .. port },
+      { name = "c", listen = false, connect = { "a" } },
+    } }
+    assert.equal("a", nodes.c:eval "linked()")
+  end)
+
   it("joins its own cluster", function()
     local nodes = test.up { script = script, base_port = port + 1, nodes = {
       { name = "a", env = { HOLT_LISTEN = ":" .. port }, options = { cluster = { members = 1 } } },

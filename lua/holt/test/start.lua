@@ -249,6 +249,21 @@ local function open_doors(plan)
   return doors, by_key
 end
 
+-- What a node dials in the spec; a node of an older release does not map addresses itself. The exact spelling comes first, because
+-- two nodes may share a key, as those at 127.0.0.1:7001 and [::1]:7001 do.
+local function doors_dialled(one, plan, doors, by_key)
+  local list = {}
+  for i, address in ipairs(planned.of(one, "connect")) do
+    list[i] = addresses.find(by_key, address) or address
+    for _, other in ipairs(plan.nodes) do
+      if other.listen[1] == address then
+        list[i] = doors[other.name].address
+      end
+    end
+  end
+  return list
+end
+
 -- The names of the nodes that one dials: by its topology, or by its script so far.
 local function dialled(one, list)
   local is_dialled, status = lists.set(one.given.connect), one:status()
@@ -279,13 +294,10 @@ function M.up(what, given)
   end
   local doors, by_key = open_doors(plan)
   for i, one in ipairs(plan.nodes) do
-    local command = { name = one.name, script = one.script, connect = {}, flags = { "--topology=" .. path }, args = given.args or one.args,
-      env = one.env, addresses = by_key }
+    local command = { name = one.name, script = one.script, flags = { "--topology=" .. path }, args = given.args or one.args,
+      env = one.env, addresses = by_key, connect = doors_dialled(one, plan, doors, by_key) }
     function command.handover() -- After the spec has rewritten the file, a restarted node reads its options there.
       return paths.read(path) == text and handover.variables(one) or nil
-    end
-    for j, address in ipairs(planned.of(one, "connect")) do -- A node of an older release does not map them itself.
-      command.connect[j] = addresses.find(by_key, address) or address
     end
     local role = one.listen[1] and "listens" or "dials"
     list[i] = launch(command, doors[one.name], one.is_client and "client" or role)
