@@ -160,6 +160,29 @@ describe("a topology file", function()
   end)
 end)
 
+describe("holt config and holt run", function()
+  local function both(file)
+    local config = test.holt({ directory = test.folder(), "config", file })
+    local node = test.holt({ directory = test.folder(), "run", "shop/node.lua", "--topology", file, "--name", "a" })
+    config:wait()
+    node:wait()
+    return config, node
+  end
+
+  it("name a data directory that lies beside the file, and the command that issues missing keys", function()
+    test.write("shop/node.lua", "")
+    test.write("shop/data/a/identity", "")
+    test.write("shop/t.lua", 'return { script = "node.lua", base_port = 1, authority = "keys", nodes = { "a" }, args = { "fast" }, '
+      .. 'env = { TOKEN = "a secret" }, options = { data = "data/{name}" } }')
+    local config, node = both("shop/t.lua")
+    for _, program in ipairs({ config, node }) do
+      assert.matches("new data directory data/a, although shop/data/a exists", program:output(), 1, true)
+      assert.matches("`holt up shop/t.lua --only a` issues it", program:output(), 1, true)
+    end
+    assert.matches("args +fast\n +env +TOKEN\n", config:output("stdout"))
+  end)
+end)
+
 describe("holt up", function()
   it("restarts a node with the first plan, even if the file has changed or is broken", function()
     local file = write_topology('nodes = { "a" }, restart = "always", options = { buffer_max = 7, app_data = { rate = 0.1, "\\0\\n" } }')

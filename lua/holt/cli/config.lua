@@ -1,5 +1,6 @@
 --- holt config FILE: what `holt up` would give each node of a topology file. No script runs, and no port or data folder is opened.
 -- Each node takes the way of a real one: the command of `holt up`, the flags of `holt run`, the settings of `holt.node`.
+local advice = require("holt.cli.lib.launch_advice")
 local args = require("holt.cli.lib.args")
 local config = require("holt.node.config")
 local core = require("holt.core")
@@ -36,6 +37,8 @@ local WORDS = { node = "the node's row", file = "the file's defaults", environme
 ---@class holt.ShownNode
 ---@field name string
 ---@field script string
+---@field args string[]
+---@field env string[] Only the names: the values may be secrets.
 ---@field restart string
 ---@field settings table<string, { value: any, origin: "default"|"file"|"node"|"environment"|"flags" }>
 
@@ -123,7 +126,8 @@ local function shown_node(node, file, values)
       settings[name] = { value = name == "transport" and found.values.keys and "tls" or rule.default, origin = "default" }
     end
   end
-  return { name = node.name, script = node.script, restart = values.restart or node.restart, settings = settings }
+  return { name = node.name, script = node.script, args = json.array(lists.joined(node.args)), env = json.array(lists.keys(node.env)),
+    restart = values.restart or node.restart, settings = settings }
 end
 
 ---@param node holt.ShownNode
@@ -177,11 +181,12 @@ local function warn_of_clashes(list)
 end
 
 ---@param node holt.ShownNode
-local function warn_of_keys(node)
+---@param not_issued? string Advice, if the file's authority has yet to issue its keys.
+local function warn_of_keys(node, not_issued)
   local keys = value_of(node, "keys")
   local unreadable = keys and select(2, tls.read(keys))
   if unreadable then
-    term.say("warning: node '%s': %s", node.name, unreadable.message)
+    term.say("warning: node '%s': %s", node.name, not_issued or unreadable.message)
   end
   for _, address in ipairs(value_of(node, "transport") == "tcp" and not value_of(node, "insecure") and list_of(node, "listen") or {}) do
     if not address:find("^unix:") and not core.address_is_local(address) then
@@ -194,11 +199,13 @@ end
 -- Warn of what a script's own options, or another machine, can still put right.
 ---@param list holt.ShownNode[]
 ---@param is_whole boolean These are all nodes of the file.
-local function warn(list, is_whole)
+---@param planned holt.PlannedNode[] The same nodes.
+---@param file string
+local function warn(list, is_whole, planned, file)
   local members, has_links = {}, false
   warn_of_clashes(list)
-  for _, node in ipairs(list) do
-    warn_of_keys(node)
+  for i, node in ipairs(list) do
+    warn_of_keys(node, advice.missing_keys(planned[i], file))
     if not value_of(node, "client") then
       members[#members + 1], has_links = node.name, has_links or list_of(node, "connect")[1] ~= nil
     end
@@ -224,6 +231,11 @@ local function print_text(list)
   local defaults = {}
   for _, node in ipairs(list) do
     term.print(("%s: %s, restart %s"):format(node.name, node.script, node.restart))
+    for _, field in ipairs({ "args", "env" }) do
+      if node[field][1] then
+        term.print(("  %-18s %s"):format(field, text_of(node[field])))
+      end
+    end
     for _, name in ipairs(lists.keys(node.settings)) do
       local setting = node.settings[name]
       if setting.origin ~= "default" then
@@ -253,7 +265,7 @@ function verb.run(values, arguments)
     end
     list[i], is_checked[node.script] = shown_node(node, file, values), true
   end
-  warn(list, not values.only)
+  warn(list, not values.only, planned, file)
   local difference = same_plan.difference(file, planned, values.only)
   if difference then
     term.say("warning: %s gives another plan in a second process: %s. Nodes that holt run starts from it will disagree; "

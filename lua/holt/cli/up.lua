@@ -1,4 +1,5 @@
 --- holt up FILE: the nodes of a topology file as processes.
+local advice = require("holt.cli.lib.launch_advice")
 local children = require("holt.cli.lib.children")
 local config = require("holt.node.config")
 local core = require("holt.core")
@@ -94,6 +95,10 @@ function verb.chosen(file, only)
       local script <close>, why = io.open(node.script)
       if not script then
         term.stop(2, "%s: the script of node '%s' cannot be read: %s; scripts are looked for beside the file", file, node.name, why)
+      end
+      local warning = advice.misplaced_data(node, file)
+      if warning then
+        term.say("warning: %s", warning)
       end
       list[#list + 1] = node
     end

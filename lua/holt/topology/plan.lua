@@ -322,6 +322,11 @@ local function fill(plan, file, items)
       return problem
     end
     drop_replaced_options(plan, node)
+    local has_port = items[i].listen == nil and node.listen[1]
+    if has_port and node.options.transport == "unix" then
+      local warning = "node '%s' has transport = \"unix\", so its address %s names a file; write listen = \"PATH\" in its row"
+      table.insert(plan.warnings, warning:format(node.name, node.listen[1]))
+    end
   end
 end
 

@@ -192,7 +192,9 @@ void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   else if (c->state == STATE_JOINING || c->state == STATE_MEMBER || holt__neighbour_find_member(c))
     snprintf(out, cap, "joining: waiting for the leader to admit this node");
   else if (c->identity.was_member || c->config.members == 0 || !c->config.is_voter)
-    snprintf(out, cap, "no member of the cluster '%s' is connected: it can only join, not begin one",
+    snprintf(out, cap,
+             "no member of the cluster '%s' is connected: it can only join, not begin one; name a member in "
+             "`connect`",
              c->name);
   else if (missing)
     snprintf(out, cap,

@@ -4,6 +4,7 @@
 -- - Alone it evaluates the file. If the row has variables that the process lacks, the process replaces itself by one that is started as
 --   a launcher would, because the dynamic linker, Lua and the log read their variables at the start.
 -- @module holt.cli.lib.own_row
+local advice = require("holt.cli.lib.launch_advice")
 local core = require("holt.core")
 local file = require("holt.topology.file")
 local handover = require("holt.topology.handover")
@@ -85,9 +86,22 @@ function M.read(path, name)
   return { settings = handed.settings, own_cluster = handed.own_cluster }
 end
 
+---@param option string
+---@return boolean
+local function is_overridden(option)
+  local has_flag = lists.filter(arg, function(word) return word:find("^%-%-" .. option) end)[1]
+  return (has_flag or os.getenv("HOLT_" .. option:upper())) ~= nil
+end
+
 ---@param node holt.PlannedNode
+---@param path string
 ---@param script string
-local function tell_what_is_left_out(node, script)
+local function warn_of(node, path, script)
+  local misplaced = not is_overridden("data") and advice.misplaced_data(node, path)
+  local missing = not is_overridden("keys") and advice.missing_keys(node, path)
+  for _, warning in ipairs(lists.joined({ misplaced or nil }, { missing or nil })) do
+    core.log("warn", warning)
+  end
   local planned = core.real_path(node.script)
   if planned and planned ~= core.real_path(script) then
     core.log("warn", ("the topology gives node '%s' the script %s; it runs %s, as the command says"):format(node.name, node.script, script))
@@ -113,7 +127,7 @@ end
 function M.apply(row, path, script, rest)
   local node, args = row.node, nil
   if node then
-    tell_what_is_left_out(node, script)
+    warn_of(node, assert(path), script)
     if not lists.find(arg, "--") then
       args = node.args
     end
