@@ -149,6 +149,7 @@ describe("the stop of holt up", function()
     up.process:kill("INT")
     assert.equal(1, (up:wait()))
     assert.equal("a begun\n", notes())
+    assert.matches("a | was ended by SIGKILL: holt killed it, because it had to stop at once", up:output(), 1, true)
   end)
 
   it("is not needed for a signal to one node", function()
@@ -182,10 +183,40 @@ describe("the stop of holt up", function()
     local frozen = assert(ask("b", { op = "status" })).pid
     signal("STOP", frozen)
     up.process:kill("TERM")
-    up:wait_output("b | was ended by SIGKILL")
+    up:wait_output("b | was ended by SIGKILL: holt killed it, because it did not stop within 10 s")
     assert.equal(1, (up:wait()))
     assert.matches("1 of 2 nodes failed", up:output())
     assert.equal("a saved\na hook\n", notes())
+  end)
+
+  for _, file in ipairs({ false, "topology.lua" }) do
+    it("counts a frozen node under holt down " .. (file or "without a file"), function()
+      write("", "'a', 'b'", "drain_timeout = 1")
+      local up = start()
+      wait_started("a", "b")
+      local frozen = assert(ask("b", { op = "status" })).pid
+      signal("STOP", frozen)
+      local down = nodes.holt(command("down", "--timeout=1", file or nil))
+      up:wait_output("stopping 2 nodes")
+      signal("KILL", frozen)
+      assert.equal(0, (down:wait()))
+      assert.matches("stopped 2 nodes", down:output())
+      assert.not_matches("left out", down:output())
+      up:wait()
+      assert.not_matches("holt killed it", up:output())
+    end)
+  end
+
+  it("begins after the time that the help of holt down gives a node", function()
+    local launched, timeout = require("holt.cli.lib.launched"), nil
+    local list = launched.list
+    finally(function() launched.list = list end)
+    launched.list = function(values)
+      timeout = values.timeout
+      error("far enough")
+    end
+    assert.error_matches(function() require("holt.cli.down").run({ sockets = nodes.folder() }, {}) end, "far enough")
+    assert.equal(5, timeout)
   end)
 
   releases.one("HOLT_OLD", "ends nodes that cannot pause", function(old, new)

@@ -35,13 +35,13 @@ local function send_term(pid)
   return code == 0 and not signal
 end
 
--- The processes of `holt up` that run here, each with its topology file and the number of its nodes that answer.
-local function launchers(values)
+-- The processes of `holt up` that run here, each with its topology file and the number of its nodes.
+local function launchers(values, nodes)
   local list = {}
   for i, up in ipairs(launched.read_pid_files(values)) do
     list[i] = { pid = up.pid, topology = up.topology, count = 0, drain_timeout = DRAIN_TIMEOUT }
   end
-  for _, node in ipairs(launched.list(values)) do
+  for _, node in ipairs(nodes or launched.list(tables.merged(values, { keeps_silent = true }))) do
     if node.up then
       local found = lists.find_by(list, "pid", node.up)
       if not found then
@@ -57,7 +57,8 @@ end
 -- Those of them that run the cluster of --cluster. A `holt up` ends all its nodes, so none of these may be in another cluster.
 local function launchers_of_cluster(values)
   local own, anywhere = launched.list(values), tables.merged(values, { cluster_name = false, keeps_silent = true })
-  for _, node in ipairs(launched.list(anywhere)) do
+  local nodes = launched.list(anywhere)
+  for _, node in ipairs(nodes) do
     local would_end = node.up and lists.find_by(own, "up", node.up)
     local may_have_cluster = node.kind or node.silent
     local may_be_foreign = may_have_cluster and not lists.find_by(own, "pid", node.pid)
@@ -66,11 +67,12 @@ local function launchers_of_cluster(values)
       term.stop(1, "nothing was stopped: %s %s, but would end too; holt down %s ends all nodes of that file", node.name, why, node.topology)
     end
   end
-  return lists.filter(launchers(anywhere), function(up) return lists.find_by(own, "up", up.pid) ~= nil end)
+  return lists.filter(launchers(anywhere, nodes), function(up) return lists.find_by(own, "up", up.pid) ~= nil end)
 end
 
 function verb.run(values, arguments)
   values.topology = arguments[1] or values.topology
+  values.timeout = values.timeout or asking.TIMEOUT
   local list = values.cluster_name and launchers_of_cluster(values) or launchers(values)
   if #list == 0 then
     term.stop(1, "no running node of holt up was found %s; holt ps lists what runs", asking.where(values))

@@ -168,6 +168,7 @@ local function started_from(file, list, timeout, keeps_silent)
   for i, found in ipairs(list) do
     local _, answer, err = tasks[i]:join()
     if err and keeps_silent then
+      found.is_silent = err.code == "timeout"
       kept[#kept + 1], err = found, nil
     elseif answer and answer[1] == wanted then
       kept[#kept + 1] = found
@@ -233,6 +234,7 @@ end
 ---@field name string
 ---@field path string
 ---@field client holt.ControlClient
+---@field is_silent? boolean It has not told its topology file in time.
 
 ---The nodes that run here and answer, of this name or all, in the order in which places are looked at. Sockets of killed nodes are
 ---removed.
@@ -520,7 +522,12 @@ function M.ask_all(values, request)
   M.tell_namesakes(running)
   for i, found in ipairs(running) do
     tasks[i] = core.go(function()
-      local answer, why, exit = M.question(found.client, values, tables.merged(request))
+      local answer, why, exit
+      if found.is_silent and request.op == "eval" then -- It has had its time for such a question.
+        why, exit = ("no answer: %s [timeout]"):format(M.BUSY), M.EXIT.timeout
+      else
+        answer, why, exit = M.question(found.client, values, tables.merged(request))
+      end
       if answer then
         list[#list + 1] = answer
       else

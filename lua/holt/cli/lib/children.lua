@@ -75,7 +75,9 @@ end
 ---@param child table
 ---@return string
 function M.describe_end(child)
-  if child.signal then
+  if child.signal == "SIGKILL" and child.killed_because then
+    return "was ended by SIGKILL: holt killed it, because " .. child.killed_because
+  elseif child.signal then
     return "was ended by " .. child.signal
   elseif child.code == 127 then
     return "could not be started"
@@ -99,13 +101,18 @@ local function ask_to_end(child)
   end
 end
 
+local function kill_late(child, grace)
+  child.killed_because = ("it did not stop within %g s"):format(grace_of(child, grace))
+  child.process:kill("KILL")
+end
+
 ---Ask one to end with SIGTERM; after `grace` seconds, and after its drain, it gets SIGKILL. Returns when it has ended.
 ---@param child table
 ---@param grace number
 function M.end_one(child, grace)
   ask_to_end(child)
   if not child.process:wait(grace_of(child, grace)) then
-    child.process:kill("KILL")
+    kill_late(child, grace)
   end
   child.ended:wait()
 end
@@ -124,7 +131,7 @@ local function end_all(list, grace)
       local deadline = (paused[child] and resumed or asked) + grace_of(child, grace)
       local code = child.process:wait(math.max(0, deadline - core.now()))
       if not code then
-        child.process:kill("KILL")
+        kill_late(child, grace)
       end
       child.ended:wait()
     end
@@ -151,6 +158,7 @@ function Children:kill()
   self.is_stopping = true
   for _, child in ipairs(self.list) do
     if child.is_running then
+      child.killed_because = "it had to stop at once"
       child.process:kill("KILL")
       child.process.stdout:close()
       child.process.stderr:close()
