@@ -1,12 +1,12 @@
---- Specs with the programs of earlier releases, which `scripts/test --slow` builds: HOLT_OLD is the last one, HOLT_OLDER the one before.
--- HOLT_OLDEST is release 0.1.
+--- Specs with the programs of earlier releases, which `scripts/test --slow` builds.
+-- HOLT_PREVIOUS is release 0.4, HOLT_OLD 0.3, HOLT_OLDER 0.2, and HOLT_OLDEST 0.1.
 local busted = require("busted")
 local test = require("holt.test")
 
 local M = {}
 
 -- The newest version of the shared objects that each release supports.
-local VERSIONS = { HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
+local VERSIONS = { HOLT_PREVIOUS = 5, HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
 
 ---Define the spec `f(old, new, version)` for the release in one variable. It gets both programs, and may set `test.executable` to either.
 function M.one(variable, name, f)
@@ -20,7 +20,7 @@ function M.one(variable, name, f)
   end)
 end
 
----The same for each of the last two releases.
+---The same for the releases 0.3 and 0.2.
 function M.each(name, f)
   M.one("HOLT_OLD", name, f)
   M.one("HOLT_OLDER", name, f)

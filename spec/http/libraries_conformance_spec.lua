@@ -10,7 +10,7 @@ local values = require("spec.http.libraries.conformance.values")
 local TIMEOUT = 3 * require("holt.test.waiting").timeout
 local DRIVERS = "spec/http/libraries/conformance"
 local LINTERS = "build/tools/linters/node_modules"
-local RELEASED = files.read("scripts/checks/released"):match("%x+")
+local RELEASED = files.read("scripts/checks/released"):match("\n(%x+)") -- release 0.3; `scripts/check released` covers the last one
 local PYTHON = { name = "Python", program = "python3", ending = "py", class = "Client" }
 local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "AsyncClient" })
 local NODE = { name = "Node", program = "node", ending = "mjs" }
@@ -332,14 +332,14 @@ describe("a host:", function()
   end)
 end)
 
-describe("the programs of the last release,", function()
+describe("the programs of release 0.3,", function()
   before_each(prepare)
 
   for _, age in ipairs { "its own", "the present" } do
     for _, library in ipairs { PYTHON, NODE } do
       it(("with %s library for %s, work unchanged"):format(age, library.name), function()
         if not has("git cat-file -e " .. RELEASED) then
-          return pending("this copy lacks the commit of the last release")
+          return pending("this copy lacks the commit of that release")
         end
         shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], RELEASED, folder)
         if age == "the present" then
