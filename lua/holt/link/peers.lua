@@ -49,6 +49,8 @@ M.CLIENT_LINKED = {}
 M.GIVEN_UP = {}
 
 ---@class holt.Peer
+---@field wanted? string The address as the script gave it to `node:connect`.
+---@field attempts_max? integer
 local Peer = {}
 Peer.__index = Peer
 

@@ -23,15 +23,14 @@ local modules = {} ---@type table<string, string> The files of the modules besid
 function M.call_with(env, chunk, read)
   local getenv = os.getenv
   local function overlaid(name)
-    local value = env[name]
-    if value == nil then
-      value = getenv(name)
+    local value = getenv(name)
+    if env[name] ~= nil then
+      value = env[name] and tostring(env[name]) or nil
     end
-    value = value and tostring(value)
     if read then
       read[name] = value or false
     end
-    return value or nil
+    return value
   end
   rawset(os, "getenv", overlaid)
   local ok, result = pcall(chunk)

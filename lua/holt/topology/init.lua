@@ -73,15 +73,14 @@ end
 ---@return holt.Error|nil
 local function replan(node, path, variables, runs)
   local key = literal.of(variables)
-  local plan, err = runs[key], nil
-  if not plan then
-    plan, err = file.evaluate(path, variables)
+  if not runs[key] then
+    local plan, err = file.evaluate(path, variables)
+    if not plan then
+      return err
+    end
+    runs[key] = plan
   end
-  if not plan then
-    return err
-  end
-  runs[key] = plan
-  local own, missing = plans.node(plan, node.name)
+  local own, missing = plans.node(runs[key], node.name)
   if not own then
     return missing
   end

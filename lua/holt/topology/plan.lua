@@ -134,7 +134,7 @@ local function expanded(items)
     local node = type(item) == "string" and { name = item } or item
     local problem = type(node) ~= "table" and "a node is a name or a table" or problems(node, NODE_RULES)
     if problem or not node.name then
-      return nil, ("node %d: %s"):format(i, problem or "it has no name; add name = \"n" .. i .. "\"")
+      return nil, ("node %d: %s"):format(i, problem or ('it has no name; add name = "n%d"'):format(i))
     elseif node.name == "" or node.name:find("[%s%c]") then
       return nil, ("the node name '%s' is empty, or has a space or a control character; use letters, digits, - and _"):format(node.name)
     elseif node.listen and (node.count or 1) > 1 then
@@ -240,8 +240,8 @@ local function add_link(plan, node, wanted)
   local address, why = address_of(plan, node, wanted)
   local kind = node.options.transport or "tcp"
   if address == wanted and (kind == "tcp" or kind == "tls") then
-    local problem = core.address_problem(address)
-    why = problem and "which is no address: " .. problem
+    local problem = core.address_problem(wanted)
+    why = problem and ("which is no address: " .. problem)
   end
   if why then
     table.insert(plan.warnings, ("node '%s' leaves out its link to '%s', %s"):format(node.name, tostring(wanted), why))
@@ -290,8 +290,12 @@ local function drop_replaced_options(plan, node)
   node.options.name, node.options.listen, node.options.connect = nil, nil, nil
 end
 
--- Add the nodes of these rows to the plan. Returns what is wrong, or nil.
-local function fill(plan, file, items)
+-- Add the nodes of the file to the plan. Returns what is wrong, or nil.
+local function fill(plan, file)
+  local items, wrong = expanded(file.nodes)
+  if not items then
+    return wrong
+  end
   local folder = plan.path:match("^(.*/)[^/]*$") or ""
   local listeners, port_count = {}, 0
   local rules_of = {} -- by the name of the certificate
@@ -337,11 +341,7 @@ end
 ---@return holt.Error?
 function M.of(file, path)
   local plan = { nodes = {}, by_name = {}, path = path, warnings = {} }
-  local problem, items = file_problem(file, path), nil
-  if not problem then
-    items, problem = expanded(file.nodes)
-  end
-  problem = problem or fill(plan, file, items)
+  local problem = file_problem(file, path) or fill(plan, file)
   if problem then
     return errors.fail("invalid", path .. ": " .. problem)
   end

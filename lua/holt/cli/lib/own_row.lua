@@ -112,7 +112,7 @@ end
 ---@param missing table<string, string>
 ---@param args? string[] Those that the command lacks.
 local function replace_process(node, missing, args)
-  local command = lists.joined({ core.executable() }, arg, args and { "--" }, args)
+  local command = lists.joined({ core.executable() }, arg, args and { "--" }, args) --[[@as table]]
   command.env = merged(missing, handover.variables(node), { HOLT_DATA = under_test.data(missing.HOLT_DATA) })
   local _, why = core.exec(command)
   term.stop(1, "cannot start with the `env` of node '%s': %s", node.name, why)
