@@ -33,10 +33,14 @@ void holt__version_free(struct holt_cluster *c);
 void holt__version_tick(struct holt_cluster *c);
 /* The founders of a cluster are chosen anew: holt__version_note follows for each. */
 void holt__version_reset(struct holt_cluster *c);
-/* A neighbour has told its version: a founder may come back with an older program. */
+/* A neighbour has told its version and its hold. A founder may come back with an older program. */
 void holt__version_note(struct holt_cluster *c, const struct holt__neighbour *next);
-/* Whether the log has the version that all members support, so that no operation is refused only for a
- * moment. */
+/* The version that a hold keeps the cluster from; 0: this node knows of no hold. */
+uint8_t holt__version_barred(const struct holt_cluster *c);
+void holt__version_on_lift(struct holt_cluster *c, struct holt_reader *in);
+/* Add the version, and what holds it, to a status that has its members. */
+void holt__version_status(struct holt_cluster *c, struct holt_cluster_status *out);
+/* Whether the version will not rise by itself, so that no operation is refused only for a moment. */
 bool holt__version_is_settled(struct holt_cluster *c);
 /* Whether this leader has proposed a version that is not applied yet. */
 bool holt__version_is_rising(const struct holt_cluster *c);

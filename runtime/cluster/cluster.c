@@ -183,6 +183,9 @@ static void dispatch(struct holt_cluster *c, struct holt_link *link, struct holt
   case HOLT__HAND_OVER:
     holt__leadership_on_request(c, &in);
     break;
+  case HOLT__LIFT:
+    holt__version_on_lift(c, &in);
+    break;
   case HOLT__CLAIM:
     holt__claims_on_claim(c, next, &in);
     break;

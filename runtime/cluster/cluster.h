@@ -37,7 +37,8 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
-  bool is_client; /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
+  bool holds_version; /* keep the cluster at its version until holt_cluster_lift_hold */
+  bool is_client;     /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
   uint64_t
       client_timeout_ms; /* as the leader: the session of a client that no member has seen for so long ends */
   uint8_t priority;
@@ -213,8 +214,12 @@ uint64_t holt_cluster_clock_ms(struct holt_cluster *cluster);
 const struct holt_day_clock *holt_cluster_day_clock(struct holt_cluster *cluster);
 
 /* Whether all members support operations of this version (struct holt_op_shape): 0; HOLT_EAGAIN: they will in
- * a moment; HOLT_EVERSION: the error names a member that does not. */
+ * a moment; HOLT_EVERSION: the error names a member that does not, or the hold and how to lift it. Every
+ * feature that needs a version asks here, and passes the error on. */
 int holt_cluster_knows(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
+/* Ask the leader to agree on the newest version in spite of a hold. The request can be lost: repeat it until
+ * the status has that version. HOLT_EAGAIN: no state yet; HOLT_EVERSION: a member is older, or not linked. */
+int holt_cluster_lift_hold(struct holt_cluster *cluster, struct holt_err *err);
 /* The objects as far as they are applied here. Never NULL. Borrowed until on_replaced. */
 struct holt_collections *holt_cluster_collections(struct holt_cluster *cluster);
 /* See holt_collections_watch; a client gets the changes from its member. A member calls it again after
@@ -241,6 +246,8 @@ struct holt_cluster_member {
   struct holt_diagnosis diagnosis;
   uint64_t match;         /* at the leader: log index it holds; elsewhere 0 */
   uint64_t last_heard_ms; /* ago; at the leader, else 0 */
+  uint8_t older_version;  /* the newest that it supports, if that keeps the cluster's version down; else 0 */
+  bool holds_version;
   bool has_clock;
   int64_t clock_offset_ms; /* how far its clock is ahead of the cluster's time of day */
 };
@@ -261,6 +268,8 @@ struct holt_cluster_status {
   uint64_t session;                /* of this client; 0: none */
   size_t clients, client_sessions; /* connected to this member; in the whole cluster */
   size_t pending;                  /* operations and reads under way here */
+  uint8_t version;                 /* that the members have agreed on; 0: this node does not know it */
+  bool is_version_held;
   uint32_t member_count;
   struct holt_cluster_member members[HOLT_RAFT_MEMBERS_MAX];
 };

@@ -6,7 +6,8 @@
  * - the version that it supports u8 (default 1);
  * - whether the rules of the receiver's certificate keep the receiver from voting u8 (default 0);
  * - the size of the state that it allows u64 (default 0);
- * - its load u32, see holt__serving_load (default 0). */
+ * - its load u32, see holt__serving_load (default 0);
+ * - the version that a hold keeps the cluster from u8, see version.c (default 0). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,6 +82,7 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u8(&body, !holt__rights_are_full(to));
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
+  holt_write_u8(&body, holt__version_barred(c));
   if (holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len)) == 0)
     to->head_hash = head_hash;
   holt_writer_free(&body);
@@ -145,5 +147,6 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
   next->bars_us = holt_reader_left(in) > 0 && holt_read_u8(in) != 0;
   next->state_bytes_max = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
   next->load = holt_reader_left(in) >= 4 ? holt_read_u32(in) : 0;
+  next->barred_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
   holt__version_note(c, next);
 }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/agreed.h"
 #include "cluster/checkup.h"
 #include "cluster/drive.h"
 #include "cluster/membership/membership.h"
@@ -75,6 +76,7 @@ void holt__member_status(struct holt_cluster *c, struct holt_cluster_status *out
     if (conf->members[i].id == c->self && conf->members[i].role == HOLT_RAFT_LEARNER) out->role = "learner";
     fill_member(c, &raft, &conf->members[i], &out->members[out->member_count++]);
   }
+  holt__version_status(c, out);
 }
 
 struct holt_diagnosis holt_cluster_health(const struct holt_cluster *c) {

@@ -386,7 +386,7 @@ local SHARED_FLAGS = {
     "connect", "keys", "secret-file", "channel", "transport" },
   { title = "Flags to find fewer nodes", short = "search flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
-    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain" },
+    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version" },
   { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "data", "name", "schema", "codec" },
   { title = "Flags to link holders", short = "link flags", verb = "journal",
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },

@@ -395,7 +395,7 @@ describe("bad input to a cluster of processes", function()
       assert_turned_away(
         "n1",
         "spec",
-        "the data directory %S+/n1 was written by a newer holt %(layout 7, this program knows up to 2%); start it with the newer holt, "
+        "the data directory %S+/n1 was written by a newer holt %(layout 7, this program knows up to %d+%); start it with the newer holt, "
           .. "or give this node another directory$"
       )
       files.write(path, old)

@@ -34,6 +34,7 @@ local verb = {
     { "connect", "c", value = "ADDRESS", help = "dial host:port or :port; may be repeated", is_repeatable = true },
     { "client", help = "be a client of the cluster whose members --connect names, whatever the script says" },
     { "join-only", help = "never begin a cluster, whatever the script says: wait for a member, and join it" },
+    { "hold-version", help = "keep the way back to the previous release open, until holt member lift-hold" },
     { "cluster", key = "cluster_name", value = "NAME",
       help = "the cluster's name (the script's; a client without one takes the cluster that it meets)" },
     { "advertise", value = "ADDRESS", help = "where others can dial this node, when not at its listen address", is_repeatable = true },

@@ -12,6 +12,7 @@ local health = require("holt.cluster.health")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
 local term = require("holt.cli.lib.term")
+local version = require("holt.cluster.version")
 local workflows = require("holt.monitor.workflows")
 
 local QUEUES_MAX = 10 -- lines, beside those of queues with failing jobs
@@ -49,6 +50,12 @@ function verb.member_line(member)
   end
   if member.lag and member.lag > 0 then
     words[#words + 1] = ("%d behind"):format(member.lag)
+  end
+  if member.older_version then
+    words[#words + 1] = ("older holt, up to version %d"):format(member.older_version)
+  end
+  if member.holds_version then
+    words[#words + 1] = "holds the version"
   end
   if member.clock_wrong then
     words[#words + 1] = "clock " .. clock.problem(member)
@@ -113,6 +120,9 @@ local function print_cluster(status)
   term.print(("log      commit %d, applied %d, %d bytes"):format(status.commit, status.applied, cluster.log_bytes))
   if cluster.state_bytes then -- an older node has no quota
     term.print("state    " .. verb.quota_line(cluster))
+  end
+  if cluster.version then
+    term.print("version  " .. version.describe(cluster, status.members))
   end
   print_health(cluster)
   if cluster.problem then

@@ -36,11 +36,12 @@ local verb = {
     { "secret-file", value = "FILE", help = "the secret that all nodes share (HOLT_SECRET)" },
     { "insecure", help = "nodes may listen outside this machine without encryption" },
     { "accept-plain", help = "nodes with keys link without TLS too, while nodes change over" },
+    { "hold-version", help = "keep the way back to the previous release open, until holt member lift-hold" },
   },
   arguments = { min = 1, max = 1, names = "FILE" },
 }
 
-local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain" } -- flags that each node gets
+local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version" } -- flags that each node gets
 
 ---The command that starts a node, with its `env`. What `holt ps` and `holt down` read from a node's environment is set here.
 ---@param kept { node: table, count: integer }

@@ -7,11 +7,13 @@ local membership = require("holt.cluster.membership")
 local quota = require("holt.cluster.quota")
 local settings = require("holt.cluster.settings")
 local tables = require("holt.util.tables")
+local version = require("holt.cluster.version")
 
 local M = {
   methods = membership.methods,
   check_member = membership.check_member,
 }
+M.methods.lift_hold = version.lift_hold
 M.methods.set_quota = quota.set
 M.methods.time = clock.time
 

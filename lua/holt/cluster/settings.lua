@@ -94,6 +94,7 @@ function M.for_core(settings)
   end
   local advertise = settings.advertise
   local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data }
+  own.hold_version = settings.hold_version
   return setmetatable(own, { __index = given })
 end
 

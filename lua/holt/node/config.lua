@@ -58,6 +58,7 @@ M.rules = {
   cluster = { "table" },
   client = { "boolean" },
   join_only = { "boolean" },
+  hold_version = { "boolean" },
   cluster_name = { "string" },
   secret = { "string", is_hidden = true },
   data = { "string" },

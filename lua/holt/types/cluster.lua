@@ -88,6 +88,7 @@ function Node:applied(options) end
 ---The members: `name`, `id`, `address`, `role`, `self`, `leader`, `linked`, `can_lead`; at the leader also `match`, `lag`, `last_heard`.
 ---At a member also `clock_offset` and `clock_wrong`, once they are measured.
 ---A linked member has `health`, and `health_reason` unless it is "healthy".
+---During an upgrade a member can have `holds_version`, or `older_version`: the newest version that its holt supports.
 ---@return table[]|nil members
 ---@return holt.Error? err closed
 function Node:members() end
@@ -139,6 +140,13 @@ function Node:remove_member(name, options) end
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, wrong_version, closed
 function Node:set_quota(bytes, options) end
+
+---Lift the hold of `hold_version`: the members agree on the newest version, and the previous release refuses their folders from then on.
+---All members must be connected and upgraded. Without a hold it only waits for that version. See docs/run/upgrade.md.
+---@param options? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err no_quorum, timeout, wrong_version, closed
+function Node:lift_hold(options) end
 
 ---All shared objects: `name`, `kind`, `size`, `bytes`, `state_bytes`, `revision`. A queue's `size` counts all jobs and remembered ids.
 ---`bytes` counts keys and values, and `state_bytes` what the quota counts.

@@ -60,6 +60,12 @@ function core.cluster_time(node) end
 ---@return holt.Error? err again, wrong_version, closed
 function core.cluster_set_quota(node, bytes) end
 
+---Ask the leader for the newest version in spite of a hold. The request can be lost.
+---@param node holt.Node
+---@return true|nil ok
+---@return holt.Error? err again, wrong_version, closed
+function core.cluster_lift_hold(node) end
+
 ---@param node holt.Node
 ---@param is_wanted boolean
 function core.cluster_wants_commits(node, is_wanted) end

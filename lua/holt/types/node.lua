@@ -79,6 +79,9 @@
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
 ---@field join_only? boolean Never begin a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
+---Keep the cluster at its version, and the data folder in its format, so that the previous release can take over again. The hold lasts
+---until `node:lift_hold`. See docs/run/upgrade.md.
+---@field hold_version? boolean
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
 ---@field http_reuse_port? boolean Share that port with other nodes of this machine that set it too.

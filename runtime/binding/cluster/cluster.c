@@ -71,6 +71,7 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
   config->snapshot_entries = field_integer(L, "snapshot_threshold", config->snapshot_entries);
   config->state_bytes_max = field_integer(L, "max_state_bytes", config->state_bytes_max);
   config->entry_bytes_max = (uint32_t)field_integer(L, "max_entry_bytes", config->entry_bytes_max);
+  config->holds_version = field_bool(L, "hold_version", false);
   config->is_client = field_bool(L, "client", false);
   config->client_timeout_ms = field_ms(L, "client_timeout", config->client_timeout_ms);
   config->name = field_text(L, "name", "default");
@@ -130,12 +131,20 @@ static void push_member(lua_State *L, const struct holt_cluster_member *member, 
   set_bool(L, "leader", member->is_leader);
   set_bool(L, "linked", member->is_self || member->is_linked);
   set_bool(L, "can_lead", member->can_lead);
+  if (member->holds_version) set_bool(L, "holds_version", true);
+  if (member->older_version != 0) set_integer(L, "older_version", member->older_version);
   if (member->has_clock) set_clock(L, member->clock_offset_ms);
   if (member->is_linked) set_health(L, member->diagnosis);
   if (!member->is_linked || member->match > 0) set_seconds(L, "last_heard", member->last_heard_ms);
   if (member->match == 0) return; /* known at the leader only */
   set_integer(L, "match", member->match);
   set_integer(L, "lag", last > member->match ? last - member->match : 0);
+}
+
+static void set_version(lua_State *L, const struct holt_cluster_status *status) {
+  set_integer(L, "version", status->version);
+  set_integer(L, "newest_version", HOLT_COLLECTIONS_VERSION);
+  set_bool(L, "version_held", status->is_version_held);
 }
 
 static void push_status(lua_State *L, const struct holt_cluster_status *status) {
@@ -164,6 +173,7 @@ static void push_status(lua_State *L, const struct holt_cluster_status *status) 
   if (status->session != 0) set_integer(L, "session", status->session);
   set_integer(L, "clients", status->clients);
   set_integer(L, "client_sessions", status->client_sessions);
+  if (status->version != 0) set_version(L, status);
   lua_createtable(L, (int)status->member_count, 0);
   for (uint32_t i = 0; i < status->member_count; i++) {
     push_member(L, &status->members[i], status->last);
@@ -307,6 +317,15 @@ static int l_rejoin(lua_State *L) {
   return 0;
 }
 
+/* cluster_lift_hold(node) -> true | nil, err: the leader is asked */
+static int l_lift_hold(lua_State *L) {
+  struct holt_err err;
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), &err);
+  if (cluster == NULL || holt_cluster_lift_hold(cluster, &err) != 0) return holt_lua_fail(L, &err);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 /* unblockable(f, …) -> what f gives; a call that must wait raises `cannot_block` within */
 static int l_unblockable(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
@@ -332,6 +351,7 @@ void holt__binding_cluster(lua_State *L) {
                                        {"cluster_self", l_self},
                                        {"cluster_objects", l_objects},
                                        {"cluster_rejoin", l_rejoin},
+                                       {"cluster_lift_hold", l_lift_hold},
                                        {"unblockable", l_unblockable},
                                        {"cluster_wants_commits", l_wants_commits},
                                        {NULL, NULL}};

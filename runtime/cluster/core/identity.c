@@ -5,7 +5,17 @@
 #include "base/crc32c.h"
 #include "cluster/core/identity.h"
 
-enum { IDENTITY_MAGIC = 0x44494c48, VERSION = 2, WAS_MEMBER = 1, RENEWED = 2, FILE_BYTES_MAX = 65536 };
+enum { IDENTITY_MAGIC = 0x44494c48, WAS_MEMBER = 1, RENEWED = 2, FILE_BYTES_MAX = 65536 };
+
+/* Layout 3 has the fields of layout 2. It marks a folder with version 6 of the shared objects. */
+enum { OLDEST_WRITTEN = 2, VERSION = 3, MARKED_VERSION = 6 };
+_Static_assert((int)MARKED_VERSION == (int)HOLT_COLLECTIONS_VERSION, "a new version needs a new layout");
+
+bool holt__identity_admit(struct holt__identity *identity, uint8_t version) {
+  if (version < MARKED_VERSION || identity->layout == VERSION) return false;
+  identity->layout = VERSION;
+  return true;
+}
 
 bool holt__identity_has_voided(const struct holt__identity *identity, uint64_t set) {
   for (uint32_t i = 0; i < identity->voided_count; i++)
@@ -48,7 +58,7 @@ int holt__identity_write(struct holt_dir *dir, const struct holt__identity *iden
   HOLT_ASSERT(identity->voided_count <= HOLT__VOIDED_SETS);
   struct holt_writer bytes = {0};
   holt_write_u32(&bytes, IDENTITY_MAGIC);
-  holt_write_u32(&bytes, VERSION);
+  holt_write_u32(&bytes, identity->layout > OLDEST_WRITTEN ? identity->layout : OLDEST_WRITTEN);
   holt_write_text8(&bytes, identity->cluster);
   holt_write_u64(&bytes, id);
   holt_write_u8(&bytes, (identity->was_member ? WAS_MEMBER : 0) | (identity->is_renewed ? RENEWED : 0));
@@ -57,6 +67,7 @@ int holt__identity_write(struct holt_dir *dir, const struct holt__identity *iden
   holt_write_text8(&bytes, identity->owner);
   holt_write_u32(&bytes, identity->voided_count);
   for (uint32_t i = 0; i < identity->voided_count; i++) holt_write_u64(&bytes, identity->voided_sets[i]);
+  if (identity->barred_version != 0) holt_write_u8(&bytes, identity->barred_version);
   holt_write_u32(&bytes, holt_crc32c(0, bytes.data, bytes.len));
   int rc = write_small(dir, "identity", &bytes, err);
   holt_writer_free(&bytes);
@@ -119,6 +130,7 @@ static int parse(struct holt__identity *identity, uint64_t *id, const char *path
         "the data directory %s was written by a newer holt (layout %u, this program knows up to %d); "
         "start it with the newer holt, or give this node another directory",
         path, version, VERSION);
+  identity->layout = version;
   holt_read_text8(&in, name);
   if (identity->cluster[0] == '\0') snprintf(identity->cluster, sizeof identity->cluster, "%.64s", name);
   if (strcmp(name, identity->cluster) != 0)
@@ -141,6 +153,7 @@ static int parse(struct holt__identity *identity, uint64_t *id, const char *path
   if (identity->voided_count > HOLT__VOIDED_SETS) in.failed = true;
   for (uint32_t i = 0; i < identity->voided_count && !in.failed; i++)
     identity->voided_sets[i] = holt_read_u64(&in);
+  if (holt_reader_left(&in) > 4) identity->barred_version = holt_read_u8(&in);
   return in.failed || *id == 0 ? holt_err_set(err, HOLT_ECORRUPT, "%s/identity is damaged", path) : 0;
 }
 

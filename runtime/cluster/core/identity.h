@@ -31,7 +31,14 @@ struct holt__identity {
   uint64_t voided_sets[HOLT__VOIDED_SETS];
   uint32_t voided_count;
   uint32_t voided_round;
+
+  uint8_t barred_version; /* a hold keeps the cluster from this version, see version.c; 0: none */
+  uint32_t layout;        /* of the file; 0: the oldest that is still written */
 };
+
+/* The folder is to get data of this version of the shared objects. True: the layout has risen, and the file
+ * must be written first, so that releases without that version refuse the folder. */
+bool holt__identity_admit(struct holt__identity *identity, uint8_t version);
 
 /* Replace the file `identity`. It is durable when the call returns. */
 int holt__identity_write(struct holt_dir *dir, const struct holt__identity *identity, uint64_t id,

@@ -23,6 +23,7 @@ enum {
   HOLT__RECALL,
   HOLT__ASK_TIME = 15,
   HOLT__TIME,
+  HOLT__LIFT,
 };
 
 /* A linked node, of any cluster or of none. It is freed when its link goes down. */
@@ -38,6 +39,7 @@ struct holt__neighbour {
   uint32_t wanted, round;
   uint8_t state, priority;
   uint8_t version;          /* that the neighbour supports, see version.c */
+  uint8_t barred_version;   /* by a hold that it knows of; 0: none */
   uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
   uint32_t load;            /* see holt__serving_load; also 0 if it does not say */
   bool is_searching;        /* it is empty, and may still find a cluster at its seeds */

@@ -68,6 +68,7 @@ bool holt__rights_allow_message(struct holt__neighbour *next, uint8_t kind, stru
     if (holt_read_u64(&rest) == next->id) return true;
     break;
   case HOLT__HAND_OVER:
+  case HOLT__LIFT:
     break;
   default:
     return false; /* what members tell each other, and others tell as well */

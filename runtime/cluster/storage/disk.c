@@ -1,6 +1,7 @@
 /* disk.c - writes a member's identity and log, and answers the failures of those writes.
  *
  * - The identity is durable before the node says anything that depends on it.
+ * - It also marks the folder's format, before the log gets an entry or a snapshot of a new version.
  * - No room, no descriptors, no memory: nothing more is written or acknowledged, and leadership goes to
  *   another member; once a second the missing entries are written again in one batch. An identity is retried
  *   in the same way.
@@ -11,7 +12,7 @@
 #include "base/log.h"
 #include "cluster/storage/storage_impl.h"
 
-enum { RETRY_MS = 1000 };
+enum { RETRY_MS = 1000, SETTLE_MS = 10 };
 
 /* Raft numbers its writes, and so does the store. */
 struct holt__disk {
@@ -24,7 +25,9 @@ struct holt__disk {
   uint64_t full_covers; /* Raft's last write that the retry includes */
   struct holt_timer full_timer;
   bool is_identity_due;
-  bool is_begin_full; /* a new log or a promise met a shortage, and that was reported */
+  bool is_format_due;   /* the log must wait until the identity on disk has the new layout */
+  uint64_t stopped_seq; /* Raft's write that found no room for that, until it becomes `full_seq`; 0: none */
+  bool is_begin_full;   /* a new log or a promise met a shortage, and that was reported */
   uint64_t begin_again_ms;
 
   bool is_failed;
@@ -51,6 +54,7 @@ int holt__disk_save_identity(struct holt_cluster *c, struct holt_err *err) {
   int rc = holt__identity_write(c->dir, &c->identity, c->self, &disk->trouble);
   if (rc != 0 && err) *err = disk->trouble;
   if (rc == 0 || holt_err_is_shortage(rc)) disk->is_identity_due = rc != 0;
+  if (rc == 0) disk->is_format_due = false;
   if (rc == 0 && !is_waiting(c)) disk->trouble.code = 0;
   if (disk->is_identity_due) holt_timer_start(&disk->full_timer, RETRY_MS);
   return rc;
@@ -88,6 +92,7 @@ static void on_full(struct holt_cluster *c, uint64_t seq, int status) {
   struct holt__disk *disk = c->disk;
   bool is_first = disk->full_seq == 0;
   disk->full_seq = seq;
+  disk->stopped_seq = 0;
   holt_timer_start(&disk->full_timer, RETRY_MS);
   const char *why = holt_store_why(disk->store);
   holt_err_set(&disk->trouble, status, "%s: %s: this member writes and acknowledges nothing until %s",
@@ -145,6 +150,22 @@ static void on_saved(void *arg, uint64_t seq, int status) {
   holt__cluster_after(c);
 }
 
+/* The newest version of the shared objects in a write. The machine has that of a snapshot already. */
+static uint8_t version_in(const struct holt_cluster *c, const struct holt_raft_persist *persist) {
+  uint8_t version = holt_collections_version(c->machine.collections);
+  for (size_t i = 0; i < persist->count; i++) {
+    const struct holt_raft_entry *entry = &persist->entries[i];
+    bool is_rise =
+        entry->type == HOLT_RAFT_COMMAND && entry->len >= 2 && entry->data[0] == HOLT__ENTRY_VERSION;
+    if (is_rise && entry->data[1] > version) version = entry->data[1];
+  }
+  return version;
+}
+
+static int save_format(struct holt_cluster *c) {
+  return c->disk->is_format_due ? holt__disk_save_identity(c, NULL) : 0;
+}
+
 int holt__disk_persist(void *arg, const struct holt_raft_persist *persist) {
   struct holt_cluster *c = arg;
   if (!c->disk->store) return 1; /* In memory it is as durable as it gets. */
@@ -152,10 +173,17 @@ int holt__disk_persist(void *arg, const struct holt_raft_persist *persist) {
   if (persist->snapshot) c->disk->snapshot_seq = persist->seq;
   if (persist->is_reset) c->disk->reset_seq = persist->seq;
   if (persist->rolled_back) c->disk->rolled_back = persist->rolled_back;
-  if (c->disk->full_seq) return 0; /* part of what is written once there is room */
+  if (holt__identity_admit(&c->identity, version_in(c, persist))) c->disk->is_format_due = true;
+  if (c->disk->full_seq || c->disk->stopped_seq) return 0; /* part of what is written once there is room */
+  int rc = save_format(c);
+  if (holt_err_is_shortage(rc)) {
+    c->disk->stopped_seq = persist->seq;
+    holt_timer_start(&c->disk->full_timer, 0);
+    return 0;
+  }
   struct holt_raft_persist shifted = *persist;
   shifted.seq -= c->disk->shift;
-  int rc = holt_store_write(c->disk->store, &shifted);
+  if (rc == 0) rc = holt_store_write(c->disk->store, &shifted);
   if (rc != 0) tell_failed(c, rc);
   return rc;
 }
@@ -194,12 +222,27 @@ static void retry_full(struct holt_cluster *c) {
     persist.count = (size_t)(status.last - from + 1);
   }
   disk->full_covers = disk->last_seq;
-  int rc = holt_store_write(disk->store, &persist);
+  int rc = save_format(c);
+  if (holt_err_is_shortage(rc)) return; /* The timer runs again. */
+  if (rc == 0) rc = holt_store_write(disk->store, &persist);
   if (rc != 0) on_failed(c, rc);
+}
+
+/* A write that was stopped counts as one that the store has refused, once the earlier ones have ended. */
+static void settle_stopped(struct holt_cluster *c) {
+  struct holt__disk *disk = c->disk;
+  if (c->driver.durable + 1 < disk->stopped_seq)
+    holt_timer_start(&disk->full_timer, SETTLE_MS);
+  else
+    on_full(c, disk->stopped_seq - disk->shift, disk->trouble.code ? disk->trouble.code : HOLT_ENOSPC);
 }
 
 static void on_retry(void *arg) {
   struct holt_cluster *c = arg;
+  if (c->disk->stopped_seq && c->disk->store && !c->disk->is_failed) {
+    settle_stopped(c);
+    return;
+  }
   if (c->disk->is_identity_due) (void)holt__disk_save_identity(c, NULL);
   retry_full(c);
 }
@@ -223,7 +266,7 @@ static int open_log(struct holt_cluster *c, uint64_t cluster_id, struct holt_err
                                        .arg = c,
                                        .found = cb,
                                        .found_arg = arg};
-  disk->shift = disk->full_seq = disk->rolled_back = 0;
+  disk->shift = disk->full_seq = disk->stopped_seq = disk->rolled_back = 0;
   disk->last_seq = disk->snapshot_seq = disk->reset_seq = 0;
   disk->is_failed = false;
   return holt_store_open_disk(c->env, &options, &disk->store, err);

@@ -384,6 +384,7 @@ int holt_cluster_state_settle(struct holt_cluster_state *s, const char *path, co
   folder->identity.is_renewed = false;
   folder->identity.pledge = (struct holt__pledge){0};
   folder->identity.voided_count = folder->identity.voided_round = 0;
+  holt__identity_admit(&folder->identity, holt_collections_version(s->machine.collections));
   begin_anew(s);
   rc = write_state(s, err);
   if (rc == 0) rc = keep_identity(folder, err);

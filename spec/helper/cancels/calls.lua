@@ -426,6 +426,7 @@ function M.simulated.nodes(node)
       eventually("the node stays open", function() return not other:is_open() end)
     end,
     ["Node:set_quota"] = plain(node, "set_quota", 1 << 30),
+    ["Node:lift_hold"] = plain(node, "lift_hold"),
   }
 end
 

@@ -44,6 +44,16 @@ return {
       return node:status().cluster or fail("closed", "node '%s' is closed", node.name)
     end,
   },
+  object_lift_hold = {
+    method = "lift_hold", is_remote = true, rights = {}, errors = { "wrong_version" },
+    summary = "Lift the hold of `--hold-version`: the members agree on the newest version.",
+    request = schema.object({}), answer = schema.object({ version = schema.integer("") }),
+    run = function(call)
+      local node = member_for(call, "holt member lift-hold")
+      must(node:lift_hold({ timeout = call.timeout }))
+      return { version = (node:status().cluster or fail("closed", "node '%s' is closed", node.name)).version }
+    end,
+  },
   cluster_backup = {
     is_remote = true, rights = {}, errors = { "not_found" },
     summary = "`copy` opens a snapshot of the whole state, and `read` gives the next piece of that `view`.",

@@ -260,21 +260,36 @@ local function run_quota(values, size)
   return 0
 end
 
-local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true }
+local function run_lift_hold(values, extra)
+  if extra then
+    term.say("member lift-hold: '%s' is one argument too many; the hold is lifted for the whole cluster", extra)
+    return 2
+  end
+  local answer, code = ask(values, { op = "object", method = "lift_hold" }, true)
+  if not answer then
+    return code
+  end
+  term.print(values.json and assert(json.encode(answer)) or ("the cluster has version %d"):format(answer.version))
+  return 0
+end
+
+local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true, ["lift-hold"] = true }
 
 M.member = {
   name = "member",
-  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE]] [options]",
-  summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state.",
+  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE] | lift-hold] [options]",
+  summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state; "
+    .. "end a held upgrade.",
   examples = {
     { "holt member --node n1", "one line a member" },
     { "holt member remove n3 --node n1", "stop n3 first: a running node rejoins at once, under a new id" },
     { "holt member transfer n2 --node n1", "n2 leads from now on" },
     { "holt member quota 2GiB --node n1", "the shared objects may take this much memory; auto returns to what the voters allow" },
+    { "holt member lift-hold --node n1", "after --hold-version: the new features begin, and the way back ends" },
     { "holt member n1 remove n3 --connect office:7001 --keys ops.keys", "ask n1 from another machine; NODE goes with --connect" },
   },
   flags = asking.operator_flags(JSON),
-  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE]]" },
+  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE] | lift-hold]" },
   run = function(values, arguments)
     asking.check_operator(values)
     if values.via and not (values.node or MEMBER_ACTIONS[arguments[1]]) then
@@ -286,8 +301,10 @@ M.member = {
       return 2
     elseif action == "quota" then
       return run_quota(values, arguments[2])
+    elseif action == "lift-hold" then
+      return run_lift_hold(values, arguments[2])
     elseif action and not MEMBER_ACTIONS[action] then
-      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE]", action)
+      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold", action)
       return 2
     elseif action == "remove" and not arguments[2] then
       term.say("member remove: which one? give its name")
