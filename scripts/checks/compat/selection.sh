@@ -1,0 +1,39 @@
+# shellcheck shell=bash disable=SC2034 # for the caller
+# Which files and specs of the last release `scripts/check released` runs. The functions filter the paths on standard input.
+
+# These files are not about public behaviour.
+files_left_out=(
+  # They check the repository, its build and its packages.
+  'project/(backend|convention|defaults|figures|guarantees|install|kubernetes|layers|limits_page|package|parts|purity)'
+  'project/(reference|scripts|types)' 'clients/again_all' 'outside/columns'
+  # They need the programs of still earlier releases, with which today's specs run.
+  'compat/([a-z_]*upgrade|mixed|verbs|workflow_[a-z]+)'
+  # They call the private functions of holt.core, or plant faults in private modules.
+  'script/wrong_values' 'workflow/workflow_planted'
+)
+
+# The same for single specs of other files, as Lua patterns of their names.
+SPECS_LEFT_OUT=(
+  '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
+  '^lua/holt/types/'
+  '%(HOLT_OLD' '^the programs of the last release'
+)
+
+# The continuous build has six minutes on two cores for these.
+files_of_ci=(
+  'examples/[a-z]+/[a-z_]+' 'project/(docs|guide|readme)'
+  'http/(libraries[a-z_]*|api|api_values|api_workflows|http_client|http_server)'
+  'cli/(control|deploy|import|operations|queue_cli|running|shell_verbs|up|verb_convention|workflow_cli)'
+  'bus/(call|groups|node)' 'clients/client_(calls|reads|writes)' 'cluster/(cluster|members|restore)'
+  'collections/(arguments|changes|collections|emitters|fences|held|job_(cancel|life|outcomes|replies|steering)|jobs|maps)'
+  'collections/(queue_options|queues|ranges|revisions|schedule|tenants|transactions|workers)'
+  'compat/(hamok|hyperemitter|modules|verbose)' 'journal/journal(_cli|_group)?' 'kit/(kit|project|sim_history)'
+  'outside/(mqtt_bridge|nats_bridge|net|postgres_session|udp)' 'security/(rules|tokens)'
+  'script/(codec|json|process_file|raised|reload|require|schema|stop|tasks)'
+  'workflow/workflow_(branches|children|signals|steps|undos|waits)'
+)
+
+public_files() { grep '_spec\.lua$' | grep -vE -f <(printf '^spec/%s_spec\n' "${files_left_out[@]}"); }
+
+# The example of bugs searches many seeds for each bug.
+ci_files() { public_files | grep -E -f <(printf '^(spec/)?%s_spec\n' "${files_of_ci[@]}") | grep -v '^examples/bugs/'; }
