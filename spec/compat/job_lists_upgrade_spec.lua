@@ -37,10 +37,12 @@ describe("the jobs of a queue", function()
     start(NEW, OLD)
   end)
 
-  releases.each("are filtered by a new client of an old member, which has no pages", function(OLD, NEW)
+  releases.each("are filtered by a new client of an old member, which has no pages before 0.4", function(OLD, NEW, version)
     local client = start(OLD, NEW)
     assert.equal("", client:eval("return bodies { tenant = 'a' } .. bodies { state = 'failing' }"))
     assert.equal(1, client:eval("return #node:queues { prefix = 'ma' }"))
-    assert.equal("wrong_version", client:eval("return select(2, node:queue('mail'):page { limit = 1 }).code"))
+    if version < 5 then
+      assert.equal("wrong_version", client:eval("return select(2, node:queue('mail'):page { limit = 1 }).code"))
+    end
   end)
 end)

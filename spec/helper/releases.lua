@@ -20,8 +20,9 @@ function M.one(variable, name, f)
   end)
 end
 
----The same for the releases 0.3 and 0.2.
+---The same for each of the last three releases.
 function M.each(name, f)
+  M.one("HOLT_PREVIOUS", name, f)
   M.one("HOLT_OLD", name, f)
   M.one("HOLT_OLDER", name, f)
 end
