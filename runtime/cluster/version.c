@@ -12,7 +12,7 @@
  * - That release must be able to read the log, so the hold is not there. Hellos carry it, and each member
  *   that hears it keeps it in its identity. So it outlasts the flag, and the member that had the flag.
  * - A hold names the version that it bars. LIFT asks the leader to propose that version all the same. From
- *   that entry on the hold has no effect, so nothing has to withdraw it.
+ *   that entry on the hold has no effect, whichever node still tells of it.
  * - A new cluster under a hold agrees on the version of the previous release.
  */
 #include <stdlib.h>
@@ -138,6 +138,7 @@ static bool leads(const struct holt_cluster *c) {
 }
 
 void holt__version_tick(struct holt_cluster *c) {
+  if (c->identity.barred_version <= agreed(c)) c->identity.barred_version = 0; /* It was lifted. */
   keep_hold(c, holt__version_barred(c));
   tell_hold(c);
   if (!leads(c)) {

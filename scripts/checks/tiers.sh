@@ -16,6 +16,7 @@ slow=(
   'spec/cli/(launchers|plan)_spec.lua'
   'spec/cli/(top|planted_problems)_spec.lua' 'spec/http/handler_metrics_spec.lua'
   'spec/compat/workflow_steps_upgrade_spec.lua'
+  'spec/cluster/hold_spec.lua' 'spec/compat/held_upgrade_spec.lua'
   'spec/cli/up_stop_spec.lua' 'spec/project/guide_launch_spec.lua'
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'
   'spec/http/libraries_(conformance|python)_spec.lua'

@@ -11,7 +11,7 @@ local function open(format, name)
 end
 
 describe("a data folder of format", function()
-  for _, format in ipairs({ 1, 2, 3, 4, 5, 6 }) do
+  for _, format in ipairs({ 1, 2, 3, 4, 5, 6, 7 }) do
     describe(tostring(format), function()
       local node
       before_each(function()
@@ -143,12 +143,13 @@ describe("a data folder of format", function()
   end
 end)
 
-for _, source in ipairs({ "snapshot", "log" }) do
-  describe("the " .. source .. " of format 6", function()
+for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7, "log" } }) do
+  local format, source = case[1], case[2]
+  describe(("the %s of format %d%s"):format(source, format, format == 7 and " #slow" or ""), function()
     local place = source .. "-"
     local node, notes
     lazy_setup(function()
-      node = open(6, source)
+      node = open(format, source .. "-" .. format)
       notes = node:map(place .. "notes")
     end)
     lazy_teardown(function()

@@ -19,6 +19,7 @@ struct station {
   struct holt_node *node;
   uint32_t members;
   bool follows; /* never leads */
+  bool holds_version;
   uint8_t priority;
   int wiped;       /* how often: then its folder is another one */
   bool is_durable; /* as it was started */
@@ -101,6 +102,7 @@ static inline void start(struct room *room, int i, uint32_t members) {
   if (s->is_durable) config.cluster.directory = folder;
   config.cluster.can_lead = !s->follows;
   config.cluster.priority = s->priority;
+  config.cluster.holds_version = s->holds_version;
   config.cluster.segment_bytes = room->segment_bytes;
   config.cluster.keep_entries = room->keep_entries;
   config.cluster.block_bytes = room->block_bytes;

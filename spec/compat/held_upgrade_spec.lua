@@ -1,0 +1,212 @@
+-- An upgrade with a hold, the way back, and the lift: on real processes, while clients write.
+local holt = require("holt")
+local releases = require("spec.helper.releases")
+local test = require("holt.test")
+
+local HELD, NEWEST = 5, 6
+local ROUNDS = 3 -- that each client completes between two steps of the upgrade
+
+-- The members work off the jobs, and hold each run open until the end.
+local MEMBER = [[
+  holt = require "holt"
+  node = holt.node { request_timeout = 60, cluster = { members = 3, election_timeout = 0.5, snapshot_threshold = 100 } }
+  sales = assert(node:journal("sales", { codec = "json" }))
+  local billed = node:map("billed")
+  node:queue("bills"):work(function(id) assert(billed:set(id, true)) end, { visibility = 3 })
+  orders = node:workflow("orders", { visibility = 3 }, function(w, id)
+    local packed = w:step("pack", function() return "packed " .. id end)
+    w:wait("ship")
+    return packed
+  end)
+]]
+
+-- A round writes one id to a map, a queue, a workflow and a journal. It counts once all four are acknowledged.
+local TILL = [[
+  holt = require "holt"
+  node = holt.node { request_timeout = 60, backoff_max = 0.2, cluster = { client = true } }
+  stock, sales, rounds = node:map("stock", { offline = true }), assert(node:journal("sales", { codec = "json" })), 0
+  function begin(prefix)
+    work = holt.go(function()
+      while not is_over do
+        local id = prefix .. "/" .. rounds
+        assert(stock:set(id, id))
+        assert(node:queue("bills"):put(id))
+        assert(node:workflow("orders"):start(id, id))
+        assert(sales:emit("Sold", { id = id }))
+        acknowledged[#acknowledged + 1], rounds = id, rounds + 1
+        holt.sleep(0.1)
+      end
+    end)
+  end
+  acknowledged = {}
+]]
+
+local MISSING = [[
+  local ids, sold, missing = ..., {}, {}
+  for entry in sales:read({}) do
+    sold[entry.payload.id] = true
+  end
+  for _, id in ipairs(ids) do
+    local is_whole = sold[id] and (stock or node:map("stock")):get(id) == id
+    if not (is_whole and node:map("billed"):get(id)) then
+      missing[#missing + 1] = id
+    end
+  end
+  return missing
+]]
+
+local function data_of(name)
+  return test.folder() .. "/" .. name
+end
+
+-- The name and checksum of each file.
+local function contents(folder)
+  return holt.process.run({ "sh", "-c", "find . -type f | sort | xargs cksum" }, { directory = folder }).stdout
+end
+
+describe("a held upgrade", function()
+  releases.one("HOLT_PREVIOUS", "goes back and up again under load, and loses nothing", function(OLD, NEW)
+    local members, tills, acknowledged, starts = {}, {}, {}, 0
+    local function start(name, script, given)
+      given.name, given.script, given.flags = name, script, { "--data=" .. data_of(name) }
+      given.env = { HOLT_HOLD_VERSION = "1" } -- The previous release ignores it, so it stays throughout.
+      return test.start(given)
+    end
+    local function begin(till)
+      starts = starts + 1
+      till:eval(("begin(%q)"):format(till.name .. "-" .. starts))
+    end
+    local function rest(till)
+      local ids = till:eval("is_over = true work:join() return acknowledged", 90)
+      table.move(ids, 1, #ids, #acknowledged + 1, acknowledged)
+    end
+    local function let_work()
+      for _, till in ipairs(tills) do
+        till:wait_for("rounds >= " .. till:eval("rounds") + ROUNDS, 60)
+      end
+    end
+    -- The second member is killed, so that the other release also meets a log that was not closed.
+    local function replace(i, program)
+      test.executable = program
+      if i == 2 then
+        members[i]:kill()
+      else
+        assert.equal(0, members[i]:stop())
+      end
+      members[i]:restart()
+      members[i]:wait_for("node:barrier(1)", 60)
+      let_work()
+    end
+    local function replace_till(program)
+      test.executable = program
+      rest(tills[1])
+      assert.equal(0, tills[1]:stop())
+      tills[1]:restart()
+      assert.is_true(tills[1]:eval("stock:size() > 0"))
+      begin(tills[1])
+      let_work()
+    end
+    local function expect(version)
+      for _, member in ipairs(members) do
+        member:wait_for(("node:status().cluster.version == %d"):format(version))
+        assert.equal(version == HELD, member:eval("node:status().cluster.version_held"))
+      end
+    end
+    local function back_up(name)
+      assert.equal(0, (members[1]:holt("backup", data_of(name)):wait()))
+      return holt.process.run({ OLD, "restore", data_of(name), "--data", data_of(name .. "-restored") })
+    end
+
+    test.executable = OLD
+    for i = 1, 3 do
+      members[i] = start("m" .. i, MEMBER, { connect = { members[1], members[2] } })
+    end
+    for i = 1, 2 do -- The second till stays with the previous release.
+      tills[i] = start("t" .. i, TILL, { connect = members, listen = false })
+      begin(tills[i])
+    end
+    let_work()
+
+    replace(1, NEW)
+    local status = members[1]:holt("status")
+    status:wait()
+    assert.matches("version  5 of 6; HELD[^\n]*; m2 runs an older holt", status:output())
+    assert.matches("member 'm[23]' runs an older holt", members[1]:eval("select(2, node:lift_hold()).message"))
+    replace(2, NEW)
+    replace(3, NEW)
+    replace_till(NEW)
+    expect(HELD)
+    local snapshot = members[1]:eval("node:status().cluster.last")
+    test.group(members):wait_for("node:status().cluster.snapshot > " .. snapshot, 60)
+    local restore = back_up("held")
+    assert.is_true(restore.ok, restore.stderr)
+
+    replace_till(OLD)
+    for i = 3, 1, -1 do
+      replace(i, OLD)
+    end
+    for i = 1, 3 do
+      replace(i, NEW)
+    end
+    replace_till(NEW)
+    expect(HELD)
+
+    assert.equal(0, (members[2]:holt("member", "lift-hold"):wait()))
+    expect(NEWEST)
+    replace(2, NEW)
+    expect(NEWEST)
+    assert.matches("newer holt", back_up("lifted").stderr)
+
+    for _, till in ipairs(tills) do
+      rest(till)
+    end
+    for _, node in ipairs({ members[1], members[2], members[3], tills[1], tills[2] }) do
+      local missing
+      test.wait_until(function()
+        missing = node:eval(("return load(%q)(%s)"):format(MISSING, '{ "' .. table.concat(acknowledged, '", "') .. '" }'), 60)
+        return #missing == 0
+      end, 60, function() return ("%s lacks %s"):format(node.name, table.concat(missing, " ")) end)
+    end
+    for _, id in ipairs(acknowledged) do
+      assert.is_true(members[1]:eval(("return orders:signal(%q, 'ship') and true"):format(id), 60))
+    end
+    for _, id in ipairs(acknowledged) do
+      assert.equal("packed " .. id, members[1]:eval(("return select(2, orders:result(%q, { wait = 50 }))"):format(id), 60))
+    end
+
+    for _, member in ipairs(members) do
+      assert.equal(0, member:stop())
+      local before = contents(data_of(member.name))
+      local run = holt.process.run({ OLD, "run", member.script, "--name", member.name, "--data", data_of(member.name) })
+      assert.matches("written by a newer holt", run.stderr)
+      assert.equal(before, contents(data_of(member.name)))
+    end
+  end)
+
+  releases.one("HOLT_PREVIOUS", "is not needed for the way back while an older member remains", function(OLD, NEW)
+    local function start(name, connect)
+      local script = "node = require('holt').node { cluster = { members = 2 } }"
+      return test.start({ name = name, script = script, connect = { connect }, flags = { "--data=" .. data_of(name) } })
+    end
+    local function restart(node, program)
+      test.executable = program
+      assert.equal(0, node:stop())
+      node:restart()
+      node:wait_for("node:barrier(1)", 30)
+    end
+    local new = start("new")
+    test.executable = OLD
+    local old = start("old", new)
+    new:wait_for("node:ready(1) and node:map('m'):set('k', 1)", 30)
+    local cluster = new:eval("node:status().cluster")
+    assert.same({ HELD, false }, { cluster.version, cluster.version_held })
+    for _, member in ipairs(new:eval("node:members()")) do
+      assert.equal(member.name == "old" and HELD or nil, member.older_version)
+    end
+    restart(new, OLD)
+    assert.equal(1, new:eval("node:map('m'):get('k')"))
+    restart(new, NEW)
+    restart(old, NEW)
+    new:wait_for("node:status().cluster.version == " .. NEWEST)
+  end)
+end)
