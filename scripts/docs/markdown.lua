@@ -10,6 +10,7 @@ local VARIABLES = {
   ["holt.JournalEvents"] = "log.events",
   ["holt.NodeEvents"] = "node.events",
   ["holt.Postgres"] = "db",
+  ["holt.PostgresSession"] = "session",
   ["holt.PostgresTransaction"] = "tx",
   ["holt.Run"] = "w",
   ["holt.Scenario"] = "s",

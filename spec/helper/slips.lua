@@ -7,7 +7,8 @@ local holt = require("holt")
 local FILES = { "cluster", "crypto", "held", "holt", "http", "jobs", "journal", "mqtt", "nats", "node", "redis", "postgres", "schedule",
   "system", "topology" }
 local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = true } -- they end this script
-for name in ("PostgresTransaction:query PostgresTransaction:execute PostgresTransaction:rows PostgresListener:close"):gmatch("%S+") do
+for name in ([[PostgresTransaction:query PostgresTransaction:execute PostgresTransaction:rows PostgresListener:close
+  PostgresSession:query PostgresSession:execute PostgresSession:transaction]]):gmatch("%S+") do
   LEFT_OUT[name] = true -- their objects need a server
 end
 LEFT_OUT["Txn:abort"] = true -- it raises the value that it is given

@@ -165,6 +165,28 @@ for _, kind in ipairs { "sim", "real" } do
     s:wait_output(1, "heard hello")
   end)
 
+  scenario("a stand-in for PostgreSQL serves db:session and reset = false", [[
+    db, unreset = holt.postgres "postgres://db/shop", holt.postgres("postgres://db/shop", { reset = false })
+    function migrate()
+      return db:session(function(session)
+        assert(session:execute "set lock_timeout = 0")
+        session:execute "select pg_advisory_lock(1)"
+        return session:transaction(function(tx) return tx:execute "drop table orders" end)
+      end)
+    end]], function(s)
+    local seen = {}
+    local db = s:stand_in("postgres://db", function(sql)
+      table.insert(seen, sql)
+      return 1
+    end)
+    assert.equal(1, s:eval(1, "migrate()"))
+    db:lose("request", "advisory")
+    assert.equal("connection_reset", code_of(s:eval(1, "migrate()")))
+    assert.equal("invalid", code_of(s:eval(1, "db:execute 'select pg_advisory_lock(2)'")))
+    assert.equal(1, s:eval(1, "unreset:execute 'select pg_advisory_lock(3)'"))
+    assert.same({ "select pg_advisory_lock(1)", "drop table orders", "select pg_advisory_lock(3)" }, seen)
+  end)
+
   scenario("a stand-in for NATS carries messages and requests both ways", [[
     nats = holt.nats "nats://broker"
     nats:subscribe("ask.*", function(payload, message) message:respond(payload .. "!") end)

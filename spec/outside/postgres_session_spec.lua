@@ -17,8 +17,12 @@ local CHANGES = { "select set_config('app.tenant', 'acme', false)", "set app.reg
 describe("a session of PostgreSQL", function()
   local server
 
-  local function client(url)
-    return holt.postgres(url or server.url, { pool = 1, timeout = TIMEOUT })
+  local function client(url, reset)
+    return holt.postgres(url or server.url, { pool = 1, timeout = TIMEOUT, reset = reset })
+  end
+
+  local function locks()
+    return tonumber(server:psql("select count(*) from pg_locks where locktype = 'advisory'"))
   end
 
   setup(function()
@@ -54,9 +58,9 @@ describe("a session of PostgreSQL", function()
     local function await_locks(count)
       test.wait_until("locks", function() return server:psql("select count(*) from pg_locks where locktype = 'advisory'") == count end)
     end
-    assert(db:execute("select pg_advisory_lock(1)"))
+    assert(db:execute("select run('select pg_advisory_lock(1)', 1)"))
     await_locks("0")
-    local sql = "select pg_advisory_lock(1), pg_sleep($1)"
+    local sql = "select run('select pg_advisory_lock(1)', 1), pg_sleep($1)"
     for _ = 1, USES do
       assert(db:execute(sql, 0))
     end
@@ -65,6 +69,165 @@ describe("a session of PostgreSQL", function()
     db:close()
     sleeper:join()
     await_locks("0")
+  end)
+
+  it("refuses a call whose advisory lock would end with it, unsent", function()
+    for _, url in ipairs { server.url, server:bouncer().url } do
+      local db <close> = client(url)
+      assert(db:execute("create table claimed (n int)"))
+      assert.equal("invalid", select(2, db:query("select pg_try_advisory_lock($1)", 17)).code)
+      assert.equal("invalid", select(2, db:execute("insert into claimed values (1); select pg_advisory_lock(17)")).code)
+      assert.same({ { released = true } }, db:query("select pg_advisory_lock(17); select pg_advisory_unlock(17) released"))
+      assert.equal("", server:psql("table claimed; drop table claimed"))
+    end
+  end)
+
+  it("has what a login trigger has made after every call", function()
+    if tonumber(server:psql("show server_version_num")) < 170000 then
+      return pending("login triggers need PostgreSQL 17: set HOLT_TEST_POSTGRES")
+    end
+    server:psql([[create function region() returns text return set_config('app.region', 'e''\u', false);
+      create function at_login() returns event_trigger language plpgsql security definer as $$ begin
+        if current_setting('application_name') like 'greeted%' then
+          set work_mem = '7MB'; set "app".tenant = own; perform region();
+        end if;
+        if current_setting('application_name') = 'greeted_with_objects' then
+          create temp table greeting (); prepare greeting as select 1; listen greeting;
+        elsif current_setting('application_name') = 'greeted_and_logged' then
+          set log_statement = ddl;
+        end if;
+      end $$; create event trigger at_login on login execute function at_login()]])
+    finally(function() server:psql("drop function at_login, region cascade") end)
+    local look = SESSION .. ", to_regclass('pg_temp.greeting') greeting, current_setting('log_statement') logged"
+    for _, name in ipairs { "greeted", "greeted_with_objects" } do
+      local db <close> = client(server.url .. "&application_name=" .. name)
+      local fresh = assert(db:query(look))
+      assert.same({ "own", [[e'\u]], "7MB" }, { fresh[1].tenant, fresh[1].region, fresh[1].memory })
+      for _, change in ipairs(CHANGES) do
+        local function run(on) return on:execute("select run($1, 1)", change) end
+        for _, call in ipairs { run, db.transaction, db.session } do
+          assert(call(db, run))
+          assert.same(fresh, db:query(look), change)
+        end
+      end
+    end
+    -- This user may not set log_statement again, so each call takes a new connection.
+    local url = server.url:gsub("holt@", "guarded:" .. postgres.PASSWORD:gsub(" ", "%%%%20") .. "@")
+    local db <close> = client(url .. "&application_name=greeted_and_logged")
+    for _ = 1, 3 do
+      assert.equal("ddl", assert(db:query(look))[1].logged)
+    end
+  end)
+
+  it("keeps locks, temporary tables and set_config with reset = false, and undoes SET", function()
+    for _, url in ipairs { server.url, server:bouncer("default_pool_size = 1").url } do
+      local db <close> = client(url, false)
+      assert(db:execute("select pg_advisory_lock(1), set_config('app.region', 'eu', false)"))
+      assert(db:transaction(function(tx) return tx:execute("create temp table scratch ()") end))
+      for n = 1, USES do
+        assert.same({ { n = n } }, db:query("select $1::int n", n))
+      end
+      local kept = assert(db:query(SESSION))[1]
+      assert.same({ 1, "eu", "scratch" }, { kept.locks, kept.region, kept.scratch })
+      assert.equal("invalid", select(2, db:execute("set app.tenant = acme")).code)
+      assert(db:transaction(function(tx) return tx:execute("set app.tenant = acme; set work_mem = '9MB'; set role guarded") end))
+      local after = assert(db:query(SESSION))[1]
+      assert.same({ nil, kept.memory, "holt", 0 }, { after.tenant, after.memory, after.current_user, after.locks })
+    end
+  end)
+
+  it("sends only the script's statements with reset = false", function()
+    local db <close> = client(server.url .. "&application_name=unreset", false)
+    local function last() return server:psql("select query from pg_stat_activity where application_name = 'unreset'") end
+    for n = 1, USES do
+      assert(db:execute("select $1::int", n))
+      assert.equal("select $1::int", last())
+    end
+    assert(db:transaction(function(tx) return tx:execute("select 1") end))
+    assert.equal("COMMIT", last())
+  end)
+
+  describe("that db:session keeps", function()
+    for _, reset in ipairs { true, false } do
+      it("has its state until the function ends, with reset = " .. tostring(reset), function()
+        local db <close> = client(nil, reset)
+        local fresh = assert(db:query(SESSION))
+        assert.same({ "a", "b" }, { db:session(function(session)
+          assert(session:execute("select pg_advisory_lock(1)"))
+          assert(session:execute("set app.tenant = acme"))
+          assert(session:execute("prepare p as select 1"))
+          assert(session:transaction(function(tx) return tx:execute("create temp table scratch ()") end))
+          assert.is_false(session:transaction(function() return false end))
+          assert.equal("remote_error", select(2, session:query("select 1 / 0")).code)
+          assert.equal("invalid", select(2, session:execute("begin")).code)
+          for n = 1, USES do
+            assert(session:execute("select $1::int", n))
+          end
+          local own = assert(session:query(SESSION))[1]
+          assert.same({ 1, "acme", 1, "scratch" }, { own.locks, own.tenant, own.prepared, own.scratch })
+          return "a", "b"
+        end) })
+        assert.equal(0, locks())
+        assert.same(fresh, db:query(SESSION))
+      end)
+    end
+
+    it("frees its lock if the function raises or is canceled", function()
+      local db <close> = client()
+      local function locked(f)
+        return db:session(function(session) return assert(session:execute("select pg_advisory_lock(1)")) and f(session) end)
+      end
+      assert.has_error(function() locked(function() error("mine", 0) end) end, "mine")
+      test.wait_until("it is free", function() return locks() == 0 end)
+      local sleeper = holt.go(locked, function(session) return session:execute("select pg_sleep(3600)") end)
+      test.wait_until("it is held", function() return locks() == 1 end)
+      sleeper:cancel()
+      test.wait_until("it is free", function() return locks() == 0 end)
+    end)
+
+    it("reports a lost connection, and takes no other", function()
+      local db <close> = client()
+      local function lose(session)
+        server:psql(("select pg_terminate_backend(%d, 60000)"):format(session:query(SESSION)[1].pid))
+      end
+      assert.is_true(db:session(function(session)
+        lose(session)
+        assert.equal("connection_reset", select(2, session:query("select 1")).code)
+        assert.equal("connection_reset", select(2, session:transaction(error)).code)
+      end))
+      local _, err = db:session(lose)
+      assert.same({ "connection_reset", true }, { err.code, err.has_run })
+      assert(db:query("select 1"))
+    end)
+
+    it("raises if it is misused", function()
+      local db <close> = client()
+      local function says(words, f, ...)
+        assert.matches(words, select(2, pcall(f, ...)), 1, true)
+      end
+      local ended = db:session(function(session)
+        says("within db:session", db.query, db, "select 1")
+        session:transaction(function() says("within session:transaction", session.query, session, "select 1") end)
+        says("within db:session", db.session, db, print)
+        assert(holt.go(says, "belongs to the task", session.query, session, "select 1"):join())
+        return session
+      end)
+      says("this session has ended", ended.query, ended, "select 1")
+    end)
+
+    it("works behind a pooler in session mode, and is refused in transaction mode", function()
+      local url = server:bouncer().url
+      local shared <close> = client(url)
+      local whole <close> = client((url:gsub("postgres$", "whole")))
+      assert.equal("unsupported", select(2, shared:session(error)).code)
+      assert.equal(1, whole:session(function(session)
+        assert(session:transaction(function(tx) return tx:execute("select pg_advisory_lock(1); set app.tenant = acme") end))
+        assert.equal("acme", session:query(SESSION)[1].tenant)
+        return locks()
+      end))
+      assert.equal(0, locks())
+      assert.is_nil(whole:query(SESSION)[1].tenant)
+    end)
   end)
 
   it("keeps the client's prepared statements, and reports a failure of their commit", function()
@@ -127,6 +290,35 @@ describe("a session of PostgreSQL", function()
     assert.same(found, db:query(SESSION))
   end)
 
+  it("restores the settings behind a pooler only if a statement can change them", function()
+    local db <close> = client(server:bouncer("default_pool_size = 1").url .. "?application_name=thrifty")
+    finally(function() server:psql("drop table plain; drop function stamp, widen, outermost cascade") end)
+    assert(db:execute([[create table plain (n int); create function stamp() returns trigger language plpgsql as
+      'begin update "plain" set n = 0; return new; end'; create trigger stamp before insert on plain execute function stamp();
+      create function widen() returns int language plpgsql as 'begin set work_mem = 9000; return 1; end';
+      create function outermost() returns int language sql as 'select widen()']]))
+    local found = assert(db:query(SESSION))
+    local function ending_of(...)
+      local texts = { ... }
+      assert(db:transaction(function(tx)
+        for _, sql in ipairs(texts) do
+          assert(tx:execute(sql))
+        end
+      end))
+      local last = server:psql("select query from pg_stat_activity where application_name = 'thrifty'")
+      assert.same(found, db:query(SESSION))
+      return last
+    end
+    local insert = "insert into plain values (1)"
+    assert.equal("COMMIT", ending_of(insert, "table plain"))
+    assert.equal("COMMIT", ending_of("set local lock_timeout = 0", "set transaction isolation level serializable", insert))
+    assert.not_equal("COMMIT", ending_of(insert, "select outermost()"))
+    assert.not_equal("COMMIT", ending_of(insert, "set local work_mem = 8000", "do 'begin set role guarded; end'"))
+    assert.equal(4, db:execute("table plain"))
+    assert(db:execute("alter table plain alter n set default widen()"))
+    assert.not_equal("COMMIT", ending_of("insert into plain default values"))
+  end)
+
   it("keeps the objects of others behind a pooler, and none of its own", function()
     local db <close> = client(server:bouncer("default_pool_size = 1").url)
     assert(db:execute("select run($1, 1)", [[create temp table "it's $$ \" (); select pg_advisory_lock(7); listen theirs;
@@ -158,7 +350,7 @@ describe("a session of PostgreSQL", function()
       assert(db:execute(sql))
     end
     assert.stub(log).called(0)
-    for n, sql in ipairs { "select pg_try_advisory_lock(1)", "select set_config('a.b', 'c', false)", "create temp table t ()" } do
+    for n, sql in ipairs { "select pg_advisory_lock(1); select 1", "select set_config('a.b', 'c', false)", "create temp table t ()" } do
       for _ = 1, 2 do
         assert(db:execute(sql))
       end

@@ -18,6 +18,16 @@ describe("the text of a statement for PostgreSQL", function()
         "select E'\\';set a'", "select 1 -- ;set a", "select /* /* */;set a */", "declare c cursor for table t", "select ';set", "/* ;" })
   end)
 
+  it("ends with a lock if its last statement takes one and does not release it", function()
+    check(sql.ends_with_lock,
+      { "SELECT pg_catalog.PG_TRY_ADVISORY_LOCK($1);", "set lock_timeout = 1; select pg_advisory_lock_shared(1, 2)",
+        "begin; select pg_advisory_lock(1); commit", "select pg_advisory_unlock_all(); (select pg_advisory_lock(1))",
+        "update jobs set n = 1 where pg_try_advisory_lock(id)", "select pg_advisory_lock(1), pg_advisory_lock(2), pg_advisory_unlock(1)" },
+      { "select pg_advisory_xact_lock(1)", "select 'pg_advisory_lock(1)'", "select pg_advisory_lock(1); drop table t",
+        "select case when pg_try_advisory_lock(1) then pg_advisory_unlock(1) end", "select pg_advisory_lock(1), pg_advisory_unlock_all()",
+        "grant execute on function pg_advisory_lock(int8) to shop", "create view v as select pg_advisory_lock(1)", "-- advisory_lock" })
+  end)
+
   it("commits on its way if it is CREATE INDEX CONCURRENTLY or its kin", function()
     check(sql.commits_on_its_way,
       { "CREATE UNIQUE INDEX /**/ CONCURRENTLY ON t(n)", "drop index concurrently i", "reindex (concurrently) table t", "vacuum",

@@ -57,8 +57,9 @@ describe("every call", function()
     assert.equal("", table.concat(wrong, " "))
   end)
 
-  -- These objects exist only within a request, a transaction, a run or a simulation.
-  local NO_SAMPLE = { WebSocket = "*", EventStream = "*", NatsMessage = "*", Txn = "*", Run = "*", Scenario = "*", StandIn = "*" }
+  -- These objects exist only within a request, a transaction, a session, a run or a simulation.
+  local NO_SAMPLE = { WebSocket = "*", EventStream = "*", NatsMessage = "*", Txn = "*", Run = "*", Scenario = "*", StandIn = "*",
+    PostgresSession = "*" }
 
   it("with a time-out lists all its options when it gets an unknown one", function()
     local node <close> = holt.node { transport = "memory", cluster = { name = "convention", members = 1 } }

@@ -323,6 +323,7 @@ describe("what the editor shows is what there is:", function()
     end,
     ["holt.PostgresOptions"] = function() holt.postgres({ ["?"] = 1 }) end,
     ["holt.PostgresTransactionOptions"] = function() holt.postgres():transaction(print, { ["?"] = 1 }) end,
+    ["holt.PostgresSessionOptions"] = function() holt.postgres():session(print, { ["?"] = 1 }) end,
     ["holt.PostgresListenOptions"] = function() holt.postgres():listen("a", print, { ["?"] = 1 }) end,
   }) do
     it("the options of " .. class, function()

@@ -19,6 +19,7 @@ local CANCELS = 2 -- within GRACE: the server ignores a request that overtakes i
 
 -- The commands that change their connection beyond their transaction.
 local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURSOR"] = true }
+local DEALLOCATING_TAGS = { ["DEALLOCATE ALL"] = true, ["DISCARD ALL"] = true }
 local READ_ONLY_TRANSACTION = "25006"
 
 ---@alias holt.PostgresRole fun(is_standby: boolean, is_read_only: boolean): string|false
@@ -58,6 +59,11 @@ M.ROLES = {
 ---@field wanted? holt.PostgresRole
 ---@field has_pooler? boolean
 ---@field is_direct? boolean It has a session of its own. A stand-in has neither that nor a pooler.
+---@field reset holt.PostgresReset Of a direct connection of the pool.
+---@field is_always_reset? boolean It is direct, and the option `reset` is on.
+---@field is_kept? boolean `db:session` holds it.
+---@field baseline? holt.PostgresBaseline Behind a pooler, with `reset = false`: the settings before its first transaction.
+---@field dial_again fun(): holt.PostgresConnection?, holt.Error? Opens a further connection to the same address.
 ---@field loss? string Why it is lost.
 ---@field is_write_refused? boolean
 ---@field answer? holt.PostgresAnswer While it is busy.
@@ -181,12 +187,19 @@ local function gather(self, answer)
       add_row(self, answer, first, second, third, fourth)
     elseif kind == "done" then
       answer.tag = first
+      if SESSION_TAGS[first] then
+        self.session = "used"
+      elseif DEALLOCATING_TAGS[first] then
+        self.prepared = nil
+      end
       answer.has_committed, answer.has_worked = answer.has_committed or first == "COMMIT", answer.has_worked or not SESSION_TAGS[first]
       answer.rows = (second or not answer.rows[1]) and answer.rows or {}
     elseif kind == "end" then
       self.is_in_transaction, answer.warning = first, second
       if third and self.has_pooler then -- The pooler would give the changed encoding to each further session.
         self.is_spent = true
+      elseif third then
+        self.session = "used"
       elseif fourth == reset.CLEAN_TAG then
         self.session = "clean"
       end
@@ -230,7 +243,9 @@ end
 ---@param name? string Under which it is prepared. The reset follows such a statement in the same pipeline.
 ---@return holt.PostgresAnswer
 function Connection:run(sql, deadline, room, texts, is_binary, name)
-  self.session = "used"
+  if self.is_always_reset then
+    self.session = "used"
+  end
   self.is_writing = self.conn:send(sql, texts, is_binary, name, name and self.prepared.trailer)
   return finish(self, { deadline = deadline, room = room, rows = {}, cancels = CANCELS })
 end
@@ -242,7 +257,7 @@ end
 ---@param trailer? string[] The names under which to prepare the statements of the reset, too.
 ---@return holt.PostgresAnswer
 function Connection:describe(sql, deadline, name, trailer)
-  self.is_writing = self.conn:describe(sql, name, trailer, reset.TRAILER)
+  self.is_writing = self.conn:describe(sql, name, trailer, trailer and self.reset.trailer)
   return finish(self, { deadline = deadline, rows = {}, cancels = CANCELS })
 end
 

@@ -104,7 +104,7 @@ local function identify(connection, deadline)
   local answer = connection:run(IDENTIFY, deadline, math.huge)
   local row = not connection.is_spent and answer.rows[1]
   connection.has_pooler = row and row.pid ~= pid
-  connection.is_direct, connection.session = not connection.has_pooler, "clean"
+  connection.is_direct = not connection.has_pooler
   local problem = connection.is_spent and (connection.loss or "the server does not answer")
     or wanted and (answer.failure and answer.failure.message or row and wanted(row.is_standby, row.is_read_only))
   return problem and errors.new(core.now() < deadline and "unreachable" or "timeout", ("%s: %s"):format(connection.label, problem)) or nil
@@ -126,8 +126,10 @@ function M.connect(target, dialer, set_up)
       return nil, err
     end
     local attempt <close> = defer(connection.close, connection)
-    err = identify(connection, core.now() + target.attempt)
-      or set_up and set_up(connection, function() return log_in(target, host, address) end)
+    function connection.dial_again()
+      return log_in(target, host, address)
+    end
+    err = identify(connection, core.now() + target.attempt) or set_up and set_up(connection, connection.dial_again)
     if err then
       return nil, err
     end

@@ -9,6 +9,7 @@ local listeners = require("holt.postgres.listener")
 local options = require("holt.util.options")
 local pools = require("holt.postgres.pool")
 local scope = require("holt.script.scope")
+local session = require("holt.postgres.session")
 local settings = require("holt.connector.settings")
 local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
@@ -25,7 +26,10 @@ local RULES = settings.rules({
   max_waiting = { "integer", min = 1 },
   max_bytes = { "integer", min = 1 },
   prepare = { "boolean" },
+  reset = { "boolean" },
 })
+local LOCK_DROPPED = "the advisory lock would end with this call, so nothing was sent; take it within db:session, or use "
+  .. "pg_advisory_xact_lock within db:transaction"
 local LOOK = 0.01 -- seconds between two checks for statements under way, at a stop
 
 ---@class holt.PostgresClient: holt.Postgres
@@ -45,12 +49,24 @@ local function counted(self, first, ...)
   return first, ...
 end
 
+---@param sql string
+local function warn_of_undone(sql)
+  local undone = sql_text.meant_to_last(sql)
+  if undone then
+    options.warn(("%s: %s ends with this call; put the statements that need it into one db:transaction or db:session"):format(WHAT, undone))
+  end
+end
+
 ---@param pool holt.PostgresPool
 ---@param call holt.PostgresCall
 ---@return holt.PostgresAnswer|nil
 ---@return holt.Error? err
 local function run(pool, call)
   transaction.check_outside(pool)
+  if pool.reset and sql_text.ends_with_lock(call.sql) then
+    core.sleep(0) -- A loop that tries the lock must not hold the process.
+    return pool:fail("invalid", LOCK_DROPPED)
+  end
   local lease <close> = pool:lease()
   while true do
     local connection, refusal = lease:acquire(call.deadline, call.timeout)
@@ -58,7 +74,7 @@ local function run(pool, call)
       return nil, refusal
     end
     local send = statement.run
-    if connection.has_pooler and transaction.must_enclose(call.sql) then
+    if connection.has_pooler and transaction.must_enclose(pool, call.sql) then
       send = transaction.enclose
     end
     local answer, err = send(pool, connection, call, true)
@@ -67,12 +83,11 @@ local function run(pool, call)
       return nil, statement.error(connection, answer, "invalid", text)
     elseif answer and answer.tag and not answer.has_worked then
       local other = answer.tag == "LISTEN" and "db:listen" or connection.has_pooler and "db:transaction, or ALTER ROLE … SET"
-        or "db:transaction, or options=-c… in the URL"
+        or "db:session, db:transaction, or options=-c… in the URL"
       return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use %s"):format(answer.tag, other))
     elseif call.is_sent or not (err and err.code == "connection_reset") then
-      local undone = answer and sql_text.meant_to_last(call.sql)
-      if undone then
-        options.warn(("%s: %s ends with this call; put the statements that need it into one db:transaction"):format(WHAT, undone))
+      if answer and pool.reset then
+        warn_of_undone(call.sql)
       end
       return answer, err
     end
@@ -85,6 +100,10 @@ end)
 
 function Postgres:transaction(f, opts)
   return counted(self, transaction.run(self.pool, f, opts))
+end
+
+function Postgres:session(f, opts)
+  return counted(self, session.run(self.pool, f, opts))
 end
 
 function Postgres:listen(channels, f, opts)
@@ -118,7 +137,7 @@ function Postgres:__tostring()
   return self.pool.target.label
 end
 
-options.check_self(Postgres, "db", "query execute transaction listen status close")
+options.check_self(Postgres, "db", "query execute transaction session listen status close")
 
 ---@param pool holt.PostgresPool
 local function await_statements(pool)
@@ -165,7 +184,7 @@ function M.new(url, opts)
     size = given.pool or defaults.postgres.pool,
     max_waiting = given.max_waiting or defaults.postgres.max_waiting, timeout = given.timeout or defaults.postgres.timeout,
     max_bytes = given.max_bytes or defaults.postgres.max_bytes,
-    prepare = given.prepare ~= false })
+    prepare = given.prepare ~= false, reset = given.reset ~= false })
   local self = setmetatable({ pool = pool, listeners = {}, events = pool.dialer:events("db.events") }, Postgres)
   scope.add(CLIENT, self)
   return self

@@ -25,6 +25,13 @@ local DROP_ALL = ";CLOSE ALL;UNLISTEN *;DISCARD TEMP;SELECT pg_catalog.pg_adviso
 
 M.READ = ("SELECT ARRAY(%s)::text AS objects"):format(LIST)
 
+---The statement that drops each object which is not in the list.
+---@param found string What READ has given.
+---@return string
+function M.drop_new(found)
+  return "DO " .. sql_text.literal(DROP_NEW:format(LIST, sql_text.literal(found), LIST))
+end
+
 ---The statements to append to COMMIT or ROLLBACK.
 ---@param found string What READ has given before the transaction made an object.
 ---@param has_prepared? boolean
@@ -33,7 +40,7 @@ function M.undo(found, has_prepared)
   if found == "{}" and not has_prepared then
     return DROP_ALL
   end
-  return ";DO " .. sql_text.literal(DROP_NEW:format(LIST, sql_text.literal(found), LIST))
+  return ";" .. M.drop_new(found)
 end
 
 return M

@@ -10,6 +10,7 @@ local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
 local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
+local login = require("holt.postgres.login")
 local reset = require("holt.postgres.reset")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -24,6 +25,7 @@ local PING_TIMEOUT = 2
 ---@field timeout number
 ---@field max_bytes integer
 ---@field prepare boolean
+---@field reset boolean
 
 ---@class holt.PostgresPool: holt.PostgresLimits
 ---@field target holt.PostgresTarget
@@ -38,6 +40,7 @@ local PING_TIMEOUT = 2
 ---@field is_closed? boolean
 ---@field types table<string, holt.PostgresType[]> Of parameters, by statement.
 ---@field duplicates table<string, true> The names of columns that it has warned of.
+---@field setters? holt.PostgresSetters
 ---@field types_count integer
 ---@field types_at number
 local Pool = {}
@@ -56,8 +59,9 @@ Lease.__index = Lease
 ---@return holt.PostgresPool
 function M.new(target, stats, limits)
   return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
-    max_bytes = limits.max_bytes, prepare = limits.prepare, connections = {}, count = 0, idle = {}, waiters = wait_queue.new(),
-    dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0, types_at = core.now() }, Pool)
+    max_bytes = limits.max_bytes, prepare = limits.prepare, reset = limits.reset, connections = {}, count = 0, idle = {},
+    waiters = wait_queue.new(), dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0,
+    types_at = core.now() }, Pool)
 end
 
 ---@param code string
@@ -80,6 +84,21 @@ local function offer(self, connection)
 end
 
 ---@param self holt.PostgresPool
+---@param connection holt.PostgresConnection
+---@return holt.Error|nil
+local function plan_reset(self, connection)
+  if not connection.is_direct then
+    return nil
+  end
+  connection.is_always_reset = self.reset
+  connection.reset = reset.new(login.read(connection, core.now() + self.target.attempt))
+  connection.session = "clean"
+  if connection.is_spent then
+    return errors.new("unreachable", ("%s: %s"):format(connection.label, connection.loss or "the server does not answer"))
+  end
+end
+
+---@param self holt.PostgresPool
 local function grow(self)
   local _ <close> = defer(function() self.grower = nil end)
   local is_refused = dialers.is_refusal(self.problem) -- its callers were told, and the next one may have mended the cause
@@ -87,7 +106,7 @@ local function grow(self)
     if not is_refused and self.dialer:pause() > 0 then
       core.sleep(self.dialer:pause())
     end
-    local connection, err = dial.connect(self.target, self.dialer)
+    local connection, err = dial.connect(self.target, self.dialer, function(new) return plan_reset(self, new) end)
     self.problem, is_refused = err, false
     if connection then
       self.connections[connection], self.count = true, self.count + 1

@@ -6,7 +6,6 @@
 --   Names are random, so that none can mean the statement of another client.
 -- @module holt.postgres.prepared
 local core = require("holt.core")
-local reset = require("holt.postgres.reset")
 
 local M = {}
 
@@ -31,6 +30,9 @@ end
 ---@return string|nil name
 ---@return holt.PostgresAnswer? failed The answer of a step that did not succeed.
 function M.name_of(connection, sql, deadline)
+  if connection.reset.keeps_prepared then
+    return nil
+  end
   local own = connection.prepared
   if not own or core.now() - own.since > AGE_MAX then
     local answer = own and own.has_names and connection:run("DEALLOCATE ALL", deadline)
@@ -50,9 +52,9 @@ function M.name_of(connection, sql, deadline)
     return nil
   end
   local name, trailer = new_name(), nil
-  if not own.trailer then
+  if connection.is_always_reset and not own.trailer then
     trailer = {}
-    for i = 1, #reset.TRAILER do
+    for i = 1, #connection.reset.trailer do
       trailer[i] = new_name()
     end
   end

@@ -3,27 +3,45 @@
 -- - A prepared statement and the end of a transaction carry the reset along, in the same round trip.
 -- - After anything else the pool sends the reset when the connection comes back, and the next user reads the answer.
 -- - A connection whose reset fails is closed.
+-- - With the option `reset = false`, only a statement such as SET, or `db:session`, is followed by a reset.
 -- @module holt.postgres.reset
 local lists = require("holt.util.lists")
+local objects = require("holt.postgres.objects")
+local sql_text = require("holt.postgres.sql")
 
 local M = {}
 
 -- DISCARD ALL would also drop the client's prepared statements, and waste the numbers that sequences have cached.
--- The last statement gives a row if SQL has prepared a statement.
-local STATEMENTS = {
-  "SET SESSION AUTHORIZATION DEFAULT",
-  "RESET ROLE",
-  "RESET ALL",
-  "CLOSE ALL",
-  "UNLISTEN *",
-  "DISCARD TEMP",
-  "SELECT WHERE pg_catalog.pg_advisory_unlock_all() IS NULL OR EXISTS (SELECT FROM pg_catalog.pg_prepared_statement() WHERE from_sql)",
-}
+local CLEAR_SETTINGS = { "SET SESSION AUTHORIZATION DEFAULT", "RESET ROLE", "RESET ALL" }
+local CLEAR_OBJECTS = { "CLOSE ALL", "UNLISTEN *", "DISCARD TEMP" }
+-- It gives a row if SQL has prepared a statement.
+local UNLOCK = "SELECT WHERE pg_catalog.pg_advisory_unlock_all() IS NULL"
+  .. " OR EXISTS (SELECT FROM pg_catalog.pg_prepared_statement() WHERE from_sql)"
 
-M.TEXT = table.concat(STATEMENTS, ";")
+---@class holt.PostgresReset
+---@field text string
+---@field trailer string[] What follows a statement in a pipeline. It commits first, because deferred triggers may use the session.
+---@field keeps_prepared boolean The login has prepared statements, which DEALLOCATE ALL would drop.
 
----What follows a statement in a pipeline. It commits first, because deferred triggers may read and change the session.
-M.TRAILER = lists.joined({ "BEGIN", "COMMIT" }, STATEMENTS)
+---The statements that return a session to this state.
+---@param login holt.PostgresLogin
+---@return holt.PostgresReset
+function M.new(login)
+  local statements = lists.joined(CLEAR_SETTINGS, login.objects and { objects.drop_new(login.objects) } or CLEAR_OBJECTS)
+  local calls = {}
+  for i, setting in ipairs(login.settings) do
+    calls[i] = ("pg_catalog.set_config(%s, %s, false)"):format(sql_text.literal(setting.name), sql_text.literal(setting.value))
+  end
+  if calls[1] then
+    table.insert(statements, "SELECT " .. table.concat(calls, ", "))
+  end
+  table.insert(statements, login.objects and "SELECT WHERE false" or UNLOCK)
+  return {
+    text = table.concat(statements, ";"),
+    trailer = lists.joined({ "BEGIN", "COMMIT" }, statements),
+    keeps_prepared = (login.objects or ""):find("DEALLOCATE ", 1, true) ~= nil,
+  }
+end
 
 ---The last tag of a reset that has left nothing to do.
 M.CLEAN_TAG = "SELECT 0"
@@ -32,7 +50,7 @@ M.CLEAN_TAG = "SELECT 0"
 ---@param connection holt.PostgresConnection
 function M.start(connection)
   if connection.session == "used" and connection.is_direct then
-    connection.is_writing = connection.conn:send(M.TEXT)
+    connection.is_writing = connection.conn:send(connection.reset.text)
     connection.session = "resetting"
   end
 end
@@ -46,7 +64,6 @@ function M.finish(connection, deadline)
   local is_clean, tag = connection:await(deadline)
   connection.used_at = used_at -- The answer may be old, so it does not show that the server is still there.
   if is_clean and tag ~= M.CLEAN_TAG then
-    connection.prepared = nil
     is_clean = connection:try("DEALLOCATE ALL", deadline)
   end
   if is_clean then

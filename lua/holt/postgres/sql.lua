@@ -13,6 +13,10 @@ local TEMPORARY = { "^create [%a ]-temp[orary]* table ", "^create [%a ]-temp[ora
   "^select .* into temp[orary]* " }
 local OBJECTS = { "^listen ", "^declare .* with hold for ", LOCK, " pg_temp %. ", " into temp[orary]* ", table.unpack(TEMPORARY) }
 local NAME = "[%a_\128-\255][%w_$\128-\255]*%.[%w_$.\128-\255]+" -- The name of a custom setting has a dot.
+local QUERY_VERBS = { select = true, insert = true, update = true, delete = true, merge = true, with = true, values = true,
+  table = true, [""] = true } -- A query in brackets has no verb.
+local CURSOR_VERBS = { declare = true, fetch = true, close = true }
+local LOCAL_VERBS = { set = true, savepoint = true, release = true, rollback = true, lock = true, show = true }
 local TRANSACTION_VERBS = { begin = true, start = true, commit = true, ["end"] = true, abort = true, rollback = true }
 
 -- The position behind the spaces and comments at `at`.
@@ -142,11 +146,31 @@ function M.commits_on_its_way(text)
   return COMMITS_ALWAYS[first:match("^%a*")] == true
 end
 
+---Whether a statement of the text is a SET, RESET, LISTEN, PREPARE or DECLARE that outlasts its transaction.
+---@param text string
+---@return boolean
+function M.has_session_command(text)
+  if not (text:find(";", 1, true) or SESSION_VERBS[M.verb(text)]) then
+    return false
+  end
+  for _, statement in ipairs(outline(text, true)) do
+    local verb, second = statement:gsub(" %. ", "."):match("^(%S*) (%S*)")
+    local is_local = second == "local" or second == "transaction" or second == "constraints"
+      or verb == "declare" and not statement:find(" with hold for ", 1, true)
+    if SESSION_VERBS[verb] and not is_local then
+      return true
+    end
+  end
+  return false
+end
+
 ---Whether a statement of the text changes the session beyond its transaction.
 ---@param text string
 ---@return boolean
 function M.changes_session(text)
-  if not (text:find(";", 1, true) or SESSION_VERBS[M.verb(text)] or mentions(text, "set_config", "pg_settings", "discard")) then
+  if M.has_session_command(text) then
+    return true
+  elseif not mentions(text, "set_config", "pg_settings", "discard") then
     return false
   end
   for _, statement in ipairs(outline(text, true)) do
@@ -155,14 +179,54 @@ function M.changes_session(text)
         return true
       end
     end
-    local verb, second = statement:gsub(" %. ", "."):match("^(%S*) (%S*)")
-    local is_local = second == "local" or second == "transaction" or second == "constraints"
-      or verb == "declare" and not statement:find(" with hold for ", 1, true)
-    if SESSION_VERBS[verb] and not is_local then
-      return true
-    end
   end
   return has_statement(text, SETS)
+end
+
+---What the text may do to the settings, apart from the functions that it runs.
+---@param text string
+---@return "none"|"local"|"lasting" effect Only queries have "none", and "local" ends with the transaction.
+function M.effect_on_settings(text)
+  if M.changes_session(text) then
+    return "lasting"
+  end
+  local effect = mentions(text, "set_config") and "local" or "none"
+  for _, statement in ipairs(text:find(";", 1, true) and outline(text) or { text }) do
+    local verb = M.verb(statement)
+    if LOCAL_VERBS[verb] then
+      effect = "local"
+    elseif not (QUERY_VERBS[verb] or CURSOR_VERBS[verb]) then
+      return "lasting"
+    end
+  end
+  return effect
+end
+
+---Whether the text may create or change a function, or an object that runs one.
+---@param text string
+---@return boolean
+function M.defines(text)
+  return mentions(text, "create", "alter") and has_statement(text, { "^create ", "^alter ", "^do " })
+end
+
+---Whether the last statement of the text takes more advisory locks of the session than it releases. Such a lock is for later calls.
+---@param text string
+---@return boolean
+function M.ends_with_lock(text)
+  if not text:lower():find("advisory_lock", 1, true) then
+    return false
+  end
+  local statements = outline(text, true)
+  while statements[1] and TRANSACTION_VERBS[M.verb(statements[#statements])] do
+    table.remove(statements)
+  end
+  local last = statements[#statements] or ""
+  if not QUERY_VERBS[M.verb(last)] or last:find(" pg_advisory_unlock_all (", 1, true) then
+    return false
+  end
+  local _, locks = last:gsub(LOCK, "")
+  local _, unlocks = last:gsub(" pg_advisory_unlock[_shared]* %(", "")
+  return locks > unlocks
 end
 
 ---Whether the text may leave a cursor, a channel, a temporary object or an advisory lock in the session.
@@ -233,6 +297,30 @@ local function add_candidates(names, value, seen)
       add_candidates(names, item, seen)
     end
   end
+end
+
+---The words in the code of a function that may be names of custom settings.
+---@param code string
+---@return string[]
+function M.dotted_words(code)
+  local names, words = {}, {}
+  add_candidates(names, (code:gsub('"', "")), {})
+  for name in pairs(names) do
+    words[#words + 1] = name
+  end
+  return words
+end
+
+---Whether the code of a function calls set_config with a name that is not a constant.
+---@param code string
+---@return boolean
+function M.computes_setting(code)
+  for arguments in code:lower():gmatch("set_config%s*(%b())") do
+    if not arguments:find("^%(%s*'[^']*'[%s:%a]*,") then
+      return true
+    end
+  end
+  return false
 end
 
 ---The custom settings that a call names. Beside set_config, every word with a dot is a candidate.

@@ -245,7 +245,7 @@ function M.run(pool, connection, call, may_commit)
   end
   local name, failed ---@type string?, holt.PostgresAnswer?
   -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
-  local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.has_pooler)
+  local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.has_pooler or connection.is_kept)
   if may_prepare and texts[1] ~= nil and not IS_PROCEDURE[sql_text.verb(call.sql)] then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)
   end
@@ -256,6 +256,9 @@ function M.run(pool, connection, call, may_commit)
   local answer = connection:run(call.sql, call.deadline, call.max_bytes, texts[1] ~= nil and texts or nil, is_binary, name)
   if name and answer.failure and prepared.forget(pool, connection, call.sql, answer.failure) and not (answer.lost or answer.stop) then
     answer = connection:run(call.sql, call.deadline, call.max_bytes, texts, is_binary)
+  end
+  if pool.setters and sql_text.defines(call.sql) then
+    pool.setters = nil
   end
   local err = error_of(connection, call, answer, may_commit)
   if err then

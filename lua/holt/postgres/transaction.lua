@@ -9,8 +9,10 @@ local borrowed = require("holt.postgres.borrowed")
 local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
+local defer = require("holt.util.defer")
 local options = require("holt.util.options")
 local reset = require("holt.postgres.reset")
+local setters = require("holt.postgres.setters")
 local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
 
@@ -36,15 +38,39 @@ local Transaction = {}
 Transaction.__index = Transaction
 Transaction.__name = "holt.postgres.transaction"
 
-local open = {} ---@type table<any, table<holt.PostgresPool, true>> The pools in which a task has a transaction, by task.
+local INSIDE = {
+  transaction = "within db:transaction use its argument, as in tx:query(…); db would run outside the transaction",
+  session = "within db:session use its argument, as in session:query(…); db would run on another connection",
+}
 
----Raises if the running task has a transaction in this pool: its statement would run outside, and might wait for it forever.
+local open = {} ---@type table<any, table<holt.PostgresPool, "transaction"|"session">> What a task is in, by task and pool.
+
+---Raises if the running task holds a connection of this pool: its statement would run on another, and might wait for it forever.
 ---@param pool holt.PostgresPool
-function M.check_outside(pool)
+---@param allowed? "session"
+function M.check_outside(pool, allowed)
   local pools = open[core.current() or M]
-  if pools and pools[pool] then
-    error("within db:transaction use its argument, as in tx:query(…); db would run outside the transaction", options.script_level())
+  local inside = pools and pools[pool]
+  if inside and inside ~= allowed then
+    error(allowed and "within session:transaction use its argument, as in tx:query(…)" or INSIDE[inside], options.script_level())
   end
+end
+
+---Note that the running task holds a connection of this pool, until the guard closes.
+---@param pool holt.PostgresPool
+---@param kind "transaction"|"session"
+---@return holt.Guard
+function M.enter(pool, kind)
+  local task = core.current() or M
+  local pools = open[task] or {}
+  local outer = pools[pool]
+  open[task], pools[pool] = pools, kind
+  return defer(function()
+    pools[pool] = outer
+    if not next(pools) then
+      open[task] = nil
+    end
+  end)
 end
 
 ---@alias holt.PostgresLimit { timeout: number, deadline: number } The option `timeout` of a transaction.
@@ -94,12 +120,18 @@ end
 ---@param call holt.PostgresCall
 ---@return holt.Error|nil
 local function guard(self, call)
-  if sql_text.resets_all(call.sql) then
+  if self.pool.reset and sql_text.resets_all(call.sql) then
     return select(2, self.pool:fail("invalid", "behind a pooler this would erase the settings of other clients; RESET each by its name"))
   end
-  local err = self.borrowed:note(call, function(sql, ...)
+  local function ask(sql, ...)
     return send(self, { sql = sql, parameters = table.pack(...), timeout = call.timeout, deadline = call.deadline, max_bytes = math.huge })
-  end)
+  end
+  local err ---@type holt.Error|nil
+  if self.pool.reset then
+    err = self.borrowed:note(call, ask)
+  else
+    self.borrowed:note_command(call)
+  end
   if (self.borrowed.is_changed or self.borrowed.has_objects) and sql_text.controls_transaction(call.sql) then
     return select(2, self.pool:fail("invalid", "this statement would end the transaction; " .. ADVICE))
   end
@@ -160,47 +192,69 @@ end
 options.check_self(Transaction, "tx", "query execute rows")
 
 function Transaction:__close()
-  local task = self.task or M
-  self.connection, open[task][self.pool] = nil, nil
-  open[task] = next(open[task]) and open[task] or nil
+  self.connection = nil
 end
 
 ---@param pool holt.PostgresPool
 ---@param connection holt.PostgresConnection
 ---@param sql string
 ---@param limit holt.PostgresLimit|holt.PostgresCall
+---@param is_changing? boolean Its statement is known to change the session.
 ---@return holt.PostgresTx|nil
 ---@return holt.Error? err
-local function begin_on(pool, connection, sql, limit)
-  local call = { sql = connection.has_pooler and borrowed.READ .. sql or sql, parameters = { n = 0 }, timeout = limit.timeout,
+local function begin_on(pool, connection, sql, limit, is_changing)
+  local is_borrowed = connection.has_pooler and not connection.is_kept
+  local must_read = is_borrowed and not connection.baseline
+  local known, problem ---@type holt.PostgresSetters?, holt.Error?
+  if is_borrowed and pool.reset and not is_changing then
+    known, problem = setters.of(pool, connection, limit)
+    if not known then
+      return nil, problem
+    end
+    must_read = known.is_implicit
+  end
+  local call = { sql = must_read and borrowed.READ_FIRST .. sql or sql, parameters = { n = 0 }, timeout = limit.timeout,
     deadline = limit.deadline, max_bytes = math.huge }
   local answer, err = statement.run(pool, connection, call, false)
   if not answer then
     return nil, err
   end
   local self = setmetatable({ pool = pool, connection = connection, task = core.current(), cursors = 0 }, Transaction)
-  if connection.has_pooler then
-    self.borrowed = borrowed.new(assert(answer.last_row))
+  if is_borrowed then
+    self.borrowed = borrowed.new(sql, connection.baseline or answer.last_row, known)
+    if not pool.reset then
+      connection.baseline = self.borrowed.found
+    end
   end
   return self
 end
 
----@param lease holt.PostgresLease
+---@alias holt.PostgresKept fun(): holt.PostgresConnection?, holt.Error? Gives the connection of a session.
+
+---@param pool holt.PostgresPool
+---@param source holt.PostgresLease|holt.PostgresKept
 ---@param opts holt.PostgresTransactionOptions
 ---@param limit? holt.PostgresLimit
 ---@return holt.PostgresTx|nil
 ---@return holt.Error? err
-local function begin(lease, opts, limit)
+local function begin(pool, source, opts, limit)
   local sql = ("BEGIN%s%s"):format(opts.isolation and " ISOLATION LEVEL " .. opts.isolation or "", opts.read_only and " READ ONLY" or "")
-  local call = statement.new("db:transaction", lease.pool, sql)
+  local call = statement.new("db:transaction", pool, sql)
   shorten(call, limit)
-  while true do
-    local connection, refusal = lease:acquire(call.deadline, call.timeout)
+  if type(source) == "function" then
+    local connection, refusal = source()
     if not connection then
       return nil, refusal
     end
-    local self, err = begin_on(lease.pool, connection, sql, call)
-    if lease.pool:check_role(connection) then
+    return begin_on(pool, connection, sql, call)
+  end
+  while true do
+    local connection, refusal = source:acquire(call.deadline, call.timeout)
+    if not connection then
+      return nil, refusal
+    end
+    local self, err = begin_on(pool, connection, sql, call)
+    if pool:check_role(connection) then
       return self, err
     end
   end
@@ -214,8 +268,10 @@ end
 local function ending(self, connection, verb)
   if self.borrowed and connection.is_in_transaction then
     return verb .. self.borrowed:undo(verb)
+  elseif connection.is_always_reset and not connection.is_kept then
+    return verb .. ";" .. connection.reset.text
   end
-  return connection.is_direct and verb .. ";" .. reset.TEXT or verb
+  return verb
 end
 
 -- End it as the outcome of `f` demands.
@@ -261,31 +317,34 @@ end
 ---@param pool holt.PostgresPool
 ---@param f fun(tx: holt.PostgresTransaction): any
 ---@param given? holt.PostgresTransactionOptions
+---@param kept? holt.PostgresKept For a transaction within `db:session`.
 ---@return any ...
-function M.run(pool, f, given)
+function M.run(pool, f, given, kept)
   if not callable.is(f) then
     error(("db:transaction: expected a function, got %s"):format(type(f)), options.script_level())
   end
   local opts = options.check("db:transaction", given, RULES)
-  M.check_outside(pool)
+  M.check_outside(pool, kept and "session")
   local limit = opts.timeout and { timeout = opts.timeout, deadline = core.now() + opts.timeout }
-  local lease <close> = pool:lease()
-  local begun, err = begin(lease, opts, limit)
+  local lease <close> = not kept and pool:lease() or nil
+  local begun, err = begin(pool, kept or assert(lease), opts, limit)
   if not begun then
     return nil, err
   end
-  local task = core.current()
-  open[task or M] = open[task or M] or {}
-  open[task or M][pool] = true
+  local _ <close> = M.enter(pool, "transaction")
   local self <close> = begun
   self.limit = limit
   return finish(self, assert(self.connection), pcall(f, self))
 end
 
 ---Behind a pooler: whether a text outside a transaction needs `enclose`.
+---@param pool holt.PostgresPool
 ---@param sql string
 ---@return boolean
-function M.must_enclose(sql)
+function M.must_enclose(pool, sql)
+  if not pool.reset then
+    return sql_text.has_session_command(sql)
+  end
   return sql_text.changes_session(sql) or sql_text.leaves_objects(sql)
 end
 
@@ -299,7 +358,7 @@ function M.enclose(pool, connection, call)
   if sql_text.controls_transaction(call.sql) then
     return pool:fail("invalid", "behind a pooler what this text leaves in the session would reach other clients; use db:transaction")
   end
-  local self, err = begin_on(pool, connection, "BEGIN", call)
+  local self, err = begin_on(pool, connection, "BEGIN", call, true)
   if not self then
     return nil, err
   end

@@ -18,6 +18,9 @@ local holt = {}
 ---@field max_waiting? integer The most calls that wait for a connection; more fail with `busy`, unsent. Default 10,000.
 ---@field max_bytes? integer The most memory for one result; beyond it the statement is canceled with `too_large`. Default 64 MiB.
 ---@field prepare? boolean `false`: frequent statements are not prepared. Default true.
+---`false`: a connection is not reset after each call. That is faster, and an advisory lock, a temporary table or `set_config` stays for the
+---connection's next user.
+---@field reset? boolean Default true.
 
 ---Create a client, which connects on first use.
 ---@param url? string|holt.PostgresOptions
@@ -35,6 +38,9 @@ function holt.postgres(url, options) end
 ---@field isolation? "read committed"|"repeatable read"|"serializable" Default: the server's.
 ---@field read_only? boolean The server refuses writes.
 ---@field timeout? number Seconds for the whole transaction; each statement also keeps its own time-out. Default: no limit.
+
+---@class holt.PostgresSessionOptions
+---@field timeout? number Seconds to wait for a connection. Default: the client's.
 
 ---@class holt.PostgresListenOptions
 ---@field on_gap? fun() Runs when it listens again after a lost connection: notifications may be missing.
@@ -64,7 +70,7 @@ function Postgres:query(sql, ...) end
 ---@param sql string|holt.PostgresStatement
 ---@param ... any The values of `$1`, `$2` and so on.
 ---@return integer|nil count
----@return holt.Error? err unknown, timeout, exists, contended, remote_error, permission, codec, busy, closed
+---@return holt.Error? err unknown, timeout, exists, contended, remote_error, permission, codec, invalid, busy, closed
 function Postgres:execute(sql, ...) end
 
 ---Run `f` in a transaction. It commits, unless `f` raises, returns `false` or `nil, err`, or one of its statements fails.
@@ -74,6 +80,14 @@ function Postgres:execute(sql, ...) end
 ---@return any result The results of `f`, or true if it has none.
 ---@return any err
 function Postgres:transaction(f, options) end
+
+---Run `f` with one connection, whose advisory locks, settings and temporary tables last until `f` ends. Each statement commits by itself.
+---The error comes from `f`, or is `connection_reset` with `has_run` if the connection was lost after the last statement of `f`.
+---@param f fun(session: holt.PostgresSession): any, any
+---@param options? holt.PostgresSessionOptions
+---@return any result The results of `f`, or true if it has none.
+---@return any err
+function Postgres:session(f, options) end
 
 ---Call `f` for each notification of these channels, one at a time. Waits for the server; if the server is away, listening begins later.
 ---@param channels string|string[]
@@ -115,6 +129,31 @@ function PostgresTransaction:execute(sql, ...) end
 ---@param ... any
 ---@return fun(): table<string, any>|nil
 function PostgresTransaction:rows(sql, ...) end
+
+---The argument of the function of `db:session`. Only that task may use it.
+---@class holt.PostgresSession
+local PostgresSession = {}
+
+---As `db:query`, on the session's connection.
+---@param sql string|holt.PostgresStatement
+---@param ... any
+---@return table<string, any>[]|nil rows
+---@return holt.Error? err connection_reset, unknown, timeout, exists, contended, remote_error, codec, invalid, too_large, closed
+function PostgresSession:query(sql, ...) end
+
+---As `db:execute`, on the session's connection.
+---@param sql string|holt.PostgresStatement
+---@param ... any
+---@return integer|nil count
+---@return holt.Error? err connection_reset, unknown, timeout, exists, contended, remote_error, codec, invalid, closed
+function PostgresSession:execute(sql, ...) end
+
+---As `db:transaction`, on the session's connection.
+---@param f fun(tx: holt.PostgresTransaction): any, any
+---@param options? holt.PostgresTransactionOptions
+---@return any result The results of `f`, or true if it has none.
+---@return any err
+function PostgresSession:transaction(f, options) end
 
 ---What `db:listen` returns. It keeps the process alive.
 ---@class holt.PostgresListener

@@ -6,4 +6,8 @@ return {
     reason = "a private name: holt.script.records.call" },
   { spec = "counts a handler that raises as one that handled it", failure = "collections_spec.lua:557:",
     reason = "an addition: the fourth result of publish names the handlers that raised" },
+  { spec = "frees a lock without a next user", failure = "the advisory lock would end with this call",
+    reason = "a corrected wrong result: the call reported a lock that the reset released at once" },
+  { spec = "of a single call whose effect ends with it", failure = "the advisory lock would end with this call",
+    reason = "a corrected wrong result: the call reported a lock that the reset released at once" },
 }
