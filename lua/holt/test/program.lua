@@ -338,7 +338,7 @@ end
 ---@return string match Or the first capture.
 function Program:wait_output(pattern, opts)
   local skipped = 0
-  if type(opts) == "table" and opts.since_restart ~= nil then
+  if type(opts) == "table" then
     opts = options.check("program:wait_output", opts, { timeout = { "seconds" }, since_restart = { "boolean" } })
     skipped = opts.since_restart and self.earlier_lines or 0
     opts = opts.timeout
