@@ -7,6 +7,8 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/unknown_field_set.h>
 
+#include <optional>
+
 #include "schema/protobuf.h"
 
 namespace {
@@ -17,8 +19,9 @@ using gpb::FieldDescriptor;
 
 class Decoder {
 public:
-  Decoder(const holt_schema *schema, holt_schema_answer *answer, bool has_defaults)
-      : schema_(schema), answer_(answer), has_defaults_(has_defaults) {}
+  Decoder(const holt_schema *schema, holt_schema_answer *answer, bool has_defaults, const gpb::Message &root,
+          std::string_view input)
+      : schema_(schema), answer_(answer), has_defaults_(has_defaults), root_(root), input_(input) {}
   holt_value table(const gpb::Message &message);
 
 private:
@@ -28,10 +31,14 @@ private:
   bool field(const gpb::Message &message, const FieldDescriptor *field, holt_value *out);
   holt_value whole(uint64_t number);
   holt_value name_of(const FieldDescriptor *field, int number);
+  std::string leading_choices(const gpb::Message &message);
 
   const holt_schema *schema_;
   holt_schema_answer *answer_;
   bool has_defaults_;
+  const gpb::Message &root_;
+  std::string_view input_;
+  std::optional<bool> has_usual_order_; /* Whether libprotobuf would write the input as it is. */
 };
 
 /* From 2^63 on no integer of Lua: as decimal digits. */
@@ -117,6 +124,17 @@ bool Decoder::field(const gpb::Message &message, const FieldDescriptor *field, h
   return true;
 }
 
+/* The numbers of the choices that are known to stand before the unknown fields. libprotobuf does not say
+ * where it has read a field, but it writes unknown fields last. */
+std::string Decoder::leading_choices(const gpb::Message &message) {
+  std::string numbers = ",";
+  for (const FieldDescriptor *choice : holt__choices(message)) {
+    if (!has_usual_order_.has_value()) has_usual_order_ = holt__serialize(root_) == input_;
+    if (*has_usual_order_) numbers += std::to_string(choice->number()) + ",";
+  }
+  return numbers;
+}
+
 holt_value Decoder::table(const gpb::Message &message) {
   const gpb::Descriptor *type = message.GetDescriptor();
   std::vector<holt_value> pairs;
@@ -141,7 +159,8 @@ holt_value Decoder::table(const gpb::Message &message) {
     holt_value key = {};
     key.type = HOLT_VALUE_UNKNOWN_FIELDS;
     pairs.push_back(key);
-    pairs.push_back(holt__text(answer_, holt__short_name(type) + '\0' + bytes));
+    pairs.push_back(
+        holt__text(answer_, holt__short_name(type) + '\0' + leading_choices(message) + '\0' + bytes));
   }
   return holt__table(answer_, pairs);
 }
@@ -179,7 +198,7 @@ int holt__schema_decode(const holt_schema *schema, int message, const char *byte
     if (holt__refuse_misfit(schema, message, bytes, len, answer)) return HOLT_SCHEMA_REFUSED;
     std::unique_ptr<gpb::Message> object = holt__read(schema, message, bytes, len, answer);
     if (object == nullptr) return HOLT_SCHEMA_REFUSED;
-    answer->value = Decoder(schema, answer, has_defaults).table(*object);
+    answer->value = Decoder(schema, answer, has_defaults, *object, {bytes, len}).table(*object);
     return HOLT_SCHEMA_OK;
   });
 }

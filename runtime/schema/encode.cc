@@ -371,16 +371,38 @@ bool Encoder::no_such_field(const gpb::Descriptor *type, const std::string &name
 using GivenFields = std::map<int, std::pair<const FieldDescriptor *, const holt_value *>>; /* by number */
 
 /* Add the fields that the decoding schema did not know, except those that the script has given. Their numbers
- * mean nothing in a message of another name. */
-bool merge_unknown(gpb::Message *message, const holt_value &kept, const GivenFields &given) {
+ * mean nothing in a message of another name. `leading` gets the choices that stood before them. */
+bool merge_unknown(gpb::Message *message, const holt_value &kept, const GivenFields &given,
+                   std::string *leading) {
   const std::string prefix = holt__short_name(message->GetDescriptor()) + '\0';
   std::string bytes(kept.as.text.data, kept.as.text.len);
   if (bytes.compare(0, prefix.size(), prefix) != 0) return true;
+  size_t end = bytes.find('\0', prefix.size());
+  *leading = bytes.substr(prefix.size(), end - prefix.size());
   gpb::UnknownFieldSet fields;
-  if (!fields.ParseFromString(bytes.substr(prefix.size()))) return false;
+  if (!fields.ParseFromString(bytes.substr(end + 1))) return false;
   for (const auto &entry : given) fields.DeleteByNumber(entry.first);
   bytes.clear();
   return fields.SerializeToString(&bytes) && message->ParsePartialFromString(bytes);
+}
+
+/* An unknown field may be a newer choice of a oneof, and a reader takes the last choice in the bytes. So the
+ * choices go behind the unknown fields, unless each has stood before them already: a value that is only
+ * passed on keeps its bytes. */
+bool put_choices_last(gpb::Message *message, const std::string &leading) {
+  const gpb::Reflection *reflection = message->GetReflection();
+  if (reflection->GetUnknownFields(*message).empty()) return true;
+  std::vector<const FieldDescriptor *> choices = holt__choices(*message);
+  auto was_leading = [&](const FieldDescriptor *choice) {
+    return leading.find("," + std::to_string(choice->number()) + ",") != std::string::npos;
+  };
+  if (std::all_of(choices.begin(), choices.end(), was_leading)) return true;
+  std::unique_ptr<gpb::Message> moved(message->New());
+  reflection->SwapFields(message, moved.get(), choices);
+  gpb::UnknownFieldSet fields;
+  if (!fields.ParseFromString(holt__serialize(*moved))) return false;
+  reflection->MutableUnknownFields(message)->MergeFrom(fields);
+  return true;
 }
 
 bool Encoder::fill(gpb::Message *message, const holt_value &value, int depth) {
@@ -391,11 +413,11 @@ bool Encoder::fill(gpb::Message *message, const holt_value &value, int depth) {
     return fail("messages lie more than " + std::to_string(HOLT_SCHEMA_DEPTH_MAX) + " deep");
   GivenFields fields;
   const std::string *unknown = nullptr;
-  std::string name;
+  std::string name, leading;
   for (uint32_t i = 0; value.type == HOLT_VALUE_TABLE && i < value.count; i++) {
     const holt_value &key = value.as.items[2 * i], &item = value.as.items[2 * i + 1];
     if (key.type == HOLT_VALUE_UNKNOWN_FIELDS) {
-      if (!merge_unknown(message, item, fields))
+      if (!merge_unknown(message, item, fields, &leading))
         return fail("it was decoded with unknown fields, which do not fit this schema");
       continue;
     }
@@ -426,10 +448,31 @@ bool Encoder::fill(gpb::Message *message, const holt_value &value, int depth) {
   for (int i = 0; i < type->field_count(); i++)
     if (type->field(i)->is_required() && fields.count(type->field(i)->number()) == 0)
       return fail_at(step_of(type->field(i)), "required, but missing");
-  return true;
+  return put_choices_last(message, leading) || fail("its oneof cannot be written beside its unknown fields");
 }
 
 } // namespace
+
+std::vector<const gpb::FieldDescriptor *> holt__choices(const gpb::Message &message) {
+  const gpb::Descriptor *type = message.GetDescriptor();
+  std::vector<const FieldDescriptor *> choices;
+  for (int i = 0; i < type->real_oneof_decl_count(); i++) {
+    const FieldDescriptor *choice =
+        message.GetReflection()->GetOneofFieldDescriptor(message, type->oneof_decl(i));
+    if (choice != nullptr) choices.push_back(choice);
+  }
+  return choices;
+}
+
+std::string holt__serialize(const gpb::Message &message) {
+  std::string bytes(message.ByteSizeLong(), '\0');
+  gpb::io::ArrayOutputStream stream(bytes.data(), static_cast<int>(bytes.size()));
+  gpb::io::CodedOutputStream out(&stream);
+  out.SetSerializationDeterministic(true);
+  message.SerializeWithCachedSizes(&out);
+  out.Trim();
+  return bytes;
+}
 
 int holt__schema_encode(const holt_schema *schema, int message, const holt_value *value,
                         holt_schema_answer *answer) {

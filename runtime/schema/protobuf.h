@@ -39,6 +39,15 @@ struct holt_schema {
   std::map<std::string, std::vector<int>> name_ends; /* "Order.Item", "Item" … -> numbers of messages */
 };
 
+/* The fields that are set in the oneofs of a message. */
+std::vector<const gpb::FieldDescriptor *> holt__choices(const gpb::Message &message);
+/* The bytes of a message, with the keys of its maps in order. */
+std::string holt__serialize(const gpb::Message &message);
+
+/* What a decoded table keeps under HOLT_VALUE_UNKNOWN_FIELDS has three parts, with a zero byte between them:
+ * the name of the message; the numbers of the choices that stood before the unknown fields, as in ",1,5,";
+ * and the bytes of the unknown fields. */
+
 /* --- Answers -------------------------------------------------------------------------------------- */
 
 /* Copied into the arena; these throw std::bad_alloc, and HOLT_SCHEMA_GUARD turns that into a status. */

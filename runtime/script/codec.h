@@ -43,6 +43,13 @@ void holt_json_push_array_metatable(lua_State *L);
  * marks the table on top. */
 bool holt_json_is_kept_list(lua_State *L, int at);
 void holt_json_mark_kept_list(lua_State *L);
+/* A kept map is a table that another language has sent as a map, and gets back as one even if its keys are 1
+ * to n. Scripts cannot see the mark. MessagePack has it as an array with the header dd, longer than needed,
+ * so every reader builds the same table. From 65,536 entries on all arrays have that header, and it is a map.
+ * The first function tests the table at `at`, the other one marks the table on top. Both need 4 free slots.
+ */
+bool holt_json_is_kept_map(lua_State *L, int at);
+void holt_json_mark_kept_map(lua_State *L);
 
 /* --- Within this folder --------------------------------------------------------------------------- */
 

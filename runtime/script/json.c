@@ -22,6 +22,7 @@
 
 static char array_key; /* place of the metatable of holt.array in the registry */
 static char kept_key;  /* and of the metatable of lists that stay lists in MessagePack */
+static char maps_key;  /* and of the weak set of kept maps, which is made for the first one */
 
 void holt_json_push_array_metatable(lua_State *L) {
   lua_rawgetp(L, LUA_REGISTRYINDEX, &array_key);
@@ -42,6 +43,35 @@ bool holt_json_is_kept_list(lua_State *L, int at) {
 void holt_json_mark_kept_list(lua_State *L) {
   lua_rawgetp(L, LUA_REGISTRYINDEX, &kept_key);
   lua_setmetatable(L, -2);
+}
+
+bool holt_json_is_kept_map(lua_State *L, int at) {
+  bool is_kept = false;
+  at = lua_absindex(L, at);
+  if (lua_rawgetp(L, LUA_REGISTRYINDEX, &maps_key) == LUA_TTABLE) {
+    lua_pushvalue(L, at);
+    is_kept = lua_rawget(L, -2) != LUA_TNIL;
+    lua_pop(L, 1);
+  }
+  lua_pop(L, 1);
+  return is_kept;
+}
+
+void holt_json_mark_kept_map(lua_State *L) {
+  if (lua_rawgetp(L, LUA_REGISTRYINDEX, &maps_key) != LUA_TTABLE) {
+    lua_pop(L, 1);
+    lua_newtable(L);
+    lua_newtable(L);
+    lua_pushliteral(L, "k");
+    lua_setfield(L, -2, "__mode");
+    lua_setmetatable(L, -2);
+    lua_pushvalue(L, -1);
+    lua_rawsetp(L, LUA_REGISTRYINDEX, &maps_key);
+  }
+  lua_pushvalue(L, -2);
+  lua_pushboolean(L, true);
+  lua_rawset(L, -3);
+  lua_pop(L, 1);
 }
 
 bool holt__json_is_array(lua_State *L, int at) {

@@ -270,8 +270,9 @@ static bool is_exact_number(lua_State *L, int at) {
 static bool is_exact(lua_State *L, int at, int depth);
 
 static bool is_exact_table(lua_State *L, int table, int depth) {
-  if (depth > HOLT_CODEC_DEPTH_MAX || !lua_checkstack(L, 3)) return false;
+  if (depth > HOLT_CODEC_DEPTH_MAX || !lua_checkstack(L, 4)) return false;
   lua_Unsigned length = lua_rawlen(L, table), count = 0;
+  if (length > 0 && holt_json_is_kept_map(L, table)) return false;
   for (lua_pushnil(L); lua_next(L, table) != 0; lua_settop(L, table + 1)) {
     int key = table + 1;
     bool is_exact_key = length > 0 ? lua_isinteger(L, key) && (lua_Unsigned)lua_tointeger(L, key) - 1 < length

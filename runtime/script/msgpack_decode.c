@@ -121,21 +121,27 @@ static int open_table(struct reader *r, unsigned int count, bool is_array, objec
     r->problem = "a table with more entries than the message has bytes";
     return -1;
   }
-  luaL_checkstack(r->L, 4, NULL);
+  luaL_checkstack(r->L, 5, NULL);
   int room = count < PREALLOCATE_MAX ? (int)count : PREALLOCATE_MAX;
   lua_createtable(r->L, is_array ? room : 0, is_array ? 0 : room);
   *o = (object){.kind = NO_KEY, .next = 1};
   return 0;
 }
-/* `at` is the last byte of the array's header: the short form of an empty one is the byte 0x90. */
-static inline int open_array(struct reader *r, unsigned int count, object *o, const unsigned char *at) {
+/* `at` is the last byte of the array's header: the short form of an empty one is the byte 0x90.
+ * `is_wide` says that the header is dd. */
+static inline int open_array(struct reader *r, unsigned int count, object *o, const unsigned char *at,
+                             bool is_wide) {
   int rc = open_table(r, count, true, o);
   if (rc == 0 && count == 0 && *at != 0x90) holt_json_mark_kept_list(r->L);
+  if (rc == 0 && is_wide && count <= UINT16_MAX) holt_json_mark_kept_map(r->L);
   return rc;
 }
-#define on_array(r, count, o) open_array(r, count, o, p) /* called by the template's loop */
+/* The template's loop calls it, and has the variables `p` and `cs`. */
+#define on_array(r, count, o) open_array(r, count, o, p, cs == MSGPACK_CS_ARRAY_32)
 static inline int on_map(struct reader *r, unsigned int count, object *o) {
-  return open_table(r, count, false, o);
+  int rc = open_table(r, count, false, o);
+  if (rc == 0 && count > UINT16_MAX) holt_json_mark_kept_map(r->L);
+  return rc;
 }
 
 /* Within tables nil would be no entry at all. */

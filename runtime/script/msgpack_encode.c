@@ -126,6 +126,16 @@ static int pack_kept_list(struct holt_writer *out) {
   return 0;
 }
 
+/* The header of a table with the keys 1..count. See holt_json_is_kept_map. */
+static void put_array_header(struct holt_writer *out, size_t count, bool is_kept_map) {
+  if (is_kept_map) {
+    const uint8_t header[] = {0xdd, 0, 0, (uint8_t)(count >> 8), (uint8_t)count};
+    append(out, header, sizeof header);
+  } else {
+    pack_array(out, count);
+  }
+}
+
 /* Whether the keys, of which there are some, are exactly 1..n; then n is in *count. */
 static bool is_array(lua_State *L, int table, size_t *count) {
   lua_Unsigned length = lua_rawlen(L, table);
@@ -147,8 +157,9 @@ static bool is_array(lua_State *L, int table, size_t *count) {
 
 static HOLT_INLINE int encode(struct encoder *e, int at, struct holt_codec_path *path);
 
-static int encode_array(struct encoder *e, int table, size_t count, struct holt_codec_path *path) {
-  pack_array(e->out, count);
+static int encode_array(struct encoder *e, int table, size_t count, bool is_kept_map,
+                        struct holt_codec_path *path) {
+  put_array_header(e->out, count, is_kept_map);
   struct holt_codec_path inner = {.outer = path, .L = e->L};
   int rc = 0;
   for (size_t i = 1; i <= count && rc == 0; i++) {
@@ -417,9 +428,14 @@ static HOLT_INLINE int encode_map(struct encoder *e, int table, const void *id,
 /* A table whose first key has no address, such as a number. Its first entry lies on the stack. */
 static HOLT_NOINLINE int encode_numbered(struct encoder *e, int table, struct holt_codec_path *path) {
   int rc;
-  if (encode_list(e, table, path, &rc)) return rc;
+  bool is_kept_map = holt_json_is_kept_map(e->L, table);
+  if (is_kept_map)
+    lua_pop(e->L, 2);
+  else if (encode_list(e, table, path, &rc))
+    return rc;
   size_t count;
-  if (is_array(e->L, table, &count)) return encode_array(e, table, count, path);
+  bool needs_map = is_kept_map && lua_rawlen(e->L, table) > UINT16_MAX;
+  if (!needs_map && is_array(e->L, table, &count)) return encode_array(e, table, count, is_kept_map, path);
   lua_pushnil(e->L);
   lua_next(e->L, table); /* it is not empty */
   return encode_map(e, table, NULL, path);

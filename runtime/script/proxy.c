@@ -1,6 +1,7 @@
 /* proxy.c - copies a value, and puts plain tables in the place of its proxies. */
 #include "script/proxy.h"
 
+#include "script/codec.h"
 #include "script/script.h"
 #include "script/value.h"
 
@@ -29,6 +30,7 @@ static void copy_fields(struct resolver *r, int table, int copy) {
   lua_pushnil(r->L);
   while (lua_next(r->L, table) != 0) put_entry(r, copy);
   holt_value_copy_unknown_fields(r->L, table, copy);
+  if (holt_json_is_kept_map(r->L, table)) holt_json_mark_kept_map(r->L);
 }
 
 static void copy_pairs(struct resolver *r, int proxy, int copy) {

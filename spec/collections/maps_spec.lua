@@ -7,6 +7,20 @@ local virtual = require("spec.helper.virtual")
 local start_with, told = three.start_with, three.told
 
 describe("a condition on a value", function()
+  it("takes a dict with the keys 1 to n for the list of its values, and the reverse", function()
+    local node <close> = require("holt").node { cluster = { members = 1 } }
+    assert(node:ready())
+    local map, record = node:map("m"), node:record("r")
+    local list, dict = { 3, 1 }, require("holt.util.jsonable").from_exact { ["$pairs"] = { { 1, 3 }, { 2, 1 } } }
+    for stored, expected in pairs { [list] = dict, [dict] = list } do
+      assert(map:set("a", stored))
+      assert(record:set("a", stored))
+      assert.same({ false, list }, { map:update_if("a", 1, { 3, 2 }) })
+      assert.same({ true }, { map:update_if("a", 1, expected) })
+      assert.same({ true }, { record:update_all_if({ a = 1 }, { a = expected }) })
+    end
+  end)
+
   it("takes an empty list of JSON for an empty table, and the reverse", function()
     local holt = require("holt")
     local node <close> = holt.node { cluster = { members = 1 } }

@@ -1,3 +1,4 @@
+local core = require("holt.core")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 
@@ -41,6 +42,34 @@ describe("the exact form of a value", function()
   it("is left out where plain JSON is exact", function()
     for _, text in ipairs({ "null", "false", "9007199254740991", "0.1", '"é\\u0000"', "[]", "{}", '[null,[],{}]', '{"$bytes":"AA=="}' }) do
       assert.is_nil(jsonable.exact((json.decode(text))), text)
+    end
+  end)
+
+  it("keeps a map with the keys 1 to n through MessagePack, as a plain list for scripts #slow", function()
+    local function stored(value)
+      return select(2, assert(core.msgpack_decode(assert(core.msgpack_encode(value)))))
+    end
+    for _, count in ipairs { 1, 12, 300 } do
+      local form, list = { ["$pairs"] = {} }, {}
+      for i = 1, count do
+        form["$pairs"][i], list[i] = { i, { -i } }, { -i }
+      end
+      local read_only = setmetatable({}, { __pairs = function() return pairs { a = 1 } end })
+      local value = stored(stored({ jsonable.from_exact(form), read_only }))[1]
+      assert.is_nil(getmetatable(value))
+      assert.equal(json.encode(list), json.encode(value))
+      assert.is_false(core.json_is_exact(value))
+      assert.same(form, jsonable.exact(value))
+      assert.is_nil(jsonable.exact(stored(list)))
+    end
+    for _, count in ipairs { 65535, 65536 } do
+      local list = {}
+      for i = 1, count do
+        list[i] = i
+      end
+      assert.is_true(core.json_is_exact(stored(list)))
+      local value = stored(core.keep_map(list))
+      assert.same({ false, count, count }, { core.json_is_exact(value), #value, value[count] })
     end
   end)
 

@@ -289,6 +289,68 @@ describe("a schema", function()
     assert.is_true(order.check(assert(order.encode({ id = -1, items = { { qty = -1 } }, colors = { "RED", "GREEN" } }))))
   end)
 
+  describe("with a choice of a oneof that only a newer schema has", function()
+    local function orders(more)
+      return assert(holt.schema(([[syntax = "proto3";
+        message Order { oneof state { string paid = 2; string canceled = 3; %s } map<string, int32> stock = 4; %s }
+        message Day { repeated Order list = 1; map<string, Order> by_id = 2; oneof last { Order order = 3; } }
+      ]]):format(more and "string held = 1; string sent = 5;" or "", more and "string note = 9;" or ""))).messages
+    end
+    local old, new = orders(false), orders(true)
+
+    it("writes the choice that was set last, also when the value is passed on afterwards", function()
+      for _, choice in ipairs { "held", "sent", "paid" } do
+        local value = old.Order.decode(new.Order.encode { [choice] = "today", note = "n" })
+        value.paid, value.canceled = nil, ""
+        local bytes = old.Order.encode(value)
+        assert.same({ canceled = "", note = "n" }, new.Order.decode(bytes, { defaults = false }))
+        assert.equal(bytes, old.Order.encode(old.Order.decode(bytes)))
+      end
+    end)
+
+    it("does so in nested messages", function()
+      local sent, paid = { sent = "today" }, { paid = "cash" }
+      local day = old.Day.decode(new.Day.encode { list = { sent, sent }, by_id = { a = sent }, order = sent })
+      day.list[2].paid, day.by_id.a.paid, day.order.paid = "cash", "cash", "cash"
+      assert.same({ list = { sent, paid }, by_id = { a = paid }, order = paid }, new.Day.decode(old.Day.encode(day), { defaults = false }))
+    end)
+
+    it("keeps the bytes of a value that is only passed on", function()
+      for _, choice in ipairs { "sent", "paid" } do
+        local bytes = new.Order.encode { [choice] = "today", stock = { a = 1, b = 2, c = 3 }, note = "n" }
+        assert.equal(bytes, old.Order.encode(old.Order.decode(bytes)))
+      end
+    end)
+
+    it("lets a newer node replace such a value under a condition #slow", function()
+      local value = old.Order.decode(new.Order.encode { sent = "today", note = "n" })
+      value.paid = "cash"
+      local stored, expected, other = old.Order.encode(value), { paid = "cash", note = "n" }, { paid = "cash" }
+      local as_two_nodes = { id = 16, canonical = true, decode = new.Order.decode }
+      function as_two_nodes.encode(given)
+        return given == "older" and stored or new.Order.encode(given)
+      end
+      local node <close> = holt.node { cluster = { members = 1 } }
+      assert(node:ready())
+      local map, record = node:map("m", { value_codec = as_two_nodes }), node:record("r", { codec = as_two_nodes })
+      local entries, kept = {}, nil
+      local remote = node:remote_map("far", { value_codec = as_two_nodes, store = {
+        get = function(key) return entries[key] end,
+        set = function(key, bytes) entries[key] = bytes end,
+        atomic = function(change) kept = change(kept) end,
+        remove = error, clear = error, size = error, keys = error,
+      } })
+      for _, object in ipairs { map, record, remote } do
+        assert(object:set("a", "older"))
+        assert.is_false((object:update_if("a", {}, other)))
+        assert.is_true((object:update_if("a", {}, expected)))
+      end
+      assert(record:set("a", "older"))
+      assert.is_false((record:update_all_if({ a = {} }, { a = other })))
+      assert.is_true((record:update_all_if({ a = {} }, { a = expected })))
+    end)
+  end)
+
   it("check finds numbers that a narrower field would cut", function()
     local wide = assert(holt.schema([[syntax = "proto3";
       message M { int64 a = 1; repeated int64 list = 2; N n = 3; map<string, int64> m = 4; uint64 u = 5; int64 flag = 6; }

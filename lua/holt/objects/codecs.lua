@@ -125,37 +125,62 @@ end
 
 ---@param value any
 ---@return boolean
-local function has_empty_table(value)
+local function has_two_forms(value)
   if type(value) ~= "table" then
     return false
+  elseif core.is_kept_map(value) then
+    return true
   end
   for _, inner in pairs(value) do
-    if has_empty_table(inner) then
+    if has_two_forms(inner) then
       return true
     end
   end
   return next(value) == nil
 end
 
----Whether a value that a comparison of bytes has refused is equal all the same. An empty list of JSON has other bytes than `{}`.
+---Whether a value that a comparison of bytes has refused is equal all the same. An empty list of JSON has other bytes than `{}`,
+---and a kept map has other bytes than the list of its values.
 ---@param found any
 ---@param expected any
 ---@return boolean
 function M.differs_only_in_lists(found, expected)
-  return has_empty_table(found) and M.same(found, expected)
+  return (has_two_forms(found) or has_two_forms(expected)) and M.same(found, expected)
 end
 
----Run `write(expected)`, a conditional write that compares bytes. If only empty lists are in its way, repeat it with what it has found.
+---Whether two tables are encoded to the same bytes. The stored bytes may still differ from those: a node with an older schema writes the
+---fields of a message in another order.
+---@param box holt.Box
+---@param found any
+---@param expected any
+---@return boolean
+function M.encode_alike(box, found, expected)
+  if type(found) ~= "table" then
+    return false
+  end
+  local bytes = core.object_encode(box, found)
+  return bytes ~= nil and bytes == core.object_encode(box, expected)
+end
+
+---Run `write(expected)`, a conditional write that compares bytes. If it is refused for other bytes of an equal value, repeat it.
 ---@param expected any
 ---@param write fun(expected: any): boolean|nil, any
+---@param box? holt.Box
+---@param write_by_reading? fun(equal: fun(found: any, expected: any): boolean): any The write for stored bytes that are not canonical.
 ---@return any ...
-function M.write_if_equal(expected, write)
+function M.write_if_equal(expected, write, box, write_by_reading)
   if type(expected) ~= "table" then
     return write(expected)
   end
   local results = table.pack(write(expected))
-  if results[1] == false and M.differs_only_in_lists(results[2], expected) then
-    return write(results[2])
+  local is_refused, found = results[1] == false, results[2]
+  if is_refused and box and write_by_reading then
+    if M.encode_alike(box, found, expected) then
+      return write_by_reading(function(a, b) return M.encode_alike(box, a, b) end)
+    end
+  end
+  if is_refused and M.differs_only_in_lists(found, expected) then
+    return write(found)
   end
   return table.unpack(results, 1, results.n)
 end

@@ -88,6 +88,9 @@ local function condition(self, name, plain, key, value, expected, opts)
   if self.is_canonical and is_plain(self, opts) then
     return codecs.write_if_equal(expected, function(present)
       return write(self[1], OP[name], opts and opts.timeout or patience(self.timeout), key, value, present)
+    end, self[1], function(equal)
+      local timeout = opts and opts.timeout or patience(self.timeout)
+      return object.compare_and(self, self[1], plain, key, value, expected, timeout, { equal = equal })
     end)
   end
   local more = { fence = opts and opts.fence, also = value ~= nil and touch_of(self, opts or {}) or nil }

@@ -116,6 +116,8 @@ function Record:update_if(field, value, expected, opts)
   if not fence and is_canonical(self, field) then
     return codecs.write_if_equal(expected, function(present)
       return write(box, OP.update_if, timeout, field, value, present)
+    end, box, function(equal)
+      return object.compare_and(self, box, "set", field, value, expected, timeout, { equal = equal })
     end)
   end
   return object.compare_and(self, box, "set", field, value, expected, timeout, fence and { fence = fence })
@@ -148,13 +150,13 @@ function Record:set_all(given, opts)
 end
 
 -- Conditions on all fields of `expected`: by bytes where they are canonical, else by revision once looked at.
--- Returns false where one does not hold already.
-local function conditions_on(self, expected)
+-- Returns false where one does not hold already. `by_reading` has the fields whose stored bytes are not canonical.
+local function conditions_on(self, expected, by_reading)
   local list = {}
   for field, value in pairs(expected) do
     local box = box_of(self, field)
     local n = #list
-    if is_canonical(self, field) then
+    if is_canonical(self, field) and not by_reading[field] then
       local bytes, err = core.object_encode(box, value)
       if not bytes then
         return nil, err
@@ -162,9 +164,13 @@ local function conditions_on(self, expected)
       list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = 1, IF.equal, field, bytes, 0
     else
       local revision, found = core.object_item(box, field)
+      local equal = self.equal or codecs.same
+      if by_reading[field] then
+        equal = function(a, b) return codecs.encode_alike(box, a, b) end
+      end
       if not revision and found then
         return nil, found
-      elseif not revision or not (self.equal or codecs.same)(found, value) then
+      elseif not revision or not equal(found, value) then
         return false
       end
       list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = 1, IF.revision, field, false, revision
@@ -189,14 +195,15 @@ function Record:update_all_if(new, expected, opts)
     ops[n + 1], ops[n + 2], ops[n + 3], ops[n + 4], ops[n + 5] = 1, OP.set, item.key, bytes, false
   end
   local is_replaced = {} -- These fields are expected in the form in which they were found.
+  local by_reading = {}
   repeat
-    if self.needs_looking then
+    if self.needs_looking or next(by_reading) then
       local ok, err = core.cluster_wait(self.node, "barrier", math.max(0, deadline - core.now()))
       if not ok then
         return nil, err
       end
     end
-    local conditions, err = conditions_on(self, expected)
+    local conditions, err = conditions_on(self, expected, by_reading)
     if conditions == nil then
       return nil, err
     elseif not conditions then
@@ -215,10 +222,13 @@ function Record:update_all_if(new, expected, opts)
       local found, problem = self:get_all()
       if not found then
         return false, nil, problem
+      elseif codecs.encode_alike(box_of(self, field), found[field], expected[field]) then
+        by_reading[field] = true
       elseif is_replaced[field] or not codecs.differs_only_in_lists(found[field], expected[field]) then
         return false, found
+      else
+        expected, is_replaced[field] = tables.merged(expected, { [field] = found[field] }), true
       end
-      expected, is_replaced[field] = tables.merged(expected, { [field] = found[field] }), true
     end
   until core.now() >= deadline
   return errors.fail("contended", ("record '%s': others changed it each time before the deadline"):format(self.name))

@@ -50,14 +50,8 @@ function RemoteMap:remove(key, opts)
   return write(self, "remove", { key }, opts)
 end
 
--- A write under a condition. For codecs that may encode equal values differently, and for `equal`: read the value, compare it here,
--- and use the bytes that were found as the condition.
-local function write_if(self, method, entry, expected, opts)
-  if self.is_canonical then
-    return codecs.write_if_equal(expected, function(present)
-      return write(self, method, lists.joined(entry, { present }), opts)
-    end)
-  end
+-- A write under a condition that bytes cannot decide: read the value, compare it here, and use the bytes that were found as the condition.
+local function write_by_reading(self, method, entry, expected, opts, equal)
   local texts, problem = encode(self, entry, #entry)
   if not texts then
     return nil, problem
@@ -76,7 +70,7 @@ local function write_if(self, method, entry, expected, opts)
     value, err = decode(self, found[1])
     if err then
       return nil, err
-    elseif not (self.equal or codecs.same)(value, expected) then
+    elseif not equal(value, expected) then
       return false, value
     end
     texts[#entry + 1] = found[1]
@@ -90,6 +84,17 @@ local function write_if(self, method, entry, expected, opts)
     end
   until core.now() >= deadline
   return object.fail(self, "contended", "others changed it each time before the deadline")
+end
+
+local function write_if(self, method, entry, expected, opts)
+  if not self.is_canonical then
+    return write_by_reading(self, method, entry, expected, opts, self.equal or codecs.same)
+  end
+  return codecs.write_if_equal(expected, function(present)
+    return write(self, method, lists.joined(entry, { present }), opts)
+  end, self.coded, function(equal)
+    return write_by_reading(self, method, entry, expected, opts, equal)
+  end)
 end
 
 ---Set the value if the present one equals `expected`: true, or false and the present value.

@@ -371,6 +371,15 @@ function core.json_call(f, ...) end
 ---@return boolean
 function core.json_is_exact(value) end
 
+---Mark a table as a map of another language. It stays one in MessagePack and in the exact form, even with the keys 1 to n.
+---@param value table
+---@return table value
+function core.keep_map(value) end
+
+---@param value table
+---@return boolean
+function core.is_kept_map(value) end
+
 ---@param value table
 ---@param names string[]
 ---@return table copy It has those of the named fields for which `json_is_exact` holds.

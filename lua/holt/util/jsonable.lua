@@ -6,6 +6,8 @@
 --   {"$integer": "9007199254740993"}   an integer of 2^53 or more, with either sign
 --   {"$float": "9.0"}                  a float that is whole, or "nan", "inf", "-inf"
 --   {"$pairs": [[1, "a"], [5, "b"]]}   a table with a key that is no UTF-8 text or begins with $; keys and values are exact forms
+--
+-- A table that arrives as $pairs with the keys 1 to n is a *kept map*: a list in Lua and in the plain form, and $pairs in the exact one.
 -- @module holt.util.jsonable
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -153,8 +155,17 @@ local function exact_number(value)
   return { ["$float"] = json.encode(value) or value ~= value and "nan" or value > 0 and "inf" or "-inf" }, true
 end
 
+local function by_number(a, b)
+  return a[1] < b[1]
+end
+
+local function by_text(a, b)
+  return (json.encode(a[1]) or "") < (json.encode(b[1]) or "")
+end
+
 local function exact_table(value, depth, seen)
-  local is_list, forms, is_lossy, needs_pairs = list_length(value) ~= nil, {}, false, false
+  local is_list = list_length(value) ~= nil and not core.is_kept_map(value)
+  local forms, is_lossy, needs_pairs = {}, false, false
   seen[value] = true
   for key, item in next, value do
     local form, is_item_lossy = exact(item, depth + 1, seen)
@@ -167,7 +178,7 @@ local function exact_table(value, depth, seen)
     for key, form in pairs(forms) do
       list[#list + 1] = { (exact(key, depth + 1, seen)), form }
     end
-    table.sort(list, function(a, b) return (json.encode(a[1]) or "") < (json.encode(b[1]) or "") end)
+    table.sort(list, list_length(value) and by_number or by_text)
     forms = { ["$pairs"] = list }
   end
   seen[value] = nil
@@ -237,6 +248,9 @@ local TAGS = {
         return nil
       end
       result[key] = restore(pair[2], is_own)
+    end
+    if next(result) ~= nil and list_length(result) then
+      core.keep_map(result)
     end
     return result
   end },

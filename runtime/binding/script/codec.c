@@ -61,6 +61,20 @@ static int l_json_is_exact(lua_State *L) {
   return 1;
 }
 
+/* keep_map(table) -> the table; see holt_json_is_kept_map */
+static int l_keep_map(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  lua_settop(L, 1);
+  holt_json_mark_kept_map(L);
+  return 1;
+}
+
+static int l_is_kept_map(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  lua_pushboolean(L, holt_json_is_kept_map(L, 1));
+  return 1;
+}
+
 /* json_pick(table, names) -> a table with those of the named fields that are exact, whether all were */
 static int l_json_pick(lua_State *L) {
   enum { FIELDS_USUAL = 8 };
@@ -86,10 +100,10 @@ static int l_json_pick(lua_State *L) {
 }
 
 void holt_binding_codecs(lua_State *L) {
-  static const luaL_Reg functions[] = {{"msgpack_decode", l_msgpack_decode},
-                                       {"json_is_exact", l_json_is_exact},
-                                       {"json_pick", l_json_pick},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"msgpack_decode", l_msgpack_decode}, {"json_is_exact", l_json_is_exact},
+      {"json_pick", l_json_pick},           {"keep_map", l_keep_map},
+      {"is_kept_map", l_is_kept_map},       {NULL, NULL}};
   static const luaL_Reg encoders[] = {
       {"msgpack_encode", l_msgpack_encode}, {"json_encode", l_json_encode}, {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);

@@ -363,10 +363,13 @@ end
 ---update_if and remove_if where bytes cannot be compared: look, compare here, propose "if still at that revision".
 ---`false` never comes from a replica that is not confirmed.
 ---@param op "set"|"remove"
----@param more? { fence?: integer, also?: any[] } As in M.change.
+---@param more? { fence?: integer, also?: any[], equal?: function } As in M.change; `equal` replaces that of the handle.
 function M.compare_and(self, box, op, key, value, expected, timeout, more)
   local deadline = core.now() + timeout
   local equal = self.equal or codecs.same
+  if more and more.equal then
+    equal = more.equal
+  end
   local key_bytes, value_bytes = encode(self, { key = key, value = value, box = box })
   if key_bytes == nil then
     return nil, value_bytes
