@@ -14,6 +14,8 @@ local ROWS = {
   { "call", "does not repeat a call whose own time-out has ended" },
   { "fields", "has exact counters and keys" },
   { "random", "carries random values to a handler and back" },
+  { "properties", "gives a true Map whose entries are also properties, and sends back what was changed in either way" },
+  { "texts", "gives keys as texts with textKeys" },
   { "lossy", "sends what is not data as JSON does, and warns once for each type" },
   { "converted", "calls toJSON as JSON does" },
   { "curried", "fails a job whose handler returns a function, also if no result is kept" },

@@ -28,6 +28,7 @@ describe("the library for Python", function()
     { "earlier_handler", "calls an earlier signal handler after the jobs, and restores it" },
     { "late_call", "reports the time-out of a call, and does not repeat the call" },
     { "odd_keys", "fails a job whose keys a dict cannot hold, and goes on" },
+    { "text_keys", "sends and gets keys as texts with text_keys" },
     { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts" },
     { "interrupted_put", "puts again after Ctrl-C at any place of a put" },
     { "nested_put", "puts from a signal handler at any place of another put" },

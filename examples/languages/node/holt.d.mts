@@ -37,7 +37,7 @@ export class Job<Body = any> {
 /** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
 export class Worker {
     /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-    constructor(handler: (job: Job) => unknown, settings: Settings);
+    constructor(handler: (job: Job) => unknown, settings: Settings, textKeys?: boolean);
     /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
     close(): Promise<void>;
     /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
@@ -321,4 +321,8 @@ export type ClientOptions = {
      * How long a request is tried while no member answers. Default: 30.
      */
     timeout?: number | undefined;
+    /**
+     * A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
+     */
+    textKeys?: boolean | undefined;
 };

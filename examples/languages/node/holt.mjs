@@ -11,6 +11,88 @@ import { hostname } from "node:os";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import threads from "node:worker_threads";
 
+// --- src/maps.mjs
+// A table whose keys are not all texts arrives as a true Map. Its entries are also properties that are not enumerable, so m[7] is m.get(7).
+// A name that every Map has, such as `size`, keeps its meaning. Of the keys 7 and "7", the text has the property.
+
+/** @typedef {Map<unknown, unknown>} AnyMap */
+
+/** @type {WeakMap<AnyMap, Map<string, unknown>>} For each Map that has arrived, its keys by the names of their properties. */
+const propertiesOf = new WeakMap();
+
+/** @param {unknown} key @returns {string | undefined} */
+function nameOfKey(key) {
+  return ["string", "number", "bigint", "boolean"].includes(typeof key) ? String(key) : undefined;
+}
+
+/** @param {AnyMap} map @param {unknown} key */
+function addProperty(map, key) {
+  const name = nameOfKey(key);
+  if (name === undefined || name in Map.prototype) return;
+  if (typeof key !== "string" && map.has(name)) return;
+  const get = () => map.get(key);
+  const set = (/** @type {unknown} */ value) => void map.set(key, value);
+  if (Reflect.defineProperty(map, name, { get, set, enumerable: false, configurable: true })) propertiesOf.get(map)?.set(name, key);
+}
+
+/** @param {AnyMap} map @param {unknown} key */
+function removeProperty(map, key) {
+  const [name, properties] = [nameOfKey(key), propertiesOf.get(map)];
+  if (name === undefined || !properties?.has(name) || !Object.is(properties.get(name), key)) return;
+  properties.delete(name);
+  Reflect.deleteProperty(map, name);
+  if (map.has(keyOfName(name))) addProperty(map, keyOfName(name));
+}
+
+/** @param {string} name */
+function keyOfName(name) {
+  const number = Number(name);
+  return Number.isFinite(number) && String(number) === name ? number : name;
+}
+
+/** These keep the properties in step. Each Map has them itself, because with another prototype it would equal no other Map. */
+const METHODS = {
+  /** @this {AnyMap} @param {unknown} key @param {unknown} value */
+  set(key, value) {
+    Map.prototype.set.call(this, key, value);
+    addProperty(this, key);
+    return this;
+  },
+  /** @this {AnyMap} @param {unknown} key */
+  delete(key) {
+    const wasThere = Map.prototype.delete.call(this, key);
+    removeProperty(this, key);
+    return wasThere;
+  },
+  /** @this {AnyMap} */
+  clear() {
+    for (const key of this.keys()) this.delete(key);
+  },
+};
+
+/** @param {[unknown, unknown][]} pairs @returns {AnyMap} */
+function mapWithProperties(pairs) {
+  const map = new Map(pairs);
+  propertiesOf.set(map, new Map());
+  for (const [name, value] of Object.entries(METHODS)) Object.defineProperty(map, name, { value, writable: true, configurable: true });
+  for (const key of map.keys()) addProperty(map, key);
+  return map;
+}
+
+/** The entries to send. A Map cannot notice `delete m[7]`, or `m[8] = 1` for a new key, so they are applied here. @param {AnyMap} map */
+function entriesToSend(map) {
+  const properties = propertiesOf.get(map);
+  if (!properties) return map;
+  const entries = new Map(map);
+  for (const [name, key] of properties) {
+    if (!Object.hasOwn(map, name)) entries.delete(key);
+  }
+  for (const [name, value] of Object.entries(map)) {
+    entries.set(properties.get(name) ?? keyOfName(name), value);
+  }
+  return entries;
+}
+
 // --- src/decode.mjs
 // Values on their way from holt. Where an answer has a twin, NAME_exact, the field NAME gets the value that it stands for.
 
@@ -19,24 +101,32 @@ const USER_FIELDS = new Set(["body", "input", "key", "payload", "result", "value
 /** @type {Record<string, number | undefined>} */
 const NOT_FINITE = { nan: NaN, inf: Infinity, "-inf": -Infinity };
 
-/** @param {any} form @returns {any} */
-function fromExact(form) {
+/** A table stays a Map if texts cannot tell its keys apart. @param {[unknown, unknown][]} pairs @param {boolean} textKeys */
+function tableOf(pairs, textKeys) {
+  if (pairs.every(([key]) => typeof key === "string")) return Object.fromEntries(pairs);
+  if (textKeys) {
+    const names = new Set(pairs.map(([key]) => nameOfKey(key)));
+    if (names.size === pairs.length && !names.has(undefined)) return Object.fromEntries(pairs);
+  }
+  return mapWithProperties(pairs);
+}
+
+/** @param {any} form @param {boolean} textKeys @returns {any} */
+function fromExact(form, textKeys) {
   if (typeof form !== "object" || form === null) return form;
-  if (Array.isArray(form)) return form.map(fromExact);
+  if (Array.isArray(form)) return form.map((item) => fromExact(item, textKeys));
   if ("$bytes" in form) return Buffer.from(form.$bytes, "base64");
   if ("$integer" in form) return BigInt(form.$integer);
   if ("$float" in form) return NOT_FINITE[form.$float] ?? Number(form.$float);
-  /** @type {[unknown, unknown][]} */
-  const pairs = fromExact(form.$pairs ?? Object.entries(form));
-  return pairs.every(([key]) => typeof key === "string") ? Object.fromEntries(pairs) : new Map(pairs);
+  return tableOf(fromExact(form.$pairs ?? Object.entries(form), textKeys), textKeys);
 }
 
-/** @param {any} part Of an answer. */
-function applyTwins(part) {
+/** @param {any} part Of an answer. @param {boolean} textKeys */
+function applyTwins(part, textKeys) {
   if (typeof part !== "object" || part === null) return;
   for (const name of Object.keys(part)) {
-    if (name.endsWith("_exact")) part[name.slice(0, -"_exact".length)] = fromExact(part[name]);
-    else if (!USER_FIELDS.has(name)) applyTwins(part[name]);
+    if (name.endsWith("_exact")) part[name.slice(0, -"_exact".length)] = fromExact(part[name], textKeys);
+    else if (!USER_FIELDS.has(name)) applyTwins(part[name], textKeys);
   }
 }
 
@@ -50,9 +140,9 @@ function restoreIntegers(answer, text) {
 }
 
 /** @param {string} text @param {any} answer The parsed text, which is changed in place. @returns {any} */
-function decodeAnswer(text, answer = JSON.parse(text)) {
+function decodeAnswer(text, answer, textKeys = false) {
   restoreIntegers(answer, text);
-  if (text.includes('_exact"')) applyTwins(answer);
+  if (text.includes('_exact"')) applyTwins(answer, textKeys);
   return answer;
 }
 
@@ -195,8 +285,9 @@ function containerForm(object, walk) {
   if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
   if (types.isSet(object)) throw unfit(object, "convert it to an array");
   if (types.isMap(object)) {
-    checkKeys(object);
-    return object.size > 0 ? { $pairs: exactForm([...object], "", walk) } : {};
+    const entries = entriesToSend(object);
+    checkKeys(entries);
+    return entries.size > 0 ? { $pairs: exactForm([...entries], "", walk) } : {};
   }
   if (hidesContent(object)) walk.onLoss(object);
   const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));
@@ -1212,6 +1303,7 @@ function isGenerator(value) {
 export class Worker {
   #handler;
   #queue;
+  #textKeys;
   #thread;
   #ended;
   #isStopping = false;
@@ -1221,9 +1313,10 @@ export class Worker {
   #outcomes = [];
 
   /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-  constructor(handler, settings) {
+  constructor(handler, settings, textKeys = false) {
     this.#handler = handler;
     this.#queue = settings.queue;
+    this.#textKeys = textKeys;
     this.#thread = new threads.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
     const leaveSignals = settings.signals ? stopAtSignals(this) : undefined;
     this.#ended = new Promise((resolve, reject) => {
@@ -1263,7 +1356,7 @@ export class Worker {
   /** @param {FromKeeper} message */
   #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
     if (warning) this.#warn(warning);
-    if (reserved) this.#begin(decodeAnswer(reserved).jobs, hasResult, isTimed);
+    if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
     this.#jobs.get(canceled)?._cancel(warning);
   }
 
@@ -1391,7 +1484,7 @@ export class Queue {
     if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
-    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals });
+    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals }, this.client._textKeys);
   }
 
   /** @type {Send} */
@@ -1590,14 +1683,17 @@ function durationOf(path, fields) {
  * @property {string} [token] Default: HOLT_TOKEN.
  * @property {string} [ca] The PEM file of the authority. Default: HOLT_CA.
  * @property {number} [timeout] How long a request is tried while no member answers. Default: 30.
+ * @property {boolean} [textKeys] A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
  */
 
 /** The members of one cluster. It connects when it is first used. */
 export class Client {
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
-    checkOptions(options, ["token", "ca", "timeout"]);
-    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30 } = options;
+    checkOptions(options, ["token", "ca", "timeout", "textKeys"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false } = options;
+    if (typeof textKeys !== "boolean") throw new HoltError("invalid", `\`textKeys\` is true or false, not '${textKeys}'`);
+    this._textKeys = textKeys;
     if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
     this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
   }
@@ -1643,7 +1739,7 @@ export class Client {
     if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
     else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
     const { text, answer } = await this._members.send({ method, path, body }, { once, wait, silence, goesOn });
-    return decodeAnswer(text, answer);
+    return decodeAnswer(text, answer, this._textKeys);
   }
 
   /** Close the connections. Idle ones do not keep the process alive. */

@@ -91,6 +91,39 @@ const ROWS = {
     }));
   },
 
+  async properties() {
+    async function stored(value) {
+      await client.request("PUT", "/maps/odd/entries/properties", { value });
+      return (await client.request("GET", "/maps/odd/entries/properties")).value;
+    }
+    const odd = new Map([[7, "a"], ["7", "b"], ["size", "L"], ["get", 1], ["__proto__", 2], ["name", 3], [2n ** 60n, 4], [true, 5]]);
+    const found = await stored(odd);
+    assert.deepEqual([found, structuredClone(found), await stored(found), Object.keys(found)], [odd, odd, odd, []]);
+    assert.deepEqual([found[7], found.size, found.get("get"), found.name, found[2n ** 60n], found.true], ["b", 8, 1, 3, 4, 5]);
+    found.delete("7");
+    assert.equal(found[7], "a");
+
+    const counts = await stored(new Map([[5, 1], [6, 1], [7, 1], [8, 1], [9, 1]]));
+    counts.set(12, 2).set(5, 2).delete(6);
+    counts[7] += 2;
+    assert.deepEqual([counts[12], counts[5], 6 in counts, counts.get(7)], [2, 2, false, 3]);
+    delete counts[8];
+    delete counts[9];
+    [counts[9], counts[20]] = [4, 5];
+    assert.deepEqual(await stored(counts), new Map([[5, 2], [7, 3], [9, 4], [12, 2], [20, 5]]));
+    counts.clear();
+    assert.deepEqual([counts.size, counts[5], counts[9]], [0, undefined, undefined]);
+  },
+
+  async texts() {
+    const texts = connect(undefined, { textKeys: true }).queue(name);
+    texts.work(({ body }) => [JSON.stringify(body), body.size, new Map([[7, 1]])]);
+    const cart = new Map([[1, 3], [2, new Map([[0.5, true]])]]);
+    assert.deepEqual(await texts.result(await queue.put(cart), { wait: 60 }), ['{"1":3,"2":{"0.5":true}}', null, { 7: 1 }]);
+    assert.equal((await texts.result(await queue.put(new Map([[5, 1], ["5", 2]])), { wait: 60 }))[1], 2);
+    assert.throws(() => connect(undefined, { textKeys: "yes" }), { code: "invalid" });
+  },
+
   async lossy() {
     const warned = [];
     console.error = (text) => warned.push(/of type (\w+)/.exec(text)?.[1]);

@@ -108,6 +108,19 @@ def odd_keys():
     assert queue.result(queue.put({7: b"\xff"}), wait=600) == {7: b"\xff"}
 
 
+def text_keys():
+    texts = holt.connect(text_keys=True)
+    body, as_texts = [{1: 3, 2: {0.5: 1, False: b"\xff"}}], [{"1": 3, "2": {"0.5": 1, "false": b"\xff"}}]
+    for writer, reader in (client, texts), (texts, client):
+        writer.request("PUT", "/maps/texts/entries/a", {"value": body})
+        assert reader.request("GET", "/maps/texts/entries/a")["value"] == as_texts
+    texts.queue(name).work(lambda job: {7: repr(sorted(job.body, key=repr))})
+    assert queue.result(queue.put({1: 3, 9: 1}), wait=600) == {"7": "['1', '9']"}
+    assert queue.result(queue.put({1: 3, "1": 1}), wait=600) == {"7": "['1', 1]"}
+    assert code_of(texts.queue(name).put, {1: 3, "1": 1}) == "invalid"
+    assert code_of(holt.connect, text_keys="yes") == "invalid"
+
+
 async def slow_link():
     async def carry(reader, writer):
         with suppress(OSError):

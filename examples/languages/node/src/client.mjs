@@ -23,14 +23,17 @@ function durationOf(path, fields) {
  * @property {string} [token] Default: HOLT_TOKEN.
  * @property {string} [ca] The PEM file of the authority. Default: HOLT_CA.
  * @property {number} [timeout] How long a request is tried while no member answers. Default: 30.
+ * @property {boolean} [textKeys] A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
  */
 
 /** The members of one cluster. It connects when it is first used. */
 export class Client {
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
-    checkOptions(options, ["token", "ca", "timeout"]);
-    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30 } = options;
+    checkOptions(options, ["token", "ca", "timeout", "textKeys"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false } = options;
+    if (typeof textKeys !== "boolean") throw new HoltError("invalid", `\`textKeys\` is true or false, not '${textKeys}'`);
+    this._textKeys = textKeys;
     if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
     this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
   }
@@ -76,7 +79,7 @@ export class Client {
     if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
     else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
     const { text, answer } = await this._members.send({ method, path, body }, { once, wait, silence, goesOn });
-    return decodeAnswer(text, answer);
+    return decodeAnswer(text, answer, this._textKeys);
   }
 
   /** Close the connections. Idle ones do not keep the process alive. */

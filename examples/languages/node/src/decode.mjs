@@ -1,28 +1,37 @@
 // Values on their way from holt. Where an answer has a twin, NAME_exact, the field NAME gets the value that it stands for.
+import { mapWithProperties, nameOfKey } from "./maps.mjs";
 
 // These fields hold the user's values, in which a name that ends in _exact means nothing.
 const USER_FIELDS = new Set(["body", "input", "key", "payload", "result", "value", "values"]);
 /** @type {Record<string, number | undefined>} */
 const NOT_FINITE = { nan: NaN, inf: Infinity, "-inf": -Infinity };
 
-/** @param {any} form @returns {any} */
-function fromExact(form) {
+/** A table stays a Map if texts cannot tell its keys apart. @param {[unknown, unknown][]} pairs @param {boolean} textKeys */
+function tableOf(pairs, textKeys) {
+  if (pairs.every(([key]) => typeof key === "string")) return Object.fromEntries(pairs);
+  if (textKeys) {
+    const names = new Set(pairs.map(([key]) => nameOfKey(key)));
+    if (names.size === pairs.length && !names.has(undefined)) return Object.fromEntries(pairs);
+  }
+  return mapWithProperties(pairs);
+}
+
+/** @param {any} form @param {boolean} textKeys @returns {any} */
+function fromExact(form, textKeys) {
   if (typeof form !== "object" || form === null) return form;
-  if (Array.isArray(form)) return form.map(fromExact);
+  if (Array.isArray(form)) return form.map((item) => fromExact(item, textKeys));
   if ("$bytes" in form) return Buffer.from(form.$bytes, "base64");
   if ("$integer" in form) return BigInt(form.$integer);
   if ("$float" in form) return NOT_FINITE[form.$float] ?? Number(form.$float);
-  /** @type {[unknown, unknown][]} */
-  const pairs = fromExact(form.$pairs ?? Object.entries(form));
-  return pairs.every(([key]) => typeof key === "string") ? Object.fromEntries(pairs) : new Map(pairs);
+  return tableOf(fromExact(form.$pairs ?? Object.entries(form), textKeys), textKeys);
 }
 
-/** @param {any} part Of an answer. */
-function applyTwins(part) {
+/** @param {any} part Of an answer. @param {boolean} textKeys */
+function applyTwins(part, textKeys) {
   if (typeof part !== "object" || part === null) return;
   for (const name of Object.keys(part)) {
-    if (name.endsWith("_exact")) part[name.slice(0, -"_exact".length)] = fromExact(part[name]);
-    else if (!USER_FIELDS.has(name)) applyTwins(part[name]);
+    if (name.endsWith("_exact")) part[name.slice(0, -"_exact".length)] = fromExact(part[name], textKeys);
+    else if (!USER_FIELDS.has(name)) applyTwins(part[name], textKeys);
   }
 }
 
@@ -36,8 +45,8 @@ function restoreIntegers(answer, text) {
 }
 
 /** @param {string} text @param {any} answer The parsed text, which is changed in place. @returns {any} */
-export function decodeAnswer(text, answer = JSON.parse(text)) {
+export function decodeAnswer(text, answer, textKeys = false) {
   restoreIntegers(answer, text);
-  if (text.includes('_exact"')) applyTwins(answer);
+  if (text.includes('_exact"')) applyTwins(answer, textKeys);
   return answer;
 }

@@ -2,6 +2,7 @@
 // What is not data, such as a function or an Error, travels as JSON.stringify writes it, with a warning.
 import { inspect, types } from "node:util";
 import { HoltError } from "./errors.mjs";
+import { entriesToSend } from "./maps.mjs";
 
 const DEPTH_MAX = 200; // The member has a lower limit of its own.
 const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
@@ -86,8 +87,9 @@ function containerForm(object, walk) {
   if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
   if (types.isSet(object)) throw unfit(object, "convert it to an array");
   if (types.isMap(object)) {
-    checkKeys(object);
-    return object.size > 0 ? { $pairs: exactForm([...object], "", walk) } : {};
+    const entries = entriesToSend(object);
+    checkKeys(entries);
+    return entries.size > 0 ? { $pairs: exactForm([...entries], "", walk) } : {};
   }
   if (hidesContent(object)) walk.onLoss(object);
   const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));

@@ -80,7 +80,7 @@ export class Queue {
     if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
-    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals });
+    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals }, this.client._textKeys);
   }
 
   /** @type {Send} */

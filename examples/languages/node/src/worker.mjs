@@ -22,6 +22,7 @@ function isGenerator(value) {
 export class Worker {
   #handler;
   #queue;
+  #textKeys;
   #thread;
   #ended;
   #isStopping = false;
@@ -31,9 +32,10 @@ export class Worker {
   #outcomes = [];
 
   /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-  constructor(handler, settings) {
+  constructor(handler, settings, textKeys = false) {
     this.#handler = handler;
     this.#queue = settings.queue;
+    this.#textKeys = textKeys;
     this.#thread = new threads.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
     const leaveSignals = settings.signals ? stopAtSignals(this) : undefined;
     this.#ended = new Promise((resolve, reject) => {
@@ -73,7 +75,7 @@ export class Worker {
   /** @param {FromKeeper} message */
   #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
     if (warning) this.#warn(warning);
-    if (reserved) this.#begin(decodeAnswer(reserved).jobs, hasResult, isTimed);
+    if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
     this.#jobs.get(canceled)?._cancel(warning);
   }
 

@@ -65,14 +65,21 @@ class Members:
     _io: Io
 
     def __init__(
-        self, urls: str | Sequence[str] = (), *, token: str | None = None, ca: str | None = None, timeout: float = 30
+        self, urls: str | Sequence[str] = (), *, token: str | None = None, ca: str | None = None, timeout: float = 30,
+        text_keys: bool = False,
     ) -> None:
-        """The defaults are HOLT_URL (URLs with commas between), HOLT_TOKEN and HOLT_CA (a PEM file). `timeout` limits each request."""
+        """The defaults are HOLT_URL (URLs with commas between), HOLT_TOKEN and HOLT_CA (a PEM file). `timeout` limits each request.
+
+        With `text_keys`, keys that are numbers or booleans are sent and received as texts.
+        """
+        if not isinstance(text_keys, bool):
+            raise HoltError("invalid", f"`text_keys` is True or False, not {text_keys!r}")
         urls = urls or os.getenv("HOLT_URL") or "http://127.0.0.1:8080"
         token = token or os.getenv("HOLT_TOKEN")
         if token and not token.strip().isprintable():
             raise HoltError("invalid", "the token has a control character; give the secret alone, on one line")
         self.timeout = timeout
+        self._text_keys = text_keys
         self._members = [_member(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         self._current = 0
         self._headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token.strip()}"} if token else {})
@@ -84,7 +91,7 @@ class Members:
     def _prepare(self, method: str, path: str, fields: Fields, once: bool) -> _Request:
         headers, body, wait = dict(self._headers), b"", _duration(path, fields)
         if method in ("POST", "PUT", "PATCH"):
-            body = (fields if isinstance(fields, str) else encode(pack(fields or {}))).encode()
+            body = (fields if isinstance(fields, str) else encode(pack(fields or {}, self._text_keys))).encode()
             headers["Content-Length"] = str(len(body))
         elif fields and isinstance(fields, Mapping):
             query = {name: item if isinstance(item, str | bytes) else encode(item) for name, item in fields.items() if item is not None}
@@ -104,7 +111,7 @@ class Members:
         so far and whether all members have failed.
         """
         request = self._prepare(method, path, fields, once)
-        return unpack(await self._insist(self._io, lambda: request, patience, goes_on))
+        return unpack(await self._insist(self._io, lambda: request, patience, goes_on), self._text_keys)
 
     async def _poll(self, method: str, path: str, fields: dict[str, Any], deadline: float) -> Any:
         """One long poll. A repeat at another member waits only for the rest of the time."""
@@ -113,7 +120,7 @@ class Members:
             wait = math.ceil(1000 * max(0, min(_WAIT_MAX, deadline - now()))) / 1000
             return self._prepare(method, path, fields | {"wait": wait}, False)
 
-        return unpack(await self._insist(self._io, prepare, SILENCE, None))
+        return unpack(await self._insist(self._io, prepare, SILENCE, None), self._text_keys)
 
     def _post(
         self, path: str, fields: Fields, *, once: bool = False, silence: float = SILENCE, goes_on: GoesOn | None = None,

@@ -40,7 +40,7 @@ class AsyncQueue(_Queue["AsyncClient"]):
     ) -> str:
         """Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again."""
         fields = {"body": body, "id": id, "key": key, "tenant": tenant, "priority": priority, "delay": delay, "at": at}
-        text = encode(pack({name: value for name, value in fields.items() if value is not None}))
+        text = encode(pack({name: value for name, value in fields.items() if value is not None}, self.client._text_keys))
         add = partial(self.client._batches.add, self._path, text, len(text), self._put, timeout=self.client.timeout)
         return str(await self.client._io.result(add))
 

@@ -56,7 +56,34 @@ def _to_exact(value: object) -> object:
     return {"$pairs": [[_to_exact(key), _to_exact(item)] for key, item in value.items()]}
 
 
-def _from_exact(form: object) -> object:
+def _key_as_text(key: object) -> object:
+    """A key as json.dumps writes it. Bytes have no such form."""
+    return json.dumps(key) if key is None or isinstance(key, int | float) else key
+
+
+def _with_text_keys(value: object) -> object:
+    if isinstance(value, list | tuple):
+        return [_with_text_keys(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    converted = {_key_as_text(key): _with_text_keys(item) for key, item in value.items()}
+    if len(converted) < len(value):
+        raise ValueError("with `text_keys`, two keys of a dict are the same text; keep one")
+    return converted
+
+
+def _dict_of(pairs: list[tuple[object, object]], text_keys: bool) -> dict[object, object]:
+    """The keys keep their types if texts cannot tell them apart."""
+    usable = [(key, item) for key, item in pairs if not isinstance(key, list | dict)]
+    value = {_key_as_text(key): item for key, item in usable} if text_keys else {}
+    if len(value) < len(pairs):
+        value = dict(usable)
+    if len(value) < len(pairs):
+        raise HoltError("codec", "a table has keys that a dict cannot hold: a table, or a boolean beside 0 or 1; use other keys")
+    return value
+
+
+def _from_exact(form: object, text_keys: bool) -> object:
     match form:
         case {"$bytes": str(text)}:
             return base64.b64decode(text)
@@ -65,21 +92,19 @@ def _from_exact(form: object) -> object:
         case {"$float": str(text)}:
             return float(text)
         case {"$pairs": list(forms)}:
-            pairs = [(_from_exact(key), _from_exact(item)) for key, item in forms]
-            value = {key: item for key, item in pairs if not isinstance(key, list | dict)}
-            if len(value) < len(pairs):
-                raise HoltError("codec", "a table has keys that a dict cannot hold: a table, or a boolean beside 0 or 1; use other keys")
-            return value
+            return _dict_of([(_from_exact(key, text_keys), _from_exact(item, text_keys)) for key, item in forms], text_keys)
         case dict():
-            return {key: _from_exact(item) for key, item in form.items()}
+            return {key: _from_exact(item, text_keys) for key, item in form.items()}
         case list():
-            return [_from_exact(item) for item in form]
+            return [_from_exact(item, text_keys) for item in form]
     return form
 
 
-def pack_field(name: str, value: object) -> tuple[str, object]:
+def pack_field(name: str, value: object, text_keys: bool) -> tuple[str, object]:
     """The name and the form in which a field is sent."""
     try:
+        if text_keys:
+            value = _with_text_keys(value)
         return (name, value) if _is_plain(value) else (name + "_exact", _to_exact(value))
     except ValueError as error:
         raise RefusedValue("invalid", f"`{name}` cannot be sent: {error}") from None
@@ -87,25 +112,25 @@ def pack_field(name: str, value: object) -> tuple[str, object]:
         raise RefusedValue("invalid", f"`{name}` cannot be sent: it contains itself, or is nested too deeply") from None
 
 
-def pack(fields: Mapping[str, Any]) -> dict[str, object]:
+def pack(fields: Mapping[str, Any], text_keys: bool) -> dict[str, object]:
     """The fields of a request. Each of its `jobs` has twins of its own."""
-    packed = dict(pack_field(name, value) for name, value in fields.items() if name != "jobs")
+    packed = dict(pack_field(name, value, text_keys) for name, value in fields.items() if name != "jobs")
     if "jobs" in fields:
         jobs = fields["jobs"]
         is_well_formed = isinstance(jobs, list | tuple) and all(isinstance(job, dict) for job in jobs)
-        packed["jobs"] = [pack(job) for job in jobs] if is_well_formed else jobs
+        packed["jobs"] = [pack(job, text_keys) for job in jobs] if is_well_formed else jobs
     return packed
 
 
-def unpack(answer: Any) -> Any:
+def unpack(answer: Any, text_keys: bool) -> Any:
     """Give each field of an answer the value of its twin, in place."""
     if isinstance(answer, list):
         for item in answer:
-            unpack(item)
+            unpack(item, text_keys)
     elif isinstance(answer, dict):
         for name, item in list(answer.items()):
             if name.endswith("_exact"):
-                answer[name.removesuffix("_exact")] = _from_exact(item)
+                answer[name.removesuffix("_exact")] = _from_exact(item, text_keys)
             elif isinstance(item, list | dict) and name not in _USER_FIELDS:
-                unpack(item)
+                unpack(item, text_keys)
     return answer

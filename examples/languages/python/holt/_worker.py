@@ -178,7 +178,7 @@ class Worker:
             for fields in answer["jobs"]:
                 outcome = GIVE_BACK if self._is_stopping() else None
                 try:
-                    unpack(fields)
+                    unpack(fields, self._client._text_keys)
                 except HoltError as error:
                     outcome = failure("fail", f"Python cannot read its body: {error}")
                 lease = _Lease(fields, answer["visibility"], self._timeout or answer.get("timeout"), "keeps_results" in answer)
@@ -214,7 +214,7 @@ class Worker:
         if isinstance(result, Generator | AsyncGenerator):
             return self._fail(job, "the handler has returned a generator, whose code has not run; use `return` in place of `yield`")
         try:
-            field, form = pack_field("results", result)
+            field, form = pack_field("results", result, self._client._text_keys)
             return Step("ack", result=encode(form), result_field=field)  # The queue may have got `keep` meanwhile.
         except Exception as refusal:
             if holds_unstarted(result):
