@@ -110,6 +110,9 @@ describe("holt.http.request", function()
     assert.equal("amount=20&details[order]=A17&items[0][n]=1&items[1][n]=2&none=&tag=b&tag=a",
       (request(url, { form = form }):json().body:gsub("%%5B", "["):gsub("%%5D", "]")))
     assert.equal("/?a%5B1%5D=x&a%5B3%5D=z", request(url, { query = { a = { "x", nil, "z" } } }):json().target)
+    local read_only = setmetatable({}, { __pairs = function() return pairs { a = 1 } end })
+    assert.equal("/?a=1", request(url, { query = read_only }):json().target)
+    assert.equal("/", request(url, { query = {} }):json().target)
     form.details.form = form
     for pattern, options in pairs({ ["option 'form': the field 'details' .* contains itself"] = { form = form },
       ["option 'query': the field 'a%[b%]' is a function"] = { query = { a = { b = print } } },

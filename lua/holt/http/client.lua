@@ -253,6 +253,9 @@ end
 
 local function with_query(url, query)
   local text, problem = syntax.encode_query(query)
+  if text == "" and next(query) == nil then
+    return url
+  end
   url = url:match("^[^#]*")
   return url .. (url:find("?", 1, true) and "&" or "?") .. (text or misuse("option 'query': " .. problem))
 end
@@ -395,7 +398,7 @@ function M.request(url, opts)
     return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
   elseif given_tls and not url:lower():find("^https:") then
     return fail(call, "no_tls", "the option 'tls' asks for TLS, but this URL has none")
-  elseif opts.query and next(opts.query) then
+  elseif opts.query then
     url = with_query(url, opts.query)
   end
   url = syntax.ascii_url(url)

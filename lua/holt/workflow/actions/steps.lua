@@ -1,16 +1,15 @@
 --- What a worker does for the calls that run a function of the script: steps, transactions and undos.
 -- @module holt.workflow.actions.steps
 local clock = require("holt.cluster.clock")
-local core = require("holt.core")
 local crashes = require("holt.workflow.crashes")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.keys")
-local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
 local records = require("holt.script.records")
 local replays = require("holt.workflow.replay")
+local step_argument = require("holt.workflow.step_argument")
 local store = require("holt.workflow.store")
 local undoing = require("holt.workflow.undoing")
 local unrecorded = require("holt.workflow.unrecorded")
@@ -18,8 +17,6 @@ local workers = require("holt.jobs.worker")
 local writes = require("holt.workflow.writes")
 
 local NONE = {}
-local OTHER_FIELD = "a step's function reads the field '%s' of its argument, which is { key, attempt }; "
-  .. "to call it without that, pass function() return f() end"
 local WAITS_IN_TXN = "its body calls something that waits; read and write through `t`, as in t:set(map, key, value), or use w:step"
 
 ---How the function of a step has ended. "failed" comes with the error of the attempt, and "unrecordable" with why the run is stuck.
@@ -27,24 +24,18 @@ local WAITS_IN_TXN = "its body calls something that waits; read and write throug
 
 --- The function -------------------------------------------------------------------------------------------------------
 
--- A function with an optional parameter may take a step's argument for its own options.
-local Step = {}
-
-function Step.__index(_, field)
-  if type(field) == "string" then
-    options.warn(OTHER_FIELD:format(field))
+-- A function that takes no argument gets none, not even nil.
+---@param f function
+---@param argument? holt.Step
+---@param t? any The transaction, which goes first.
+---@return any ...
+local function call_with(f, argument, t)
+  if t and argument then
+    return f(t, argument)
+  elseif t or argument then
+    return f(t or argument)
   end
-end
-
--- The last argument of a step's function, or nothing. A function of Lua or holt, such as os.time, would take it for something else.
----@param run holt.workflow.LeasedRun
----@param call holt.workflow.Call
----@param place integer Of the parameter.
----@return holt.Step ...
-local function argument_for(run, call, place)
-  if core.parameter_count(call.f) >= place and not options.is_own(call.f) then
-    return setmetatable({ key = keys.of_step(run, call.name), attempt = run.job.attempts }, Step)
-  end
+  return f()
 end
 
 -- Fill a record with the results of a step's function.
@@ -147,7 +138,9 @@ local function attempt(f, run, call, record)
 end
 
 local function call_step(run, call, record)
-  return fill(run, call, record, call.f(argument_for(run, call, 1)))
+  local argument, watch = step_argument.new(run, call, 1)
+  local _ <close> = watch
+  return fill(run, call, record, call_with(call.f, argument))
 end
 
 -- A transaction writes its record itself, and is then "recorded". After `t:abort` it is "done", and its record has the error.
@@ -158,7 +151,9 @@ local function call_txn(run, call, record)
   local ok, err, abortion = writes.insist(run, function(t)
     outcome = "done" -- An abort by the body leaves this function.
     keys.note_caller(t, run, call.name)
-    outcome, why = fill(run, call, record, call.f(t, argument_for(run, call, 2)))
+    local argument, watch = step_argument.new(run, call, 2)
+    local _ <close> = watch
+    outcome, why = fill(run, call, record, call_with(call.f, argument, t))
     if outcome ~= "done" then
       t:abort(why)
     end
