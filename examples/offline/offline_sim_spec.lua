@@ -22,6 +22,26 @@ test.sim("a shop that boots without a network sells, and the office counts that 
   assert.is_true(s:eval("office1", "node:map('shops'):get('shop7').online"))
 end)
 
+test.sim("an office that has crashed as a whole counts again one lease after its quorum", {
+  topology = "examples/offline/topology.lua", seeds = 1,
+}, function(s)
+  s:ready()
+  assert(s:eval("office1", "node:map('prices'):set('tea', 250)"))
+  s:run(1)
+  assert.equal(250, s:eval("shop7", "sell('tea', 1)"))
+  s:run(1)
+  for i = 1, 3 do
+    s:crash("office" .. i)
+  end
+  for i = 1, 3 do
+    s:restart("office" .. i)
+  end
+  assert.equal(500, s:eval("shop7", "sell('tea', 2)"))
+  assert(s:eval("office1", "node:barrier(60)"))
+  s:run(5.5) -- The lock of the group has a lease of 5 s.
+  assert.equal(750, s:eval("office1", "node:map('totals'):get('shop7')"))
+end)
+
 test.sim("a boat that finds no harbour brings its positions with the next trip", {
   script = "examples/offline/harbour.lua", nodes = { "harbour" }, seeds = 10,
   errors = "ignore", -- the boat ends with 1 after its first trip

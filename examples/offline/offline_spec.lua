@@ -21,7 +21,8 @@ describe("the chain of shops", function()
     for _, office in ipairs(offices) do
       office:restart()
     end
-    nodes.office2:wait_for "node:map('totals'):get('shop1') == 750"
+    nodes.office2:wait_for "node:barrier(1)"
+    nodes.office2:wait_for("node:map('totals'):get('shop1') == 750", 10) -- The lock of the group has a lease of 5 s.
     nodes.office2:wait_for "node:map('shops'):get('shop2').online == false"
   end)
 end)

@@ -38,6 +38,9 @@ enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 9 };
 /* The side of a map or record with the keys that HOLT_OP_INITIAL has seen; their values are empty. */
 enum { HOLT_SIDE_INITIAL = 1 };
 
+/* The side of a semaphore with its waiters, by ticket. */
+enum { HOLT_SIDE_WAITERS = 0 };
+
 /* One shared object. Owned by the machine; any entry may end it: see holt_collections_ended. */
 struct holt_object {
   char name[256];
@@ -177,6 +180,10 @@ enum holt_op {
   /* value, offset, stride, count; key -> DONE, or REFUSED: the entry lacks these places. For each refused one
    * of the command's first `count` operations, the value overwrites the entry at offset + index * stride. */
   HOLT_OP_NOTE_REFUSALS,
+  /* ttl, wait, limit, holder, ticket or 0; text -> as HOLT_OP_ACQUIRE, but the waiter has a lease of ttl too.
+   * With a ticket it returns to that position in the queue; REFUSED with ticket 0: no such one was given. */
+  HOLT_OP_WAIT,
+  HOLT_OP_KEEP_WAITING, /* ticket, ttl -> DONE: the lease of the waiter is renewed, or REFUSED: it has none */
   HOLT_OPS
 };
 

@@ -156,6 +156,8 @@ static uint64_t look_at(struct holt__estimate *e, const struct holt__kind *kind,
     return touch(target, op, follows_write);
   case HOLT_OP_ACQUIRE:
     return 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 32);
+  case HOLT_OP_WAIT: /* an acquire, and the lease with its deadline */
+    return 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 32) + 2 * (HOLT__ITEM_BYTES + 17);
   case HOLT_OP_REMOTE_ASK:
     return HOLT__ITEM_BYTES + op->value.len + 17;
   case HOLT_OP_COUNT_ADD:

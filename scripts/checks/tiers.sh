@@ -38,6 +38,7 @@ slow=(
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'
   'spec/workflow/workflow_(operations|orphans|overdraft|generated|planted|races)_spec.lua'
   'spec/kit/(addresses|waits_and_cuts)_spec.lua'
+  'spec/cluster/lock_waiters_spec.lua' 'spec/compat/locks_upgrade_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
 

@@ -3,6 +3,7 @@
 --
 -- A holder counts its lease from before it sent the request, so it stops before the cluster gives the place to another holder.
 --
+-- - A waiter has a lease too, so that it does not outlive its process: see holt.objects.lock_waiter.
 -- - A stop gives a place back only after the task that took it has ended or was canceled.
 -- - A reload: the new run shares a lease of the former top level if it asks for it. The lease is released with the last of its handles.
 -- @module holt.objects.lock
@@ -14,6 +15,7 @@ local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local leases = require("holt.objects.lease")
+local lock_waiters = require("holt.objects.lock_waiter")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -64,6 +66,7 @@ local function enter(node, name)
   if not door then
     door = object.new(node, Door, PREFIX .. name, { kind = "semaphore", events = { "close" }, options = {} })
     door.label, door.waiting, door.users = name, {}, 0
+    door.waiters = lock_waiters.new()
     node.backend.follow(door)
     node.doors[name] = door
   end
@@ -390,24 +393,79 @@ local function fail_late(door, holders, opts)
   return errors.fail("timeout", ("'%s' is held by %s; waited %g s"):format(door.label, holders, opts.wait))
 end
 
+-- Whether a request may use the operation `wait`. At a member that operation itself waits while the members are about to agree.
+local function has_leases(door, place, timeout)
+  if place then
+    return place:has_leases(timeout)
+  end
+  local _, err = core.cluster_knows(door.node, lock_waiters.VERSION)
+  return not err or err.code == "again"
+end
+
+-- Ask for a place by `acquire`, or by `wait`, which takes the waiter's earlier ticket or 0.
+local function request_place(door, op, opts, deadline, timeout, ticket)
+  return object.change(door, "lock", op, { timeout = timeout }, {
+    numbers = { ms(opts.ttl), ms(math.max(0, deadline - core.now())), opts.limit, core.cluster_self(door.node) or 0, ticket },
+    texts = { door.node.name },
+  }, turn_of)
+end
+
+-- Get a lease for a waiter that has none, at the position of its ticket.
+---@return "granted"|"waiting"|"unreachable"|"refused"
+local function rejoin(door, waiter, deadline, opts, place)
+  local since = core.now()
+  local timeout = math.min(opts.timeout, math.max(0, deadline - since))
+  if not waiter.is_leased and not has_leases(door, place, timeout) then
+    return "waiting"
+  end
+  local is_granted, ticket = request_place(door, OP.wait, opts, deadline, timeout, waiter.ticket)
+  if is_granted == nil and errors.is_transient(ticket) then
+    return "unreachable"
+  elseif is_granted == nil or ticket == 0 then
+    return waiter.is_leased and "refused" or "waiting"
+  end
+  waiter:begin_lease(since)
+  if place then
+    place:follow(waiter.gate, ticket)
+  end
+  return is_granted and "granted" or "waiting"
+end
+
+local function has_come(door, key, place)
+  if place then
+    return place.has_reply
+  end
+  return core.object_item(door[1], key) ~= nil
+end
+
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
--- renewed at once. nil without an error: the lease began and expired unnoticed, and `ticket` is not in the queue.
+-- renewed at once. nil without an error: `ticket` is not in the queue, and cannot return to it.
 local function claim(door, ticket, asked, deadline, opts, place)
   local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
   door.waiting[key], opts.gate = gate, gate
+  local waiter <close> = door.waiters:add(door[1], ticket, gate, opts, deadline)
+  if opts.is_leased then
+    waiter:begin_lease(asked)
+  end
   if place then
     place:follow(gate, ticket)
   end
   while not opts.is_over do
     local pause = LOOK
     gate:shut()
-    if may_have_come or (place and place.has_reply) or (not place and core.object_item(door[1], key)) then
+    local state = waiter:needs_lease() and rejoin(door, waiter, deadline, opts, place) or "waiting"
+    if state == "refused" then
+      release_later(door, ticket)
+      is_gone = true
+    elseif state == "granted" or (state == "waiting" and (may_have_come or has_come(door, key, place))) then
       local since = core.now()
       local done, number, fence = object.change(door, "lock", OP.renew, nil, { numbers = { ticket, ms(opts.ttl) } }, turn_of)
       if done and core.now() < since + opts.ttl then
         lock = held(door, ticket, fence, since, opts)
         is_gone = not lock -- it was released
+      elseif number == 0 and waiter.is_leased then
+        waiter:end_lease()
       else
         is_gone = number == 0
         pause = done and 0 or LOOK -- after a late answer ask again at once
@@ -420,6 +478,7 @@ local function claim(door, ticket, asked, deadline, opts, place)
     may_have_come = gate:wait(math.max(0, math.min(pause, deadline - core.now()))) or may_have_come
   end
   door.waiting[key] = nil
+  waiter:close()
   if lock or (is_gone and core.now() < deadline and not opts.is_over) then
     return lock
   elseif opts.is_over then
@@ -471,11 +530,16 @@ local function ask(node, name, limit, opts, deadline)
       return nil, err
     end
   end
+  opts.is_leased = core.now() < deadline and has_leases(door, place, opts.timeout)
   local asked = core.now()
-  local is_held, ticket, fence = object.change(door, "lock", OP.acquire, opts.timeout and { timeout = opts.timeout }, {
-    numbers = { ms(opts.ttl), ms(math.max(0, deadline - asked)), limit, core.cluster_self(node) or 0 },
-    texts = { node.name },
-  }, turn_of)
+  local is_held, ticket, fence
+  if opts.is_leased then
+    is_held, ticket, fence = request_place(door, OP.wait, opts, deadline, opts.timeout, 0)
+    opts.is_leased = is_held ~= nil or ticket.code ~= "wrong_version"
+  end
+  if not opts.is_leased then
+    is_held, ticket, fence = request_place(door, OP.acquire, opts, deadline, opts.timeout)
+  end
   if is_held ~= nil then
     return take(door, place, asked, deadline, opts, is_held, ticket, fence)
   end
@@ -500,7 +564,7 @@ local function ask(node, name, limit, opts, deadline)
   return nil, err
 end
 
--- If a lease began and expired while this node was disconnected, it sends a new request, for the rest of the time.
+-- If its ticket is lost, it sends a new request, for the rest of the time.
 function wait_in_line(node, name, limit, opts, deadline)
   local lock, err
   repeat

@@ -293,6 +293,19 @@ function core.object_get(box, key) end
 ---@return any value Or the error.
 function core.object_item(box, key) end
 
+---Whether a ticket is in the wait queue of a semaphore. False at a node without the state.
+---@param box holt.Box
+---@param key string The ticket, from `core.number_key`.
+---@return boolean
+function core.lock_has_waiter(box, key) end
+
+---Whether the cluster has agreed on a version of the shared objects. A client does not know, and says true.
+---@param node holt.Node
+---@param version integer
+---@return true|nil
+---@return holt.Error? err `again` while that is open, or `wrong_version`.
+function core.cluster_knows(node, version) end
+
 ---@param box holt.Box
 ---@return integer|nil revision
 ---@return any value Or the error.
@@ -417,8 +430,9 @@ function Renewal:set_deadline(time) end
 
 ---@param box holt.Box Of a queue or a semaphore.
 ---@param gate holt.Gate It opens when a lease is lost.
+---@param is_of_waiter? boolean It renews the lease of a semaphore's waiter.
 ---@return holt.Renewal
-function core.renewal(box, gate) end
+function core.renewal(box, gate, is_of_waiter) end
 
 ---The numbers of C by group and name, such as `condition.absent`: see runtime/binding/constants.c.
 ---@type table<string, table<string, integer>>

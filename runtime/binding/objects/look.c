@@ -60,6 +60,32 @@ static int l_object_item(lua_State *L) {
   return push_item(L, object, item);
 }
 
+/* lock_has_waiter(box, key) -> whether that ticket waits; false at a node without the state */
+static int l_lock_has_waiter(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  luaL_argcheck(L, object->kind == HOLT_KIND_SEMAPHORE, 1, "not a semaphore");
+  size_t len;
+  const char *key = luaL_checklstring(L, 2, &len);
+  struct holt_object *there;
+  struct holt_err err;
+  bool exists = holt__object_find(object, &there, &err) == 0 && there != NULL;
+  lua_pushboolean(L, exists && holt_tree_get(&there->sides[HOLT_SIDE_WAITERS], holt_buf(key, len)) != NULL);
+  return 1;
+}
+
+/* cluster_knows(node, version) -> true: the cluster has agreed on that version | nil, err */
+static int l_cluster_knows(lua_State *L) {
+  struct lua_node *node = holt__node_of(L, 1);
+  lua_Integer version = luaL_checkinteger(L, 2);
+  luaL_argcheck(L, version > 0 && version <= HOLT_COLLECTIONS_VERSION, 2, "out of range");
+  struct holt_err err;
+  struct holt_cluster *cluster = holt__open_cluster(node, &err);
+  if (cluster == NULL || holt_cluster_knows(cluster, (uint8_t)version, &err) != 0)
+    return holt_lua_fail(L, &err);
+  lua_pushboolean(L, true);
+  return 1;
+}
+
 /* object_peek(box) -> revision, value | nil | nil, err: the first item */
 static int l_object_peek(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
@@ -84,6 +110,8 @@ static int l_object_size(lua_State *L) {
   lua_Integer beside = 0;
   for (int side = 0; there != NULL && side < HOLT_SIDES; side++)
     beside += (lua_Integer)there->sides[side].count;
+  if (there != NULL && there->kind == HOLT_KIND_SEMAPHORE) /* The leases of waiters do not count. */
+    beside = (lua_Integer)there->sides[HOLT_SIDE_WAITERS].count;
   lua_pushinteger(L, beside);
   if (object->kind != HOLT_KIND_QUEUE) return 3;
   lua_pushinteger(L, there != NULL ? (lua_Integer)holt_queue_available(there) : 0);
@@ -494,6 +522,8 @@ static int l_range_now(lua_State *L) {
 void holt__binding_look(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_get", l_object_get},
                                        {"object_item", l_object_item},
+                                       {"lock_has_waiter", l_lock_has_waiter},
+                                       {"cluster_knows", l_cluster_knows},
                                        {"object_peek", l_object_peek},
                                        {"object_size", l_object_size},
                                        {"object_ends", l_object_ends},

@@ -1,4 +1,4 @@
-/* renewal.c - the loop renews the lease of a job or a lock, also while Lua computes.
+/* renewal.c - the loop renews the lease of a job, a lock or a lock's waiter, also while Lua computes.
  *
  * The holder is a Lua table. The loop reads its fields `ends` and `is_over`, and writes `ends`; these are raw
  * accesses that allocate nothing, so no Lua runs inside a callback.
@@ -220,16 +220,17 @@ static void push_metatable(lua_State *L) {
   lua_setfield(L, -2, "__index");
 }
 
-/* renewal(box, gate) -> it renews one lease of that queue or semaphore at a time, while Lua refers to it */
+/* renewal(box, gate, is_of_waiter) -> it renews one lease of that queue or semaphore at a time, while Lua
+ * refers to it */
 static int l_renewal(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct lua_gate *gate = holt__check_gate(L, 2);
   bool is_queue = object->kind == HOLT_KIND_QUEUE;
   luaL_argcheck(L, is_queue || object->kind == HOLT_KIND_SEMAPHORE, 1, "neither a queue nor a semaphore");
+  uint8_t lock_op = lua_toboolean(L, 3) ? HOLT_OP_KEEP_WAITING : HOLT_OP_RENEW;
   struct renewal *renewal = lua_newuserdatauv(L, sizeof *renewal, USER_VALUES);
-  *renewal = (struct renewal){.gate = gate,
-                              .op = is_queue ? HOLT_OP_EXTEND : HOLT_OP_RENEW,
-                              .request = {.cb = on_answer, .arg = renewal}};
+  *renewal = (struct renewal){
+      .gate = gate, .op = is_queue ? HOLT_OP_EXTEND : lock_op, .request = {.cb = on_answer, .arg = renewal}};
   lua_pushvalue(L, 2);
   lua_setiuservalue(L, -2, GATE);
   renewal->slots = lua_newthread(L);

@@ -258,7 +258,7 @@ static void a_member_that_restarts_from_snapshots_answers_any_command_as_one_tha
   for (uint64_t seed = 1; seed <= 100; seed++) {
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);
-    struct replica r[2] = {replica_new(3 + seed % 2), replica_new(3 + seed % 2)};
+    struct replica r[2] = {replica_new(3 + seed % 4), replica_new(3 + seed % 4)};
     r[0].revision = r[1].revision = 20;
     for (int step = 0; step < 1000; step++) {
       struct holt_writer command = {0};

@@ -14,6 +14,7 @@ local EXTRA_MAX = 31
 ---@class holt.Grants
 ---@field turns integer Of all grants.
 ---@field lapses integer How many grants have lapsed in a row. The owner resets it.
+---@field package extra_max integer
 ---@field package list holt.WaitQueue In the order in which they lapse.
 ---@field package by_key table<string, table>
 local Grants = {}
@@ -60,7 +61,7 @@ end
 ---How many turns may be granted beyond what there is to get, so that many frozen clients are passed soon.
 ---@return integer
 function Grants:extra()
-  return self.lapses < 2 and 0 or math.floor(math.min(2 ^ (self.lapses - 1) - 1, EXTRA_MAX))
+  return self.lapses < 2 and 0 or math.floor(math.min(2 ^ (self.lapses - 1) - 1, self.extra_max))
 end
 
 ---Remove the grants whose time is over. It may wait.
@@ -81,9 +82,10 @@ function Grants:lapse(node)
   return has_lapsed
 end
 
+---@param extra_max? integer The limit of `extra`.
 ---@return holt.Grants
-function M.new()
-  return setmetatable({ list = wait_queue.new(), by_key = {}, turns = 0, lapses = 0 }, Grants)
+function M.new(extra_max)
+  return setmetatable({ list = wait_queue.new(), by_key = {}, turns = 0, lapses = 0, extra_max = extra_max or EXTRA_MAX }, Grants)
 end
 
 return M

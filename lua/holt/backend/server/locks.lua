@@ -4,37 +4,30 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lock_waiters = require("holt.objects.lock_waiter")
 local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { now = {}, later = {} }
 
 local AHEAD_MAX = 16 -- tickets of one member that wait in the log
-
--- Whether a ticket has left the log's wait queue. Tickets leave it in their order, so a later holder proves that.
----@param box holt.Box
----@param ticket integer
----@return boolean
-local function has_come(box, ticket)
-  local next_holder, _, _, view = core.object_pairs(box, true, nil, core.number_key(ticket - 1), 1)
-  local _ <close> = view
-  return next_holder ~= nil and next_holder() ~= nil
-end
+local RAISING = 0.02 -- Seconds between two checks whether the members have agreed on a version.
 
 ---`about` of a wait queue has the newest `limit`, and the `tickets` that wait in the log, by the gate of their question.
 ---@type holt.WaitRules
 local RULES = {
   kind = "semaphore",
+  extra_max = math.maxinteger // 4, -- Further turns only put further tickets into the log's wait queue.
   room = function(waits)
-    local holders, err, waiting = core.object_size(waits.box, true)
+    local holders, err = core.object_size(waits.box, true)
     if not holders and err.code ~= "wrong_kind" then
       return 0, true
     end
     local limit, ahead = waits.about.limit, 0
     for gate, ticket in pairs(waits.about.tickets) do
-      if not holders or waiting == 0 or has_come(waits.box, ticket) then
-        gate:open()
-      else
+      if core.lock_has_waiter(waits.box, core.number_key(ticket)) then
         ahead = ahead + 1
+      else
+        gate:open()
       end
     end
     return math.max(limit - (holders or 0), math.min(limit, AHEAD_MAX)) - ahead
@@ -150,6 +143,19 @@ function M.later.await_end(asker, name, ticket)
     gate:wait()
   end
   return true
+end
+
+---Whether the cluster gives leases to waiters.
+---@param asker holt.Asker
+---@return boolean
+function M.later.has_leases(asker)
+  while true do
+    local is_known, err = core.cluster_knows(asker.node, lock_waiters.VERSION)
+    if not err or err.code ~= "again" then
+      return is_known == true
+    end
+    core.sleep(RAISING)
+  end
 end
 
 ---The names of the holders.

@@ -22,6 +22,7 @@ local POLL = 0.25 -- seconds
 ---@class holt.WaitRules
 ---@field kind string Of the object.
 ---@field codec? holt.ObjectCodec Of its keys and values; by default raw.
+---@field extra_max? integer The most turns beyond the room after lapses: see holt.backend.server.grants.
 ---@field room fun(waits: holt.ServerWaits): number, boolean? The most turns; whether that can change while the object does not.
 
 ---@class holt.ServerWaits
@@ -153,7 +154,7 @@ function M.open(asker, rules, name, key, about)
   end
   local box = M.box(asker, rules, name)
   local node, full_key = asker.node, ("%s\0%s\0"):format(rules.kind, name) .. key
-  local waits = setmetatable({ node = node, box = box, rules = rules, about = about, users = 0, grants = grants.new(),
+  local waits = setmetatable({ node = node, box = box, rules = rules, about = about, users = 0, grants = grants.new(rules.extra_max),
     gate = core.gate() }, Waits)
   waits.waiters = wait_queue.new(function() waits:recheck() end)
   by_node[node] = by_node[node] or {}
