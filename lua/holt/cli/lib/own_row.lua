@@ -86,19 +86,20 @@ function M.read(path, name)
   return { settings = handed.settings, own_cluster = handed.own_cluster }
 end
 
----@param option string
+---@param flag string
+---@param variable string
 ---@return boolean
-local function is_overridden(option)
-  local has_flag = lists.filter(arg, function(word) return word:find("^%-%-" .. option) end)[1]
-  return (has_flag or os.getenv("HOLT_" .. option:upper())) ~= nil
+local function is_overridden(flag, variable)
+  local has_flag = lists.filter(arg, function(word) return word:find(flag, 1, true) == 1 end)[1]
+  return (has_flag or os.getenv(variable)) ~= nil
 end
 
 ---@param node holt.PlannedNode
 ---@param path string
 ---@param script string
 local function warn_of(node, path, script)
-  local misplaced = not is_overridden("data") and advice.misplaced_data(node, path)
-  local missing = not is_overridden("keys") and advice.missing_keys(node, path)
+  local misplaced = not is_overridden("--data", "HOLT_DATA") and advice.misplaced_data(node, path)
+  local missing = not is_overridden("--keys", "HOLT_KEYS") and advice.missing_keys(node, path)
   for _, warning in ipairs(lists.joined({ misplaced or nil }, { missing or nil })) do
     core.log("warn", warning)
   end
