@@ -37,6 +37,7 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
+  bool may_be_one_off; /* it joins as a learner if it has no directory and no address */
   bool holds_version; /* keep the cluster at its version until holt_cluster_lift_hold */
   bool is_client;     /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
   uint64_t

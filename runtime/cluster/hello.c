@@ -33,14 +33,20 @@ void holt__hello_free(struct holt_cluster *c) {
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
 uint8_t holt__hello_flags(const struct holt_cluster *c) {
+  if (c->is_one_off && c->cluster_id != 0) return 0;
   return (uint8_t)((c->config.can_lead ? HOLT__CAN_LEAD : 0) | (c->config.is_voter ? HOLT__IS_VOTER : 0));
 }
 
-static uint8_t all_flags(const struct holt_cluster *c, bool is_searching) {
+static uint8_t all_flags(struct holt_cluster *c, const struct holt__neighbour *to) {
   uint8_t flags = holt__hello_flags(c) | HOLT__TAKES_PIECES;
   if (c->closing_ms) flags |= HOLT__IS_CLOSING;
-  if (c->state == STATE_EMPTY && is_searching) flags |= HOLT__IS_SEARCHING;
-  return flags;
+  if (c->state == STATE_EMPTY && to->awaits_search) flags |= HOLT__IS_SEARCHING;
+  return (uint8_t)(flags | holt__purpose_of_link(c, to) << HOLT__PURPOSE_SHIFT);
+}
+
+/* Whether this node names the neighbour to others, and dials the nodes that the neighbour names. */
+static bool shares_neighbours(const struct holt_cluster *c, const struct holt__neighbour *next) {
+  return holt__neighbour_is_ours(c, next) && !next->is_misdialled;
 }
 
 static void write_known(struct holt_cluster *c, struct holt_writer *body) {
@@ -48,7 +54,7 @@ static void write_known(struct holt_cluster *c, struct holt_writer *body) {
   size_t at = body->len;
   holt_write_u8(body, 0);
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (!holt__neighbour_is_ours(c, next) || next->address[0] == 0 || count == NEIGHBOURS_TOLD) continue;
+    if (!shares_neighbours(c, next) || next->address[0] == 0 || count == NEIGHBOURS_TOLD) continue;
     holt_write_text8(body, next->name);
     holt_write_text8(body, next->address);
     count++;
@@ -57,7 +63,7 @@ static void write_known(struct holt_cluster *c, struct holt_writer *body) {
 }
 
 /* Returned: the caller frees it. */
-static struct holt_writer new_head(const struct holt_cluster *c, bool is_searching) {
+static struct holt_writer new_head(struct holt_cluster *c, const struct holt__neighbour *to) {
   struct holt_writer body = {0};
   holt_write_u8(&body, HOLT__HELLO);
   holt_write_text8(&body, c->name);
@@ -69,13 +75,13 @@ static struct holt_writer new_head(const struct holt_cluster *c, bool is_searchi
   holt_write_u32(&body, c->identity.round);
   holt_write_u32(&body, c->config.members);
   holt_write_u8(&body, (uint8_t)c->state);
-  holt_write_u8(&body, all_flags(c, is_searching));
+  holt_write_u8(&body, all_flags(c, to));
   holt_write_u8(&body, c->config.priority);
   return body;
 }
 
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
-  struct holt_writer body = new_head(c, to->awaits_search);
+  struct holt_writer body = new_head(c, to);
   uint64_t head_hash = holt_hash_bytes(0, body.data, body.len);
   write_known(c, &body);
   holt_write_u8(&body, HOLT_COLLECTIONS_VERSION);
@@ -88,14 +94,18 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_writer_free(&body);
 }
 
+static bool has_new_head(struct holt_cluster *c, const struct holt__neighbour *to) {
+  struct holt_writer head = new_head(c, to);
+  uint64_t head_hash = holt_hash_bytes(0, head.data, head.len);
+  holt_writer_free(&head);
+  return head_hash != to->head_hash;
+}
+
 /* A node outside our cluster reads only the head, and gets no head twice: its link stays idle. */
 void holt__hello_broadcast(struct holt_cluster *c) {
   c->hello->due_ms = holt__cluster_now(c) + HELLO_EVERY_MS;
-  struct holt_writer head = new_head(c, false);
-  uint64_t head_hash = holt_hash_bytes(0, head.data, head.len);
-  holt_writer_free(&head);
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (holt__neighbour_is_ours(c, next) || next->head_hash != head_hash) holt__hello_send(c, next);
+    if (holt__neighbour_is_ours(c, next) || has_new_head(c, next)) holt__hello_send(c, next);
   }
 }
 
@@ -131,6 +141,7 @@ bool holt__hello_read_head(struct holt_cluster *c, struct holt__neighbour *next,
   next->is_barred = flags & HOLT__IS_VOTER && !next->is_voter;
   next->is_closing = flags & HOLT__IS_CLOSING;
   next->is_searching = flags & HOLT__IS_SEARCHING;
+  next->purpose = flags >> HOLT__PURPOSE_SHIFT & HOLT__PURPOSE_MASK;
   next->has_hello = true;
   if (holt__neighbour_is_ours(c, next) && flags & HOLT__TAKES_PIECES) holt__lane_use_pieces(c, next);
   return true;
@@ -141,7 +152,7 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
   for (uint8_t left = holt_read_u8(in); left > 0 && !in->failed; left--) {
     holt_read_text8(in, name);
     holt_read_text8(in, address);
-    if (!in->failed) holt__neighbour_meet(c, name, address);
+    if (!in->failed && shares_neighbours(c, next)) holt__neighbour_meet(c, name, address);
   }
   next->version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 1;
   next->bars_us = holt_reader_left(in) > 0 && holt_read_u8(in) != 0;

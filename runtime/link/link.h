@@ -210,10 +210,10 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
  * until its HOLT_PEER_CLOSE. */
 int holt_links_connect(struct holt_links *links, const char *address, struct holt_peer **out,
                        struct holt_err *err);
-/* Somebody says that a node is at `address`: dial until nobody has been there, and nobody has said so again,
- * for HOLT_MEET_MS. The peer ends then (HOLT_PEER_CLOSE); a link with a name keeps what waits for its node,
- * as that of any absent node. Without effect on an address that is dialled for ever. */
-void holt_links_meet(struct holt_links *links, const char *address);
+/* The node `name` (copied) is said to be at `address`: dial until no node has been there, and this call has
+ * not been repeated, for HOLT_MEET_MS. The peer ends then (HOLT_PEER_CLOSE); a link with a name keeps what
+ * waits for its node, as that of any absent node. Without effect on an address that is dialled for ever. */
+void holt_links_meet(struct holt_links *links, const char *name, const char *address);
 
 /* A client ends its connection, and dials another member. Not from a callback of the links. */
 void holt_links_move(struct holt_links *links);

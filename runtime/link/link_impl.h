@@ -184,8 +184,9 @@ struct holt_peer {
   struct holt_timer timer;
   uint32_t attempts;
   uint64_t delay_ms;
-  bool is_met;     /* by hearsay (holt_links_meet), else dialled for ever */
-  uint64_t met_ms; /* when it was last heard of */
+  bool is_met;                      /* by hearsay (holt_links_meet), else dialled for ever */
+  uint64_t met_ms;                  /* when it was last heard of */
+  char met_name[HOLT_NAME_MAX + 1]; /* the node that was said to be there then */
   struct {
     uint64_t since_ms; /* Every attempt since then was refused for the keys; 0 if the last one was not. */
     uint64_t until_ms; /* The end of a wait beyond backoff_max, or 0. */

@@ -1,4 +1,5 @@
 /* links.c - all that one node has to do with its neighbours: listeners, names, and what is to be flushed. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -269,13 +270,14 @@ int holt_links_connect(struct holt_links *links, const char *address, struct hol
   return 0;
 }
 
-void holt_links_meet(struct holt_links *links, const char *address) {
+void holt_links_meet(struct holt_links *links, const char *name, const char *address) {
   if (links->is_closed) return;
   struct holt_peer *peer = holt__links_find_address(links, address);
   if (peer == NULL) {
     peer = dial_new(links, address);
     peer->is_met = true;
   }
+  snprintf(peer->met_name, sizeof peer->met_name, "%s", name);
   peer->met_ms = holt_env_now_ms(links->env);
 }
 

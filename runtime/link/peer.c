@@ -276,6 +276,12 @@ static void leave_to_others(struct holt_peer *peer) {
   holt__peer_detach(peer);
 }
 
+void holt_peer_expire(struct holt_peer *peer, uint64_t age_ms) {
+  HOLT_ASSERT(holt_peer_expected_name(peer)[0] != '\0');
+  bool is_unconnected = peer->state == HOLT_PEER_WAITING || peer->state == HOLT_PEER_DIALLING;
+  if (is_unconnected && holt_env_now_ms(peer->links->env) - peer->met_ms >= age_ms) leave_to_others(peer);
+}
+
 void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err) {
   if (peer->state == HOLT_PEER_ENDED || peer->links->is_closed) return;
   stop_attempt(peer);

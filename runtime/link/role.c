@@ -8,6 +8,10 @@ bool holt_links_is_member(const struct holt_links *links) {
   return links->config.takes_clients;
 }
 
+bool holt_links_is_listening(const struct holt_links *links) {
+  return !holt_list_is_empty(&links->listeners);
+}
+
 void holt_links_fall_back(struct holt_links *links) {
   links->falls_back = true;
 }

@@ -6,6 +6,7 @@
 
 /* Whether this node takes clients. */
 bool holt_links_is_member(const struct holt_links *links);
+bool holt_links_is_listening(const struct holt_links *links);
 /* This client dials again as a plain node where it finds no member. Its handshakes say so from now on, and a
  * node without a cluster does not report that it has refused them. */
 void holt_links_fall_back(struct holt_links *links);

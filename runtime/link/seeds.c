@@ -402,6 +402,39 @@ bool holt_peer_is_probing(const struct holt_peer *peer) {
   return false;
 }
 
+const char *holt_peer_expected_name(const struct holt_peer *peer) {
+  return peer->is_met && peer->parent_number == 0 ? peer->met_name : "";
+}
+
+const char *holt_link_expected_name(const struct holt_link *link) {
+  HOLT_LIST_EACH(&link->peers, node, next) {
+    const char *name = holt_peer_expected_name(HOLT_CONTAINER(node, struct holt_peer, link_node));
+    if (name[0] != '\0') return name;
+  }
+  return "";
+}
+
+static bool has_found(const struct holt_seed_name *name, const struct holt_link *link) {
+  HOLT_LIST_EACH(&name->probes, node, next)
+    if (strcmp(HOLT_CONTAINER(node, struct holt_probe, node)->found, link->name) == 0) return true;
+  return false;
+}
+
+bool holt_link_is_given(const struct holt_link *link) {
+  HOLT_LIST_EACH(&link->links->peers, node, next) {
+    const struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
+    if (peer->is_met || peer->address[0] == '\0') continue;
+    if (peer->link == link || (peer->seed_name != NULL && has_found(peer->seed_name, link))) return true;
+  }
+  return false;
+}
+
+bool holt_link_is_misdialled(const struct holt_link *link) {
+  if (link->conn == NULL || link->conn->peer == NULL) return false;
+  const char *expected = holt_peer_expected_name(link->conn->peer);
+  return expected[0] != '\0' && strcmp(expected, link->name) != 0;
+}
+
 bool holt_link_is_to_member(const struct holt_link *link) {
   return holt_link_is_up(link) && link->conn->takes_clients;
 }

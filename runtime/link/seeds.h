@@ -31,6 +31,18 @@ void holt_links_each_seed(struct holt_links *links, holt_seed_cb cb, void *arg);
 bool holt_peer_is_own(const struct holt_peer *peer);
 /* Whether some addresses of the peer's name are still untried. Only true in the peer's first second. */
 bool holt_peer_is_probing(const struct holt_peer *peer);
+/* The node that holt_links_meet expects at the peer's address; "" if the peer comes from holt_links_connect,
+ * or does not dial. Borrowed until the loop turns. */
+const char *holt_peer_expected_name(const struct holt_peer *peer);
+/* End a peer that has an expected name and no connection, if holt_links_meet has not named its address for
+ * `age_ms`. */
+void holt_peer_expire(struct holt_peer *peer, uint64_t age_ms);
+/* The first such name among the peers of the link, or "". */
+const char *holt_link_expected_name(const struct holt_link *link);
+/* Whether an address of holt_links_connect leads to the link's node. */
+bool holt_link_is_given(const struct holt_link *link);
+/* Whether this node has dialled the link's connection in search of a node of another name. */
+bool holt_link_is_misdialled(const struct holt_link *link);
 /* Whether the link is up, and its node was started as a member of some cluster. */
 bool holt_link_is_to_member(const struct holt_link *link);
 

@@ -410,6 +410,9 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   struct holt_cluster_config cluster = config->cluster;
   cluster.node_name = node->name;
   cluster.is_node_named = !node->has_drawn_name;
+  /* The nodes of the transport "memory" share a process, so none can crash and leave its vote behind. */
+  bool is_in_process = strcmp(node->transport->ops->name, "memory") == 0;
+  if (cluster.is_node_named || is_in_process) cluster.may_be_one_off = false;
   cluster.address = config->advertise;
   node->has_address = *config->advertise != '\0';
   int rc =

@@ -18,8 +18,8 @@ local Node = {}
 ---of the voters.
 ---@field can_lead? boolean Default true.
 ---`false`: a learner, which receives everything and has no vote. This counts when the node joins: to make a voter a learner, also remove
----it.
----@field voter? boolean Default true.
+---it. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
+---@field voter? boolean Default true, except for a one-off script.
 ---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
 ---Entries after which a snapshot replaces the log. Without this option a member with a data folder also waits until its log is as
 ---large as its state.

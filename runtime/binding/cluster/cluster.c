@@ -67,6 +67,7 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
   config->members = (uint32_t)field_integer(L, "members", config->members);
   config->can_lead = field_bool(L, "can_lead", config->can_lead);
   config->is_voter = field_bool(L, "voter", config->is_voter);
+  config->may_be_one_off = !field_bool(L, "voter", false);
   config->priority = (uint8_t)field_integer(L, "priority", config->priority);
   config->snapshot_entries = field_integer(L, "snapshot_threshold", config->snapshot_entries);
   config->state_bytes_max = field_integer(L, "max_state_bytes", config->state_bytes_max);

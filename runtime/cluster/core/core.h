@@ -55,6 +55,7 @@ struct holt_cluster {
   uint64_t self, cluster_id;
   struct holt__identity identity;
   bool is_joined;      /* the log has given this node its final role */
+  bool is_one_off;     /* it has asked to join as a one-off script, see membership/one_off.c */
   uint64_t closing_ms; /* when this node began to close; 0: it is not closing */
   bool is_closed;
 

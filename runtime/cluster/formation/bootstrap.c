@@ -187,6 +187,7 @@ static void pledge(struct holt_cluster *c) {
     identity->pledge.set = 0;
     return;
   }
+  c->is_one_off = false;
   holt__search_report(c);
   holt__cluster_move(c, STATE_PLEDGED);
   holt__hello_broadcast(c);
@@ -372,7 +373,7 @@ void holt__bootstrap_on_voided(struct holt_cluster *c, struct holt_reader *in) {
 
 void holt__bootstrap_note_member(struct holt_cluster *c, const struct holt__neighbour *next) {
   struct holt__bootstrap *b = c->bootstrap;
-  if (next->cluster_id == 0 || next->state != STATE_MEMBER) return;
+  if (next->cluster_id == 0 || next->state != STATE_MEMBER || next->is_stranger) return;
   if ((c->state != STATE_EMPTY && c->state != STATE_JOINING) ||
       holt__identity_has_voided(&c->identity, next->cluster_id))
     return;
@@ -386,10 +387,11 @@ void holt__bootstrap_note_member(struct holt_cluster *c, const struct holt__neig
   snprintf(seen->name, sizeof seen->name, "%s", next->name);
 }
 
-/* It is of that cluster no more, or its state is lost. */
+/* It is of that cluster no more, its state is lost, or its cluster has turned out to be one of strangers. */
 static bool is_over(struct holt_cluster *c, const struct holt__seen *seen) {
   if (holt__identity_has_voided(&c->identity, seen->cluster_id)) return true;
   HOLT__EACH_NEIGHBOUR(c, next) {
+    if (next->is_stranger && next->cluster_id == seen->cluster_id) return true;
     if (!holt__neighbour_is_ours(c, next)) continue;
     if (next->id == seen->id) return next->cluster_id != seen->cluster_id;
     if (strcmp(next->name, seen->name) == 0) return true;

@@ -158,6 +158,16 @@ static bool say_lost(struct holt_cluster *c, char *out, size_t cap) {
   return true;
 }
 
+static bool say_stranger(struct holt_cluster *c, char *out, size_t cap) {
+  if (c->state != STATE_EMPTY || holt__neighbour_find_member(c)) return false;
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (!next->is_stranger) continue;
+    holt__stranger_explain(next, out, cap);
+    return true;
+  }
+  return false;
+}
+
 void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   struct holt_err err;
   out[0] = '\0';
@@ -176,7 +186,7 @@ void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
     snprintf(out, cap, "%s", err.message);
     return;
   }
-  if (say_barred(c, out, cap)) return;
+  if (say_barred(c, out, cap) || say_stranger(c, out, cap)) return;
   const struct holt__seen *missing = holt__bootstrap_missing(c);
   bool is_bare = holt__bootstrap_is_bare(c) || c->state == STATE_PLEDGED;
   if (is_bare && say_set(c, out, cap)) return;

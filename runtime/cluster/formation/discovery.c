@@ -5,6 +5,9 @@
 #include "cluster/hello.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
+#include "link/seeds.h"
+
+enum { HEARSAY_MS = 2000 }; /* Hellos and joins are repeated within a second. */
 
 /* --- Links --------------------------------------------------------------------------------------------- */
 
@@ -40,9 +43,15 @@ static bool has_all_members(struct holt_cluster *c) {
   return true;
 }
 
-/* A member that is gone is noticed within two election time-outs, and met again within one. Addresses behind
- * which no node was met yet are dialled as fast while a member is missing, and so are all addresses while
- * there is no cluster. */
+/* No node was met at its address yet, or another node has answered in place of a member. */
+static bool may_lead_to_member(struct holt_cluster *c, const struct holt_link *link) {
+  const char *expected = holt_link_expected_name(link);
+  return holt_link_name(link)[0] == 0 || (expected[0] != 0 && is_member_name(c, expected));
+}
+
+/* A member that is gone is noticed within two election time-outs, and met again within one. Addresses that
+ * may lead to a member are dialled as fast while one is missing, and so are all addresses while there is no
+ * cluster. */
 static void pace_links(struct holt_cluster *c) {
   uint64_t redial_ms = c->config.election_ms;
   bool is_whole = c->is_joined && has_all_members(c);
@@ -50,7 +59,7 @@ static void pace_links(struct holt_cluster *c) {
     if (holt_link_is_client(link)) break;
     const char *name = holt_link_name(link);
     bool is_member = name[0] != 0 && is_member_name(c, name);
-    bool is_sought = !c->is_joined || (name[0] == 0 && !is_whole);
+    bool is_sought = !c->is_joined || (!is_whole && may_lead_to_member(c, link));
     holt_link_pace(link, is_member || is_sought ? redial_ms : 0, is_member ? 2 * redial_ms : 0);
   }
 }
@@ -63,15 +72,29 @@ static void meet_members(struct holt_cluster *c) {
     const struct holt__label *label = holt__label_of(c, conf->members[i].id);
     if (!label || label->id == c->self || label->address[0] == 0 || holt__neighbour_by_id(c, label->id))
       continue;
-    if (strcmp(label->address, c->address) != 0) holt_links_meet(c->links, label->address);
+    if (strcmp(label->address, c->address) != 0) holt_links_meet(c->links, label->name, label->address);
+  }
+}
+
+/* A node that is no member, such as a removed one, is dialled only while hellos or joins keep naming it. */
+static void forget_non_members(struct holt_cluster *c) {
+  if (!c->is_joined) return;
+  for (struct holt_peer *peer = holt_links_first_peer(c->links), *next; peer; peer = next) {
+    const struct holt_link *link = holt_peer_link(peer);
+    if (link && holt_link_is_client(link)) break;
+    next = holt_links_next_peer(c->links, peer);
+    const char *name = holt_peer_expected_name(peer);
+    if (link && name[0] != 0 && !is_member_name(c, name)) holt_peer_expire(peer, HEARSAY_MS);
   }
 }
 
 void holt__formation_tick(struct holt_cluster *c) {
+  holt__strangers_update(c);
   holt__search_update(c);
   if (holt__hello_is_due(c)) {
     pace_links(c);
     meet_members(c);
+    forget_non_members(c);
     holt__hello_broadcast(c);
     holt__removal_tell_strays(c);
   }
@@ -93,9 +116,10 @@ static void tell_between(struct holt_cluster *c, struct holt__neighbour *next) {
 void holt__formation_on_hello(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
   const struct holt__neighbour before = *next;
   if (!holt__hello_read_head(c, next, in)) return;
+  holt__strangers_update(c);
   holt__bootstrap_give_way(c, next);
   tell_between(c, next);
-  if (!holt__neighbour_is_ours(c, next)) return;
+  if (!holt__neighbour_has_our_name(c, next)) return;
   holt__bootstrap_note_member(c, next);
   holt__hello_read_rest(c, next, in);
   holt__search_update(c);

@@ -52,10 +52,11 @@ static bool is_same_address(const char *one, const char *other) {
   return ports[0] == ports[1] && strcmp(hosts[0], hosts[1]) == 0;
 }
 
-/* This node or a linked one advertises the address, so a dial would find nothing new. */
+/* This node or a linked one advertises the address, so a dial would find nothing new. A dial that finds a
+ * stranger is news, because it is an invitation. */
 static bool is_advertised(struct holt_cluster *c, const char *address) {
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->has_hello && is_same_address(next->address, address)) return true;
+    if (next->has_hello && !next->is_stranger && is_same_address(next->address, address)) return true;
   }
   return is_same_address(c->address, address);
 }

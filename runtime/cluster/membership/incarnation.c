@@ -119,7 +119,7 @@ void holt__incarnation_discard(struct holt_cluster *c) {
   holt_cluster_set_leader(c, 0);
   c->cluster_id = c->term = 0;
   holt__session_reset(c);
-  c->is_joined = false;
+  c->is_joined = c->is_one_off = false;
   holt__cluster_move(c, STATE_EMPTY);
   holt__reports_reset(c);
 }

@@ -7,6 +7,7 @@
  * - A member that starts with other settings asks for them in the same way. */
 #include <stdio.h>
 
+#include "base/log.h"
 #include "cluster/agreed.h"
 #include "cluster/hello.h"
 #include "cluster/membership/membership_impl.h"
@@ -60,9 +61,29 @@ static void send_join(struct holt_cluster *c, struct holt__neighbour *member) {
   holt_write_u64(&body, c->self);
   holt_write_text8(&body, c->node_name);
   holt_write_text8(&body, c->address);
-  holt_write_u8(&body, holt__hello_flags(c));
+  holt_write_u8(&body, c->is_one_off ? 0 : holt__hello_flags(c));
   holt_write_u8(&body, c->config.priority);
   holt__neighbour_post(member, &body);
+}
+
+/* Call this before the first request, because afterwards the cluster knows this node's name. */
+static void note_invitation(struct holt_cluster *c, const struct holt__neighbour *member) {
+  struct holt__membership *m = c->membership;
+  if (m->invited_to == member->cluster_id) return;
+  m->invited_to = member->cluster_id;
+  bool is_expected = holt__invitation_explain(c, member, m->invitation, sizeof m->invitation);
+  m->is_invitation_doubtful = !is_expected && c->config.members == 1;
+}
+
+/* A node that was set to begin a cluster alone, and is drawn into another, warns. */
+static void report_admission(struct holt_cluster *c) {
+  struct holt__membership *m = c->membership;
+  if (m->invited_to == c->cluster_id)
+    holt_log(m->is_invitation_doubtful ? HOLT_LOG_WARN : HOLT_LOG_INFO,
+             "%s: joins the cluster '%s' with the id %016llx, because %s", c->node_name, c->name,
+             (unsigned long long)c->cluster_id, m->invitation);
+  m->invited_to = 0;
+  if (c->is_one_off) holt__one_off_report(c);
 }
 
 /* Until the leader has let it in it takes no part, and is free to look for another cluster. */
@@ -72,12 +93,16 @@ static void ask_join(struct holt_cluster *c) {
   struct holt__neighbour *member = holt__neighbour_find_member(c);
   if (!member || (m->join_asked_ms != 0 && now < m->join_asked_ms + holt__cluster_repeat_ms(c))) return;
   m->join_asked_ms = now;
+  if (c->state == STATE_EMPTY) {
+    note_invitation(c, member);
+    if (holt__one_off_applies(c)) c->is_one_off = true;
+  }
   send_join(c, member);
 }
 
 static bool has_new_settings(const struct holt_cluster *c) {
   int place = holt__conf_place(&c->machine.conf, c->self);
-  if (c->state != STATE_MEMBER || !c->is_joined || place < 0) return false;
+  if (c->state != STATE_MEMBER || !c->is_joined || c->is_one_off || place < 0) return false;
   const struct holt_raft_member *me = &c->machine.conf.members[place];
   return me->can_lead != c->config.can_lead || me->priority != c->config.priority;
 }
@@ -110,6 +135,7 @@ void holt__join_on_admitted(struct holt_cluster *c, struct holt_reader *in) {
       holt__identity_has_voided(&c->identity, cluster_id))
     return;
   holt__incarnation_begin(c, cluster_id, NULL); /* no room for its log: asked and told again */
+  if (c->state == STATE_JOINING) report_admission(c);
 }
 
 /* --- The member that is asked -------------------------------------------------------------------------- */

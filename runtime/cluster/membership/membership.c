@@ -23,6 +23,7 @@ void holt__membership_tick(struct holt_cluster *c) {
   if (m->work_asked_ms == 0 || now >= m->work_asked_ms + holt__cluster_repeat_ms(c) / TRIES) {
     m->work_asked_ms = now;
     holt__change_tick(c);
+    holt__one_off_tick(c);
     holt__operator_work(c);
   }
   holt__operator_expire(c);

@@ -23,7 +23,10 @@ struct holt__membership {
   /* join.c */
   uint64_t join_asked_ms, refused_told_ms;
   char refusal[380];
-  bool is_change_refused; /* this member keeps the settings that the log has */
+  char invitation[160];        /* why this node asks to join */
+  bool is_invitation_doubtful; /* the log warns of it */
+  uint64_t invited_to;         /* the cluster that these two are about */
+  bool is_change_refused;      /* this member keeps the settings that the log has */
 
   /* removal.c */
   bool is_out; /* this node was removed, and the next tick acts on that */
@@ -58,6 +61,15 @@ int holt__change_admit(struct holt_cluster *c, uint64_t id, const char *name, co
 int holt__change_remove(struct holt_cluster *c, uint64_t id);
 /* At the leader: name the founders in the log, and take the vote from members with limited rights. */
 void holt__change_tick(struct holt_cluster *c);
+
+/* --- one_off.c ----------------------------------------------------------------------------------------- */
+
+/* Whether this empty node would join as a one-off script. */
+bool holt__one_off_applies(const struct holt_cluster *c);
+/* This node is admitted as one. */
+void holt__one_off_report(const struct holt_cluster *c);
+/* At the leader: remove a one-off script that has fallen silent. */
+void holt__one_off_tick(struct holt_cluster *c);
 
 /* --- removal.c ----------------------------------------------------------------------------------------- */
 

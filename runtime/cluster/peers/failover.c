@@ -57,7 +57,7 @@ static void dial(void *arg) {
   const struct holt__label *label = holt__label_of(c, f->leader);
   if (label == NULL || label->address[0] == '\0' || strcmp(label->address, c->address) == 0) return;
   snprintf(f->address, sizeof f->address, "%s", label->address);
-  holt_links_meet(c->links, f->address);
+  holt_links_meet(c->links, f->name, f->address);
   hurry_peers(c);
 }
 

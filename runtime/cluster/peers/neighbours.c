@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/peers/peers.h"
+#include "link/seeds.h"
 
 struct away {
   uint64_t id, since_ms;
@@ -31,6 +32,7 @@ struct holt__neighbour *holt__neighbour_add(struct holt_cluster *c, struct holt_
   HOLT_ASSERT(link != NULL);
   struct holt__neighbour *next = holt_alloc(sizeof *next);
   next->link = link;
+  next->is_misdialled = c->cluster_id != 0 && holt_link_is_misdialled(link);
   holt_list_push(&c->neighbours->linked, &next->node);
   return next;
 }
@@ -67,8 +69,12 @@ struct holt__neighbour *holt__neighbour_by_link(struct holt_cluster *c, const st
   return NULL;
 }
 
-bool holt__neighbour_is_ours(const struct holt_cluster *c, const struct holt__neighbour *next) {
+bool holt__neighbour_has_our_name(const struct holt_cluster *c, const struct holt__neighbour *next) {
   return next->has_hello && strcmp(next->cluster, c->name) == 0;
+}
+
+bool holt__neighbour_is_ours(const struct holt_cluster *c, const struct holt__neighbour *next) {
+  return holt__neighbour_has_our_name(c, next) && !next->is_stranger;
 }
 
 struct holt__neighbour *holt__neighbour_by_id(struct holt_cluster *c, uint64_t id) {
@@ -114,7 +120,7 @@ static bool is_linked_name(struct holt_cluster *c, const char *name) {
 
 void holt__neighbour_meet(struct holt_cluster *c, const char *name, const char *address) {
   if (address[0] == 0 || strcmp(address, c->address) == 0 || is_linked_name(c, name)) return;
-  holt_links_meet(c->links, address);
+  holt_links_meet(c->links, name, address);
 }
 
 /* --- Sending ------------------------------------------------------------------------------------------- */

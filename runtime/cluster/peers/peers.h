@@ -26,6 +26,15 @@ enum {
   HOLT__LIFT,
 };
 
+/* Why a member is linked to a node outside its cluster. Hellos carry these numbers. */
+enum holt__purpose {
+  HOLT__PURPOSE_UNTOLD, /* The sender runs holt 0.4.0 or older. */
+  HOLT__PURPOSE_NONE,
+  HOLT__PURPOSE_CONNECT,    /* The sender's `connect` leads to the receiver. */
+  HOLT__PURPOSE_YOUR_NAME,  /* The cluster has a member of the receiver's name. */
+  HOLT__PURPOSE_OTHER_NAME, /* The dial was meant for a node of another name. */
+};
+
 /* A linked node, of any cluster or of none. It is freed when its link goes down. */
 struct holt__neighbour {
   struct holt_list node;
@@ -50,6 +59,10 @@ struct holt__neighbour {
   bool is_told;                   /* a problem with this neighbour was reported */
   bool is_closing;                /* it has announced that it is closing */
   struct holt_remote_clock clock; /* see time/agreement.c */
+  /* strangers.c */
+  uint8_t purpose;    /* enum holt__purpose, as it has said */
+  bool is_misdialled; /* this member has dialled it in search of another node */
+  bool is_stranger;   /* its cluster has dialled this node in search of another */
   /* checkup.c */
   struct holt_diagnosis diagnosis;
   uint32_t sync_ms;
@@ -77,6 +90,8 @@ struct holt__neighbour *holt__neighbour_by_id(struct holt_cluster *c, uint64_t i
 /* A member through which this node can join. */
 struct holt__neighbour *holt__neighbour_find_member(struct holt_cluster *c);
 /* Whether the neighbour has said hello, and named our cluster in it. */
+bool holt__neighbour_has_our_name(const struct holt_cluster *c, const struct holt__neighbour *next);
+/* Whether it has, and is no stranger. */
 bool holt__neighbour_is_ours(const struct holt_cluster *c, const struct holt__neighbour *next);
 /* Whether the member announced that it is closing, and has not come back since. */
 bool holt__neighbour_is_closing(struct holt_cluster *c, uint64_t id);
@@ -92,6 +107,19 @@ void holt__neighbour_post_id(struct holt__neighbour *to, uint8_t kind, uint64_t 
 void holt__neighbour_forward(struct holt_cluster *c, uint8_t kind, const struct holt_reader *rest);
 /* Tell the neighbour why its request was refused. */
 void holt__neighbour_refuse(struct holt__neighbour *to, const struct holt_err *err);
+
+/* --- strangers.c --------------------------------------------------------------------------------------- */
+
+/* What a hello to the neighbour says. */
+enum holt__purpose holt__purpose_of_link(struct holt_cluster *c, const struct holt__neighbour *next);
+/* Call this after each hello, and on each tick. */
+void holt__strangers_update(struct holt_cluster *c);
+/* Why this node does not join the stranger's cluster. */
+void holt__stranger_explain(const struct holt__neighbour *stranger, char *out, size_t cap);
+/* Why it joins the cluster of the member `asked`. Returns whether its own seeds or its name may be the cause.
+ */
+bool holt__invitation_explain(struct holt_cluster *c, const struct holt__neighbour *asked, char *out,
+                              size_t cap);
 
 /* --- rights.c ------------------------------------------------------------------------------------------ */
 

@@ -562,7 +562,7 @@ static void a_disconnected_node_goes_on_listening(void **state) {
 /* --- Known by hearsay ----------------------------------------------------------------------------- */
 
 static void meet(struct station *s, const char *address) {
-  holt_links_meet(holt_node_links(s->node), address);
+  holt_links_meet(holt_node_links(s->node), "", address);
 }
 
 static void an_address_known_by_hearsay_is_dialled_while_somebody_says_so(void **state) {
