@@ -1,4 +1,5 @@
 -- What the other members do about their links to a member that was removed.
+local holt = require("holt")
 local lists = require("holt.util.lists")
 local test = require("holt.test")
 
@@ -41,12 +42,29 @@ describe("a removed member", function()
     assert.matches("start that node", log_of_next_minutes(s))
   end)
 
-  scenario("is not dialled for long unless its address was given", function(s)
+  scenario("is not dialled unless its address was given", function(s)
     s:ready()
     s:add { name = "n4" }
     local address = s:address("n4")
     remove(s, "n4")
-    assert.not_matches("start that node", log_of_next_minutes(s))
+    s:run(3)
     assert.is_nil(peer_at(s, address))
+    assert.not_matches("start that node", log_of_next_minutes(s))
+  end)
+
+  it("is not down in the status, nor in the metrics #slow", function()
+    local n3 = test.start { name = "n3", script = SCRIPT }
+    local n2 = test.start { name = "n2", script = SCRIPT }
+    local n1 = test.start { name = "n1", script = SCRIPT, connect = { n2, n3 }, options = { http = "127.0.0.1:0" } }
+    n1:eval("assert(node:ready(20))", 30)
+    n3:kill()
+    n1:eval("assert(node:remove_member('n3', { timeout = 20 }))", 30)
+    local status = test.holt("status", "--control", n1.control)
+    assert.equal(0, (status:wait()))
+    assert.matches("link +n3 %S+ removed", status:output())
+    assert.not_matches("down", status:output())
+    local metrics = assert(holt.http.request(("http://%s/metrics"):format(n1:http_address()), { proxy = "" })).body
+    assert.matches('link_up{[^}]*peer="n2"[^}]*} 1', metrics)
+    assert.not_matches("link_up{[^}]*} 0", metrics)
   end)
 end)

@@ -227,6 +227,9 @@ end
 
 -- A client without a link tries the addresses of all members, so the name of its last member does not fit the address.
 local function link_line(peer, is_client)
+  if peer.removed then
+    return ("link     %s %s removed: %s"):format(peer.name or "?", peer.address, peer.problem)
+  end
   local line = ("link     %s %s %s"):format((peer.up or not is_client) and peer.name or "?", peer.address, peer.up and "up" or "down")
   if peer.up and peer.encrypted then
     return line .. os.date("!, TLS, certificate until %Y-%m-%d", peer.certificate_until)
@@ -243,7 +246,9 @@ local function print_status(status)
     term.print("listens  " .. address)
   end
   for _, peer in ipairs(links_of(status)) do
-    term.print(link_line(peer, status.role == "client"))
+    if peer.address ~= "" or not peer.removed then
+      term.print(link_line(peer, status.role == "client"))
+    end
   end
   for _, slow in ipairs(status.slow or {}) do
     term.print(("slow     %s is %.1f s behind, and holds up events"):format(slow.name, slow.lag))

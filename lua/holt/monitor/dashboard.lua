@@ -83,7 +83,7 @@ local function distinct_peers(status)
   for _, member in ipairs(status.members or {}) do
     names[member.address or member] = member.name
   end
-  for _, peer in ipairs(status.peers) do
+  for _, peer in ipairs(lists.filter(status.peers, function(one) return not one.removed end)) do
     peer.name = peer.name or names[peer.address] or peer.address
     local place = seen[peer.name] or #list + 1
     seen[peer.name], list[place] = place, not peer.up and list[place] or peer

@@ -1,6 +1,8 @@
---- The figures of a node's peers, and apart from them those of its clients, which may be thousands.
+--- The figures of a node's peers, and apart from them those of its clients, which may be thousands. Missing links to removed members
+-- are left out.
 -- @module holt.monitor.peers
 local core = require("holt.core")
+local removed = require("holt.link.removed")
 
 ---@param node holt.Node
 ---@return table[] others
@@ -8,7 +10,11 @@ local core = require("holt.core")
 return function(node)
   local others, clients = {}, {}
   for _, peer in ipairs(core.node_peers(node)) do
-    table.insert(peer.client and clients or others, peer)
+    if peer.client then
+      table.insert(clients, peer)
+    elseif peer.up or not removed.has(node, peer) then
+      table.insert(others, peer)
+    end
   end
   return others, clients
 end
