@@ -24,7 +24,8 @@ local verb = {
     { "faults", value = "LIST",
       help = "none, network, deploy, all, or some of cut,delay,drop,crash,pause,skew,stop,reload,bad_reload,throttle (all)" },
     { "changes", value = "LIST",
-      help = "none, members, disk, all, or some of add,remove,replace,deploy,rollback,away,clock,slow_disk,hung_disk (none)" },
+      help = "none, members, disk, all, or some of add,remove,replace,deploy,rollback,away,clock,slow_disk,hung_disk,"
+        .. "stranger,one_off (none)" },
     { "next-script", value = "FILE", help = "what a deploy installs; OLD=NEW for each script of a topology", is_repeatable = true },
     { "history", value = "OBJECT", help = "check the calls on this map, record or queue; may be repeated", is_repeatable = true },
     { "mark", value = "NAME", help = "fail unless a seed meets this holt.mark; may be repeated", is_repeatable = true },

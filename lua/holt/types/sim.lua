@@ -19,8 +19,9 @@
 ---of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2.
 ---"outside" (slow, unreachable, lost_request, lost_answer) strikes stand-ins, and is part of "network" and "all".
 ---@field faults? string|table Default "none".
----"none", "members" (add, remove, replace), "disk" (slow_disk, hung_disk), "all" (also deploy, rollback, away, clock); or a list of
----these. `every` scales the time between two changes: `{ "members", "clock", every = 5 }`. `every` defaults to 2.
+---"none", "members" (add, remove, replace), "disk" (slow_disk, hung_disk), "all" (also deploy, rollback, away, clock), "stranger" and
+---"one_off" (not part of "all"); or a list of these. `every` scales the time between two changes: `{ "members", "clock", every = 5 }`.
+---`every` defaults to 2.
 ---@field changes? string|table Default "none".
 ---Path of the script that the change "deploy" installs. If the nodes run several scripts, a table from old paths to new paths.
 ---@field next_script? string|table<string, string> Without it, each node gets its own script again.

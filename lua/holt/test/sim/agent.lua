@@ -3,9 +3,11 @@
 -- luacheck: ignore 121 122
 local core = require("holt.core")
 local errors = require("holt.errors")
+local first = require("holt.test.sim.inside.first_node")
 local hints = require("holt.script.hints")
 local invoke = require("holt.script.invoke")
 local lines = require("holt.test.sim.inside.lines")
+local merged = require("holt.util.tables").merged
 local parcel = require("holt.test.sim.parcel")
 
 local M = {}
@@ -70,6 +72,9 @@ local function watch_nodes(plan)
       settings.data, origins.data = plan.data, "flags"
     elseif plan.is_real and settings.data and settings.data:find(plan.folder:match("^.*/"), 1, true) ~= 1 then -- outside the spec's folder
       settings.data = ("%s.other/%s"):format(plan.folder, settings.data:gsub("%.%.", "__"))
+    end
+    if not first_node then
+      first.settings = merged(settings)
     end
     return settings, origins
   end

@@ -267,6 +267,7 @@ end
 ---@param node holt.test.sim.Node
 function M.wipe(run, node)
   M.crash(run, node)
+  run:end_visit(node.name)
   run.machines:wipe(node.name)
   node.disk_delay, node.owners.disk_delay = 0, nil
   for _, other in ipairs(run.nodes) do

@@ -15,6 +15,8 @@ M.OUTSIDE = "outside"
 
 local BREATH = 0.1 -- real seconds until the loop of this process gets a turn, for Ctrl-C
 local DETAILS_MAX = 8 -- the latest prints, marks and changes of leader in a story
+local VISITOR_STARTS = 500000 -- The number of a start seeds its process, so those of visitors lie above those of nodes.
+local HEARD_OF_VISITORS = { result = true, fatal = true, parted = true }
 
 local CODES = lists.set(lists.pluck(core.error_list(), 1))
 
@@ -38,6 +40,8 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field settings holt.test.sim.Settings
 ---@field is_calm? boolean No more faults or changes are drawn.
 ---@field is_disturbed? boolean A fault or change has happened.
+---@field visitors table<string, holt.test.sim.Node> The processes that are no nodes of the scenario, by their machines.
+---@field visits integer
 ---@field busy_lanes table<string, true> The lanes in which a change is under way.
 ---@field skipped table<table, true> The changes that were not possible at their time.
 ---@field failure? { kind: string, message: string, at: integer } Failures of one kind count as the same while a schedule is shrunk.
@@ -103,6 +107,7 @@ end
 ---@param node holt.test.sim.Node
 function Run:start(node)
   local settings, machines, histories, stand_ins = self.settings, self.machines, {}, lists.pluck(self.stand_ins, "place")
+  self:end_visit(node.name)
   node.state, node.starts, node.code, node.is_stopping = "running", node.starts + 1, nil, false
   local given, data = machines:start(node.name, node.starts, node.env)
   if node.is_client then
@@ -158,6 +163,32 @@ function Run:start_outside()
     options = {} }
   table.remove(self.nodes)
   self:start(self.outside)
+end
+
+---Start a process without a data folder on a machine that runs none. The run hears only its answers and its errors.
+---@param plan { name: string, script: string, source: string, options: table } `name` is that of the machine.
+---@return holt.test.sim.Node
+function Run:visit(plan)
+  self.visits = self.visits + 1
+  local visitor = merged(plan, { state = "running", starts = VISITOR_STARTS + self.visits })
+  self.visitors[plan.name] = visitor
+  self.machines:start(plan.name, visitor.starts)
+  self.machines:send(plan.name, parcel.to_node("paths", package.path, package.cpath))
+  self.machines:send(plan.name, parcel.to_node("start", {
+    script = plan.script, source = plan.source, args = {}, env = {}, options = plan.options, allowed = {}, histories = {}, stand_ins = {},
+    starts = 1, hosts = self.hosts,
+  }))
+  return visitor
+end
+
+---Crash the visitor of a machine, if it has one.
+---@param name string
+function Run:end_visit(name)
+  local visitor = self.visitors[name]
+  if visitor then
+    self.machines:crash(name)
+    visitor.state, self.visitors[name] = "down", nil
+  end
 end
 
 ---Checks wait until a new script has had its first turn, in which it makes its node and its globals.
@@ -410,14 +441,17 @@ end
 ---@return holt.test.sim.Run
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
-    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {},
+    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, visits = 0,
     marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {} }, Run)
   self.ledger = ledger.new(self.histories, machines.began)
   for _, plan in ipairs(settings.plans) do
     self:add(plan)
   end
   function machines.hear(name, kind, ...)
-    reports[kind](self, self.nodes[name], ...)
+    local visitor = self.visitors[name]
+    if not visitor or HEARD_OF_VISITORS[kind] then
+      reports[kind](self, visitor or self.nodes[name], ...)
+    end
   end
   return self
 end

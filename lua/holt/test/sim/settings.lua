@@ -162,7 +162,8 @@ end
 
 local FAULTS = { name = "faults", profiles = faults.PROFILES, example = '"cut", "crash"',
   words = "none, network, deploy, outside, all, %s, throttle" }
-local CHANGES = { name = "changes", profiles = changes.PROFILES, example = '"add", "clock"', words = "none, members, disk, all, %s" }
+local CHANGES = { name = "changes", profiles = changes.PROFILES, example = '"add", "clock"',
+  words = "none, members, disk, all, %s, stranger, one_off" }
 
 local function listed(given)
   return type(given) == "table" and given or { given }
@@ -222,6 +223,8 @@ local function check_changes(self, words)
     refuse("nodes without a data folder have no disk that could be slow or hang; leave out `data = false` (--no-data)")
   elseif self.listen == false and has_any(drawn, "members") then
     refuse("with `listen = false` the simulation cannot link new members; list changes other than add, remove and replace")
+  elseif self.listen == false and (drawn.stranger or drawn.one_off) then
+    refuse("with `listen = false` the simulation cannot link strangers and one-off scripts; leave these changes out")
   end
 end
 

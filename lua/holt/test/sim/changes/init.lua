@@ -10,6 +10,7 @@ local faults = require("holt.test.sim.faults")
 local lists = require("holt.util.lists")
 local members = require("holt.test.sim.changes.members")
 local operator = require("holt.test.sim.changes.operator")
+local visitors = require("holt.test.sim.changes.visitors")
 
 local M = {
   PROFILES = {
@@ -17,6 +18,8 @@ local M = {
     members = { "add", "remove", "replace" },
     disk = { "slow_disk", "hung_disk" },
     all = { "add", "remove", "replace", "deploy", "rollback", "away", "clock", "slow_disk", "hung_disk" },
+    stranger = { "stranger" },
+    one_off = { "one_off" },
   },
 }
 
@@ -141,6 +144,8 @@ local KINDS = {
   add = { lane = "operator", make = members.add },
   remove = { lane = "operator", make = members.remove },
   replace = { lane = "operator", make = members.replace },
+  stranger = { lane = "operator", make = visitors.stranger },
+  one_off = { lane = "operator", make = visitors.one_off },
   deploy = { lane = "operator", make = deploy, amounts = { 0.3, 1, 1 } },
   rollback = { lane = "operator", make = rollback, amounts = { 1 } },
   away = { lane = "workers", make = away },

@@ -10,7 +10,7 @@ local ADMIN = "require('holt.test.sim.inside.admin')(...)"
 
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node
----@param command "status"|"leave"|"remove"
+---@param command "status"|"leave"|"remove"|"access"|"place"|"lacks"
 ---@param argument? string
 ---@return holt.test.sim.Answer
 function M.ask(run, node, command, argument)
