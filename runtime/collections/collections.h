@@ -285,6 +285,8 @@ void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t 
 void holt_command_end(struct holt_command *command);
 /* The kind of the first object that a command names; 0: it is no command. */
 uint8_t holt_command_kind(struct holt_buf command);
+/* The version of the shared objects that a command needs; 0: it is no command. */
+uint8_t holt_command_version(struct holt_buf command);
 /* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */
 bool holt_command_records_work(struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */

@@ -217,6 +217,11 @@ int holt__command_view(struct holt__command_view *view, struct holt_buf bytes) {
   return look.failed || holt_reader_left(&look) != 0 ? HOLT_EINVAL : 0;
 }
 
+uint8_t holt_command_version(struct holt_buf command) {
+  struct holt__command_view view;
+  return holt__command_view(&view, command) == 0 ? view.version : 0;
+}
+
 uint8_t holt_command_kind(struct holt_buf command) {
   struct holt__command_view view; /* too large to be zeroed for each command */
   view.rest = holt_reader(command);

@@ -166,13 +166,22 @@ static bool check_name(void *arg, struct holt_buf name) {
   return false;
 }
 
+/* A client does not know the cluster's version. Below FIRST_CHECKED it expects the log's answer "invalid". */
+static int check_version(struct holt_cluster *cluster, struct holt_buf command, struct holt_err *err) {
+  enum { FIRST_CHECKED = 6 };
+  if (holt_collections_version(holt_cluster_collections(cluster)) == HOLT_COLLECTIONS_VERSION) return 0;
+  uint8_t version = holt_command_version(command);
+  return version < FIRST_CHECKED ? 0 : holt_cluster_knows(cluster, version, err);
+}
+
 static int check_command(struct check *check, struct holt_buf command) {
   struct holt__connection *conn = check->conn;
   int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, &check->err);
   if (rc != 0) return rc;
   if (holt_command_names(command, check_name, check) != 0)
     return holt_err_set(&check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
-  return check->err.code;
+  if (check->err.code != 0) return check->err.code;
+  return check_version(conn->server->end.cluster, command, &check->err);
 }
 
 static bool has_room(const struct holt__connection *conn, size_t bytes) {
@@ -192,9 +201,11 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   op.command = holt_read_rest(in);
   if (in->failed) return false;
   struct check check = {.conn = conn};
-  if (op.session == 0 || op.session != conn->session || !has_room(conn, op.command.len))
+  bool is_taken = op.session != 0 && op.session == conn->session && has_room(conn, op.command.len);
+  int rc = is_taken ? check_command(&check, op.command) : HOLT_EAGAIN;
+  if (rc == HOLT_EAGAIN)
     holt__answer(conn, HOLT__M_AGAIN, op.seq, false);
-  else if (check_command(&check, op.command) != 0)
+  else if (rc != 0)
     send_answer(conn, op.seq, check.err.code, false, holt_buf_text(check.err.message));
   else
     holt_cluster_relay(conn->server->end.cluster,

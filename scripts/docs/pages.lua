@@ -316,7 +316,7 @@ end
 -- Variables that some source file reads.
 local function variables()
   local names, list = {}, {}
-  local reads = [[(getenv|variable|from_environment)\("[A-Z_]+"|\{ env = "HOLT_[A-Z_]+"]]
+  local reads = [[(getenv|variable|from_environment)\("[A-Z_]*[A-Z]"|\{ env = "HOLT_[A-Z_]+"]]
   local found <close> = assert(io.popen(("grep -rhoE '%s' lua runtime --include=*.lua --include=*.c"):format(reads)))
   for line in found:lines() do
     names[line:match('"([%u_]+)"')] = true

@@ -85,6 +85,23 @@ describe("a hold", function()
     end)
   end)
 
+  it("refuses an operation of the new version in words, at a member and at a client", function()
+    local renew = [[
+      local object, lock <close> = require "holt.objects.object", assert(node:lock(node.name))
+      local done, err = object.change(node.doors[node.name], "lock", object.ops("semaphore").keep_waiting, nil, { numbers = { 1, 1000 } })
+      return done == nil and err.code .. ": " .. err.message]]
+    simulate({ nodes = 3, clients = 1, args = { "hold" } }, function(s)
+      s:ready()
+      for _, name in ipairs({ "n1", "c1" }) do
+        assert.matches("^wrong_version: .*%-%-hold%-version.*holt member lift%-hold", s:eval(name, renew))
+      end
+      assert.is_true(s:eval("n1", LIFT))
+      s:run(1)
+      assert.is_false(s:eval("n1", renew))
+      assert.is_false(s:eval("c1", renew))
+    end)
+  end)
+
   it("shows in the shell, which lifts it", function()
     local node = test.start({ name = "n", script = SINGLE, env = { HOLT_HOLD_VERSION = "1" } })
     local function shell(code, ...)

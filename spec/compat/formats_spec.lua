@@ -238,6 +238,13 @@ for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7,
       assert.equal(2, node:queue(place .. "prints.dead"):counts().delayed)
     end)
 
+    if format >= 7 then
+      it("keeps the holder of a lock, and its leased waiter", function()
+        assert.is_true(node:release_lock(place .. "gate", notes:get("gate")))
+        assert.same({ "keeper" }, node:holders(place .. "gate")) -- The lock has passed to the waiter.
+      end)
+    end
+
     it("gives one reply for each purged job", function()
       assert.equal(0, node:queue(place .. "purged"):size())
       assert.equal(1000, node:queue(place .. "replies"):size())

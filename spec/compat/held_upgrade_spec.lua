@@ -20,7 +20,7 @@ local MEMBER = [[
   end)
 ]]
 
--- A round writes one id to a map, a queue, a workflow and a journal. It counts once all four are acknowledged.
+-- A round takes a lock, and writes one id to a map, a queue, a workflow and a journal. It counts once all four are acknowledged.
 local TILL = [[
   holt = require "holt"
   node = holt.node { request_timeout = 60, backoff_max = 0.2, cluster = { client = true } }
@@ -29,6 +29,7 @@ local TILL = [[
     work = holt.go(function()
       while not is_over do
         local id = prefix .. "/" .. rounds
+        assert(node:lock("till", { wait = 60 })):close()
         assert(stock:set(id, id))
         assert(node:queue("bills"):put(id))
         assert(node:workflow("orders"):start(id, id))

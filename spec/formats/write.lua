@@ -1,5 +1,17 @@
 -- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/internals/storage.md): see spec/formats/pack.
 local holt = require "holt"
+
+-- From format 7 on, a run with a prefix of names leaves a lock with a holder and a leased waiter. A close would withdraw both.
+if arg[2] then
+  local crashing = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1 } }
+  assert(crashing:ready(20))
+  local held = assert(crashing:lock(arg[2] .. "gate", { ttl = 1e6 }))
+  holt.go(function() crashing:lock(arg[2] .. "gate", { ttl = 1e6, wait = 1e9 }) end)
+  holt.sleep(1)
+  assert(crashing:map(arg[2] .. "notes"):set("gate", (held:detach())))
+  holt.process.run { "kill", "-KILL", tostring(require("holt.core").pid()) }
+end
+
 local node = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1, snapshot_threshold = 40 } }
 assert(node:ready(20))
 local stock = node:map("stock")
@@ -275,6 +287,15 @@ local function write_sales()
   node:close()
 end
 
+local function write_waiter(place)
+  if tonumber(arg[1]) >= 7 then
+    local run = holt.process.run { require("holt.core").executable(), "run", "write.lua", "--", arg[1], place }
+    assert(run.stderr == "", run.stderr)
+  end
+end
+
 write_sales()
+write_waiter("snapshot-")
 write_version_5("snapshot-", 250)
 write_version_5("log-")
+write_waiter("log-")

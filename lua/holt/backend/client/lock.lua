@@ -63,7 +63,7 @@ function Place:follow(gate, ticket)
   self:ask(gate, "locks.follow", ticket)
 end
 
----Whether the cluster gives leases to waiters. A client must ask, because its member would propose a command of any version.
+---Whether the cluster gives leases to waiters. A client must ask, because it does not know the cluster's version.
 ---@param timeout number
 ---@return boolean
 function Place:has_leases(timeout)
