@@ -4,6 +4,7 @@ local test = require("holt.test")
 local TTL = 2
 local ELECTION = 2.5 -- Seconds for which the cluster's clock may stand still when a leader is lost.
 local HANDOVER = 0.3 -- Seconds of round trips.
+local LAPSE = 0.25 -- Seconds until the member takes back a turn that a client does not use.
 
 local SCRIPT = [[
   holt = require "holt"
@@ -102,6 +103,16 @@ describe("dead waiters", function()
       s:cut("c" .. i) -- Their members do not notice.
     end
     assert_gets_within(s, "n1", TTL + HANDOVER, 2)
+  end)
+
+  test.sim("of a client are passed by another client of their member", options {
+    nodes = 1, clients = 2, seeds = 2, options = { cluster = { members = 1 } },
+  }, function(s)
+    s:ready()
+    s:eval("c1", "crowd(1000)")
+    s:run(3 + s:random())
+    s:cut("c1")
+    assert_gets_within(s, "c2", TTL + HANDOVER + 10 * LAPSE) -- The member doubles its turns ten times.
   end)
 
   test.sim("of the API keep a lock for one lease", options(), function(s)
