@@ -153,14 +153,6 @@ local function object_text(value)
   end
 end
 
--- A table of holt's that gets its fields at its first use has the metamethod __fill.
-local function fill(value)
-  local meta = getmetatable(value)
-  if type(meta) == "table" and rawget(meta, "__fill") then
-    meta.__fill(value)
-  end
-end
-
 local any
 
 local function put_item(self, parts, key, value, path, depth, room)
@@ -239,7 +231,6 @@ function any(self, value, path, depth, room, taken)
   elseif kind == "function" then
     return paint(self, "other", function_text(value))
   elseif kind == "table" then
-    fill(value)
     local object = object_text(value)
     return object and paint(self, "other", object) or table_text(self, value, path == "" and "top" or path, depth, room, taken)
   end

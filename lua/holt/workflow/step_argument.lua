@@ -1,69 +1,81 @@
 --- The argument { key, attempt } of a step's function, and the warnings for a function that takes it for something else.
 --
 -- A function with an optional parameter, such as `send(to)`, gets the argument in place of nil. The sign of that is that it never reads
--- `key` or `attempt`. A function whose code names one of them is taken to read it, if only in some branch. Any other function may pass the
--- argument on, so its first call is watched: the table is empty until its first use, which fills it.
+-- `key` or `attempt`. The argument is a plain table, whose reads cannot be seen, so the code decides: a function is taken to read a field
+-- if it names one, or if a function that it can call does.
 -- @module holt.workflow.step_argument
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local keys = require("holt.workflow.keys")
 local options = require("holt.util.options")
 
 local M = {}
 
+local DEPTH_MAX = 20 -- Of functions and tables on the way to one that reads a field.
 local ADVICE = "to call it without that, pass function() return f() end"
 local OTHER_FIELD = "a step's function reads the field '%s' of its argument, which is { key, attempt }; " .. ADVICE
 local UNREAD = "the function of %s '%s' declares a parameter, which gets { key, attempt }, and reads neither; "
   .. "remove the parameter, or " .. ADVICE
 
 ---@class holt.workflow.Handle
----@field checked_steps? table<string, true> The places of the functions that need no watch.
+---@field checked_steps? table<string, true> The places of the functions that have been looked at.
 
 local Step = {}
+local is_misread = setmetatable({}, { __mode = "k" }) ---@type table<holt.Step, true>
 
-function Step.__index(_, field)
+function Step.__index(argument, field)
   if type(field) == "string" then
+    is_misread[argument] = true
     options.warn(OTHER_FIELD:format(field))
   end
 end
 
--- In compiled code, a short string follows its length plus one, with the high bit set.
+-- The names in compiled code, where a short string follows its length plus one, with the high bit set.
 ---@param f function
----@return boolean
-local function names_a_field(f)
-  local code = string.dump(f, true)
-  return code:find("\x84key", 1, true) ~= nil or code:find("\x88attempt", 1, true) ~= nil
+---@return table<string, true>
+local function names_in(f)
+  local names = {}
+  for size, text in string.dump(f, true):gmatch("([\x82-\xa9])([%w_]+)") do
+    names[text:sub(1, size:byte() - 0x81)] = true
+  end
+  return names
 end
 
----@param fields holt.Step
----@param on_unread fun()
----@return table argument
----@return table watch Closing it calls `on_unread`, unless the argument has been read.
-local function watched(fields, on_unread)
-  local argument, is_read = {}, false
-  local function fill()
-    rawset(argument, "key", fields.key)
-    rawset(argument, "attempt", fields.attempt)
-    return setmetatable(argument, Step)
-  end
-  local function read()
-    is_read = true
-    return fill()
-  end
-  local function close()
-    if not is_read then
-      on_unread()
+-- Whether the value is, or holds, a function of the script that may read a field. Of a table, only the fields in `names` count.
+---@param value any
+---@param names table<string, true> Those of the function which has the value.
+---@param seen table<any, table|true>
+---@param depth integer
+---@return boolean
+local function may_read(value, names, seen, depth)
+  if depth > DEPTH_MAX then
+    return false
+  elseif type(value) == "table" and seen[value] ~= names then
+    seen[value] = names
+    for name in pairs(names) do
+      if may_read(rawget(value, name), names, seen, depth + 1) then
+        return true
+      end
     end
-    if next(argument) == nil then
-      fill()
+    local meta = debug.getmetatable(value)
+    return may_read(meta and rawget(meta, "__index"), names, seen, depth + 1)
+  elseif type(value) ~= "function" or seen[value] then
+    return false
+  end
+  seen[value] = true
+  if debug.getinfo(value, "S").what == "C" or options.is_own(value) then
+    return false
+  end
+  local own = names_in(value)
+  if own.key or own.attempt then
+    return true
+  end
+  for i = 1, debug.getinfo(value, "u").nups do
+    if may_read(select(2, debug.getupvalue(value, i)), own, seen, depth + 1) then
+      return true
     end
   end
-  setmetatable(argument, {
-    __index = function(_, field) return read()[field] end,
-    __newindex = function(_, field, value) read()[field] = value end,
-    __pairs = function() return pairs(read()) end,
-    __fill = read, -- holt.util.show calls it.
-  })
-  return argument, setmetatable({}, { __close = close })
+  return false
 end
 
 ---The last argument of a step's function. A function of Lua or holt, such as os.time, gets none: it would take it for something else.
@@ -71,21 +83,25 @@ end
 ---@param call holt.workflow.Call
 ---@param position integer Of the parameter.
 ---@return holt.Step|nil argument
----@return table|nil watch To be closed when the results of the function are stored.
+---@return holt.Guard|nil watch To be closed when the function has ended. It warns, unless the call has had the other warning.
 function M.new(run, call, position)
   if core.parameter_count(call.f) < position or options.is_own(call.f) then
     return nil
   end
-  local fields = { key = keys.of_step(run, call.name), attempt = run.job.attempts }
+  local argument = setmetatable({ key = keys.of_step(run, call.name), attempt = run.job.attempts }, Step)
   local info = debug.getinfo(call.f, "S")
   local place = ("%s:%d"):format(info.short_src, info.linedefined)
   local checked = run.workflow.checked_steps or {}
   local is_checked = checked[place]
   run.workflow.checked_steps, checked[place] = checked, true
-  if is_checked or names_a_field(call.f) then
-    return setmetatable(fields, Step)
+  if is_checked or may_read(call.f, {}, {}, 1) then
+    return argument
   end
-  return watched(fields, function() options.warn(UNREAD:format(call.kind, call.name), place) end)
+  return argument, defer(function()
+    if not is_misread[argument] then
+      options.warn(UNREAD:format(call.kind, call.name), place)
+    end
+  end)
 end
 
 return M
