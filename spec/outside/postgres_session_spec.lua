@@ -82,6 +82,36 @@ describe("a session of PostgreSQL", function()
     end
   end)
 
+  it("reports an advisory lock that a function or a DO block has left", function()
+    local log = stub(require("holt.core"), "log")
+    finally(function()
+      log:revert()
+      server:psql("drop function take, lead_to_it, borrow, work")
+    end)
+    server:psql("create function take(n int) returns bool language sql as 'select pg_try_advisory_lock(n)'")
+    local db <close> = client()
+    local function is_reported(...)
+      local _, err = db:query(...)
+      return err ~= nil and err.code == "invalid" and err.has_run
+    end
+    for n = 1, USES do
+      assert.is_true(is_reported("select take($1)", n))
+    end
+    assert(db:execute([[create function lead_to_it() returns bool return take(1);
+      create function work() returns void language plpgsql as 'begin perform take(1); create temp table t (); end';
+      create function borrow() returns bool return take(1) and pg_advisory_unlock(1)]]))
+    for _ = 1, 2 do
+      assert.is_true(is_reported("select lead_to_it()"))
+    end
+    assert.same({ { borrow = true } }, db:query("select borrow()"))
+    assert(db:session(function(session) return session:query("select take(1)") end))
+    assert.stub(log).called(0)
+    assert(db:execute("do 'begin perform pg_advisory_lock(1); end'"))
+    assert(db:execute("select take(1); select 1"))
+    assert(db:execute("select work()"))
+    assert.stub(log).called(3)
+  end)
+
   it("has what a login trigger has made after every call", function()
     if tonumber(server:psql("show server_version_num")) < 170000 then
       return pending("login triggers need PostgreSQL 17: set HOLT_TEST_POSTGRES")
@@ -292,7 +322,7 @@ describe("a session of PostgreSQL", function()
 
   it("restores the settings behind a pooler only if a statement can change them", function()
     local db <close> = client(server:bouncer("default_pool_size = 1").url .. "?application_name=thrifty")
-    finally(function() server:psql("drop table plain; drop function stamp, widen, outermost cascade") end)
+    finally(function() server:psql("drop table plain; drop function stamp, widen, outermost, latest cascade") end)
     assert(db:execute([[create table plain (n int); create function stamp() returns trigger language plpgsql as
       'begin update "plain" set n = 0; return new; end'; create trigger stamp before insert on plain execute function stamp();
       create function widen() returns int language plpgsql as 'begin set work_mem = 9000; return 1; end';
@@ -315,8 +345,26 @@ describe("a session of PostgreSQL", function()
     assert.not_equal("COMMIT", ending_of(insert, "select outermost()"))
     assert.not_equal("COMMIT", ending_of(insert, "set local work_mem = 8000", "do 'begin set role guarded; end'"))
     assert.equal(4, db:execute("table plain"))
-    assert(db:execute("alter table plain alter n set default widen()"))
+    server:psql("create function latest() returns int language sql as 'select 1'")
+    ending_of("select latest()")
+    assert.equal("COMMIT", ending_of("select latest()"))
+    server:psql("create or replace function latest() returns int language sql as 'select widen()'")
+    assert.not_equal("COMMIT", ending_of("select latest()"))
+    assert.equal("COMMIT", ending_of(insert))
+    server:psql("alter table plain alter n set default widen()")
     assert.not_equal("COMMIT", ending_of("insert into plain default values"))
+  end)
+
+  it("notices behind a pooler the first function that changes a setting, made by another client", function()
+    local bare = postgres.start()
+    local db <close> = client(bare:bouncer("default_pool_size = 1").url)
+    local function in_transaction(sql)
+      return assert(db:transaction(function(tx) return tx:query(sql) end))
+    end
+    local found = in_transaction("show work_mem")
+    bare:psql([[create function widen() returns text language sql as $$select set_config('work_mem', '9MB', false)$$]])
+    assert.same({ { widen = "9MB" } }, in_transaction("select widen()"))
+    assert.same(found, in_transaction("show work_mem"))
   end)
 
   it("keeps the objects of others behind a pooler, and none of its own", function()

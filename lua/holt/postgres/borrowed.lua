@@ -29,7 +29,7 @@ M.READ_FIRST = "BEGIN;" .. READ .. ";COMMIT;"
 
 ---@class holt.PostgresBorrowed
 ---@field begin string The transaction's BEGIN.
----@field setters? holt.PostgresSetters nil: the settings are read already.
+---@field setters? holt.PostgresSetters nil: any statement may change a setting.
 ---@field found? holt.PostgresBaseline
 ---@field has_begun? boolean A statement of the script has run.
 ---@field must_restore? boolean

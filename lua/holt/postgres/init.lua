@@ -6,6 +6,7 @@ local connections = require("holt.postgres.connection")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local listeners = require("holt.postgres.listener")
+local locks = require("holt.postgres.locks")
 local options = require("holt.util.options")
 local pools = require("holt.postgres.pool")
 local scope = require("holt.script.scope")
@@ -30,6 +31,7 @@ local RULES = settings.rules({
 })
 local LOCK_DROPPED = "the advisory lock would end with this call, so nothing was sent; take it within db:session, or use "
   .. "pg_advisory_xact_lock within db:transaction"
+local LOCK_RELEASED = "the call has run, but the advisory lock that it took has ended with it; call the function within db:session"
 local LOOK = 0.01 -- seconds between two checks for statements under way, at a stop
 
 ---@class holt.PostgresClient: holt.Postgres
@@ -50,8 +52,9 @@ local function counted(self, first, ...)
 end
 
 ---@param sql string
-local function warn_of_undone(sql)
-  local undone = sql_text.meant_to_last(sql)
+---@param has_lock? boolean The server has listed an advisory lock after it.
+local function warn_of_undone(sql, has_lock)
+  local undone = has_lock and "the advisory lock" or sql_text.meant_to_last(sql)
   if undone then
     options.warn(("%s: %s ends with this call; put the statements that need it into one db:transaction or db:session"):format(WHAT, undone))
   end
@@ -77,6 +80,7 @@ local function run(pool, call)
     if connection.has_pooler and transaction.must_enclose(pool, call.sql) then
       send = transaction.enclose
     end
+    call.may_lock = locks.must_check(pool, connection, call.sql)
     local answer, err = send(pool, connection, call, true)
     if answer and connection.is_in_transaction then
       local text = "the statement left a transaction open, which is rolled back; use db:transaction"
@@ -87,7 +91,11 @@ local function run(pool, call)
       return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use %s"):format(answer.tag, other))
     elseif call.is_sent or not (err and err.code == "connection_reset") then
       if answer and pool.reset then
-        warn_of_undone(call.sql)
+        local has_lock = call.may_lock and locks.are_held(pool, connection)
+        if has_lock and locks.is_for_later(pool, call.sql) then
+          return pool:fail("invalid", LOCK_RELEASED, { has_run = true })
+        end
+        warn_of_undone(call.sql, has_lock)
       end
       return answer, err
     end

@@ -10,6 +10,7 @@ local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
 local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
+local locks = require("holt.postgres.locks")
 local login = require("holt.postgres.login")
 local reset = require("holt.postgres.reset")
 local wait_queue = require("holt.util.wait_queue")
@@ -41,6 +42,7 @@ local PING_TIMEOUT = 2
 ---@field types table<string, holt.PostgresType[]> Of parameters, by statement.
 ---@field duplicates table<string, true> The names of columns that it has warned of.
 ---@field setters? holt.PostgresSetters
+---@field lockers? { name: string, is_bare: boolean }[] The functions that may take an advisory lock.
 ---@field types_count integer
 ---@field types_at number
 local Pool = {}
@@ -92,6 +94,9 @@ local function plan_reset(self, connection)
   end
   connection.is_always_reset = self.reset
   connection.reset = reset.new(login.read(connection, core.now() + self.target.attempt))
+  if self.reset and not connection.is_spent then
+    locks.read(self, connection, core.now() + self.target.attempt)
+  end
   connection.session = "clean"
   if connection.is_spent then
     return errors.new("unreachable", ("%s: %s"):format(connection.label, connection.loss or "the server does not answer"))

@@ -22,6 +22,7 @@ local UNLOCK = "SELECT WHERE pg_catalog.pg_advisory_unlock_all() IS NULL"
 ---@field text string
 ---@field trailer string[] What follows a statement in a pipeline. It commits first, because deferred triggers may use the session.
 ---@field keeps_prepared boolean The login has prepared statements, which DEALLOCATE ALL would drop.
+---@field keeps_locks boolean The login has taken advisory locks.
 
 ---The statements that return a session to this state.
 ---@param login holt.PostgresLogin
@@ -40,6 +41,7 @@ function M.new(login)
     text = table.concat(statements, ";"),
     trailer = lists.joined({ "BEGIN", "COMMIT" }, statements),
     keeps_prepared = (login.objects or ""):find("DEALLOCATE ", 1, true) ~= nil,
+    keeps_locks = (login.objects or ""):find("pg_advisory_unlock", 1, true) ~= nil,
   }
 end
 

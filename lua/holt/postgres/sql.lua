@@ -209,6 +209,26 @@ function M.defines(text)
   return mentions(text, "create", "alter") and has_statement(text, { "^create ", "^alter ", "^do " })
 end
 
+-- The last statement that does not begin or end a transaction, if it is a query.
+---@param text string
+---@return string|nil
+local function last_query(text)
+  local statements = outline(text, true)
+  while statements[1] and TRANSACTION_VERBS[M.verb(statements[#statements])] do
+    table.remove(statements)
+  end
+  local last = statements[#statements]
+  return last and QUERY_VERBS[M.verb(last)] and last or nil
+end
+
+---Whether the last statement of the text is a query that calls this function.
+---@param text string
+---@param name string In lower case.
+---@return boolean
+function M.ends_with_call(text, name)
+  return (last_query(text) or ""):find((" %s ("):format(name), 1, true) ~= nil
+end
+
 ---Whether the last statement of the text takes more advisory locks of the session than it releases. Such a lock is for later calls.
 ---@param text string
 ---@return boolean
@@ -216,12 +236,8 @@ function M.ends_with_lock(text)
   if not text:lower():find("advisory_lock", 1, true) then
     return false
   end
-  local statements = outline(text, true)
-  while statements[1] and TRANSACTION_VERBS[M.verb(statements[#statements])] do
-    table.remove(statements)
-  end
-  local last = statements[#statements] or ""
-  if not QUERY_VERBS[M.verb(last)] or last:find(" pg_advisory_unlock_all (", 1, true) then
+  local last = last_query(text)
+  if not last or last:find(" pg_advisory_unlock_all (", 1, true) then
     return false
   end
   local _, locks = last:gsub(LOCK, "")

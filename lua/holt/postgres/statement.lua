@@ -41,6 +41,7 @@ select start, oid, is_array from chain order by depth]]
 ---@field deadline number
 ---@field max_bytes? number nil: its rows are dropped.
 ---@field batch? integer
+---@field may_lock? boolean The session's advisory locks are read after it.
 ---@field is_sent? boolean
 
 ---Check the arguments of a method. Raises at the script's line.
@@ -246,6 +247,7 @@ function M.run(pool, connection, call, may_commit)
   local name, failed ---@type string?, holt.PostgresAnswer?
   -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
   local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.has_pooler or connection.is_kept)
+  may_prepare = may_prepare and not call.may_lock -- The reset would follow at once.
   if may_prepare and texts[1] ~= nil and not IS_PROCEDURE[sql_text.verb(call.sql)] then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)
   end
@@ -257,8 +259,8 @@ function M.run(pool, connection, call, may_commit)
   if name and answer.failure and prepared.forget(pool, connection, call.sql, answer.failure) and not (answer.lost or answer.stop) then
     answer = connection:run(call.sql, call.deadline, call.max_bytes, texts, is_binary)
   end
-  if pool.setters and sql_text.defines(call.sql) then
-    pool.setters = nil
+  if (pool.setters or pool.lockers) and sql_text.defines(call.sql) then
+    pool.setters, pool.lockers = nil, nil
   end
   local err = error_of(connection, call, answer, may_commit)
   if err then

@@ -213,15 +213,27 @@ local function begin_on(pool, connection, sql, limit, is_changing)
     end
     must_read = known.is_implicit
   end
-  local call = { sql = must_read and borrowed.READ_FIRST .. sql or sql, parameters = { n = 0 }, timeout = limit.timeout,
-    deadline = limit.deadline, max_bytes = math.huge }
+  local first = ""
+  if must_read then
+    first = borrowed.READ_FIRST
+  elseif known then
+    first = setters.stamp_first(known)
+  end
+  local call = { sql = first .. sql, parameters = { n = 0 }, timeout = limit.timeout, deadline = limit.deadline, max_bytes = math.huge }
   local answer, err = statement.run(pool, connection, call, false)
   if not answer then
     return nil, err
   end
   local self = setmetatable({ pool = pool, connection = connection, task = core.current(), cursors = 0 }, Transaction)
   if is_borrowed then
-    self.borrowed = borrowed.new(sql, connection.baseline or answer.last_row, known)
+    local found = connection.baseline or answer.last_row
+    if known and not must_read then
+      if assert(found).stamp ~= known.stamp then
+        pool.setters, known = nil, nil
+      end
+      found = nil
+    end
+    self.borrowed = borrowed.new(sql, found, known)
     if not pool.reset then
       connection.baseline = self.borrowed.found
     end
