@@ -29,6 +29,8 @@ enum holt_codec {
  * HOLT_ETOOLARGE. Never raises. It runs Lua only for a value with proxies (script/proxy.h), which it replaces
  * on the stack. After an error `out` is empty. */
 int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *out, struct holt_err *err);
+/* The same for one key of a shared object. A kept map (below) is the same key as the list of its values. */
+int holt_msgpack_encode_key(lua_State *L, int at, struct holt_writer *out, struct holt_err *err);
 
 /* Push the values of `bytes` and return their number, or HOLT_ECODEC with nothing pushed. nil inside a table
  * becomes holt.null. Bounds depth and size before it builds tables. Raises only when memory is out. */

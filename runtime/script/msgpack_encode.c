@@ -27,6 +27,7 @@ struct encoder {
   struct holt_err *err;
   struct holt_shapes *shapes;
   unsigned tables; /* number written so far: limits a table that is referenced 2^50 times */
+  bool is_key;     /* kept maps are written as any other table */
 };
 
 static HOLT_COLD void enlarge(struct holt_writer *out, size_t len) {
@@ -428,7 +429,7 @@ static HOLT_INLINE int encode_map(struct encoder *e, int table, const void *id,
 /* A table whose first key has no address, such as a number. Its first entry lies on the stack. */
 static HOLT_NOINLINE int encode_numbered(struct encoder *e, int table, struct holt_codec_path *path) {
   int rc;
-  bool is_kept_map = holt_json_is_kept_map(e->L, table);
+  bool is_kept_map = !e->is_key && holt_json_is_kept_map(e->L, table);
   if (is_kept_map)
     lua_pop(e->L, 2);
   else if (encode_list(e, table, path, &rc))
@@ -487,9 +488,9 @@ static HOLT_INLINE int encode(struct encoder *e, int at, struct holt_codec_path 
   return 0;
 }
 
-static HOLT_INLINE int encode_values(lua_State *L, int first, int last, struct holt_writer *out,
+static HOLT_INLINE int encode_values(lua_State *L, int first, int last, bool is_key, struct holt_writer *out,
                                      struct holt_err *err) {
-  struct encoder e = {.L = L, .out = out, .err = err, .shapes = holt_script_of(L)->shapes};
+  struct encoder e = {.L = L, .out = out, .err = err, .shapes = holt_script_of(L)->shapes, .is_key = is_key};
   size_t before = out->len;
   if (last - first + 1 > HOLT_CODEC_VALUES_MAX)
     return holt_err_set(err, HOLT_ECODEC, "%d values in one message, and %d are allowed; send a table",
@@ -506,17 +507,22 @@ static HOLT_INLINE int encode_values(lua_State *L, int first, int last, struct h
 }
 
 /* The script's Lua may use `out`, too. */
-static HOLT_COLD int encode_resolved(lua_State *L, int first, int last, struct holt_writer *out,
+static HOLT_COLD int encode_resolved(lua_State *L, int first, int last, bool is_key, struct holt_writer *out,
                                      struct holt_err *err) {
   HOLT_ASSERT(out->len == 0);
   int rc = 0;
   for (int at = first; at <= last && rc == 0; at++) rc = holt_lua_resolve_proxies(L, at, err);
   out->len = 0;
-  if (rc == 0) rc = encode_values(L, first, last, out, err);
+  if (rc == 0) rc = encode_values(L, first, last, is_key, out, err);
   return rc == HOLT_EAGAIN ? holt_lua_refuse_proxy(err) : rc;
 }
 
 int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *out, struct holt_err *err) {
-  int rc = encode_values(L, first, last, out, err);
-  return rc == HOLT_EAGAIN ? encode_resolved(L, first, last, out, err) : rc;
+  int rc = encode_values(L, first, last, false, out, err);
+  return rc == HOLT_EAGAIN ? encode_resolved(L, first, last, false, out, err) : rc;
+}
+
+int holt_msgpack_encode_key(lua_State *L, int at, struct holt_writer *out, struct holt_err *err) {
+  int rc = encode_values(L, at, at, true, out, err);
+  return rc == HOLT_EAGAIN ? encode_resolved(L, at, at, true, out, err) : rc;
 }

@@ -11,13 +11,16 @@ describe("a condition on a value", function()
     local node <close> = require("holt").node { cluster = { members = 1 } }
     assert(node:ready())
     local map, record = node:map("m"), node:record("r")
-    local list, dict = { 3, 1 }, require("holt.util.jsonable").from_exact { ["$pairs"] = { { 1, 3 }, { 2, 1 } } }
+    local list, dict = { 3, 1 }, require("holt.core").keep_map { 3, 1 }
     for stored, expected in pairs { [list] = dict, [dict] = list } do
       assert(map:set("a", stored))
       assert(record:set("a", stored))
       assert.same({ false, list }, { map:update_if("a", 1, { 3, 2 }) })
       assert.same({ true }, { map:update_if("a", 1, expected) })
       assert.same({ true }, { record:update_all_if({ a = 1 }, { a = expected }) })
+      assert(map:set({ cart = stored }, "the same key"))
+      assert.equal("the same key", map:get({ cart = expected }))
+      assert(map:remove({ cart = expected }))
     end
   end)
 

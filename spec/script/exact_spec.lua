@@ -55,7 +55,10 @@ describe("the exact form of a value", function()
         form["$pairs"][i], list[i] = { i, { -i } }, { -i }
       end
       local read_only = setmetatable({}, { __pairs = function() return pairs { a = 1 } end })
+      assert.is_nil(jsonable.exact(jsonable.from_exact(form)))
+      form["$pairs"][1][1] = { ["$integer"] = "1" }
       local value = stored(stored({ jsonable.from_exact(form), read_only }))[1]
+      form["$pairs"][1][1] = 1
       assert.is_nil(getmetatable(value))
       assert.equal(json.encode(list), json.encode(value))
       assert.is_false(core.json_is_exact(value))

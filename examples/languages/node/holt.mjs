@@ -20,6 +20,9 @@ import threads from "node:worker_threads";
 /** @type {WeakMap<AnyMap, Map<string, unknown>>} For each Map that has arrived, its keys by the names of their properties. */
 const propertiesOf = new WeakMap();
 
+/** @type {WeakSet<AnyMap>} The Maps that have arrived with the keys 1 to n, as only a dict of Python does. */
+const keptMaps = new WeakSet();
+
 /** @param {unknown} key @returns {string | undefined} */
 function nameOfKey(key) {
   return ["string", "number", "bigint", "boolean"].includes(typeof key) ? String(key) : undefined;
@@ -74,6 +77,7 @@ const METHODS = {
 function mapWithProperties(pairs) {
   const map = new Map(pairs);
   propertiesOf.set(map, new Map());
+  if (pairs.every((_, i) => map.has(i + 1))) keptMaps.add(map);
   for (const [name, value] of Object.entries(METHODS)) Object.defineProperty(map, name, { value, writable: true, configurable: true });
   for (const key of map.keys()) addProperty(map, key);
   return map;
@@ -91,6 +95,12 @@ function entriesToSend(map) {
     entries.set(properties.get(name) ?? keyOfName(name), value);
   }
   return entries;
+}
+
+/** Ask holt not to make a list of a Map that has arrived with the keys 1 to n. @param {AnyMap} map @param {any} pairs Its exact form. */
+function markIfKept(map, pairs) {
+  if (keptMaps.has(map) && Number.isSafeInteger(pairs[0][0])) pairs[0][0] = { $integer: String(pairs[0][0]) };
+  return pairs;
 }
 
 // --- src/decode.mjs
@@ -287,7 +297,7 @@ function containerForm(object, walk) {
   if (types.isMap(object)) {
     const entries = entriesToSend(object);
     checkKeys(entries);
-    return entries.size > 0 ? { $pairs: exactForm([...entries], "", walk) } : {};
+    return entries.size > 0 ? { $pairs: markIfKept(object, exactForm([...entries], "", walk)) } : {};
   }
   if (hidesContent(object)) walk.onLoss(object);
   const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));

@@ -7,7 +7,8 @@
 --   {"$float": "9.0"}                  a float that is whole, or "nan", "inf", "-inf"
 --   {"$pairs": [[1, "a"], [5, "b"]]}   a table with a key that is no UTF-8 text or begins with $; keys and values are exact forms
 --
--- A table that arrives as $pairs with the keys 1 to n is a *kept map*: a list in Lua and in the plain form, and $pairs in the exact one.
+-- A table that arrives as $pairs with the keys 1 to n is a list. If its first key is written as $integer, it is a *kept map*: a list in
+-- Lua and in the plain form, and $pairs in the exact one. Every release reads that key as the same number.
 -- @module holt.util.jsonable
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -249,7 +250,8 @@ local TAGS = {
       end
       result[key] = restore(pair[2], is_own)
     end
-    if next(result) ~= nil and list_length(result) then
+    local first_key = list[1] and list[1][1]
+    if type(first_key) == "table" and list_length(result) then
       core.keep_map(result)
     end
     return result

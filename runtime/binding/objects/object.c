@@ -263,8 +263,8 @@ static int bytes_by_lua(lua_State *L, int encode_ref, int index, struct holt_buf
   return holt_err_set(err, HOLT_ECODEC, "%s", message != NULL ? message : "the codec failed");
 }
 
-static int to_bytes(lua_State *L, const struct object_codec *codec, int index, struct holt_writer *scratch,
-                    struct holt_buf *out, struct holt_err *err) {
+static int to_bytes(lua_State *L, const struct object_codec *codec, int index, bool is_key,
+                    struct holt_writer *scratch, struct holt_buf *out, struct holt_err *err) {
   if (codec->encode_ref != LUA_NOREF) return bytes_by_lua(L, codec->encode_ref, index, out, err);
   if (codec->id == HOLT_CODEC_RAW) {
     if (lua_type(L, index) != LUA_TSTRING)
@@ -274,14 +274,15 @@ static int to_bytes(lua_State *L, const struct object_codec *codec, int index, s
     return 0;
   }
   scratch->len = 0;
-  int rc = holt_msgpack_encode(L, index, index, scratch, err);
+  int rc = is_key ? holt_msgpack_encode_key(L, index, scratch, err)
+                  : holt_msgpack_encode(L, index, index, scratch, err);
   *out = holt_buf(scratch->data, scratch->len);
   return rc;
 }
 
 int holt__value_bytes(lua_State *L, const struct lua_object *object, int index, struct holt_writer *scratch,
                       struct holt_buf *out, struct holt_err *err) {
-  int rc = to_bytes(L, &object->value, index, scratch, out, err);
+  int rc = to_bytes(L, &object->value, index, false, scratch, out, err);
   if (rc == 0) return 0;
   holt_err_prefix(err, "%s '%s': the value", holt_kind_name(object->kind), object->name);
   luaL_checkstack(L, 4, NULL);
@@ -302,7 +303,7 @@ int holt__key_bytes(lua_State *L, const struct lua_object *object, int index, st
       index = lua_gettop(L);
     }
   }
-  int rc = to_bytes(L, &object->key, index, scratch, out, err);
+  int rc = to_bytes(L, &object->key, index, true, scratch, out, err);
   if (rc == 0 && out->len > HOLT_KEY_MAX)
     rc =
         holt_err_set(err, HOLT_ETOOLARGE, "it has %zu bytes, at most %d are allowed", out->len, HOLT_KEY_MAX);

@@ -103,6 +103,10 @@ const ROWS = {
     found.delete("7");
     assert.equal(found[7], "a");
 
+    assert.deepEqual(await stored(new Map([[1, 3], [2, 1]])), [3, 1]);
+    const dict = await stored(new Map([[1n, 3], [2, 1]])); // Python sends a dict in this form.
+    assert.deepEqual([dict[1], await stored(dict)], [3, new Map([[1, 3], [2, 1]])]);
+
     const counts = await stored(new Map([[5, 1], [6, 1], [7, 1], [8, 1], [9, 1]]));
     counts.set(12, 2).set(5, 2).delete(6);
     counts[7] += 2;
@@ -118,8 +122,8 @@ const ROWS = {
   async texts() {
     const texts = connect(undefined, { textKeys: true }).queue(name);
     texts.work(({ body }) => [JSON.stringify(body), body.size, new Map([[7, 1]])]);
-    const cart = new Map([[1, 3], [2, new Map([[0.5, true]])]]);
-    assert.deepEqual(await texts.result(await queue.put(cart), { wait: 60 }), ['{"1":3,"2":{"0.5":true}}', null, { 7: 1 }]);
+    const cart = new Map([[1, 3], [5, new Map([[0.5, true]])]]);
+    assert.deepEqual(await texts.result(await queue.put(cart), { wait: 60 }), ['{"1":3,"5":{"0.5":true}}', null, { 7: 1 }]);
     assert.equal((await texts.result(await queue.put(new Map([[5, 1], ["5", 2]])), { wait: 60 }))[1], 2);
     assert.throws(() => connect(undefined, { textKeys: "yes" }), { code: "invalid" });
   },

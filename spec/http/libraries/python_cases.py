@@ -106,6 +106,7 @@ def odd_keys():
         assert code_of(queue.result, id, wait=600) == "failed"
         assert code_of(state_of, id) == "codec"
     assert queue.result(queue.put({7: b"\xff"}), wait=600) == {7: b"\xff"}
+    assert queue.result(queue.put([{2: 1, 1: 3}]), wait=600) == [{1: 3, 2: 1}]
 
 
 def text_keys():

@@ -2,7 +2,7 @@
 // What is not data, such as a function or an Error, travels as JSON.stringify writes it, with a warning.
 import { inspect, types } from "node:util";
 import { HoltError } from "./errors.mjs";
-import { entriesToSend } from "./maps.mjs";
+import { entriesToSend, markIfKept } from "./maps.mjs";
 
 const DEPTH_MAX = 200; // The member has a lower limit of its own.
 const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
@@ -89,7 +89,7 @@ function containerForm(object, walk) {
   if (types.isMap(object)) {
     const entries = entriesToSend(object);
     checkKeys(entries);
-    return entries.size > 0 ? { $pairs: exactForm([...entries], "", walk) } : {};
+    return entries.size > 0 ? { $pairs: markIfKept(object, exactForm([...entries], "", walk)) } : {};
   }
   if (hidesContent(object)) walk.onLoss(object);
   const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));

@@ -6,6 +6,9 @@
 /** @type {WeakMap<AnyMap, Map<string, unknown>>} For each Map that has arrived, its keys by the names of their properties. */
 const propertiesOf = new WeakMap();
 
+/** @type {WeakSet<AnyMap>} The Maps that have arrived with the keys 1 to n, as only a dict of Python does. */
+const keptMaps = new WeakSet();
+
 /** @param {unknown} key @returns {string | undefined} */
 export function nameOfKey(key) {
   return ["string", "number", "bigint", "boolean"].includes(typeof key) ? String(key) : undefined;
@@ -60,6 +63,7 @@ const METHODS = {
 export function mapWithProperties(pairs) {
   const map = new Map(pairs);
   propertiesOf.set(map, new Map());
+  if (pairs.every((_, i) => map.has(i + 1))) keptMaps.add(map);
   for (const [name, value] of Object.entries(METHODS)) Object.defineProperty(map, name, { value, writable: true, configurable: true });
   for (const key of map.keys()) addProperty(map, key);
   return map;
@@ -77,4 +81,10 @@ export function entriesToSend(map) {
     entries.set(properties.get(name) ?? keyOfName(name), value);
   }
   return entries;
+}
+
+/** Ask holt not to make a list of a Map that has arrived with the keys 1 to n. @param {AnyMap} map @param {any} pairs Its exact form. */
+export function markIfKept(map, pairs) {
+  if (keptMaps.has(map) && Number.isSafeInteger(pairs[0][0])) pairs[0][0] = { $integer: String(pairs[0][0]) };
+  return pairs;
 }

@@ -53,7 +53,10 @@ def _to_exact(value: object) -> object:
         raise ValueError("a key must be a text, bytes, a boolean, or a number other than NaN")
     if len({key.encode() if isinstance(key, str) else key for key in value}) < len(value):
         raise ValueError("a dict has the same key as a text and as bytes; keep one")
-    return {"$pairs": [[_to_exact(key), _to_exact(item)] for key, item in value.items()]}
+    pairs = [[_to_exact(key), _to_exact(item)] for key, item in value.items()]
+    if all(number in value for number in range(1, len(value) + 1)) and not isinstance(pairs[0][0], bool | float):
+        pairs[0][0] = {"$integer": f"{pairs[0][0]:d}"}  # This form asks holt to keep it a dict.
+    return {"$pairs": pairs}
 
 
 def _key_as_text(key: object) -> object:

@@ -1,5 +1,4 @@
 --- The values of the conformance spec, as each language writes them.
-local core = require("holt.core")
 local json = require("holt.json")
 
 local M = {}
@@ -33,7 +32,6 @@ M.exact = {
   nulls = row({ 1, json.null, { a = json.null } }, "[1, None, {'a': None}]", "[1, null, { a: null }]"),
   nested = row({ a = { { b = 1 << 60 } } }, "{'a': [{'b': 2 ** 60}]}", "{ a: [{ b: 2n ** 60n }] }"),
   integer_keys = row({ [5] = "a", ["5"] = "b" }, "{5: 'a', '5': 'b'}", "new Map([[5, 'a'], ['5', 'b']])"),
-  keys_from_one = row({ cart = core.keep_map { 3, 1 } }, "{'cart': {1: 3, 2: 1}}", "{ cart: new Map([[1, 3], [2, 1]]) }"),
   other_keys = row({ [true] = 1, [1.5] = 2, ["\xff"] = 3 }, [[{True: 1, 1.5: 2, b'\xff': 3}]],
     "new Map([[true, 1], [1.5, 2], [Buffer.from([255]), 3]])"),
   like_a_tag = row({ ["$bytes"] = "/w==" }, "{'$bytes': '/w=='}"),
