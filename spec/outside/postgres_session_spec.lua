@@ -357,6 +357,7 @@ describe("a session of PostgreSQL", function()
 
   it("notices behind a pooler the first function that changes a setting, made by another client", function()
     local bare = postgres.start()
+    finally(function() bare:kill() end)
     local db <close> = client(bare:bouncer("default_pool_size = 1").url)
     local function in_transaction(sql)
       return assert(db:transaction(function(tx) return tx:query(sql) end))
