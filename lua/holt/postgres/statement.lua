@@ -246,7 +246,8 @@ function M.run(pool, connection, call, may_commit)
   end
   local name, failed ---@type string?, holt.PostgresAnswer?
   -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
-  local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.has_pooler or connection.is_kept)
+  local must_not_fail = connection.is_in_transaction or connection.is_kept
+  local may_prepare = pool.prepare and not (must_not_fail or connection.has_pooler)
   may_prepare = may_prepare and not call.may_lock -- The reset would follow at once.
   if may_prepare and texts[1] ~= nil and not IS_PROCEDURE[sql_text.verb(call.sql)] then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)

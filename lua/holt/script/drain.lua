@@ -362,7 +362,10 @@ function M.grace(nodes, timeout, waited)
   local is_work = (scope.context() or {}).role == "work" or each_work(new("stop", any, 0, ""), function(task)
     return task == current
   end)
-  return is_work and (M.longest_timeout(nodes) or timeout or TIMEOUT) + paused or 0
+  if not is_work then
+    return 0
+  end
+  return (M.longest_timeout(nodes) or timeout or TIMEOUT) + paused
 end
 
 ---Stop the process, up to its exit. Call it once.

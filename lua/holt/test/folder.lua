@@ -27,14 +27,18 @@ end
 ---A folder for the files of this spec, in TMPDIR. It is made at the first call and removed at the end of the spec.
 ---@return string
 function M.path()
-  folder = folder or make((os.getenv("TMPDIR") or ""):match("^(/.-)/*$") or "/tmp")
+  if not folder then
+    folder = make((os.getenv("TMPDIR") or ""):match("^(/.-)/*$") or "/tmp")
+  end
   return folder
 end
 
 ---A folder for the sockets of this spec: the same, unless its path is too long.
 ---@return string
 function M.sockets()
-  socket_folder = socket_folder or (#M.path() <= SHORT_PATH_MAX and M.path() or make("/tmp"))
+  if not socket_folder then
+    socket_folder = #M.path() <= SHORT_PATH_MAX and M.path() or make("/tmp")
+  end
   return socket_folder
 end
 

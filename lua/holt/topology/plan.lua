@@ -82,7 +82,8 @@ end
 -- Whether a row's `cluster` says all about the node's cluster, and so takes nothing from the file's.
 local function stands_alone(cluster, node, given)
   local is_whole = cluster.members ~= nil or cluster.join ~= nil or cluster.client ~= nil
-  return is_whole or node.client or given.join_only or given.client
+  local begins_none = node.client or given.client or given.join_only
+  return is_whole or begins_none
 end
 
 -- The options of a node, and its row's `cluster` if that was merged. Each node has a folder and a certificate of its own.
@@ -104,17 +105,21 @@ end
 
 -- Whether each setting stands in the node's row, or follows from what the file says for all nodes.
 local function origins_of(file, node)
-  local origins = { name = "node" }
-  for name in pairs(merged(file.options, node.options)) do
-    origins[name] = origins[name] or (node.options or {})[name] ~= nil and "node" or "file"
+  local origins, own = {}, node.options or {}
+  for name in pairs(merged(file.options, own)) do
+    origins[name] = own[name] ~= nil and "node" or "file"
   end
+  origins.name = "node"
   origins.keys = file.authority and "file" or origins.keys
   origins.listen = node.listen ~= nil and "node" or "file"
   origins.connect = origins.connect or "file"
   if node.connect then
     origins.connect = "node"
   end
-  origins.client = node.client and "node" or origins.client or origins.cluster
+  origins.client = origins.client or origins.cluster
+  if node.client then
+    origins.client = "node"
+  end
   return origins
 end
 
@@ -141,8 +146,9 @@ local function expanded(items)
       return nil, ("%d nodes '%s' cannot listen at one address; leave out `listen`, and base_port gives each a port"):format(node.count,
         node.name)
     end
+    local names_members = node.connect and node.connect[1]
     for number, copy in ipairs(rows.copies(node)) do
-      copy.turn = number - 1 + (node.connect and node.connect[1] and 0 or i - 1)
+      copy.turn = number - 1 + (names_members and 0 or i - 1)
       nodes[#nodes + 1] = copy
     end
   end
@@ -222,13 +228,14 @@ end
 -- The address that an entry of `connect` stands for; or nil and why there is none.
 local function address_of(plan, node, wanted)
   local other = plan.by_name[wanted]
+  local sign_of_address = node.options.transport == "unix" and "[:/.]" or ":"
   if other and other.is_client then
     return nil, "which is a client and does not listen; name a member"
   elseif other and not other.listen[1] then
     return nil, "which does not listen; one of the two must listen, and the other dial"
   elseif other then
     return other.listen[1]
-  elseif type(wanted) == "string" and wanted:find(node.options.transport == "unix" and "[:/.]" or ":") then
+  elseif type(wanted) == "string" and wanted:find(sign_of_address) then
     return wanted
   end
   local near = options.nearest(tostring(wanted), lists.keys(plan.by_name))
