@@ -63,6 +63,15 @@ static bool is_fellow(const struct holt_cluster *c, const struct holt__neighbour
   return c->raft && holt__conf_place(holt_raft_conf(c->raft), next->id) >= 0;
 }
 
+/* A joiner has told its hold before it became a member, and its next hello may come after the rise. */
+static void keep_all_holds(struct holt_cluster *c) {
+  keep_hold(c, holt__version_barred(c));
+  if (agreed(c) == HOLT_COLLECTIONS_VERSION) return;
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (holt__neighbour_is_ours(c, next) && is_fellow(c, next)) keep_hold(c, next->barred_version);
+  }
+}
+
 /* An operator who forgets a hold lacks the new features, so each start says it once. */
 static void tell_hold(struct holt_cluster *c) {
   if (c->version->is_hold_told || holt__version_barred(c) == 0) return;
@@ -139,7 +148,7 @@ static bool leads(const struct holt_cluster *c) {
 
 void holt__version_tick(struct holt_cluster *c) {
   if (c->identity.barred_version <= agreed(c)) c->identity.barred_version = 0; /* It was lifted. */
-  keep_hold(c, holt__version_barred(c));
+  keep_all_holds(c);
   tell_hold(c);
   if (!leads(c)) {
     c->version->index = 0;

@@ -210,4 +210,26 @@ describe("a held upgrade", function()
     restart(old, NEW)
     new:wait_for("node:status().cluster.version == " .. NEWEST)
   end)
+
+  releases.one("HOLT_PREVIOUS", "is held by the node that takes the place of the last older member", function(OLD, NEW)
+    local function start(name, program, given)
+      local script = ("node = require('holt').node { cluster = { members = 2, voter = %s } }"):format(name ~= "standby")
+      test.executable, given.name = program, name
+      return test.run(test.write(name .. ".lua", script), given)
+    end
+    local first = start("first", NEW, {})
+    local second = start("second", OLD, { connect = first })
+    second:wait_for("node:ready(1)", 30)
+    local standby = start("standby", OLD, { connect = first })
+    standby:wait_for("node:ready(1)", 30)
+    assert.equal(0, second:stop())
+    first:wait_for("#node:members() == 2", 30)
+    standby:kill()
+
+    first:delay(0.1) -- The leader admits the node long before its next hello.
+    standby = start("standby", NEW, { connect = first, env = { HOLT_HOLD_VERSION = "1" } })
+    standby:wait_for("node:barrier(5)", 30)
+    local cluster = first:eval("node:status().cluster")
+    assert.same({ HELD, true }, { cluster.version, cluster.version_held })
+  end)
 end)
