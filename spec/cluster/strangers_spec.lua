@@ -102,7 +102,7 @@ describe("a one-off script", function()
       local script = require("holt").node(given)
       assert(script:ready(10))
       return script:role()
-    end, options, { join = s:address("n1"), voter = cluster.voter })
+    end, options, { join = s:address("n1"), voter = cluster.voter, can_lead = cluster.can_lead })
   end
 
   local function member_count(s)
@@ -134,14 +134,16 @@ describe("a one-off script", function()
     end)
   end
 
-  it("is not mistaken for a learner with a name, which stays a member", function()
-    scenario(function(s)
-      assert.equal("learner", join(s, { name = "report" }, { voter = false }))
-      s:crash("box")
-      s:run(100)
-      assert.equal(2, member_count(s))
+  for what, options in pairs { ["a name"] = { name = "report" }, ["a data folder"] = { data = "other" } } do
+    it(("is not mistaken for a learner with %s, which stays a member"):format(what), function()
+      scenario(function(s)
+        assert.equal("learner", join(s, options, { voter = false, can_lead = false }))
+        s:crash("box")
+        s:run(100)
+        assert.equal(2, member_count(s))
+      end)
     end)
-  end)
+  end
 
   it("is a voter with the transport memory", function()
     local program = test.holt("run", test.write("both.lua", [[

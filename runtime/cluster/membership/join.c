@@ -62,7 +62,7 @@ static void send_join(struct holt_cluster *c, struct holt__neighbour *member) {
   holt_write_text8(&body, c->node_name);
   holt_write_text8(&body, c->address);
   holt_write_u8(&body, c->is_one_off ? 0 : holt__hello_flags(c));
-  holt_write_u8(&body, c->config.priority);
+  holt_write_u8(&body, c->is_one_off ? HOLT__ONE_OFF_PRIORITY : c->config.priority);
   holt__neighbour_post(member, &body);
 }
 

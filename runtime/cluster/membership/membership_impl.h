@@ -64,6 +64,9 @@ void holt__change_tick(struct holt_cluster *c);
 
 /* --- one_off.c ----------------------------------------------------------------------------------------- */
 
+/* It tells a one-off script from a learner with a data folder, whose label can look the same. */
+enum { HOLT__ONE_OFF_PRIORITY = 10 };
+
 /* Whether this empty node would join as a one-off script. */
 bool holt__one_off_applies(const struct holt_cluster *c);
 /* This node is admitted as one. */

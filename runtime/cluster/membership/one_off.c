@@ -2,8 +2,9 @@
  *
  * - A one-off script joins a cluster that exists, and has no data folder, no given name and no address. It
  *   can never return under its id, and no node can take its place by name.
- * - It asks to be a learner that cannot lead. With its drawn name and its empty address that marks it in the
- *   log, in a form that every release reads, so each later leader recognises it.
+ * - It asks to be a learner that cannot lead, and yet has the highest priority. With its drawn name and its
+ *   empty address that marks it in the log, in a form that every release reads, so each later leader
+ *   recognises it.
  * - It is silent for client_timeout: the leader removes it. If it is alive, it joins again.
  * - The cluster has its greatest number of members: an election time-out of silence is enough. */
 #include <string.h>
@@ -36,6 +37,7 @@ static bool is_one_off(const struct holt_cluster *c, uint64_t id) {
   if (place < 0) return false;
   const struct holt_raft_member *member = &c->machine.conf.members[place];
   if (member->role != HOLT_RAFT_LEARNER || member->will_vote || member->can_lead) return false;
+  if (member->priority != HOLT__ONE_OFF_PRIORITY) return false;
   const struct holt__label *label = holt__label_of(c, id);
   return label && label->address[0] == '\0' && is_drawn(label->name);
 }
