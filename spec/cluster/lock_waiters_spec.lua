@@ -165,6 +165,32 @@ describe("a live waiter", function()
     end
   end
 
+  test.sim("does not claim the lock of a holder that has its ticket in a new cluster", options {
+    nodes = 1, clients = 1, data = false, seeds = 1, options = { cluster = { members = 1 } },
+  }, function(s)
+    s:ready()
+    s:eval("n1", "for i = 1, 100 do turns:push(i) end lock = assert(take())")
+    s:eval("c1", "holt.go(function() lock = assert(take()) end)")
+    s:run(0.5)
+    local ticket = s:eval("c1", "(string.unpack('>i8', (next(node.doors.door.waiting))))")
+    s:cut("c1")
+    s:crash("n1")
+    s:restart("n1")
+    s:eval("n1", [[
+      assert(take()):close()
+      repeat
+        local _, _, revision = node:map("probe"):set("k", 1, { with_revision = true })
+      until revision >= ... - 1
+      lock = assert(take())
+    ]], ticket)
+    assert.equal(ticket, s:eval("n1", "lock.fence"))
+    s:heal()
+    s:run(20)
+    assert.is_true(s:eval("c1", "lock == nil"))
+    assert.is_true(s:eval("n1", "lock:close()"))
+    s:wait_until("the waiter has the lock", function() return s:eval("c1", "lock ~= nil") end)
+  end)
+
   test.sim("keeps its place behind many others of its node, which cost few renewals", options { seeds = 1 }, function(s)
     local busy, later, leader = roles(s)
     local expected = {}

@@ -438,11 +438,21 @@ local function has_come(door, key, place)
   return core.object_item(door[1], key) ~= nil
 end
 
+local function cluster_id(node)
+  return (core.cluster_status(node) or {}).id
+end
+
+-- Whether a new cluster has replaced the one with the id `origin`. It gives the same tickets again, to other waiters and holders.
+local function is_replaced(node, origin)
+  return (cluster_id(node) or origin) ~= origin
+end
+
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
 -- renewed at once. nil without an error: `ticket` is not in the queue, and cannot return to it.
 local function claim(door, ticket, asked, deadline, opts, place)
   local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
+  local origin = cluster_id(door.node)
   door.waiting[key], opts.gate = gate, gate
   local waiter <close> = door.waiters:add(door[1], ticket, gate, opts, deadline)
   if opts.is_leased then
@@ -455,13 +465,17 @@ local function claim(door, ticket, asked, deadline, opts, place)
     local pause = LOOK
     gate:shut()
     local state = waiter:needs_lease() and rejoin(door, waiter, deadline, opts, place) or "waiting"
-    if state == "refused" then
+    if is_replaced(door.node, origin) then
+      is_gone = true
+    elseif state == "refused" then
       release_later(door, ticket)
       is_gone = true
     elseif state == "granted" or (state == "waiting" and (may_have_come or has_come(door, key, place))) then
       local since = core.now()
       local done, number, fence = object.change(door, "lock", OP.renew, nil, { numbers = { ticket, ms(opts.ttl) } }, turn_of)
-      if done and core.now() < since + opts.ttl then
+      if is_replaced(door.node, origin) then
+        is_gone = true
+      elseif done and core.now() < since + opts.ttl then
         lock = held(door, ticket, fence, since, opts)
         is_gone = not lock -- it was released
       elseif number == 0 and waiter.is_leased then
@@ -481,11 +495,16 @@ local function claim(door, ticket, asked, deadline, opts, place)
   waiter:close()
   if lock or (is_gone and core.now() < deadline and not opts.is_over) then
     return lock
-  elseif opts.is_over then
-    release(door, ticket, opts.release_timeout)
-    return fail_ending(door.label)
   end
-  release_later(door, ticket)
+  local must_release = not is_replaced(door.node, origin)
+  if opts.is_over then
+    if must_release then
+      release(door, ticket, opts.release_timeout)
+    end
+    return fail_ending(door.label)
+  elseif must_release then
+    release_later(door, ticket)
+  end
   return fail_late(door, words_of_holders(door), opts)
 end
 
