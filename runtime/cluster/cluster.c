@@ -249,6 +249,7 @@ static void tick(struct holt_cluster *c) {
   holt__membership_tick(c);
   holt__outbox_tick(c);
   holt__version_tick(c);
+  holt__outdated_tick(c);
   holt__time_tick(c);
   holt__clock_tick(c);
   holt__quota_tick(c);

@@ -37,9 +37,9 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
-  bool may_be_one_off; /* it joins as a learner if it has no directory and no address */
-  bool holds_version; /* keep the cluster at its version until holt_cluster_lift_hold */
-  bool is_client;     /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
+  bool may_be_one_off; /* its settings do not show that it is meant to last, see membership/one_off.c */
+  bool holds_version;  /* keep the cluster at its version until holt_cluster_lift_hold */
+  bool is_client;      /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
   uint64_t
       client_timeout_ms; /* as the leader: the session of a client that no member has seen for so long ends */
   uint8_t priority;
@@ -219,7 +219,8 @@ const struct holt_day_clock *holt_cluster_day_clock(struct holt_cluster *cluster
  * feature that needs a version asks here, and passes the error on. */
 int holt_cluster_knows(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
 /* Ask the leader to agree on the newest version in spite of a hold. The request can be lost: repeat it until
- * the status has that version. HOLT_EAGAIN: no state yet; HOLT_EVERSION: a member is older, or not linked. */
+ * the status has that version. HOLT_EAGAIN: no state yet; HOLT_EVERSION: a member is older, or not linked;
+ * HOLT_EDENIED. */
 int holt_cluster_lift_hold(struct holt_cluster *cluster, struct holt_err *err);
 /* The objects as far as they are applied here. Never NULL. Borrowed until on_replaced. */
 struct holt_collections *holt_cluster_collections(struct holt_cluster *cluster);
@@ -247,7 +248,7 @@ struct holt_cluster_member {
   struct holt_diagnosis diagnosis;
   uint64_t match;         /* at the leader: log index it holds; elsewhere 0 */
   uint64_t last_heard_ms; /* ago; at the leader, else 0 */
-  uint8_t older_version;  /* the newest that it supports, if that keeps the cluster's version down; else 0 */
+  uint8_t older_version;  /* the newest that it supports, if this program supports a later one; else 0 */
   bool holds_version;
   bool has_clock;
   int64_t clock_offset_ms; /* how far its clock is ahead of the cluster's time of day */

@@ -5,19 +5,12 @@
 
 enum { FIRST_VERSION = 3 }; /* of shared objects that has the sessions of clients */
 
-static bool is_barred(struct holt_cluster *c) {
-  HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->bars_us && holt__neighbour_is_ours(c, next)) return true;
-  }
-  return false;
-}
-
 int holt__serving_check(struct holt_cluster *c, struct holt_err *err) {
   if (holt_cluster_knows(c, FIRST_VERSION, err) != 0) {
     holt_err_prefix(err, "clients need version %d of shared objects", FIRST_VERSION);
     return err->code;
   }
-  if (!is_barred(c)) return 0;
+  if (!holt__rights_are_own_limited(c)) return 0;
   return holt_err_set(err, HOLT_EDENIED, "the rules of its certificate do not let it write every object");
 }
 

@@ -6,6 +6,7 @@
  * - The first members of a cluster know each other's versions. For one of them that is not linked, the
  * version that all of them support counts: a new cluster does not depend on a member that dies at once.
  * - A node that does not support the log's version would compute another state: it is not admitted.
+ *   If it is a member already, peers/outdated.c keeps it out.
  *
  * A hold keeps the cluster at its version, so that the previous release can still take over.
  *
@@ -172,6 +173,10 @@ int holt_cluster_lift_hold(struct holt_cluster *c, struct holt_err *err) {
   if (!c->raft || !holt_cluster_has_state(c))
     return holt_err_set(err, HOLT_EAGAIN, "this node does not have the cluster's state yet");
   if (agreed(c) == HOLT_COLLECTIONS_VERSION) return 0;
+  if (holt__rights_are_own_limited(c))
+    return holt_err_set(err, HOLT_EDENIED,
+                        "the certificate of node '%s' does not allow 'write >'; ask at a voter",
+                        c->node_name);
   struct support all = known_by_all(c);
   if (all.oldest != 0 && holt__neighbour_by_id(c, all.oldest))
     return holt_err_set(err, HOLT_EVERSION, "member '%s' runs an older holt; update it first",
@@ -201,7 +206,6 @@ bool holt__version_is_settled(struct holt_cluster *c) {
 void holt__version_status(struct holt_cluster *c, struct holt_cluster_status *out) {
   if (!holt_cluster_has_state(c)) return;
   out->version = agreed(c);
-  if (out->version == HOLT_COLLECTIONS_VERSION) return;
   out->is_version_held = is_held(c);
   for (uint32_t i = 0; i < out->member_count; i++) {
     struct holt_cluster_member *member = &out->members[i];

@@ -184,6 +184,87 @@ describe("a held upgrade", function()
     end
   end)
 
+  describe("with a member that has gone back before the rise reached it", function()
+    local KEPT_OUT = "member 'm3' is kept out.*start it with the new release"
+
+    -- The long time-out of the leader m1 lets it append the rise while the others are frozen.
+    local function start_three()
+      local members = {}
+      for i = 1, 3 do
+        local script = "node = require('holt').node { cluster = { members = 3, election_timeout = %g } }"
+        members[i] = test.start({ name = "m" .. i, script = script:format(i == 1 and 2 or 0.5), connect = { members[1], members[2] },
+          flags = { "--data=" .. data_of("m" .. i) }, env = { HOLT_HOLD_VERSION = "1" } })
+      end
+      test.group(members):wait_for("node:ready(1)", 30)
+      members[1]:wait_for("node:transfer('m1') and node:map('m'):set('k', 'before')", 30)
+      test.group(members):wait_for("node:barrier(1)", 30)
+      return table.unpack(members)
+    end
+    local function restart(member, program)
+      test.executable = program
+      member:kill()
+      member:restart()
+    end
+
+    releases.one("HOLT_PREVIOUS", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
+      local m1, m2, m3 = start_three()
+      m3:pause()
+      assert.is_true(m1:eval("node:lift_hold()"))
+      local last = m1:eval("node:status().cluster.last")
+      restart(m3, OLD)
+      for _, member in ipairs({ m1, m2, m3 }) do
+        member:wait_output(KEPT_OUT)
+        assert.matches(KEPT_OUT, member:eval("node:status().cluster.problem"))
+      end
+      assert.is_true(m1:eval("node:map('m'):set('k', 'after')"))
+      assert.is_nil((m3:eval("node:barrier(1)")))
+      assert.is_true(m3:eval("node:status().cluster.last") < last)
+      restart(m3, NEW)
+      m3:wait_for("node:barrier(1) and node:map('m'):get('k') == 'after'", 30)
+      assert.is_nil((m1:eval("node:status().cluster.problem")))
+    end)
+
+    releases.one("HOLT_PREVIOUS", "follows a majority of such members, which drops the rise", function(OLD)
+      local m1, m2, m3 = start_three()
+      m2:pause()
+      m3:pause()
+      assert.equal("timeout", m1:eval([[
+        local core, last = require "holt.core", node:status().cluster.last
+        core.cluster_lift_hold(node)
+        assert(node:status().cluster.last > last)
+        return select(2, node:barrier(0.05)).code]]))
+      restart(m3, OLD)
+      m1:wait_output(KEPT_OUT)
+      restart(m2, OLD)
+      m1:wait_for("node:map('m'):set('k', 'after', { timeout = 1 })", 30)
+      assert.equal(HELD, m1:eval("node:status().cluster.version"))
+      assert.is_nil((m1:eval("node:status().cluster.problem")))
+      m1:wait_for("node:transfer('m1') and node:map('m'):set('k', 'led')", 30)
+    end)
+  end)
+
+  releases.one("HOLT_PREVIOUS", "leaves the previous release as a client and outside the cluster after the lift", function(OLD)
+    local source = "node = require('holt').node { cluster = { members = 1 } } node:serve('f', math.abs)"
+    local member = test.start({ name = "m", script = source })
+    member:wait_for("node:status().cluster.version == " .. NEWEST)
+    test.executable = OLD
+    local function start(name, given)
+      local script = ("holt = require 'holt' node = holt.node { %s }"):format(given)
+      return test.start({ name = name, script = script, connect = { member }, listen = false })
+    end
+    start("joiner", "cluster = { members = 1 }"):wait_output("knows version 5; update its holt")
+    start("plain", ""):wait_for("node:call('f', -2) == 2")
+    local client = start("client", "cluster = { client = true }")
+    client:eval("lock = assert(node:lock('door'))")
+    member:eval("require('holt').go(function() lock = assert(node:lock('door', { wait = 60 })) end)")
+    member:wait_for("next(node.doors.door.waiting) ~= nil")
+    client:eval("assert(lock:close()) lock = nil holt.go(function() lock = assert(node:lock('door', { wait = 60 })) end)")
+    member:wait_for("lock ~= nil")
+    assert.is_true(client:eval("lock == nil"))
+    member:eval("assert(lock:close())")
+    client:wait_for("lock ~= nil")
+  end)
+
   releases.one("HOLT_PREVIOUS", "is not needed for the way back while an older member remains", function(OLD, NEW)
     local function start(name, connect)
       local script = "node = require('holt').node { cluster = { members = 2 } }"

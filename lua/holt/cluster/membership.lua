@@ -128,6 +128,8 @@ local function change_member(self, method, change, name, timeout)
   if not ok and err.code == "not_found" then
     local names = lists.pluck(self:members() or {}, "name")
     return errors.fail("not_found", ("%s: no member is named '%s'; there are: %s"):format(method, name, table.concat(names, ", ")))
+  elseif not ok and err.code == "denied" then
+    return errors.fail("denied", ("%s: the certificate of node '%s' does not allow 'write >'; ask at a voter"):format(method, self.name))
   end
   return ok, err
 end

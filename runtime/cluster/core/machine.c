@@ -225,6 +225,11 @@ struct holt_buf holt__entry_command(struct holt_buf entry) {
   return head < entry.len ? holt_buf(entry.data + head, entry.len - head) : holt_buf(NULL, 0);
 }
 
+uint8_t holt__entry_version(const struct holt_raft_entry *entry) {
+  bool is_rise = entry->type == HOLT_RAFT_COMMAND && entry->len >= 2 && entry->data[0] == HOLT__ENTRY_VERSION;
+  return is_rise ? entry->data[1] : 0;
+}
+
 static void operate_relayed(struct holt__machine *machine, uint64_t index, struct holt_reader *in,
                             struct holt__applied *applied) {
   struct named named = {.sessions = &machine->roster.sessions, .client = holt_read_u64(in)};

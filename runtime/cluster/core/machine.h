@@ -65,6 +65,8 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
                          struct holt__applied *applied);
 /* The command of an entry OPERATION or RELAYED; empty for another entry. */
 struct holt_buf holt__entry_command(struct holt_buf entry);
+/* The version to which the entry raises the cluster; 0: it is an entry of another kind. */
+uint8_t holt__entry_version(const struct holt_raft_entry *entry);
 /* A snapshot holds the state after the entry that `meta` names. */
 void holt__machine_stand(struct holt__machine *machine, const struct holt_raft_snapshot *meta);
 /* What an entry says that labels a member, behind its first byte. False: it makes no sense. */

@@ -182,7 +182,7 @@ void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   }
   if (holt__disk_problem(c, out, cap)) return;
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (holt__diagnose_neighbour(c, next, &err) == 0) continue;
+    if (holt__diagnose_neighbour(c, next, &err) == 0 && holt__outdated_check(c, next, &err) == 0) continue;
     snprintf(out, cap, "%s", err.message);
     return;
   }

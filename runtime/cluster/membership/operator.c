@@ -101,9 +101,11 @@ static void work_on_transfer(struct holt_cluster *c) {
   bool is_done = m->successor.id ? c->leader == m->successor.id : c->leader && c->leader != m->transfer_from;
   if (is_done || rc != 0) {
     holt__membership_answer(&m->transferring, rc);
-    return;
+  } else if (holt__rights_are_own_limited(c)) {
+    holt__membership_answer(&m->transferring, HOLT_EDENIED);
+  } else {
+    holt__leadership_transfer(c, m->successor.id);
   }
-  holt__leadership_transfer(c, m->successor.id);
 }
 
 static void work_on_removal(struct holt_cluster *c) {
@@ -114,6 +116,8 @@ static void work_on_removal(struct holt_cluster *c) {
     holt__membership_answer(&m->removing, rc);
   } else if (holt_cluster_is_leader(c)) {
     holt__change_remove(c, m->to_remove.id);
+  } else if (m->to_remove.id != c->self && holt__rights_are_own_limited(c)) {
+    holt__membership_answer(&m->removing, HOLT_EDENIED);
   } else {
     holt__removal_ask(c, m->to_remove.id);
   }

@@ -44,7 +44,7 @@ void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next)
 void holt__lane_send(void *arg, const struct holt_raft_message *message, struct holt_buf bytes) {
   struct holt_cluster *c = arg;
   struct holt__neighbour *to = holt__neighbour_by_id(c, message->to);
-  if (!to) return;
+  if (!to || !holt__outdated_allow_send(c, to, message->type)) return;
   if (waits_its_turn(message->type)) {
     /* News of a commit goes with the next write of the caller that waited for it. */
     bool may_wait = message->type == HOLT_RAFT_APPEND && message->count == 0 && !holt_env_is_held(c->env);
@@ -75,9 +75,10 @@ static void note_pulse(struct holt_cluster *c, struct holt__neighbour *from, str
 void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct holt_buf bytes) {
   if (c->is_closed || !c->raft || c->state == STATE_FAILED) return;
   if (!holt__rights_allow_raft(c, link, bytes)) return;
-  if (bytes.len > 0 && is_pulse(bytes.data[0])) {
-    struct holt__neighbour *from = holt__neighbour_by_link(c, link);
-    if (from) note_pulse(c, from, bytes);
+  struct holt__neighbour *from = holt__neighbour_by_link(c, link);
+  if (from && bytes.len > 0) {
+    if (!holt__outdated_allow_receive(c, from, bytes.data[0])) return;
+    if (is_pulse(bytes.data[0])) note_pulse(c, from, bytes);
   }
   holt_raft_driver_receive(&c->driver, bytes, holt__cluster_now(c));
   holt__cluster_after(c);

@@ -35,6 +35,12 @@ enum holt__purpose {
   HOLT__PURPOSE_OTHER_NAME, /* The dial was meant for a node of another name. */
 };
 
+/* How far the log has been searched for versions, and the newest one found. */
+struct holt__log_scan {
+  uint64_t cluster_id, index, term;
+  uint8_t version;
+};
+
 /* A linked node, of any cluster or of none. It is freed when its link goes down. */
 struct holt__neighbour {
   struct holt_list node;
@@ -63,6 +69,9 @@ struct holt__neighbour {
   uint8_t purpose;    /* enum holt__purpose, as it has said */
   bool is_misdialled; /* this member has dialled it in search of another node */
   bool is_stranger;   /* its cluster has dialled this node in search of another */
+  /* outdated.c */
+  struct holt__log_scan log_scan;
+  bool is_logged_as_outdated, is_refused_as_outdated;
   /* checkup.c */
   struct holt_diagnosis diagnosis;
   uint32_t sync_ms;
@@ -125,6 +134,8 @@ bool holt__invitation_explain(struct holt_cluster *c, const struct holt__neighbo
 
 /* Whether rules let the neighbour write every object: only then may it vote, and decide about members. */
 bool holt__rights_are_full(const struct holt__neighbour *next);
+/* Whether a neighbour has said that the rules of this node do not. */
+bool holt__rights_are_own_limited(const struct holt_cluster *c);
 /* Whether they let it into this cluster. If not, both sides have been told. */
 bool holt__rights_allow_join(struct holt_cluster *c, struct holt__neighbour *next);
 /* Whether the neighbour may send this message of the cluster. `rest` stands behind the kind. */
@@ -139,6 +150,15 @@ bool holt__rights_allow_entry(const struct holt_cluster *c, const struct holt__n
 /* Whether it may send this message of the raft. A proposal that touches what the neighbour may not write is
  * answered HOLT_EDENIED. */
 bool holt__rights_allow_raft(struct holt_cluster *c, struct holt_link *link, struct holt_buf message);
+
+/* --- outdated.c ---------------------------------------------------------------------------------------- */
+
+/* Whether a message of the raft of this type may go to the neighbour, or be taken from it. */
+bool holt__outdated_allow_send(const struct holt_cluster *c, struct holt__neighbour *to, uint8_t type);
+bool holt__outdated_allow_receive(const struct holt_cluster *c, struct holt__neighbour *from, uint8_t type);
+/* HOLT_EVERSION, with a sentence: the neighbour is a member that is kept out. */
+int holt__outdated_check(const struct holt_cluster *c, struct holt__neighbour *next, struct holt_err *err);
+void holt__outdated_tick(struct holt_cluster *c);
 
 /* --- lane.c -------------------------------------------------------------------------------------------- */
 

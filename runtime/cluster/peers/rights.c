@@ -23,6 +23,13 @@ bool holt__rights_are_full(const struct holt__neighbour *next) {
   return holt_link_may_all(next->link, HOLT_MAY_WRITE);
 }
 
+bool holt__rights_are_own_limited(const struct holt_cluster *c) {
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (next->bars_us && holt__neighbour_is_ours(c, next)) return true;
+  }
+  return false;
+}
+
 /* The handshake has refused an instance only if it said there that it is a member. */
 static int check_joiner(const struct holt_cluster *c, struct holt_link *link, struct holt_err *err) {
   size_t len = strlen(c->name);

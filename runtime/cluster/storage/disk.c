@@ -154,10 +154,8 @@ static void on_saved(void *arg, uint64_t seq, int status) {
 static uint8_t version_in(const struct holt_cluster *c, const struct holt_raft_persist *persist) {
   uint8_t version = holt_collections_version(c->machine.collections);
   for (size_t i = 0; i < persist->count; i++) {
-    const struct holt_raft_entry *entry = &persist->entries[i];
-    bool is_rise =
-        entry->type == HOLT_RAFT_COMMAND && entry->len >= 2 && entry->data[0] == HOLT__ENTRY_VERSION;
-    if (is_rise && entry->data[1] > version) version = entry->data[1];
+    uint8_t of_entry = holt__entry_version(&persist->entries[i]);
+    if (of_entry > version) version = of_entry;
   }
   return version;
 }
