@@ -49,8 +49,9 @@ struct holt_node {
   unsigned busy_looks; /* at which nothing but acknowledgements was missing */
   bool has_warned;     /* that the cluster is open to the network */
   bool is_closing, is_closed;
-  bool has_drawn_name; /* the name was generated for this start */
-  bool needs_nothing;  /* neighbours need not keep events for this node */
+  bool has_drawn_name;   /* the name was generated for this start */
+  bool has_implied_name; /* no name was given, and the certificate has one */
+  bool needs_nothing;    /* neighbours need not keep events for this node */
   uint64_t undelivered;
   char undelivered_to[HOLT_WHOM_MAX];
   struct holt_timer drain;
@@ -334,6 +335,7 @@ static int choose_name(struct holt_node *node, const char *given, struct holt_er
   bool is_given = given != NULL && *given != '\0';
   const char *name = is_given || identity == NULL ? given : identity->names;
   node->has_drawn_name = !is_given && identity == NULL;
+  node->has_implied_name = !is_given && identity != NULL;
   if (node->has_drawn_name) {
     snprintf(node->name, sizeof node->name, "node-%08x", (unsigned)(holt_env_random(node->env) >> 32));
     return 0;
@@ -412,7 +414,8 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   cluster.is_node_named = !node->has_drawn_name;
   /* The nodes of the transport "memory" share a process, so none can crash and leave its vote behind. */
   bool is_in_process = strcmp(node->transport->ops->name, "memory") == 0;
-  if (cluster.is_node_named || is_in_process) cluster.may_be_one_off = false;
+  bool has_chosen_name = cluster.is_node_named && !node->has_implied_name;
+  if (has_chosen_name || is_in_process) cluster.may_be_one_off = false;
   cluster.address = config->advertise;
   node->has_address = *config->advertise != '\0';
   int rc =

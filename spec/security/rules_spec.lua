@@ -95,6 +95,40 @@ describe("a node whose certificate has rules", function()
     assert.is_true(clerk:eval([[return (node:map("stock"):destroy())]]))
   end)
 
+  it("is told that it may not lift a hold, remove a member or move the lead", function()
+    local hub = start("hub", { cluster = "hold_version = true, cluster = { name = 'shop', members = 1 }" })
+    local viewer = start("viewer", {
+      cluster = ("cluster = { name = 'shop', join = { %q } }"):format(hub:address()),
+      rules = { "--allow", "join shop" },
+    })
+    viewer:eval("assert(node:ready(20))", 30)
+    for _, call in ipairs { "lift_hold({ timeout = 3 })", "remove_member('hub', { timeout = 3 })", "transfer(nil, { timeout = 3 })" } do
+      local code, message = viewer:eval("return fails(node:" .. call .. ")")
+      assert.equal("denied", code, call)
+      assert.matches("node 'viewer' does not allow 'write >'", message, 1, true)
+    end
+    assert.is_true(viewer:eval("node:leave()"))
+  end)
+
+  it("warns if only its certificate keeps it from being a one-off script without a vote", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local source = [[
+      local node = require("holt").node { cluster = { name = "shop", join = { %q }, voter = %s } }
+      assert(node:ready(20))
+      print("role " .. node:role())
+      node:close()
+    ]]
+    local function run(name, voter, ...)
+      local script = nodes.write(name .. ".lua", source:format(hub:address(), voter))
+      local program = nodes.holt("run", script, "--keys=" .. keys("issue", name, "--dir", folder, ...))
+      assert.equal(0, program:wait(), program:output())
+      return program:output():match("role (%a+)"), program:output():find("as a voter under the name of its certificate") ~= nil
+    end
+    assert.same({ "follower", true }, { run("once", nil) })
+    assert.same({ "follower", false }, { run("lasting", true) })
+    assert.same({ "learner", false }, { run("viewer", nil, "--allow", "join shop") })
+  end)
+
   it("waits for items only of the queues that it may write", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local clerk = start("clerk", {

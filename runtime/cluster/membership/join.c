@@ -83,7 +83,7 @@ static void report_admission(struct holt_cluster *c) {
              "%s: joins the cluster '%s' with the id %016llx, because %s", c->node_name, c->name,
              (unsigned long long)c->cluster_id, m->invitation);
   m->invited_to = 0;
-  if (c->is_one_off) holt__one_off_report(c);
+  holt__one_off_report(c);
 }
 
 /* Until the leader has let it in it takes no part, and is free to look for another cluster. */

@@ -69,7 +69,7 @@ enum { HOLT__ONE_OFF_PRIORITY = 10 };
 
 /* Whether this empty node would join as a one-off script. */
 bool holt__one_off_applies(const struct holt_cluster *c);
-/* This node is admitted as one. */
+/* This node is admitted: warn if it is one, or would be one without its certificate. */
 void holt__one_off_report(const struct holt_cluster *c);
 /* At the leader: remove a one-off script that has fallen silent. */
 void holt__one_off_tick(struct holt_cluster *c);

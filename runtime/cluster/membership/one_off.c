@@ -2,9 +2,11 @@
  *
  * - A one-off script joins a cluster that exists, and has no data folder, no given name and no address. It
  *   can never return under its id, and no node can take its place by name.
- * - It asks to be a learner that cannot lead, and yet has the highest priority. With its drawn name and its
- *   empty address that marks it in the log, in a form that every release reads, so each later leader
- *   recognises it.
+ * - The name of a certificate counts as given: a node that starts with it takes the place of its predecessor.
+ *   If a node has nothing else of the three, it votes, and warns.
+ * - A one-off script asks to be a learner that cannot lead, and yet has the highest priority. With its drawn
+ * name and its empty address that marks it in the log, in a form that every release reads, so each later
+ * leader recognises it.
  * - It is silent for client_timeout: the leader removes it. If it is alive, it joins again.
  * - The cluster has its greatest number of members: an election time-out of silence is enough. */
 #include <string.h>
@@ -13,17 +15,27 @@
 #include "cluster/membership/membership_impl.h"
 #include "link/role.h"
 
-bool holt__one_off_applies(const struct holt_cluster *c) {
+static bool looks_short_lived(const struct holt_cluster *c) {
   bool has_address = c->address[0] != '\0' || holt_links_is_listening(c->links);
   return c->config.may_be_one_off && !c->dir && !has_address;
 }
 
+bool holt__one_off_applies(const struct holt_cluster *c) {
+  return looks_short_lived(c) && !c->config.is_node_named;
+}
+
 void holt__one_off_report(const struct holt_cluster *c) {
   if (!c->config.is_voter) return;
-  holt_log(HOLT_LOG_WARN,
-           "%s: joins the cluster '%s' without a vote, because it has no data folder, name or listening "
-           "address; set cluster.voter to false to agree, or to true to vote",
-           c->node_name, c->name);
+  if (c->is_one_off)
+    holt_log(HOLT_LOG_WARN,
+             "%s: joins the cluster '%s' without a vote, because it has no data folder, name or listening "
+             "address; set cluster.voter to false to agree, or to true to vote",
+             c->node_name, c->name);
+  else if (looks_short_lived(c) && !holt__rights_are_own_limited(c))
+    holt_log(HOLT_LOG_WARN,
+             "%s: joins the cluster '%s' as a voter under the name of its certificate, and stays one if it "
+             "crashes; set cluster.voter to true to agree, or to false for a one-off script",
+             c->node_name, c->name);
 }
 
 /* Whether the name has the form that node/node.c draws: "node-" and eight hexadecimal digits. */
