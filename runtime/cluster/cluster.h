@@ -280,6 +280,8 @@ void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_statu
 struct holt_diagnosis holt_cluster_health(const struct holt_cluster *cluster);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
+/* How often this client has gone on with a cluster of another history. Earlier tickets are void there. */
+uint32_t holt_cluster_replacements(const struct holt_cluster *cluster);
 /* The ids of members are odd, and those of clients even. */
 bool holt_cluster_is_client_id(uint64_t id);
 /* A restored or recovered cluster keeps the upper half of the id of the cluster whose state it has. */

@@ -289,6 +289,8 @@ uint8_t holt_command_kind(struct holt_buf command);
 uint8_t holt_command_version(struct holt_buf command);
 /* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */
 bool holt_command_records_work(struct holt_buf command);
+/* Whether it renews or releases a place of a semaphore by its ticket. */
+bool holt_command_has_ticket(struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
 /* The names of the objects that a command touches, until `each` returns false. HOLT_EINVAL: no command. */

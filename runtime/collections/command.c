@@ -274,6 +274,20 @@ bool holt_command_records_work(struct holt_buf command) {
   return false;
 }
 
+bool holt_command_has_ticket(struct holt_buf command) {
+  struct holt__command_view view;
+  struct holt__condition condition;
+  if (holt__command_view(&view, command) != 0) return false;
+  for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
+  holt__ops_begin(&view);
+  for (uint32_t i = 0; i < view.op_count; i++) {
+    struct holt__op op;
+    holt__op_next(&view, &op);
+    if (op.op == HOLT_OP_RENEW || op.op == HOLT_OP_RELEASE || op.op == HOLT_OP_KEEP_WAITING) return true;
+  }
+  return false;
+}
+
 /* --- Answers ------------------------------------------------------------------------------------------- */
 
 /* type u8; DONE: results u32, each {flags u8, [revision u64, value u32 + bytes]}; CONFLICT: at u32;

@@ -139,6 +139,40 @@ describe("dead waiters", function()
   end)
 end)
 
+describe("a holder whose ticket a new cluster has given to another", function()
+  for _, case in ipairs {
+    { name = "does not renew that lock", ttl = 300 },
+    { name = "does not send a waiting renewal", ttl = 30, pause = 10 },
+    { name = "does not release that lock", ttl = 300, after = "closed = lock:close()" },
+    { name = "does not send a waiting release", ttl = 300, before = "holt.go(function() closed = lock:close { timeout = 60 } end)" },
+  } do
+    test.sim(case.name, options { nodes = 1, clients = 1, data = false, seeds = 1, options = { cluster = { members = 1 } } }, function(s)
+      s:ready()
+      s:eval("n1", "for i = 1, 100 do turns:push(i) end")
+      local ticket = s:eval("c1", "lock = assert(node:lock('door', { ttl = ... })) return lock.fence", case.ttl)
+      s:cut("c1")
+      s:crash("n1")
+      s:restart("n1")
+      s:eval("n1", [[
+        assert(take()):close()
+        repeat
+          local _, _, revision = node:map("probe"):set("k", 1, { with_revision = true })
+        until revision >= ... - 1
+        lock = assert(node:lock("door", { ttl = 600 }))
+      ]], ticket)
+      assert.equal(ticket, s:eval("n1", "lock.fence"))
+      s:run(case.pause or 5)
+      s:eval("c1", case.before or "return")
+      s:heal()
+      s:wait_until("the client is served", function() return s:eval("c1", "node:status().cluster.via ~= nil") end)
+      s:eval("c1", case.after or "return")
+      s:run(case.ttl / 3 + 1)
+      assert.is_false(s:eval("c1", "lock:is_held() or closed == true"))
+      assert.is_true(s:eval("n1", "lock:close()"))
+    end)
+  end
+end)
+
 describe("a live waiter", function()
   for what, hinder in pairs {
     ["is paused"] = function(s, name) s:pause(name, 5 * TTL) end,

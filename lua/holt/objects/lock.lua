@@ -173,10 +173,15 @@ local function let_go(hold, timeout)
   local left = math.max(0, lease.ends - core.now()) -- then the lease expires
   finish(lease)
   local _ <close> = defer(leave, lease.door)
+  if lease.renewal:is_replaced() then -- Its ticket may belong to another holder.
+    return false
+  end
   local if_raised <close> = defer(function() release_later(lease.door, lease.ticket) end) -- Nothing can wait in coroutine.close.
   local is_released, err = release(lease.door, lease.ticket, math.min(left, timeout or lease.door.timeout))
   if_raised:dismiss()
-  if err then
+  if err and lease.renewal:is_replaced() then
+    return false
+  elseif err then
     return nil, err
   end
   return is_released
@@ -311,6 +316,9 @@ local function watch(lease)
   if not lease.is_over then
     finish(lease)
     leave(lease.door)
+    if lease.renewal:is_replaced() then
+      lease.why_lost = "a new cluster has replaced the one that gave it"
+    end
     for hold in pairs(lease.holds) do
       tell_lost(hold, "timeout", lease.why_lost or ("the cluster did not renew it within %g s"):format(lease.ttl))
     end
@@ -322,7 +330,8 @@ local function confirm(lease)
   if lease.is_over then
     return
   end
-  local is_held = object.change(lease.door, "lock", OP.renew, nil, { numbers = { lease.ticket, ms(lease.ttl) } })
+  local is_held = not lease.renewal:is_replaced()
+    and object.change(lease.door, "lock", OP.renew, nil, { numbers = { lease.ticket, ms(lease.ttl) } })
   if is_held == false then
     lease.ends, lease.why_lost = core.now(), "it was destroyed"
     lease.ending:open()
@@ -464,7 +473,8 @@ local function claim(door, ticket, asked, deadline, opts, place)
   while not opts.is_over do
     local pause = LOOK
     gate:shut()
-    local state = waiter:needs_lease() and rejoin(door, waiter, deadline, opts, place) or "waiting"
+    local must_rejoin = waiter:needs_lease() and not is_replaced(door.node, origin)
+    local state = must_rejoin and rejoin(door, waiter, deadline, opts, place) or "waiting"
     if is_replaced(door.node, origin) then
       is_gone = true
     elseif state == "refused" then

@@ -425,6 +425,9 @@ function Renewal:start(holder, milliseconds, number, fence) end
 ---@return boolean is_refused The cluster has said that the lease is lost.
 function Renewal:stop() end
 
+---@return boolean is_replaced A new cluster has replaced the one that gave the lock's ticket.
+function Renewal:is_replaced() end
+
 ---@param time number No renewal is sent after it.
 function Renewal:set_deadline(time) end
 

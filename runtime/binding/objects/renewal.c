@@ -9,6 +9,7 @@
  * - Until it is done it is urgent work, for which the loop gets further turns between two C calls of Lua.
  * - It fails: it is submitted again, ten times in each third.
  * - It is refused, or `ends` has come: the renewal stops, and opens its gate.
+ * - A new cluster has replaced the one that gave a lock's ticket: the same.
  * - The deadline that Lua may set has passed: nothing is submitted, unless Lua moves it before `ends`.
  * - `is_over` is true: the renewal stops. */
 #include "binding/binding.h"
@@ -33,6 +34,7 @@ struct renewal {
   bool is_refused;
   bool is_counted; /* among the leases of a client */
   uint8_t op;
+  uint32_t replacements; /* of the cluster, when this renewal was made */
   struct holt_op_args args;
   double length, asked; /* seconds: of a lease; when the request was sent */
   double deadline;      /* No renewal is sent after this time; 0 means no limit. */
@@ -75,6 +77,16 @@ static bool is_over(const struct renewal *renewal) {
 }
 
 /* --- In the loop --------------------------------------------------------------------------------------- */
+
+static uint32_t count_replacements(const struct renewal *renewal) {
+  struct holt_cluster *cluster = holt__open_cluster(renewal->object->node, NULL);
+  return cluster != NULL ? holt_cluster_replacements(cluster) : renewal->replacements;
+}
+
+/* The renewal of a lock serves one ticket for all its life. */
+static bool is_replaced(const struct renewal *renewal) {
+  return renewal->op != HOLT_OP_EXTEND && count_replacements(renewal) != renewal->replacements;
+}
 
 static void count_lease(struct renewal *renewal, bool is_held) {
   struct holt_node *node = renewal->object->node->node;
@@ -133,7 +145,7 @@ static void on_timer(void *arg) {
   double now = now_of(renewal), ends = get_ends(renewal);
   if (is_over(renewal)) {
     stop(renewal);
-  } else if (!(now < ends)) {
+  } else if (!(now < ends) || is_replaced(renewal)) {
     lose(renewal);
   } else if (cluster != NULL && renewal->is_open && holt_cluster_committed(cluster, &renewal->request)) {
     prolong(renewal);
@@ -193,6 +205,12 @@ static int l_stop(lua_State *L) {
   return 1;
 }
 
+/* renewal:is_replaced() -> whether a new cluster has replaced the one that gave the ticket */
+static int l_is_replaced(lua_State *L) {
+  lua_pushboolean(L, is_replaced(check_renewal(L)));
+  return 1;
+}
+
 /* renewal:set_deadline(time) */
 static int l_set_deadline(lua_State *L) {
   struct renewal *renewal = check_renewal(L);
@@ -210,8 +228,11 @@ static int l_gc(lua_State *L) {
 }
 
 static void push_metatable(lua_State *L) {
-  static const luaL_Reg methods[] = {
-      {"start", l_start}, {"stop", l_stop}, {"set_deadline", l_set_deadline}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"start", l_start},
+                                     {"stop", l_stop},
+                                     {"is_replaced", l_is_replaced},
+                                     {"set_deadline", l_set_deadline},
+                                     {NULL, NULL}};
   if (!luaL_newmetatable(L, RENEWAL_TYPE)) return;
   holt_lua_set_finalizer(L, l_gc);
   lua_newtable(L);
@@ -243,6 +264,7 @@ static int l_renewal(lua_State *L) {
   holt_timer_init(&renewal->timer, holt_script_env(object->node->script), on_timer, renewal);
   holt_list_init(&renewal->urgent.node);
   renewal->object = object;
+  renewal->replacements = count_replacements(renewal);
   object->refs++;
   return 1;
 }

@@ -54,9 +54,10 @@ struct holt_cluster {
   enum holt__state state; /* only holt__cluster_move changes it */
   uint64_t self, cluster_id;
   struct holt__identity identity;
-  bool is_joined;      /* the log has given this node its final role */
-  bool is_one_off;     /* it has asked to join as a one-off script, see membership/one_off.c */
-  uint64_t closing_ms; /* when this node began to close; 0: it is not closing */
+  bool is_joined;        /* the log has given this node its final role */
+  bool is_one_off;       /* it has asked to join as a one-off script, see membership/one_off.c */
+  uint32_t replacements; /* see holt_cluster_replace */
+  uint64_t closing_ms;   /* when this node began to close; 0: it is not closing */
   bool is_closed;
 
   struct holt_raft *raft; /* NULL while there is no cluster */

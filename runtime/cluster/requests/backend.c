@@ -16,6 +16,22 @@ void holt_cluster_renew(struct holt_cluster *c, uint64_t id) {
   holt_cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", 0);
 }
 
+void holt_cluster_replace(struct holt_cluster *c) {
+  struct holt_list *unsent = &c->requests->unsent, *at = unsent->next;
+  c->replacements++;
+  while (at != unsent) {
+    struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
+    at = at->next;
+    if (!holt_command_has_ticket(holt_buf(op->command + 1, op->len - 1))) continue;
+    holt__op_end(c, op, op->tries_open > 0 ? HOLT_EUNKNOWN : HOLT_EEXPIRED, holt_buf(NULL, 0));
+    at = unsent->next; /* The callback may have changed the list. */
+  }
+}
+
+uint32_t holt_cluster_replacements(const struct holt_cluster *c) {
+  return c->replacements;
+}
+
 bool holt_cluster_has_unsent(const struct holt_cluster *c) {
   return !holt_list_is_empty(&c->requests->unsent);
 }
