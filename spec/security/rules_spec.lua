@@ -95,7 +95,7 @@ describe("a node whose certificate has rules", function()
     assert.is_true(clerk:eval([[return (node:map("stock"):destroy())]]))
   end)
 
-  it("is told that it may not lift a hold, remove a member or move the lead", function()
+  it("is told that it may not lift a hold, remove a member or move the lead #slow", function()
     local hub = start("hub", { cluster = "hold_version = true, cluster = { name = 'shop', members = 1 }" })
     local viewer = start("viewer", {
       cluster = ("cluster = { name = 'shop', join = { %q } }"):format(hub:address()),
@@ -110,7 +110,7 @@ describe("a node whose certificate has rules", function()
     assert.is_true(viewer:eval("node:leave()"))
   end)
 
-  it("warns if only its certificate keeps it from being a one-off script without a vote", function()
+  it("warns if only its certificate keeps it from being a one-off script without a vote #slow", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local source = [[
       local node = require("holt").node { cluster = { name = "shop", join = { %q }, voter = %s } }
