@@ -219,7 +219,7 @@ end
 
 -- The flush brings the subscriptions of the peers, and makes those that are starting keep events for their later handlers.
 local function await_peers(node, count, timeout)
-  if node.cluster_settings.is_client and count > 1 then
+  if node.backend.has_one_link and count > 1 then
     local text = "node:ready: a client has one link, so it cannot wait for %d peers; give peers = 1, which covers all nodes behind it"
     return errors.fail("unsupported", text:format(count))
   end
