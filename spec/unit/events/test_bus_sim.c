@@ -12,12 +12,6 @@ static unsigned seeds(void) {
   return text == NULL ? 3000 : (unsigned)atoi(text);
 }
 
-/* The quick tier runs one seed of each kind. The slow tier also runs the tests that choose their own seeds.
- */
-static void skip_if_quick(void) {
-  if (seeds() == 1) skip();
-}
-
 static void run_or_fail(const struct holt_bus_sim_config *config, struct holt_bus_sim_result *result) {
   char line[300];
   holt_bus_sim_run(config, result);
@@ -134,9 +128,8 @@ static void rare_seeds_keep_them_too(void **state) {
   }
 }
 
-static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
+static void slow_rare_seeds_of_a_fleet_keep_them_too(void **state) {
   (void)state;
-  skip_if_quick();
   static const struct {
     uint64_t seed;
     enum kind kind;
@@ -157,9 +150,8 @@ static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
   }
 }
 
-static void two_hundred_nodes_with_flapping_links_converge(void **state) {
+static void slow_two_hundred_nodes_with_flapping_links_converge(void **state) {
   (void)state;
-  skip_if_quick();
   unsigned count = seeds() / 600 + 1;
   for (uint64_t seed = 1; seed <= count; seed++) {
     struct holt_bus_sim_config config = holt_bus_sim_draw_large(seed);
@@ -171,9 +163,8 @@ static void two_hundred_nodes_with_flapping_links_converge(void **state) {
   }
 }
 
-static void every_seeded_bug_of_interest_is_noticed(void **state) {
+static void slow_every_seeded_bug_of_interest_is_noticed(void **state) {
   (void)state;
-  skip_if_quick();
   for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = 0;
@@ -188,9 +179,8 @@ static void every_seeded_bug_of_interest_is_noticed(void **state) {
   }
 }
 
-static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
+static void slow_every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
   (void)state;
-  skip_if_quick();
   for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = 0;
@@ -230,12 +220,12 @@ static void two_seeds_give_two_runs(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(one_seed_gives_one_run),
-      cmocka_unit_test(every_seeded_bug_of_interest_is_noticed),
-      cmocka_unit_test(every_seeded_bug_of_stops_and_moves_is_noticed),
+      cmocka_unit_test(slow_every_seeded_bug_of_interest_is_noticed),
+      cmocka_unit_test(slow_every_seeded_bug_of_stops_and_moves_is_noticed),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(rare_seeds_keep_them_too),
-      cmocka_unit_test(rare_seeds_of_a_fleet_keep_them_too),
-      cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
+      cmocka_unit_test(slow_rare_seeds_of_a_fleet_keep_them_too),
+      cmocka_unit_test(slow_two_hundred_nodes_with_flapping_links_converge),
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),
       cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_orderly_changes),
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults),
@@ -244,5 +234,7 @@ int main(void) {
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_with_slow_starts_and_faults),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
+  /* These choose their own seeds, so only the slow tier runs them. */
+  if (seeds() == 1) cmocka_set_skip_filter("slow_*");
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
