@@ -168,6 +168,9 @@ local function watch_renewals()
       set_deadline = function(_, time)
         own:set_deadline(time)
       end,
+      is_replaced = function()
+        return own:is_replaced()
+      end,
       stop = function()
         if job then
           tell("job", names[job.queue], "extended", job.number, job.fence, job.ends)
