@@ -197,7 +197,9 @@ local function call_quietly(listener, tell, ...)
     invoke.log_failure(listener.record, problem)
   elseif outcome == "raised" then
     records.count_error(listener.record, problem.value)
-    local report = invoke.announce(problem, ("handler of '%s'"):format(listener.name))
+    local report = invoke.announce(problem, ("handler of '%s'"):format(listener.name), function()
+      return false, listener.name == "dropped"
+    end)
     tell("a %s raised an error itself: %s\n%s", report.what, core.error_text(problem.value), problem.traceback)
   end
 end

@@ -92,7 +92,7 @@ end
 ---@field what string The handler, in words.
 ---@field error? holt.Error What the listeners of `error` get.
 ---@field is_heard? boolean A listener of `error` has got it.
----@field is_contained? boolean The listener is one of a journal or a connector, so the error has not reached the node.
+---@field is_contained? boolean It has not reached the node: a journal or a connector has told it, or `dropped` had no peer.
 ---@field is_joined? boolean A caller gets it, such as a task that joins, and so it is neither an event nor logged.
 
 local observers = {} ---@type fun(report: holt.Report)[]
