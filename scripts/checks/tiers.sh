@@ -40,6 +40,8 @@ slow=(
   'spec/workflow/workflow_(operations|orphans|overdraft|generated|planted|races)_spec.lua'
   'spec/kit/(addresses|waits_and_cuts)_spec.lua'
   'spec/cluster/lock_waiters_spec.lua' 'spec/compat/locks_upgrade_spec.lua'
+  'spec/journal/(journal_fork|journal_keep|settings)_spec.lua' 'spec/cluster/state_spec.lua' 'spec/http/api_operations_spec.lua'
+  'spec/workflow/workflow_steering_spec.lua' 'spec/security/tokens_spec.lua' 'spec/clients/offline_copy_spec.lua'
   'spec/compat/formats_spec.lua' 'spec/model/model_spec.lua' 'spec/cli/deploy_spec.lua' 'spec/http/api_transport_spec.lua'
   'spec/workflow/workflow_(branches|children|each|missing|promises)_spec.lua' 'spec/journal/journal_keep_model_spec.lua'
   'spec/security/(keys|producers|remote_verbs)_spec.lua' 'spec/collections/(held|job_slips)_spec.lua' 'examples/gateway/gateway_sim_spec.lua'
