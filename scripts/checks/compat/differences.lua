@@ -20,6 +20,8 @@ return {
     reason = "a corrected wrong result: a table without fields of its own is sent as its __pairs shows it, and not as empty" },
   { spec = "mqtt, idle: sigterm", failure = "nil value (local 'err')", reason = MQTT_MOCK },
   { spec = "mqtt, busy: sigterm", failure = "nil value (local 'err')", reason = MQTT_MOCK },
+  { spec = "has a model for each row, or a reason", failure = "[object_lift_hold]",
+    reason = "a private name: the table of operations has a row for lifting a hold" },
   { spec = "a data directory whose identity is of a newer version", failure = "(layout 7, this program knows up to 3)",
     reason = "a reworded message: it names the newest layout" },
 }
