@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "cluster/drive.h"
 
-/* The name of the workflow whose runs are the jobs of this queue (lua/holt/workflow/store.lua), or no bytes.
+/* The name of the workflow whose runs are the jobs of this queue (lua/holt/workflow/store/init.lua), or no bytes.
  */
 static struct holt_buf workflow_of(const char *queue) {
   static const char PREFIX[] = "workflow.";

@@ -1,6 +1,6 @@
 /* workflow.h - what the machine knows of workflows: the names of their objects, and their ended runs.
  *
- * lua/holt/workflow/store.lua describes the layout. */
+ * lua/holt/workflow/store/init.lua describes the layout. */
 #ifndef HOLT_COLLECTIONS_WORKFLOW_H
 #define HOLT_COLLECTIONS_WORKFLOW_H
 

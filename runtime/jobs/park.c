@@ -6,7 +6,7 @@
 #include "base/rand.h"
 #include "jobs/admission.h"
 
-static const char MISFIT[] = "waits for code that fits: "; /* As in lua/holt/workflow/fit.lua. */
+static const char MISFIT[] = "waits for code that fits: "; /* As in lua/holt/workflow/deploy/fit.lua. */
 
 /* In place of a revision, the hold has this mark of the queue with its letter. A copy of the letter in
  * another queue, which anyone may import, has no power over the key. */

@@ -1,6 +1,6 @@
 /* reminder.c - a command that may leave a run of a workflow without its job or reply also puts a *reminder*:
  * a delayed job in the workflow's queue of replies. The one worker that gets it searches the open runs; see
- * lua/holt/workflow/orphans.lua. From version 5 on.
+ * lua/holt/workflow/store/orphans.lua. From version 5 on.
  *
  * The machine does this, so the remover needs no further right, no room in the quota, and may die at once.
  *

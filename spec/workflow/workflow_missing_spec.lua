@@ -49,7 +49,7 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
         scenario(SCRIPT, function(s, at)
           s:eval(at, "flow:start('r', 'late')")
           s:eval(at, removal:find("replies") and "replies:pause() holt.sleep(12)" or "holt.sleep(5)")
-          s:eval(at, "require('holt.workflow.orphans').collect = function() holt.sleep(1000) end assert(" .. removal .. ")")
+          s:eval(at, "require('holt.workflow.store.orphans').collect = function() holt.sleep(1000) end assert(" .. removal .. ")")
           s:crash(at)
           s:restart(at)
           s:ready()

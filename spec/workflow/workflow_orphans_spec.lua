@@ -3,7 +3,7 @@ local flows = require("spec.helper.flows")
 
 -- No node searches after its own removals, as if it had died. Each search of a worker prints a line.
 local SCRIPT = [[
-  local orphans = require("holt.workflow.orphans")
+  local orphans = require("holt.workflow.store.orphans")
   local collect = orphans.collect
   function orphans.note_removal() end
   function orphans.collect(...) did("search") return collect(...) end

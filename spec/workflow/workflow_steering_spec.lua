@@ -147,7 +147,7 @@ describe("steering", function()
           local after = table.concat(parts, ".")
           local page, err = flow:page { after = after, state = ({ done = "done", stuck = "stuck" })[parts[1] ] }
           assert(page or err.code == "invalid", after)
-          page, err = require("holt.workflow.selection").apply(flow.store, selection, { after = after })
+          page, err = require("holt.workflow.admin.selection").apply(flow.store, selection, { after = after })
           assert(page or err.code == "invalid", after)
         end]])
     end)

@@ -278,7 +278,7 @@ object.finish(Queue, "queue", "kind")
 local function report_removals(self)
   for _, method in ipairs({ "clear", "cancel", "pop", "destroy" }) do
     rawset(self, method, function(...)
-      return require("holt.workflow.orphans").after_removal(self.node, self.name, Queue[method](...))
+      return require("holt.workflow.store.orphans").after_removal(self.node, self.name, Queue[method](...))
     end)
   end
 end

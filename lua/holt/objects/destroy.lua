@@ -68,7 +68,7 @@ return function(node, request)
     core.object_close(box)
   end
   if kind == "queue" then
-    require("holt.workflow.orphans").after_removal(node, name, ok ~= nil, ok == nil and err or nil)
+    require("holt.workflow.store.orphans").after_removal(node, name, ok ~= nil, ok == nil and err or nil)
   end
   if ok == nil then
     return nil, err

@@ -207,7 +207,7 @@ function core.object_page(view, bytes) end
 ---@return any ...
 function core.unblockable(f, ...) end
 
----The same, with the hooks of holt.workflow.determinism.
+---The same, with the hooks of holt.workflow.engine.replay.determinism.
 ---@param hooks table
 ---@param f function
 ---@param ... any

@@ -1,13 +1,13 @@
 --- Workflows: `node:workflow(name, options, f)`, functions that outlast crashes, deploys and days of waiting. They are made of the
 -- public calls of queues, maps and transactions. store.lua has the data, replay.lua the `w` of a function, and worker.lua does its calls.
 -- @module holt.workflow
-local adoption = require("holt.workflow.adoption")
+local adoption = require("holt.workflow.deploy.adoption")
 local arguments = require("holt.util.arguments")
-local attempts = require("holt.workflow.attempts")
-local audit = require("holt.workflow.audit")
+local attempts = require("holt.workflow.engine.steps.attempts")
+local audit = require("holt.workflow.deploy.audit")
 local callable = require("holt.util.callable")
 local closing = require("holt.util.closing")
-local controls = require("holt.workflow.controls")
+local controls = require("holt.workflow.admin.controls")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
@@ -15,12 +15,12 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
 local records = require("holt.script.records")
-local replies = require("holt.workflow.replies")
+local replies = require("holt.workflow.engine.replies")
 local reserve = require("holt.jobs.reserve")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
-local view = require("holt.workflow.view")
+local view = require("holt.workflow.admin.view")
 local worker = require("holt.workflow.worker")
 
 local M = {}
@@ -50,7 +50,7 @@ local Workflow = { kind = "workflow" }
 Workflow.__index = Workflow
 
 tables.assign(Workflow, (require("holt.workflow.starting")))
-tables.assign(Workflow, require("holt.workflow.steering").methods)
+tables.assign(Workflow, require("holt.workflow.admin.steering").methods)
 tables.assign(Workflow, controls.methods)
 
 ---@return boolean|nil

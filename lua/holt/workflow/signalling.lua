@@ -1,13 +1,13 @@
 --- Sending a signal to a run, alone or in a transaction.
 -- @module holt.workflow.signalling
-local batches = require("holt.workflow.batches")
+local batches = require("holt.workflow.store.batches")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
-local inboxes = require("holt.workflow.inbox")
+local inboxes = require("holt.workflow.store.inbox")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local producer = require("holt.workflow.producer")
+local producer = require("holt.workflow.store.producer")
 local store = require("holt.workflow.store")
 
 local M = {}

@@ -11,18 +11,18 @@
 -- @module holt.workflow.worker
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
-local crashes = require("holt.workflow.crashes")
+local crashes = require("holt.workflow.engine.steps.crashes")
 local defer = require("holt.util.defer")
-local fit = require("holt.workflow.fit")
+local fit = require("holt.workflow.deploy.fit")
 local jobs = require("holt.jobs.job")
 local queue_options = require("holt.jobs.options")
-local rehearsal = require("holt.workflow.rehearsal")
-local replay_cache = require("holt.workflow.replay_cache")
-local replays = require("holt.workflow.replay")
+local rehearsal = require("holt.workflow.engine.replay.rehearsal")
+local replay_cache = require("holt.workflow.engine.replay.cache")
+local replays = require("holt.workflow.engine.replay")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local workers = require("holt.jobs.worker")
-local writes = require("holt.workflow.writes")
+local writes = require("holt.workflow.engine.writes")
 
 local M = {}
 
@@ -34,11 +34,11 @@ local BEGINS_WORK = { step = true, txn = true, undo = true, child = true, job = 
 
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = tables.merged(
-  (require("holt.workflow.actions.branches")),
-  (require("holt.workflow.actions.each")),
-  (require("holt.workflow.actions.ends")),
-  (require("holt.workflow.actions.steps")),
-  (require("holt.workflow.actions.waits"))
+  (require("holt.workflow.engine.actions.branches")),
+  (require("holt.workflow.engine.actions.each")),
+  (require("holt.workflow.engine.actions.ends")),
+  (require("holt.workflow.engine.actions.steps")),
+  (require("holt.workflow.engine.actions.waits"))
 )
 
 -- Whether this call would add a record beyond the limits of a run. A run at its limits can still be undone.

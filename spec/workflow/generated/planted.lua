@@ -16,22 +16,22 @@ local function wrap(module, name, wrapper)
 end
 
 fault("ends", "a signal wakes no run", function()
-  wrap("workflow.writes", "change_head", function(real, run, changes, ...)
+  wrap("workflow.engine.writes", "change_head", function(real, run, changes, ...)
     return real(run, tables.merged(changes, { awaited = false }), ...)
   end)
 end)
 
 fault("ends", "a cancel misses the children of earlier rounds", function()
-  wrap("workflow.branches.canceling", "earlier", function(_, run) run.has_no_earlier = true end)
+  wrap("workflow.engine.branches.canceling", "earlier", function(_, run) run.has_no_earlier = true end)
 end)
 
 fault("deploys", "a misfit waits for an operator", function()
-  wrap("workflow.fit", "park", function(_, run, problem) return require("holt.workflow.writes").stick(run, problem) end)
+  wrap("workflow.deploy.fit", "park", function(_, run, problem) return require("holt.workflow.engine.writes").stick(run, problem) end)
 end)
 
 fault("replay", "each process has its own order of keys", function()
   local is_rotated = math.random(2) == 1
-  wrap("workflow.unsorted", "reorder", function(_, _, _, keys)
+  wrap("workflow.engine.replay.unsorted", "reorder", function(_, _, _, keys)
     if is_rotated and keys[1] then
       table.insert(keys, table.remove(keys, 1))
     end
@@ -40,7 +40,7 @@ fault("replay", "each process has its own order of keys", function()
 end)
 
 fault("transactions", "the writes of a transaction are committed before its record", function()
-  wrap("workflow.actions.steps", "txn", function(real, run, call)
+  wrap("workflow.engine.actions.steps", "txn", function(real, run, call)
     local is_done, result = run.store.node:txn(call.f)
     require("holt").sleep(1)
     return real(run, is_done and tables.merged(call, { f = function() return result end }) or call)
@@ -48,7 +48,7 @@ fault("transactions", "the writes of a transaction are committed before its reco
 end, "crashes")
 
 fault("steps", "a step begins without a look at the lease", function()
-  wrap("workflow.actions.steps", "step", function(real, run, call)
+  wrap("workflow.engine.actions.steps", "step", function(real, run, call)
     if not run.job:is_held() then
       call.f({})
     end
@@ -57,7 +57,7 @@ fault("steps", "a step begins without a look at the lease", function()
 end, "freezes")
 
 fault("keys", "the key of a step is the same in each round", function()
-  wrap("workflow.actions.steps", "step", function(real, run, call)
+  wrap("workflow.engine.actions.steps", "step", function(real, run, call)
     return real(run, tables.merged(call, { f = function() return call.f { key = run.id .. call.name } end }))
   end)
 end)
@@ -67,17 +67,17 @@ fault("stops", "a worker that is told to stop begins further steps", function()
 end)
 
 fault("room", "a result that finds no room is dropped", function()
-  wrap("workflow.unrecorded", "hold", function(_, _, _, write) return write() end)
+  wrap("workflow.engine.steps.unrecorded", "hold", function(_, _, _, write) return write() end)
 end, "quota")
 
 fault("signals", "a wait empties the inbox", function()
-  wrap("workflow.writes", "change_head", function(real, run, changes, ...)
+  wrap("workflow.engine.writes", "change_head", function(real, run, changes, ...)
     return real(run, changes.inbox and tables.merged(changes, { inbox = false }) or changes, ...)
   end)
 end)
 
 fault("deadlines", "a wait takes a late signal", function()
-  wrap("workflow.actions.waits", "wait", function(real, run, call)
+  wrap("workflow.engine.actions.waits", "wait", function(real, run, call)
     for _, signal in ipairs(run.head.inbox or {}) do
       signal.at = 0
     end
@@ -86,7 +86,7 @@ fault("deadlines", "a wait takes a late signal", function()
 end, "crashes")
 
 fault("deadlines", "a sleep ends early", function()
-  wrap("workflow.actions.waits", "sleep", function(real, run, call)
+  wrap("workflow.engine.actions.waits", "sleep", function(real, run, call)
     return real(run, tables.merged(call, { seconds = call.seconds and call.seconds / 2 }))
   end)
 end)
@@ -109,20 +109,20 @@ fault("turns", "a start forgets the key", function()
 end)
 
 fault("cancels", "the record of a step does not look for a cancel", function()
-  wrap("workflow.writes", "insist", function(_, run, body)
-    return require("holt.workflow.writes").commit(run, false, function(t) body(t, true) end)
+  wrap("workflow.engine.writes", "insist", function(_, run, body)
+    return require("holt.workflow.engine.writes").commit(run, false, function(t) body(t, true) end)
   end)
 end)
 
 fault("undos", "the oldest undo runs first", function()
-  wrap("workflow.calls.steps", "undo", function(real, w, ...)
+  wrap("workflow.engine.calls.steps", "undo", function(real, w, ...)
     real(w, ...)
     table.insert(w.replay.undos, 1, table.remove(w.replay.undos))
   end)
 end)
 
 fault("undos", "an undo is recorded without being called", function()
-  wrap("workflow.actions.steps", "undo", function(real, run, call)
+  wrap("workflow.engine.actions.steps", "undo", function(real, run, call)
     return real(run, tables.merged(call, { f = function() end }))
   end)
 end)

@@ -1,23 +1,23 @@
 --- The operations that start, read and steer the runs of workflows. An id may have slashes, so no path has one; its field is `run`,
 -- because `id` numbers the requests of the control socket.
 -- @module holt.api.operations.workflows
-local batches = require("holt.workflow.batches")
+local batches = require("holt.workflow.store.batches")
 local calls = require("holt.api.call")
-local controls = require("holt.workflow.controls")
-local listing = require("holt.workflow.listing")
+local controls = require("holt.workflow.admin.controls")
+local listing = require("holt.workflow.admin.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local options = require("holt.util.options")
-local producer = require("holt.workflow.producer")
+local producer = require("holt.workflow.store.producer")
 local queue_options = require("holt.api.operations.queue_options")
 local schema = require("holt.api.schema")
-local selections = require("holt.workflow.selection")
+local selections = require("holt.workflow.admin.selection")
 local signalling = require("holt.workflow.signalling")
-local steering = require("holt.workflow.steering")
+local steering = require("holt.workflow.admin.steering")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
-local view = require("holt.workflow.view")
+local view = require("holt.workflow.admin.view")
 
 local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the ids and errors in one list; the run that passes it is the last

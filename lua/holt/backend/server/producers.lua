@@ -1,9 +1,9 @@
 --- What a member does for a client that has the right `produce` to an object, and may not read or write it.
 --
 -- - It tells the codec and the options of a queue, and nothing about its jobs.
--- - It starts and signals runs in place of the client, and reads how they have ended. The other side is holt.workflow.producer.
+-- - It starts and signals runs in place of the client, and reads how they have ended. The other side is holt.workflow.store.producer.
 -- @module holt.backend.server.producers
-local batches = require("holt.workflow.batches")
+local batches = require("holt.workflow.store.batches")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local kinds = require("holt.objects.object.kinds")

@@ -10,7 +10,7 @@ local store = require("holt.workflow.store")
 local M = {}
 
 M.ALL = { "letters", "contents", "heads", "release" }
-M.PAUSE = string.pack(reading.ITEM, "pause", "hold", "", 1, 0, "", "") -- See holt.workflow.import_pause.
+M.PAUSE = string.pack(reading.ITEM, "pause", "hold", "", 1, 0, "", "") -- See holt.workflow.store.import_pause.
 M.RESUME = string.pack(reading.ITEM, "pause", "", "", 0, 0, "", "")
 M.NOTHING = string.pack(reading.ITEM, "create", "", "", 0, 0, "", "")
 

@@ -1,7 +1,7 @@
 --- The verbs of holt workflow that steer many runs: pause, resume and options, and the pages of a cancel or retry.
 -- @module holt.cli.lib.run_steering
 local asking = require("holt.cli.lib.ask")
-local controls = require("holt.workflow.controls")
+local controls = require("holt.workflow.admin.controls")
 local jobs = require("holt.cli.lib.jobs")
 local lists = require("holt.util.lists")
 local queue_options = require("holt.cli.lib.queue_options")

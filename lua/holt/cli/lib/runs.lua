@@ -1,6 +1,6 @@
 --- A run of a workflow in words for a terminal: its fields, its steps, and what to do about it. Pure.
 -- @module holt.cli.lib.runs
-local fit = require("holt.workflow.fit")
+local fit = require("holt.workflow.deploy.fit")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
 local lists = require("holt.util.lists")

@@ -1,7 +1,7 @@
 --- holt workflow check: replays all open runs against a script. The script runs in this process, and a node only reads the runs.
 -- @module holt.cli.lib.workflow_check
 local asking = require("holt.cli.lib.ask")
-local audit = require("holt.workflow.audit")
+local audit = require("holt.workflow.deploy.audit")
 local base64 = require("holt.base64")
 local core = require("holt.core")
 local dry_run = require("holt.cli.lib.dry_run")
@@ -29,7 +29,7 @@ local verb = {
   takes_rest = true,
 }
 
----Calls a function of holt.workflow.audit at the node.
+---Calls a function of holt.workflow.deploy.audit at the node.
 ---@alias holt.AuditReader fun(name: string, ...: any): any
 
 ---@param client holt.ControlClient

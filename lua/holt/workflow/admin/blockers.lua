@@ -1,0 +1,162 @@
+--- Why an open run does not go on: the one thing that holds it.
+-- @module holt.workflow.admin.blockers
+local admission = require("holt.workflow.store.admission")
+local fit = require("holt.workflow.deploy.fit")
+local job_counts = require("holt.jobs.counts")
+local lists = require("holt.util.lists")
+local lookup = require("holt.jobs.lookup")
+local must = require("holt.util.must")
+local values = require("holt.jobs.option_values")
+
+local M = {}
+
+---@param kind holt.HoldKind
+---@param format string
+---@param ... any
+---@return holt.RunHold
+local function hold(kind, format, ...)
+  return { kind = kind, text = format:format(...) }
+end
+
+---@param counts holt.JobCounts
+---@return string
+local function pause_words(counts)
+  return counts.resumes_in and ("is paused for %.0f s more"):format(counts.resumes_in) or "is paused"
+end
+
+---@param run holt.workflow.Run
+---@param job holt.JobInfo
+---@return holt.RunHold
+local function of_ready(run, job)
+  local self, lack_of_room = run.store, admission.holds(run)
+  local counts = must(self.jobs:counts())
+  local stored = values.options(must(lookup.prepare(self.jobs, "options", {})).settings or {}) -- `jobs:options` may wait.
+  local of_tenant = job.tenant and must(self.jobs:counts({ tenant = job.tenant }))
+  local limits = of_tenant and stored.per_tenant or {}
+  if counts.is_paused then
+    return hold("pause", "the workflow %s", pause_words(counts))
+  elseif of_tenant and of_tenant.is_paused then
+    local found = hold("pause", "its tenant '%s' %s", job.tenant, pause_words(of_tenant))
+    found.tenant = job.tenant
+    return found
+  elseif limits.workers and of_tenant.leased >= limits.workers then
+    return hold("limit", "its tenant '%s' is at its limit of %d at once (per_tenant.workers)", job.tenant, limits.workers)
+  elseif lack_of_room then
+    return hold("quota", "%s", lack_of_room)
+  elseif job_counts.lacks_worker(counts) then
+    return hold("worker", "no worker has taken a run for %.0f s", counts.unattended)
+  elseif limits.rate then
+    return hold("limit", "its tenant '%s' is limited to %g a second (per_tenant.rate); ready: %d, at work: %d", job.tenant, limits.rate,
+      of_tenant.ready, of_tenant.leased)
+  elseif stored.rate then
+    return hold("limit", "the workflow is limited to %g a second (rate); ready: %d, at work: %d", stored.rate, counts.ready, counts.leased)
+  end
+  return hold("worker", "it waits for a free worker; ready: %d, at work: %d", counts.ready, counts.leased)
+end
+
+-- A worker that holds a result (unrecorded.lua) has no room to say so, either.
+---@param run holt.workflow.Run
+---@return holt.RunHold|nil
+local function of_leased(run)
+  if must(lookup.prepare(run.store.jobs, "counts", {})).is_over_quota then
+    return hold("quota", "a worker has it, but the cluster's state is full: a result that does not fit waits in that worker for room")
+  end
+  return nil
+end
+
+---@param self holt.workflow.Store
+---@param job holt.JobInfo
+---@return holt.RunHold
+local function of_key(self, job)
+  local number = must(self.jobs:first_of(job.key))
+  local first = number and must(self.jobs:get(number))
+  if not first or first.id == job.id then
+    return hold("key", "an earlier run of its key '%s' waits for code that fits, or was canceled and is still in a step", job.key)
+  end
+  local found = hold("key", "run '%s' has its key '%s'", first.id, job.key)
+  found.target, found.id = self.name, first.id
+  return found
+end
+
+-- A sleep or wait goes before the branches, which the run has not joined yet. Among those a stuck child goes first.
+---@param run holt.workflow.Run
+---@param steps holt.StepInfo[]
+---@return holt.StepInfo|nil
+local function awaited_step(run, steps)
+  local stuck, joined, last
+  for _, step in ipairs(steps) do
+    local is_wait = step.kind == "sleep" or step.kind == "wait"
+    if not step.ended and is_wait and not run.head.cancel then
+      return step
+    elseif not step.ended and step.id then
+      last = step
+      stuck = step.is_stuck and step or stuck
+      local record = run.records[step.name]
+      if record and record.is_awaited then
+        joined = step
+      end
+    end
+  end
+  return stuck or joined or last
+end
+
+---@param step holt.StepInfo
+---@return holt.RunHold
+local function of_step(step)
+  local found
+  if step.kind == "sleep" then
+    found = hold("time", "it sleeps in '%s'", step.name)
+  elseif step.kind == "wait" then
+    found = hold("signal", "it waits for the signal '%s'", table.concat(step.signals, "' or '"))
+  elseif step.kind == "child" then
+    found = hold("child", "it waits for the %schild '%s' in workflow '%s'", step.is_stuck and "stuck " or "", step.id, step.target)
+  else
+    found = hold("job", "it waits for the job '%s' in queue '%s'", step.id, step.target)
+  end
+  found.step, found.target, found.id = step.name, step.target, step.id
+  return found
+end
+
+-- A worker of release 0.3 puts off a run of newer code, although the run has its signal.
+---@param step holt.StepInfo
+---@param info holt.RunInfo
+---@return boolean
+local function has_signal(step, info)
+  for _, name in ipairs(step.signals or {}) do
+    if lists.find_by(info.inbox, "name", name) then
+      return true
+    end
+  end
+  return false
+end
+
+---Nil while a worker has the run, and there is room. Raises the error of a reader.
+---@param run holt.workflow.Run
+---@param job holt.JobInfo|nil
+---@param info holt.RunInfo
+---@param others holt.StepInfo[] The awaited branches that are no steps.
+---@return holt.RunHold|nil
+function M.of(run, job, info, others)
+  if job and fit.is_misfit(job) then
+    return hold("code", "it goes on as soon as the code of a worker fits it")
+  elseif not job or job.state == "dead" then
+    return hold("stuck", "it waits for a retry or a cancel")
+  elseif job.state == "leased" then
+    return of_leased(run)
+  elseif job.state == "ready" then
+    return of_ready(run, job)
+  elseif job.state == "waiting" then
+    return of_key(run.store, job)
+  elseif job.error then
+    return hold("backoff", "an attempt has failed, and the next one is in %.0f s", job.delay or 0)
+  end
+  local step = awaited_step(run, others[1] and others or info.steps)
+  if not step then
+    return hold("time", "it was started for a later time")
+  elseif has_signal(step, info) then
+    return hold("code", "it has its signal, and waits for a node with version %d or newer", info.version or 1)
+  end
+  return of_step(step)
+end
+
+return M

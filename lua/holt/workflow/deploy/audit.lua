@@ -1,0 +1,255 @@
+--- Whether code fits the open runs, by replays that do no step: before a reload, after a start, and for `holt workflow check`.
+-- @module holt.workflow.deploy.audit
+local base64 = require("holt.base64")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local must = require("holt.util.must")
+local reload = require("holt.script.reload")
+local replays = require("holt.workflow.engine.replay")
+local scope = require("holt.script.scope")
+local store = require("holt.workflow.store")
+
+local M = {}
+
+local SAMPLE, SAMPLE_SECONDS = 1000, 3
+local TOP_LEVEL_SECONDS = 5 -- The check of a start waits this long for a top level that does not return.
+local READY_WAIT, READY_PAUSE = 3600, 0.2 -- seconds
+local EXPORT_BYTES = 256 << 10
+local REMEDY = ". Keep the old steps for such runs, with `if w:has(NAME)`, or with `if w.version <= %d` and a higher option 'version'"
+
+---Set by `holt workflow check`: it gets each workflow that has a function.
+---@type nil|fun(workflow: holt.workflow.Handle)
+M.on_declared = nil
+
+---@alias holt.workflow.Verdict
+---| "fits"
+---| "misfit" The code passes over a record.
+---| "raises" The code raises an error before it has reached all records.
+---| "newer" The run has a higher version.
+
+---@param workflow holt.workflow.Handle
+---@param run any It was loaded for this replay.
+---@param tenant? string
+---@return holt.workflow.Verdict verdict
+---@return string? problem
+function M.judge(workflow, run, tenant)
+  if (run.version or 0) > workflow.version then
+    local text = "workflow '%s': run '%s' has version %d; this code, with version %d, leaves such runs to newer code"
+    return "newer", text:format(workflow.name, run.id, run.version, workflow.version)
+  elseif run.count == 0 then
+    return "fits"
+  end
+  run.tenant = tenant
+  local replay = replays.new(workflow.f, run)
+  local call = replay:next()
+  local text = "%s: run '%s' of workflow '%s' would be stuck: %s"
+  if call.is_misfit then
+    return "misfit", text:format(replay:line(), run.id, workflow.name, call.error)
+  elseif call.early_error then
+    return "raises", text:format(replay:line(), run.id, workflow.name, call.early_error)
+  end
+  return "fits"
+end
+
+--- Reading runs -------------------------------------------------------------------------------------------------------
+
+---@param node holt.Node
+---@return boolean is_ready False: the node has closed.
+function M.await_ready(node)
+  while core.node_is_open(node) do
+    if core.cluster_wait(node, "ready", READY_WAIT) then
+      return true
+    end
+    core.sleep(READY_PAUSE)
+  end
+  return false
+end
+
+---A page of jobs; all of them, if the client's member is too old for pages. Raises the error of a read.
+---@param self holt.workflow.Store
+---@param state "dead"|nil
+---@param after? string
+---@return holt.JobPage
+function M.page(self, state, after)
+  local page, err = self.jobs:page({ state = state, after = after })
+  if not (err and err.code == "wrong_version") then
+    return must(page, err)
+  end
+  local all = {}
+  for job in self.jobs:jobs({ state = state }) do
+    table.insert(all, job)
+  end
+  return { jobs = all, has_more = false }
+end
+
+---For another process: a page with the ids and tenants of open runs.
+---@param node holt.Node
+---@param name string
+---@param state "dead"|nil
+---@param after? string
+---@return string packed
+function M.export_ids(node, name, state, after)
+  must(core.cluster_wait(node, "barrier", SAMPLE_SECONDS))
+  local page = M.page(store.open(node, name), state, after) --[[@as table]]
+  for i, job in ipairs(page.jobs) do
+    page.jobs[i] = { id = job.id, tenant = job.tenant }
+  end
+  return base64.encode(assert(core.msgpack_encode(page)))
+end
+
+---For another process: the first of these runs that fill one answer, with false for each that has ended.
+---@param node holt.Node
+---@param name string
+---@param ids string[]
+---@return string packed
+function M.export_runs(node, name, ids)
+  local self, runs, bytes = store.open(node, name), {}, 0
+  for i, id in ipairs(ids) do
+    local run = must(store.load(self, id))
+    runs[i] = run or false
+    if run then
+      run.store, bytes = nil, bytes + run.bytes
+    end
+    if bytes > EXPORT_BYTES then
+      break
+    end
+  end
+  return base64.encode(assert(core.msgpack_encode(runs)))
+end
+
+--- Samples ------------------------------------------------------------------------------------------------------------
+
+---Jobs that are spread evenly over the runs that are not stuck.
+---@class holt.workflow.Sample
+---@field [integer] holt.JobInfo
+---@field total integer How many runs it stands for.
+
+---Raises the error of a read.
+---@param workflow holt.workflow.Handle
+---@return holt.workflow.Sample
+local function draw(workflow)
+  local queue = workflow.store.jobs
+  local counts = must(queue:counts({ timeout = SAMPLE_SECONDS }))
+  local total = counts.ready + counts.leased + counts.delayed + counts.waiting
+  local sample, seen = { total = total }, 0
+  if total == 0 then
+    return sample
+  end
+  local deadline = core.now() + SAMPLE_SECONDS
+  for job in queue:jobs() do
+    if #sample * total <= seen * SAMPLE then
+      table.insert(sample, job)
+      core.sleep(0)
+    end
+    seen = seen + 1
+    if core.now() > deadline then
+      return sample
+    end
+  end
+  sample.total = seen
+  return sample
+end
+
+---@class holt.workflow.Findings
+---@field misfit? string The first run that would be stuck.
+---@field newer? string A run of a higher version.
+---@field partial? string Says that not all runs were replayed.
+
+---Raises the error of a read.
+---@param workflow holt.workflow.Handle
+---@param sample holt.workflow.Sample
+---@return holt.workflow.Findings
+local function replay_sample(workflow, sample)
+  local found, checked, misfits = {}, 0, 0
+  local deadline = core.now() + SAMPLE_SECONDS
+  while checked < #sample and core.now() < deadline do
+    checked = checked + 1
+    local job = sample[checked]
+    local run = must(store.load(workflow.store, job.id))
+    if run then
+      local verdict, problem = M.judge(workflow, run, job.tenant)
+      if verdict == "newer" then
+        found.newer = problem
+      elseif problem then
+        misfits = misfits + 1
+        found.misfit = found.misfit or problem .. REMEDY:format(run.version)
+      end
+    end
+    core.sleep(0)
+  end
+  if misfits > 1 then
+    found.misfit = ("%s. %d of the %d runs that were checked do not fit"):format(found.misfit, misfits, checked)
+  end
+  if checked < sample.total then
+    local text = "workflow '%s': only a sample was checked, %d of %d open runs; holt workflow check SCRIPT replays them all"
+    found.partial = text:format(workflow.name, checked, sample.total)
+  end
+  return found
+end
+
+---@param workflow holt.workflow.Handle
+---@param err any
+---@return string
+local function unchecked(workflow, err)
+  return ("workflow '%s': the new code was not checked against the open runs: %s"):format(workflow.name, errors.text(err))
+end
+
+---Raises an error if the code does not fit a run, unless the reload is forced.
+---@param workflow holt.workflow.Handle
+---@param script holt.Scope
+local function check_reload(workflow, script)
+  local is_read, found = pcall(function() ---@type boolean, any
+    return replay_sample(workflow, draw(workflow))
+  end)
+  if not is_read then
+    if errors.is(found) and found.code == "canceled" then
+      error(found, 0)
+    end
+    table.insert(script.notes, unchecked(workflow, found))
+    return
+  elseif found.misfit and not script.is_forced then
+    error(errors.new("stuck", found.misfit .. ". holt reload --force accepts such runs"), 0)
+  end
+  for _, kind in ipairs({ "misfit", "newer", "partial" }) do
+    script.notes[#script.notes + 1] = found[kind]
+  end
+end
+
+---Log what a reload would say. Raises the error of a read.
+---@param workflow holt.workflow.Handle
+local function check_start(workflow)
+  local node = workflow.node
+  local sample = M.await_ready(node) and draw(workflow)
+  if not sample or not sample[1] then
+    return
+  end
+  reload.await_first(TOP_LEVEL_SECONDS) -- The function may need what the rest of the script sets up.
+  local found = replay_sample(workflow, sample)
+  for _, kind in ipairs({ "misfit", "newer", "partial" }) do
+    if found[kind] then
+      core.log(kind == "partial" and "info" or "warn", ("%s: %s"):format(node.name, found[kind]))
+    end
+  end
+end
+
+---A script has given a workflow its function.
+---@param workflow holt.workflow.Handle
+function M.declare(workflow)
+  local script = scope.current()
+  if M.on_declared then
+    M.on_declared(workflow)
+  elseif script and script.state == "preparing" then
+    scope.before_active(function()
+      check_reload(workflow, script)
+    end)
+  elseif script then
+    core.go_uncounted(function()
+      local is_read, err = pcall(check_start, workflow)
+      if not is_read and core.node_is_open(workflow.node) then
+        core.log("info", ("%s: %s"):format(workflow.node.name, unchecked(workflow, err)))
+      end
+    end)
+  end
+end
+
+return M

@@ -1,0 +1,95 @@
+--- The inbox of a run, as a transaction adds signals to it.
+--
+-- Each such transaction reads and writes the run's head. That orders the signals and keeps the limits exact. No wake-up is lost
+-- either, because a worker makes a run wait only if the head is as it has read it.
+-- @module holt.workflow.store.inbox
+local clock = require("holt.cluster.clock")
+local errors = require("holt.errors")
+local layout = require("holt.workflow.store.layout")
+local lists = require("holt.util.lists")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = 1000, 256 << 10, 100
+local FULL = "run '%s' of workflow '%s' has a full inbox (%d signals or %d KiB); send the signal again when the run has taken some"
+local NONE = {}
+
+---A signal that is to be sent.
+---@class holt.workflow.Message
+---@field name string
+---@field value string Packed.
+---@field id? string
+
+---@class holt.workflow.Inbox
+---@field package t holt.Txn
+---@field package store holt.workflow.Store
+---@field package id string
+---@field package head? holt.workflow.Head A copy of the stored head, if the run is open.
+---@field package count integer
+---@field package bytes integer
+---@field package wakes? boolean The run waits for one of the added signals.
+---@field is_changed? boolean
+local Inbox = {}
+Inbox.__index = Inbox
+
+---@param t holt.Txn
+---@param of holt.workflow.Store
+---@param id string
+---@return holt.workflow.Inbox
+function M.open(t, of, id)
+  local self = setmetatable({ t = t, store = of, id = id, count = 0, bytes = 0 }, Inbox)
+  local head = t:get(of.runs, store.head_key(id))
+  if not head then
+    return self
+  elseif head.split then
+    self.count, self.bytes = head.split.count, head.split.bytes
+  end
+  self.head = tables.merged(head, { inbox = lists.joined(head.inbox or NONE) })
+  for _, signal in ipairs(self.head.inbox) do
+    self.count, self.bytes = self.count + 1, self.bytes + layout.size_of(signal)
+  end
+  return self
+end
+
+---Add a signal. After an error the inbox is unchanged, and the transaction can go on.
+---@param message holt.workflow.Message
+---@return boolean|nil is_open
+---@return holt.Error? err not_found, limit
+function Inbox:add(message)
+  local head = self.head
+  if not head and store.exists(self.t, self.store, self.id) then
+    return false
+  elseif not head then
+    return nil, store.not_found(self.store, self.id)
+  elseif message.id and lists.find(head.signal_ids or NONE, message.id) then
+    return true
+  end
+  local signal = { name = message.name, value = message.value, at = clock.now(self.store.node) }
+  local bytes = self.bytes + layout.size_of(signal)
+  if self.count >= INBOX_MAX or bytes > INBOX_BYTES then
+    return errors.fail("limit", FULL:format(self.id, self.store.name, INBOX_MAX, INBOX_BYTES >> 10))
+  end
+  table.insert(head.inbox, signal)
+  self.count, self.bytes, self.is_changed = self.count + 1, bytes, true
+  if message.id then
+    head.signal_ids = table.move(head.signal_ids or NONE, 1, SIGNAL_IDS_MAX - 1, 2, { message.id })
+  end
+  if lists.find(head.awaited or NONE, signal.name) then
+    self.wakes = true
+  end
+  return true
+end
+
+---Write the added signals, and wake the run if it waits for one of them.
+function Inbox:save()
+  if self.is_changed then
+    layout.write_stored(self.t, self.store.runs, store.head_key(self.id), self.head)
+  end
+  if self.wakes then
+    self.t:promote(self.store.jobs, self.id)
+  end
+end
+
+return M

@@ -1,0 +1,73 @@
+--- The idempotency keys of steps and jobs. Other systems remember them, so every release must derive the same ones.
+--
+-- The time of its start tells a run from others with its id. A run that another run starts has a *seed* instead, which comes from the
+-- key of the starting call. So it has the same keys if it is started again after a restore. The same goes for a run whose transaction
+-- acknowledges an entry of a journal.
+-- @module holt.workflow.store.keys
+local core = require("holt.core")
+
+local M = {}
+
+local KEY_BYTES = 16
+
+---@class holt.workflow.Head
+---@field seed? string
+
+---@param identity string
+---@return string
+local function hash(identity)
+  return core.to_hex(core.digest("sha256", identity):sub(1, KEY_BYTES))
+end
+
+---@param run holt.workflow.Run
+---@param name string
+---@return string
+function M.of_step(run, name)
+  local head = run.head
+  if head.seed then
+    return hash(string.pack("<xzzi8", head.seed, name, head.round or 0))
+  end
+  local started_ms = math.floor(head.started * 1000 + 0.5)
+  return hash(string.pack("<zzzi8i8", run.store.name, run.id, name, started_ms, head.round or 0))
+end
+
+---The seed of a child, or the key of a job. An item with an id of its own keeps it at any place in its list.
+---@param run holt.workflow.Run
+---@param launch holt.workflow.Launch
+---@return string
+function M.of_branch(run, launch)
+  local record, id = launch.record, launch.options.id
+  local index = not id and record.index
+  local call_key = M.of_step(run, record.each or launch.name)
+  return hash(string.pack("<zzi8", call_key, id or "", index or 0))
+end
+
+---Note the call on whose behalf a transaction runs a function of the script.
+---@param t any
+---@param run holt.workflow.Run
+---@param name string
+---@param item_id? string Of the item that `w:each` collects.
+function M.note_caller(t, run, name, item_id)
+  t.workflow_call = { run = run, name = name, item_id = item_id }
+end
+
+---The seed of a run that `t:start` starts, or nil if the transaction belongs to no run.
+---@param t any
+---@param workflow string
+---@param id string
+---@return string|nil
+function M.seed_in(t, workflow, id)
+  local call = t.workflow_call
+  return call and hash(string.pack("<zzzz", M.of_step(call.run, call.name), call.item_id or "", workflow, id))
+end
+
+---The seed of a run whose transaction acknowledges an entry.
+---@param delivery string It names the entry and the group.
+---@param workflow string
+---@param id string
+---@return string
+function M.seed_of_entry(delivery, workflow, id)
+  return hash(string.pack("<s4zz", delivery, workflow, id))
+end
+
+return M

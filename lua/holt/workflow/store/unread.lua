@@ -1,0 +1,25 @@
+--- The report of signals that a run has accepted, and that no wait has taken by its end.
+-- @module holt.workflow.store.unread
+local core = require("holt.core")
+local figures = require("holt.workflow.figures")
+
+local M = {}
+
+local QUIET = 60 -- seconds between two warnings about one workflow
+local WARNING = "%s: workflow '%s': run '%s' has ended with %d %s that no wait took, the oldest is '%s'; holt workflow get shows its inbox"
+
+---This node has ended the run.
+---@param run holt.workflow.Run
+function M.report(run)
+  local inbox, node, name = run.head.inbox, run.store.node, run.store.name
+  if not inbox then
+    return
+  end
+  local counted = figures.unread(node, name, #inbox)
+  if core.now() >= (counted.next_warning or 0) then
+    counted.next_warning = core.now() + QUIET
+    core.log("warn", WARNING:format(node.name, name, run.id, #inbox, #inbox == 1 and "signal" or "signals", inbox[1].name))
+  end
+end
+
+return M
