@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "clients/client_impl.h"
-#include "link/roam.h"
+#include "link/failover.h"
 
 enum { ELECTION_FACTOR = 3, DOUBLINGS_MAX = 3 };
 enum { LINGER_MS = 1000 }; /* at a member that closes, for calls and requests under way */

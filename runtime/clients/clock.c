@@ -5,7 +5,7 @@
  * - No member serves the client: the time runs on.
  * - A member of release 0.3 or earlier does not answer: the client uses its own clock. */
 #include "clients/client_impl.h"
-#include "link/roam.h"
+#include "link/failover.h"
 
 enum { PERIOD_MS = 300000 };
 

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "link/roam.h"
+#include "link/failover.h"
 
 enum { LASTED_MS = 1000, REACHED_MS = 1000, LATE_MS = 5 };
 enum { ROUND_MS = 400 }; /* within it a round has begun all its dials */

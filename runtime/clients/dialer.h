@@ -1,4 +1,5 @@
-/* dialer.h - the addresses of a client, and the dials from which its one connection comes (link/roam.h). */
+/* dialer.h - the addresses of a client, and the dials from which its one connection comes (link/failover.h).
+ */
 #ifndef HOLT_CLIENTS_DIALER_H
 #define HOLT_CLIENTS_DIALER_H
 

@@ -5,7 +5,7 @@
  * - The longer no member serves an idle client, the more rarely it dials.
  * - It has work again: it pings or dials at once, and the short limit for silence counts from then. */
 #include "clients/client_impl.h"
-#include "link/roam.h"
+#include "link/failover.h"
 
 enum { OUTAGE_SHARE = 32 }; /* A pause between dials takes at most this part of the outage so far. */
 

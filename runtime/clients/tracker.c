@@ -3,7 +3,7 @@
 
 #include "clients/client_impl.h"
 #include "collections/written_keys.h"
-#include "link/heard.h"
+#include "link/metrics.h"
 
 static struct holt_tracker *tracker_of(struct holt_list *node) {
   return HOLT_CONTAINER(node, struct holt_tracker, node);

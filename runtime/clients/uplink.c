@@ -16,8 +16,8 @@
 #include "clients/clients.h"
 #include "events/summary.h"
 #include "graph/bug.h"
+#include "link/failover.h"
 #include "link/outage.h"
-#include "link/roam.h"
 
 enum {
   FLIGHT_MS = 500,    /* that a message may take between a client and a member */

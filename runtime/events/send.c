@@ -5,7 +5,7 @@
  * - A neighbour with rules that does not listen gets only the events that it may pass on (graph/limited.c).
  * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
 #include "events/events_impl.h"
-#include "link/lag.h"
+#include "link/metrics.h"
 #include "link/outage.h"
 
 struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms) {

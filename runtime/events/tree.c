@@ -18,7 +18,7 @@
 
 #include "base/mem.h"
 #include "events/events_impl.h"
-#include "link/lag.h"
+#include "link/metrics.h"
 #include "link/outage.h"
 
 enum {

@@ -48,20 +48,20 @@ struct holt_links_config {
   uint32_t max_clients; /* most clients that are linked; they count for neither of the two */
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
-  bool is_client;     /* it has one link, to one member at a time: see roam.h */
+  bool is_client;     /* it has one link, to one member at a time: see failover.h */
   bool takes_clients; /* it is a member */
-  /* Limits at the door, see HOLT_LIMITS. */
+  /* Limits for incoming connections, see HOLT_LIMITS. */
   uint32_t max_connections;          /* 0: max_peers, max_handshakes and, at a member, max_clients together */
   uint32_t max_connections_per_host; /* 0: as many as in all */
   uint32_t max_handshakes, max_handshakes_per_host;
   uint32_t handshake_rate, handshake_rate_per_host; /* a second */
-  uint32_t flood_rate;                              /* a second, of one peer: see throttle.c */
+  uint32_t flood_rate;                              /* a second, of one peer: see connection/throttle.c */
   uint64_t handshake_timeout_ms;                    /* of connections that came in; `timeout_ms` if smaller */
-  uint64_t max_link_memory; /* bytes, raised by large frame_max and buffer_bytes: see limit.c, shed.c */
+  uint64_t max_link_memory; /* bytes, raised by large frame_max and buffer_bytes: see eviction.c */
 };
 /* The defaults of every field but transport, name, id and boot. */
 struct holt_links_config holt_links_defaults(void);
-/* Raise the defaults at the door to those of a member, to which all clients of another one come at once. */
+/* Raise the limits for incoming connections to those of a member, which may get all clients of another. */
 void holt_links_widen_door(struct holt_links_config *config);
 
 /* X(limit, option): what a node does not let others take from it. Each has a counter, and those

@@ -22,11 +22,11 @@
 #ifndef HOLT_LINK_LINK_IMPL_H
 #define HOLT_LINK_LINK_IMPL_H
 
-#include "link/bulk.h"
-#include "link/door.h"
+#include "link/connection/bulk.h"
+#include "link/core/ingress.h"
+#include "link/failover.h"
 #include "link/link.h"
-#include "link/msg.h"
-#include "link/roam.h"
+#include "link/resend/msg.h"
 #include "link/seeds.h"
 
 #define HOLT_CONTROL_MAX (64 * 1024)  /* control bytes kept for a peer that reads nothing */

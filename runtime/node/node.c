@@ -16,7 +16,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "link/roam.h"
+#include "link/failover.h"
 #include "node/place.h"
 
 #define DRAIN_LOOK_MS 20

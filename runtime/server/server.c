@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "link/failover.h"
 #include "link/rights.h"
-#include "link/roam.h"
 #include "server/server_impl.h"
 
 enum { BATCH_MAX = HOLT_CLUSTER_ENTRY_MAX + (2 << 20) };

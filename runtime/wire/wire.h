@@ -157,7 +157,8 @@ struct holt_ack {
 void holt_ack_write(struct holt_writer *out, const struct holt_ack *ack);
 int holt_ack_read(struct holt_buf body, struct holt_ack *out, struct holt_err *err);
 
-/* "Tell me when the bytes up to here have arrived" (MARK), and the answer (ECHO): see link/flight.h. */
+/* "Tell me when the bytes up to here have arrived" (MARK), and the answer (ECHO): see
+ * link/connection/flight.h. */
 #define HOLT_MARK_BYTES 20
 struct holt_mark {
   uint64_t position;

@@ -2,7 +2,7 @@
  * numbers. */
 #include "base/rand.h"
 #include "events/events_impl.h"
-#include "link/msg.h"
+#include "link/resend/msg.h"
 #include "unit.h"
 
 /* --- Subjects ------------------------------------------------------------------------------------- */

@@ -1,5 +1,5 @@
 /* Frames in pieces, marks, and the window of bytes under way that follows from their delays. */
-#include "link/flight.h"
+#include "link/connection/flight.h"
 #include "stations.h"
 
 /* --- The window --- */

@@ -1,5 +1,5 @@
 /* The window: what a sender may have unacknowledged in a lane, on both sides of the promise. */
-#include "link/msg.h"
+#include "link/resend/msg.h"
 #include "stations.h"
 
 static struct holt_env *far; /* of the strangers */

@@ -1,4 +1,4 @@
-#include "link/door.h"
+#include "link/core/ingress.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* flight.c - the window of a connection, from the delays of its marks. */
-#include "link/flight.h"
+#include "link/connection/flight.h"
 
 enum {
   STEP_MIN = 4 << 10,

@@ -1,10 +1,10 @@
-/* roam.h - the one link of a client, which leads to one member after another.
+/* failover.h - the one link of a client, which leads to one member after another.
  *
  * A client has one peer and one link, whatever addresses it knows. The link takes the name of the member that
  * answers, and keeps its buffers: to the bus another member is a new boot of the same neighbour. A dialer
  * (clients/) has the addresses and makes the connections; the peer shakes hands, waits and reports. */
-#ifndef HOLT_LINK_ROAM_H
-#define HOLT_LINK_ROAM_H
+#ifndef HOLT_LINK_FAILOVER_H
+#define HOLT_LINK_FAILOVER_H
 
 #include "link/link.h"
 
@@ -46,4 +46,4 @@ void holt_links_dial_now(struct holt_links *links);
 /* Say goodbye, and dial another member. `why` is reported. Not from a callback of the links. */
 void holt_links_leave(struct holt_links *links, const struct holt_err *why);
 
-#endif /* HOLT_LINK_ROAM_H */
+#endif /* HOLT_LINK_FAILOVER_H */

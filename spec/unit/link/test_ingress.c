@@ -1,5 +1,5 @@
 /* Who may come in, and what goes first when links take too much memory. */
-#include "link/door.h"
+#include "link/core/ingress.h"
 #include "stations.h"
 
 static const struct holt_door_config plain = {.connections_max = 10,

@@ -1,4 +1,4 @@
-#include "link/msg.h"
+#include "link/resend/msg.h"
 
 #include <stdlib.h>
 

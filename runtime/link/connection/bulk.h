@@ -3,8 +3,8 @@
 #ifndef HOLT_LINK_BULK_H
 #define HOLT_LINK_BULK_H
 
-#include "link/flight.h"
-#include "link/msg.h"
+#include "link/connection/flight.h"
+#include "link/resend/msg.h"
 
 struct holt_conn;
 
