@@ -3,7 +3,7 @@
  * - Each version of a source has one file of counters, which all processes map. Nothing is left to write at
  *   the end, so SIGKILL loses nothing.
  * - That file has the number of counters, a counter for each line (all of 64 bits), the real path of the
- *   source, a zero byte and its text. lua/holt/cli/lib/coverage.lua reads it.
+ *   source, a zero byte and its text. lua/holt/cli/lib/project/coverage.lua reads it.
  * - Counting runs no Lua and makes no Lua object, so a simulation takes the same course.
  * - A chunk whose name is no file is not counted. A failure to map the counters is logged. */
 #include "script/coverage.h"

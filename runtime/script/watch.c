@@ -32,9 +32,8 @@ enum { TICK_MS = 50, TICK_MIN_MS = 5 };
 enum { WARN_AGAIN_MS = 10000 };         /* The least time between two warnings about one run. */
 enum { URGENT_TURNS = 16 };             /* A write may take so many turns, if it meets an election. */
 #define GRACE_NS ((uint64_t)1000000000) /* from being asked to the error */
-#define ECHO_NS                                                                                              \
-  ((uint64_t)500000000) /* asked again within it: the same wish; see lua/holt/cli/lib/signals.lua            \
-                         */
+/* A second signal within this time is the same request: see lua/holt/cli/lib/launch/signals.lua. */
+#define ECHO_NS  ((uint64_t)500000000)
 #define FINAL_NS ((uint64_t)5000000000) /* to the end of the process */
 
 /* --- In the signal handler ------------------------------------------------------------------------ */

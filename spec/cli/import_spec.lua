@@ -2,7 +2,7 @@
 local carry = require("spec.helper.carry")
 local core = require("holt.core")
 local nodes = require("holt.test")
-local reading = require("holt.cli.lib.entries.read")
+local reading = require("holt.cli.lib.transfer.entries.read")
 
 local must, on, start = carry.must, carry.on, carry.start
 

@@ -2,7 +2,7 @@
 local control = require("holt.control")
 local core = require("holt.core")
 local nodes = require("holt.test")
-local restarts = require("holt.cli.lib.restarts")
+local restarts = require("holt.cli.lib.launch.restarts")
 local term = require("holt.cli.lib.term")
 local topology = require("holt.topology")
 

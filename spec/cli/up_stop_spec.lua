@@ -208,7 +208,7 @@ describe("the stop of holt up", function()
   end
 
   it("begins after the time that the help of holt down gives a node", function()
-    local launched, timeout = require("holt.cli.lib.launched"), nil
+    local launched, timeout = require("holt.cli.lib.launch.launched"), nil
     local list = launched.list
     finally(function() launched.list = list end)
     launched.list = function(values)
@@ -257,7 +257,7 @@ describe("a hang-up", function()
   end
 
   local function wait_ended(pid)
-    nodes.wait_until(function() return not require("holt.cli.lib.launched").is_running(pid) end)
+    nodes.wait_until(function() return not require("holt.cli.lib.launch.launched").is_running(pid) end)
   end
 
   it("stops holt up as Ctrl-C does, though nothing can be printed", function()

@@ -28,7 +28,7 @@ describe("an import that stalls", function()
     local core = require "holt.core"
     node = require("holt").node { cluster = { members = 1 } }
     queue, replies = node:queue("q"), node:queue("r")
-    local reader = require("holt.cli.lib.entries.read").new(error)
+    local reader = require("holt.cli.lib.transfer.entries.read").new(error)
     function step(line, steps_left)
       local items = core.to_base64(table.concat((assert(reader:take(line)))))
       local request = { action = "write", name = "q", kind = "queue", options = "", items = items, steps_left = steps_left }

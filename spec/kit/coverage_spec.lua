@@ -1,4 +1,4 @@
-local code_lines = require("holt.cli.lib.code_lines")
+local code_lines = require("holt.cli.lib.project.code_lines")
 local paths = require("holt.util.paths")
 local test = require("holt.test")
 

@@ -187,7 +187,7 @@ describe("a stop", function()
       child.granted = seconds
       return 0
     end
-    require("holt.cli.lib.children").end_one(child, 10)
+    require("holt.cli.lib.launch.children").end_one(child, 10)
     assert.is_true(child.granted > 60)
     assert.equal(42, start("", "--drain-timeout=42"):eval("node:status().drain_timeout"))
   end)

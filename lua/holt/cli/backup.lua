@@ -1,5 +1,5 @@
 --- holt backup: writes a snapshot of a cluster's whole state into one file.
-local aside = require("holt.cli.lib.aside")
+local aside = require("holt.cli.lib.transfer.aside")
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local progress_bar = require("holt.util.progress")

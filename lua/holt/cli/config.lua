@@ -1,6 +1,6 @@
 --- holt config FILE: what `holt up` would give each node of a topology file. No script runs, and no port or data folder is opened.
 -- Each node takes the way of a real one: the command of `holt up`, the flags of `holt run`, the settings of `holt.node`.
-local advice = require("holt.cli.lib.launch_advice")
+local advice = require("holt.cli.lib.launch.advice")
 local args = require("holt.cli.lib.args")
 local config = require("holt.node.config")
 local core = require("holt.core")
@@ -10,7 +10,7 @@ local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local nodes = require("holt.node")
 local run = require("holt.cli.run")
-local same_plan = require("holt.cli.lib.same_plan")
+local same_plan = require("holt.cli.lib.launch.same_plan")
 local secret = require("holt.util.secret")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")

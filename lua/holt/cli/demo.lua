@@ -2,7 +2,7 @@
 -- The parent starts three processes of this same program (`holt demo --node NAME`), listens to what they print, kills
 -- one and starts it again, and counts. Each node prints one short line for each thing that happens to it; the parent shows a
 -- sample of them, so that the story fits a screen of 80 by 24.
-local children = require("holt.cli.lib.children")
+local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")

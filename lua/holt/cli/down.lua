@@ -1,7 +1,7 @@
 --- holt down: ends what `holt up` runs.
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
-local launched = require("holt.cli.lib.launched")
+local launched = require("holt.cli.lib.launch.launched")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")

@@ -2,7 +2,7 @@
 local WAY_OUT = require("holt.util.advice")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local manual = require("holt.cli.lib.manual")
+local manual = require("holt.cli.lib.help.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
 

@@ -1,14 +1,14 @@
 --- holt export: writes shared objects as lines of JSON, each from a consistent snapshot.
-local aside = require("holt.cli.lib.aside")
+local aside = require("holt.cli.lib.transfer.aside")
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
-local export_runs = require("holt.cli.lib.export_runs")
-local field = require("holt.cli.lib.entries.field")
+local export_runs = require("holt.cli.lib.transfer.export_runs")
+local field = require("holt.cli.lib.transfer.entries.field")
 local lists = require("holt.util.lists")
 local store = require("holt.workflow.store")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
-local writing = require("holt.cli.lib.entries.write")
+local writing = require("holt.cli.lib.transfer.entries.write")
 
 local ELSEWHERE = {
   emitter = "its subscriptions belong to nodes, which subscribe again as they start",

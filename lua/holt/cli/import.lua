@@ -7,17 +7,17 @@
 --   the last line that was imported.
 -- - Entries of maps and records and the number of a counter are set, and a queue is emptied first: a repeated import doubles nothing,
 --   but it brings back the jobs that have finished meanwhile. A queue that has been in use gets a warning.
--- - Workflows are merged and not replaced: see holt.cli.lib.import_passes.
+-- - Workflows are merged and not replaced: see holt.cli.lib.transfer.import_passes.
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local import_runs = require("holt.cli.lib.import_runs")
+local import_runs = require("holt.cli.lib.transfer.import_runs")
 local input = require("holt.cli.journal.input")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
-local passes = require("holt.cli.lib.import_passes")
-local reading = require("holt.cli.lib.entries.read")
-local spool = require("holt.cli.lib.spool")
+local passes = require("holt.cli.lib.transfer.import_passes")
+local reading = require("holt.cli.lib.transfer.entries.read")
+local spool = require("holt.cli.lib.transfer.spool")
 local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")

@@ -5,7 +5,7 @@ local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local options = require("holt.util.options")
 local paths = require("holt.util.paths")
-local signals = require("holt.cli.lib.signals")
+local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
 
 local LEVELS = { "trace", "debug", "info", "warn", "error", "silent" }

@@ -1,5 +1,5 @@
 --- holt man: the manual page, made of the same tables as --help.
-local catalog = require("holt.cli.lib.catalog")
+local catalog = require("holt.cli.lib.help.catalog")
 local core = require("holt.core")
 
 local verb = {

@@ -1,11 +1,11 @@
 --- holt new NAME: the files of a small project, whose specs pass.
 local core = require("holt.core")
-local editor = require("holt.cli.lib.editor")
+local editor = require("holt.cli.lib.project.editor")
 local exists = require("holt.util.paths").exists
 local lists = require("holt.util.lists")
-local manual = require("holt.cli.lib.manual")
+local manual = require("holt.cli.lib.help.manual")
 local shell = require("holt.util.shell")
-local templates = require("holt.cli.lib.templates")
+local templates = require("holt.cli.lib.project.templates")
 local term = require("holt.cli.lib.term")
 
 -- The files of the example booking, by their paths in a project.

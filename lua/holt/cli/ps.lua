@@ -2,8 +2,8 @@
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
-local launched = require("holt.cli.lib.launched")
-local limit = require("holt.cli.lib.limit")
+local launched = require("holt.cli.lib.launch.launched")
+local limit = require("holt.cli.lib.terminal.limit")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 

@@ -1,7 +1,7 @@
 --- holt queue: the jobs of shared queues, from the shell.
 local term = require("holt.cli.lib.term")
-local texts = require("holt.cli.lib.queues")
-local verbs = require("holt.cli.lib.verbs")
+local texts = require("holt.cli.lib.objects.queues")
+local verbs = require("holt.cli.lib.objects.verbs")
 
 local verb = {
   name = "queue",

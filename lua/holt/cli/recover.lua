@@ -1,7 +1,7 @@
 --- holt recover: after a cluster has lost its majority for good, makes a new cluster from the data folder of a remaining member.
 local core = require("holt.core")
 local paths = require("holt.util.paths")
-local state = require("holt.cli.lib.state")
+local state = require("holt.cli.lib.transfer.state")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 

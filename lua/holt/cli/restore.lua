@@ -1,6 +1,6 @@
 --- holt restore: makes the data folder of a new cluster's first member from a backup. No node may use the folder meanwhile.
 local core = require("holt.core")
-local state = require("holt.cli.lib.state")
+local state = require("holt.cli.lib.transfer.state")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 

@@ -13,7 +13,7 @@ local options = require("holt.util.options")
 local paths = require("holt.util.paths")
 local reload = require("holt.script.reload")
 local secret = require("holt.util.secret")
-local signals = require("holt.cli.lib.signals")
+local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
 local text = require("holt.util.text")
 local under_test = require("holt.node.under_test")
@@ -131,7 +131,7 @@ function verb.layers(values)
   elseif not values.topology and not os.getenv("HOLT_PLAN") then
     return flags, {}
   end
-  local row = require("holt.cli.lib.own_row").read(values.topology, values.name)
+  local row = require("holt.cli.lib.launch.own_row").read(values.topology, values.name)
   return flags, row.settings, row
 end
 
@@ -259,7 +259,7 @@ function verb.run(values, arguments, rest)
   local path = arguments[1]
   local flags, launcher, row = verb.layers(values)
   if row then
-    rest = require("holt.cli.lib.own_row").apply(row, values.topology, path, rest)
+    rest = require("holt.cli.lib.launch.own_row").apply(row, values.topology, path, rest)
     config.set_own_cluster(row.own_cluster)
   end
   local source, err = text.read_lua(path)

@@ -1,8 +1,8 @@
 --- holt schedules: the schedules of a cluster, with their last and next run.
-local jobs = require("holt.cli.lib.jobs")
-local limit = require("holt.cli.lib.limit")
+local jobs = require("holt.cli.lib.terminal.jobs")
+local limit = require("holt.cli.lib.terminal.limit")
 local term = require("holt.cli.lib.term")
-local verbs = require("holt.cli.lib.verbs")
+local verbs = require("holt.cli.lib.objects.verbs")
 
 ---@param time? integer
 ---@return string

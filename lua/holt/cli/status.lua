@@ -4,7 +4,7 @@ local clock = require("holt.cluster.clock")
 local backlog = require("holt.jobs.counts")
 local copies = require("holt.monitor.copies")
 local handlers = require("holt.monitor.handlers")
-local jobs = require("holt.cli.lib.jobs")
+local jobs = require("holt.cli.lib.terminal.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
 local limits = require("holt.monitor.limits")
@@ -342,7 +342,7 @@ function verb.run(values, arguments)
   if values.digests and is_for_one then
     term.stop(2, "status: --digests lists all nodes; the status of one node shows its digest")
   elseif values.digests then
-    return require("holt.cli.lib.digests").run(values)
+    return require("holt.cli.lib.ask.digests").run(values)
   end
   local path, name = asking.wanted(values)
   if values.clients then

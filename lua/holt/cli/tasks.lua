@@ -1,7 +1,7 @@
 --- holt tasks: what each task of a node's process waits for, and where.
 local asking = require("holt.cli.lib.ask")
 local json = require("holt.json")
-local limit = require("holt.cli.lib.limit")
+local limit = require("holt.cli.lib.terminal.limit")
 local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
 

@@ -1,10 +1,10 @@
 --- holt test: runs specs with busted, where `require "holt.test"` finds the kit and the kit finds this program.
 local core = require("holt.core")
-local coverage = require("holt.cli.lib.coverage")
+local coverage = require("holt.cli.lib.project.coverage")
 local exists = require("holt.util.paths").exists
 local file = require("holt.file")
 local lists = require("holt.util.lists")
-local signals = require("holt.cli.lib.signals")
+local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
 
 -- What busted is told with the same words.

@@ -3,7 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
 local layout = require("holt.cli.top.layout")
-local limit = require("holt.cli.lib.limit")
+local limit = require("holt.cli.lib.terminal.limit")
 local live = require("holt.cli.top.live")
 local term = require("holt.cli.lib.term")
 

@@ -2,7 +2,7 @@
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
-local sessions = require("holt.cli.lib.session")
+local sessions = require("holt.cli.lib.ask.session")
 local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
 

@@ -1,7 +1,7 @@
 --- holt why [ID]: the life of one event across nodes.
 local asking = require("holt.cli.lib.ask")
 local json = require("holt.json")
-local limit = require("holt.cli.lib.limit")
+local limit = require("holt.cli.lib.terminal.limit")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 local time = require("holt.time")

@@ -1,16 +1,16 @@
 --- holt workflow: the runs of workflows, from the shell. Usage and requests come from the table of operations.
 local api = require("holt.api")
-local jobs = require("holt.cli.lib.jobs")
+local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
-local limit = require("holt.cli.lib.limit")
+local limit = require("holt.cli.lib.terminal.limit")
 local objects = require("holt.cli.lib.objects")
-local runs = require("holt.cli.lib.runs")
+local runs = require("holt.cli.lib.workflows.runs")
 local schema = require("holt.api.schema")
 local show = require("holt.util.show")
-local steering = require("holt.cli.lib.run_steering")
+local steering = require("holt.cli.lib.workflows.steering")
 local term = require("holt.cli.lib.term")
-local verbs = require("holt.cli.lib.verbs")
+local verbs = require("holt.cli.lib.objects.verbs")
 
 local print_json = verbs.print_json
 local AS_OBJECT = { "json", help = "print the answer as a JSON object" }
@@ -323,7 +323,7 @@ local verb = {
 ---@return holt.Verb
 function verb.inner(word)
   if word == "check" then
-    return (require("holt.cli.lib.workflow_check"))
+    return (require("holt.cli.lib.workflows.check"))
   end
   return verbs.new("workflow " .. word, texts[word])
 end

@@ -292,7 +292,7 @@ end
 ---@field private stream table
 ---@field private last_id integer
 ---@field path string Empty for one of `over`.
----@field is_operator? boolean It reaches the node over links: see holt.cli.lib.operator.
+---@field is_operator? boolean It reaches the node over links: see holt.cli.lib.ask.operator.
 ---@field deafness? fun(pattern: string): holt.Error|nil With --connect: why no event of the pattern can reach the verb.
 local Client = {}
 Client.__index = Client

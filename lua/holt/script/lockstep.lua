@@ -1,4 +1,4 @@
---- The node's side of a stop that a launcher shares among several processes (holt.cli.lib.together).
+--- The node's side of a stop that a launcher shares among several processes (holt.cli.lib.launch.together).
 --
 -- The stop pauses after each step until the launcher allows the next one. So a node that has finished goes on answering calls and
 -- voting for the nodes that have not. Without a launcher, or when its timeout is over, the stop does not pause.

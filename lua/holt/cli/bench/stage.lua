@@ -1,12 +1,12 @@
 --- The parent of a bench: starts its parts as processes of this program, and hears what they tell through holt.cli.bench.report.
 -- @module holt.cli.bench.stage
-local children = require("holt.cli.lib.children")
+local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local progress_bar = require("holt.util.progress")
 local shell = require("holt.util.shell")
-local signals = require("holt.cli.lib.signals")
+local signals = require("holt.cli.lib.launch.signals")
 local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 local wait_queue = require("holt.util.wait_queue")

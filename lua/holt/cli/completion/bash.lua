@@ -1,5 +1,5 @@
 --- The completion of `holt` for bash. It needs no other package.
-local catalog = require("holt.cli.lib.catalog")
+local catalog = require("holt.cli.lib.help.catalog")
 
 local OPENING = [=[
 # bash completion of holt, made by `holt completion bash`.

@@ -1,5 +1,5 @@
 --- The completion of `holt` for fish.
-local catalog = require("holt.cli.lib.catalog")
+local catalog = require("holt.cli.lib.help.catalog")
 
 local OPENING = [[
 # fish completion of holt, made by `holt completion fish`.

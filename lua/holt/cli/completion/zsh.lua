@@ -1,5 +1,5 @@
 --- The completion of `holt` for zsh.
-local catalog = require("holt.cli.lib.catalog")
+local catalog = require("holt.cli.lib.help.catalog")
 local quote = require("holt.util.shell").quote
 
 local OPENING = [[

@@ -1,6 +1,6 @@
 --- holt journal export: every entry as a line of JSON.
 local core = require("holt.core")
-local limit = require("holt.cli.lib.limit")
+local limit = require("holt.cli.lib.terminal.limit")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local open = require("holt.cli.journal.open")

@@ -4,7 +4,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
-local prompt = require("holt.cli.lib.prompt")
+local prompt = require("holt.cli.lib.terminal.prompt")
 local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
 

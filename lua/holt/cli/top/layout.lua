@@ -1,7 +1,7 @@
 --- The table of `holt top`: its order, and the columns that fit a width.
 -- @module holt.cli.top.layout
 local handlers = require("holt.monitor.handlers")
-local jobs = require("holt.cli.lib.jobs")
+local jobs = require("holt.cli.lib.terminal.jobs")
 local lists = require("holt.util.lists")
 local show = require("holt.util.show")
 local sizes = require("holt.util.sizes")

@@ -1,5 +1,5 @@
 --- An import adds runs to a workflow. A run that the cluster knows already stays as it is, so no run is lost or repeats a step.
--- holt.cli.lib.import_passes writes the head of a run last. So a run that an interrupted import has left counts as unknown.
+-- holt.cli.lib.transfer.import_passes writes the head of a run last. So a run that an interrupted import has left counts as unknown.
 -- @module holt.workflow.store.merging
 local core = require("holt.core")
 local import_pause = require("holt.workflow.store.import_pause")

@@ -1,0 +1,228 @@
+--- Keeps one node of `holt up` running: starts it, tells how it ended, and starts it again by its policy.
+--
+-- - It ends: its policy says whether and when it comes back. Given up: it ends for good.
+-- - `renew`: it is ended in an orderly way and comes back at once, with a new description or script.
+-- - `holt up` stops: nothing is started any more.
+-- @module holt.cli.lib.launch.keeper
+local children = require("holt.cli.lib.launch.children")
+local control = require("holt.control")
+local core = require("holt.core")
+local restarts = require("holt.cli.lib.launch.restarts")
+local sources = require("holt.cli.lib.launch.sources")
+
+local M = {}
+
+local READY_AFTER_MAX = 30 -- seconds until we stop looking whether a node is ready
+local LOOK = 0.05 -- seconds between two questions to a node
+local GRACE = 10 -- seconds between SIGTERM and SIGKILL
+local LAST_LINES = 5
+
+local SIGNALS = {
+  SIGKILL = "killed by force, or by the system for lack of memory",
+  SIGSEGV = "a crash: it used memory that is not its own",
+  SIGBUS = "a crash: memory or a mapped file could not be read",
+  SIGABRT = "a crash: it found itself in an impossible state",
+  SIGTERM = "it was asked to end",
+  SIGINT = "it was interrupted",
+  SIGHUP = "its terminal closed, or a reload came before the node was ready",
+}
+
+---@class holt.Keeper
+---@field name string
+---@field node table From the topology.
+---@field child table|nil Its present or last process.
+---@field count integer Restarts until now.
+---@field mark string|false Of the files that its process has read; false without --watch.
+---@field has_failed boolean It ended for good, and not well.
+---@field private is_given_up boolean `run` has returned: nothing starts it again.
+---@field has_been_ready boolean
+local Keeper = {}
+Keeper.__index = Keeper
+
+---@class holt.KeeperHost
+---@field group holt.Children
+---@field command fun(keeper: holt.Keeper): table As for holt.core.spawn.
+---@field on_line fun(child: table, line: string, which: string): integer The number of the line, among those of all nodes.
+---@field last_lines fun(keeper: holt.Keeper, lines: { text: string, number: integer }[]) Shows what it said before it ended.
+---@field tell fun(keeper: holt.Keeper, kind: "good"|"bad"|"note", text: string)
+---@field on_ready fun(keeper: holt.Keeper)
+---@field is_watching boolean A node that ended for good may be renewed.
+
+---@param host holt.KeeperHost
+---@param node table
+---@param policy? string Instead of the node's.
+---@return holt.Keeper
+function M.new(host, node, policy)
+  return setmetatable({
+    host = host,
+    name = node.name,
+    node = node,
+    policy = policy,
+    restarts = restarts.new(policy or node.restart),
+    place = #host.group.list + 1,
+    wake = core.gate(),
+    count = 0,
+    lines = {},
+  }, Keeper)
+end
+
+-- Look until the node answers on its control socket. Its status; nil if it has ended, or stays silent.
+local function await_status(child)
+  local path = child.control
+  local deadline = core.now() + READY_AFTER_MAX
+  while path and child.is_running and core.now() < deadline do
+    local client = control.connect(path, 1)
+    local status = client and client:request({ op = "status" }, 2)
+    if client then
+      client:close()
+    end
+    if type(status) == "table" and status.pid == child.process:pid() then
+      child.drain_timeout = tonumber(status.drain_timeout)
+      return status
+    end
+    core.sleep(LOOK)
+  end
+  return nil
+end
+
+-- Look until the script of a ready node has started. False if the node ends or falls silent before.
+local function wait_started(child)
+  local status = await_status(child)
+  while status and status.started == false do -- Release 0.4 lacks the field.
+    core.sleep(LOOK)
+    status = await_status(child)
+  end
+  return status ~= nil
+end
+
+---Start its process, in the place of the one before.
+---@return true|nil
+---@return holt.Error?
+function Keeper:start()
+  local host = self.host
+  self.lines, self.began = {}, core.now()
+  self.mark = host.is_watching and sources.read(self.node.script).mark
+  local function on_line(child, line, which)
+    table.insert(self.lines, { text = line, number = host.on_line(child, line, which) })
+    if #self.lines > LAST_LINES then
+      table.remove(self.lines, 1)
+    end
+  end
+  local child, err = host.group:start(self.name, host.command(self), on_line, function() end, self.place)
+  if not child then
+    return nil, err
+  end
+  child.settled, child.is_client = core.gate(), self.node.is_client
+  child.control = core.control_path(child.name)
+  self.child = child
+  core.go(function()
+    child.is_ready = await_status(child) ~= nil
+    if child.is_ready then
+      host.on_ready(self)
+      self.has_been_ready = true
+    end
+    child.settled:open()
+  end)
+  return true
+end
+
+local function describe(child)
+  local words = child.signal and SIGNALS[child.signal]
+  return children.describe_end(child) .. (words and (" (%s)"):format(words) or "")
+end
+
+-- Tell how it ended, and when it comes back. Seconds until then, or nil.
+local function conclude(self)
+  local child, host = self.child, self.host
+  local is_ok = child.code == 0 and not child.signal
+  local delay, is_given_up = self.restarts:ended({ is_ok = is_ok, is_ready = child.is_ready, seconds = core.now() - self.began })
+  local words = describe(child)
+  if delay then
+    words = ("%s; comes back in %.1f s"):format(words, delay)
+  elseif host.is_watching then
+    words = words .. "; comes back when its files change"
+  end
+  host.tell(self, is_ok and "note" or "bad", words)
+  if not is_ok then
+    host.last_lines(self, self.lines)
+  end
+  if is_given_up then
+    host.tell(self, "bad", ("given up: it ended %d times in a row before it was ready; fix the cause above%s"):format(restarts.TRIES,
+      host.is_watching and ", then it comes back" or ", then start holt up again"))
+  end
+  self.has_failed = not delay and not is_ok
+  return delay
+end
+
+local function is_over(self)
+  return self.host.group.is_stopping or self.is_removed
+end
+
+---Look after it until `holt up` stops, or it has ended for good. Its first process runs already.
+function Keeper:run()
+  while true do
+    self.child.ended:wait()
+    self.child.settled:wait()
+    if not is_over(self) and not self.is_renewing then
+      local delay = conclude(self)
+      if not delay and not self.host.is_watching then
+        return
+      end
+      self.wake:wait(delay)
+    end
+    if is_over(self) then
+      return
+    elseif self.is_renewing then
+      self.restarts = restarts.new(self.policy or self.node.restart)
+    end
+    self.is_renewing, self.has_failed = false, false
+    self.wake:shut()
+    self.count = self.count + 1
+    local ok, err = self:start()
+    if not ok then
+      self.has_failed, self.is_given_up = true, true
+      self.host.tell(self, "bad", tostring(err))
+      return
+    end
+  end
+end
+
+---End its process and start it anew, at once; returns when its script has started, or it has ended. Whether it is well.
+---@param node table Its description, which may have changed.
+---@return boolean
+function Keeper:renew(node)
+  local old = self.child
+  if self.is_given_up then
+    return false
+  end
+  self.node, self.is_renewing, self.has_failed = node, true, false
+  if old.is_running then
+    children.end_one(old, GRACE)
+  else
+    self.wake:open() -- `run` waits there only after an end of its own; left open, the gate would undo the next back-off
+  end
+  while self.child == old and not self.has_failed and not is_over(self) do
+    core.sleep(0.02)
+  end
+  local new = self.child
+  if new == old then
+    return false
+  end
+  new.settled:wait()
+  local has_started = not new.is_ready or wait_started(new) -- A node without a control socket cannot be asked.
+  if new.is_running then
+    return has_started
+  end
+  return new.code == 0 and not new.signal
+end
+
+---It is not wanted any more: end it.
+function Keeper:remove()
+  self.is_removed = true
+  if self.child.is_running then
+    children.end_one(self.child, GRACE)
+  end
+  self.wake:open()
+end
+
+return M

@@ -1,0 +1,183 @@
+--- The processes of this user's nodes on this machine, and the `holt up` behind each.
+-- @module holt.cli.lib.launch.launched
+local asking = require("holt.cli.lib.ask")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local files = require("holt.file")
+local read = require("holt.util.text").read
+local lists = require("holt.util.lists")
+
+local M = {}
+
+-- Every release answers this question. What `holt up` tells its nodes stands in their environment.
+local QUESTION = [[(function()
+  local node = node
+  local cluster = node and node.cluster_settings or {}
+  return { kind = cluster.is_client and "client" or cluster.has_cluster and "member" or nil, name = node and node.name,
+    pid = require("holt.core").pid(), up = os.getenv("HOLT_UP"),
+    topology = os.getenv("HOLT_UP_FILE"), restarts = os.getenv("HOLT_UP_RESTARTS"),
+    drain_timeout = node and (node:settings().drain_timeout or {}).value }
+end)()]]
+
+-- The fields of /proc/PID/stat behind the program's name: state, parent, ...
+local function stat(pid)
+  return lists.matches((read(("/proc/%d/stat"):format(pid)) or ""):match("^.*%)(.*)$") or "", "%S+")
+end
+
+---Whether a process runs: one that has ended and that its parent has not looked at does not.
+---@param pid integer
+---@return boolean
+function M.is_running(pid)
+  local state = stat(pid)[1]
+  return state ~= nil and state ~= "Z" and state ~= "X"
+end
+
+local TICKS = 100 -- of /proc, a second
+
+-- When a process began, in seconds since 1970.
+local function since(pid)
+  local ticks = tonumber(stat(pid)[20])
+  local uptime = tonumber((read("/proc/uptime") or ""):match("^%S+"))
+  return ticks and uptime and math.floor(core.wall() - uptime + ticks / TICKS + 0.5) or nil
+end
+
+-- The command line or the environment of a process, with a zero byte before each item.
+local function items_of(pid, name)
+  local file <close> = io.open(("/proc/%d/%s"):format(pid, name))
+  return "\0" .. (file and file:read("a") or "")
+end
+
+---What the system knows of a node that does not answer, in the form of an answer.
+---@param node holt.Running
+---@param wanted? string The topology file that it must have been started from.
+---@return table|nil
+local function inspect(node, wanted)
+  local pid = core.control_pid(node.path)
+  if not pid then
+    return nil
+  end
+  local environment = items_of(pid, "environ")
+  local function variable(name)
+    return environment:match("\0" .. name .. "=([^\0]+)")
+  end
+  if wanted then
+    local command = items_of(pid, "cmdline"):gsub("\0%-t\0", "\0--topology\0")
+    local file = command:match("\0%-%-topology[=\0]([^\0]+)") or variable("HOLT_TOPOLOGY")
+    if file and file:sub(1, 1) ~= "/" then
+      file = ("/proc/%d/cwd/%s"):format(pid, file)
+    end
+    if not file or core.real_path(file) ~= (core.real_path(wanted) or wanted) then
+      return nil
+    end
+  end
+  return { name = node.name, pid = pid, silent = true, up = variable("HOLT_UP"), topology = variable("HOLT_UP_FILE"),
+    restarts = variable("HOLT_UP_RESTARTS") }
+end
+
+---@class holt.Launched
+---@field name string
+---@field pid integer
+---@field silent? boolean It gave no answer.
+---@field kind? "member"|"client" In its cluster.
+---@field since? integer Seconds since 1970.
+---@field memory? integer Bytes of the process in memory.
+---@field topology? string The file from which `holt up` started it.
+---@field restarts? integer
+---@field drain_timeout? number Unless it is the default.
+---@field up? integer The process id of that `holt up`.
+
+---The nodes that run here, by name.
+---@param values table Flags: sockets, topology, timeout. With `keeps_silent`, the nodes that give no answer are listed too.
+---@return holt.Launched[] nodes
+---@return integer running Also counts the nodes that gave no answer.
+function M.list(values)
+  local list = {}
+  local answers, running, silent = asking.ask_all(values, { op = "eval", code = QUESTION })
+  local _, topology = asking.limits(values)
+  for _, node in ipairs(values.keeps_silent and silent or {}) do
+    local found = inspect(node, topology)
+    answers[#answers + 1] = found and { found }
+  end
+  for _, answer in ipairs(answers) do
+    local found = answer[1]
+    local up = math.tointeger(tonumber(found.up))
+    local is_child = up and tonumber(stat(found.pid)[2]) == up -- else it was started by a node of `holt up`
+    local kilobytes = (read(("/proc/%d/status"):format(found.pid)) or ""):match("VmRSS:%s*(%d+)")
+    list[#list + 1] = {
+      name = found.name or "?",
+      pid = found.pid,
+      kind = found.kind,
+      silent = found.silent,
+      since = since(found.pid),
+      memory = kilobytes and math.tointeger(tonumber(kilobytes)) * 1024,
+      topology = is_child and found.topology or nil,
+      restarts = is_child and math.tointeger(tonumber(found.restarts)) or nil,
+      up = is_child and up or nil,
+      drain_timeout = tonumber(found.drain_timeout),
+    }
+  end
+  table.sort(list, function(a, b)
+    return a.name < b.name or (a.name == b.name and a.pid < b.pid)
+  end)
+  return list, running
+end
+
+--- Pid files ----------------------------------------------------------------------------------------------------------
+
+-- Each `holt up` keeps a file beside the control sockets, so that it can be found while none of its nodes answers. The file holds the
+-- path of the topology. Its name has the start time of the process as well as the id, because ids are used again.
+
+local function pid_file_name(pid)
+  return ("up-%d-%s.pid"):format(pid, stat(pid)[20])
+end
+
+local function socket_folder()
+  local path = core.control_path("up")
+  return path and path:match("^(.*)/")
+end
+
+local function is_launcher(pid)
+  return items_of(pid, "cmdline"):find("\0up\0", 1, true) ~= nil
+end
+
+---Write the pid file of this `holt up`.
+---@param topology string The path of its topology file.
+---@return holt.Guard|nil guard Removes the file. Nil if it cannot be written: the process is then found only through its nodes.
+function M.write_pid_file(topology)
+  local folder = socket_folder()
+  if not folder then
+    return nil
+  end
+  local path = folder .. "/" .. pid_file_name(core.pid())
+  local file <close> = io.open(path, "w")
+  if not file then
+    return nil
+  end
+  file:write(core.real_path(topology) or topology)
+  return defer(os.remove, path)
+end
+
+---The processes of `holt up` that have a pid file. The files of killed processes are removed.
+---@param values table Flags: sockets, topology.
+---@return { pid: integer, topology: string }[]
+function M.read_pid_files(values)
+  local folder, wanted = asking.limits(values)
+  folder = folder or socket_folder()
+  wanted = wanted and core.real_path(wanted) or wanted
+  local list = {}
+  for _, name in ipairs(folder and files.list(folder) or {}) do
+    local path = folder .. "/" .. name
+    local pid = math.tointeger(tonumber(name:match("^up%-(%d+)%-%d+%.pid$")))
+    if pid and name ~= pid_file_name(pid) then
+      os.remove(path)
+    elseif pid and is_launcher(pid) then
+      local topology = read(path)
+      if topology and topology == (wanted or topology) then
+        list[#list + 1] = { pid = pid, topology = topology }
+      end
+    end
+  end
+  return list
+end
+
+return M

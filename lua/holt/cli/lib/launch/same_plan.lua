@@ -1,0 +1,68 @@
+--- Whether a topology file gives the same plan in another process. Lua orders the keys of `pairs` anew in each.
+-- @module holt.cli.lib.launch.same_plan
+local core = require("holt.core")
+local handover = require("holt.topology.handover")
+local lists = require("holt.util.lists")
+local literal = require("holt.util.literal")
+local merged = require("holt.util.tables").merged
+local paths = require("holt.util.paths")
+local process = require("holt.process")
+
+local M = {}
+
+M.ASKED = "HOLT_PRINT_PLAN" -- With this variable `holt config` only prints the fingerprint of its plan.
+
+local MARK = "holt plan: "
+local TRIES, TRIES_WITH_PAIRS = 2, 10 -- Two keys have the same order in every second process.
+local TIMEOUT = 30
+
+---A line for each setting of each node, with a checksum in place of the value, which may be a secret.
+---@param nodes holt.PlannedNode[]
+---@return string[]
+function M.fingerprint(nodes)
+  local lines = {}
+  for _, node in ipairs(nodes) do
+    local fields = merged(handover.of(node).settings, { script = node.script, args = node.args, env = node.env, restart = node.restart })
+    for name, value in pairs(fields) do
+      lines[#lines + 1] = ("%s%s %s %d"):format(MARK, node.name, name, core.checksum(0, literal.of(value)))
+    end
+  end
+  table.sort(lines)
+  return lines
+end
+
+---@param one string[]
+---@param other string[]
+---@return string|nil line The first that the other list lacks.
+local function first_missing(one, other)
+  local has = lists.set(other)
+  return lists.filter(one, function(line) return not has[line] end)[1]
+end
+
+---What differs in another process; nil if nothing was seen to.
+---@param path string Of the file.
+---@param nodes holt.PlannedNode[] As this process has planned them.
+---@param only? string[] Their names, if they are not all of the file's.
+---@return string|nil
+function M.difference(path, nodes, only)
+  local command, own = { core.executable(), "config" }, M.fingerprint(nodes)
+  for _, name in ipairs(only or {}) do
+    command[#command + 1] = "--only=" .. name
+  end
+  command = lists.joined(command, { "--", path })
+  local has_pairs = (paths.read(path) or ""):find("%f[%w]pairs")
+  for _ = 1, has_pairs and TRIES_WITH_PAIRS or TRIES do
+    local exit = process.run(command, { env = { [M.ASKED] = "1" }, timeout = TIMEOUT })
+    if not exit or not exit.ok then
+      return "it fails there"
+    end
+    local other = lists.matches(exit.stdout, MARK .. "[^\n]*")
+    local line = first_missing(own, other) or first_missing(other, own)
+    if line then
+      local node, name = line:match("(%S+) (%S+) %S+$")
+      return ("'%s' of node '%s' differs"):format(name, node)
+    end
+  end
+end
+
+return M

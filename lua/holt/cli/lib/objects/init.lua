@@ -1,0 +1,326 @@
+--- holt get, set, remove, push, pop, keys, destroy, member: a running node's shared objects and its members, from the shell. Exit codes:
+-- 0 done, 1 failed or not there, 2 usage, 3 no quorum, 4 time-out, 6 outcome unknown.
+-- @module holt.cli.lib.objects
+local asking = require("holt.cli.lib.ask")
+local jobs = require("holt.cli.lib.terminal.jobs")
+local json = require("holt.json")
+local settings = require("holt.cluster.settings")
+local sizes = require("holt.util.sizes")
+local status = require("holt.cli.status")
+local term = require("holt.cli.lib.term")
+local verbs = require("holt.cli.lib.objects.verbs")
+local wide = require("holt.util.wide")
+
+local M = {}
+
+local ask = asking.ask
+local QUOTAS = settings.RULES.max_state_bytes
+local KEY_JSON = { "json-key", help = "the key is JSON, not a text: 7 is a number" }
+
+-- An argument of the command line: decoded if it is JSON, else the text itself; nil and a message for a number that would be rounded.
+-- With `what`, the argument's name, a text that looks like JSON gets a warning.
+function M.value_of(text, what)
+  local value, err = json.decode(text)
+  if err then
+    if what and text:find("^%s*[{[]") then
+      term.say("warning: %s is not valid JSON (%s), and is taken as a text; fix it, or give --text", what, err.message)
+    end
+    return text
+  end
+  err = wide.problem(text)
+  if err then
+    return nil, err.message .. ", or give --text"
+  end
+  return value
+end
+
+-- With --json-key, decode the key in a field of the request. Returns what is wrong with it.
+local function read_key(request, field, values, prefix)
+  local text, err = request[field], nil
+  if text and values.json_key then
+    request[field], err = json.decode(text)
+    err = err or wide.problem(text)
+  end
+  return err and ("%s--json-key: %s"):format(prefix, tostring(err))
+end
+
+local function show(value, is_json)
+  if type(value) == "string" and not is_json then
+    term.print(value)
+  else
+    term.print(assert(json.encode(value)))
+  end
+end
+
+-- Print { found, value }; 1 where nothing is.
+local function show_found(values, answer, missing, ...)
+  if answer.found then
+    show(answer.value, values.json)
+    return 0
+  end
+  term.say(missing, ...)
+  return 1
+end
+
+local function show_entry(answer, values, request)
+  local key = request.key
+  local is_doubtful = key and not values.json_key and type(M.value_of(key)) ~= "string"
+  local shown = key or "its head"
+  if values.json_key and key ~= nil then
+    shown = json.encode(key) or shown
+  end
+  return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; for a key of another type, give --json-key"
+    or "'%s' has nothing under %s", request.name, shown)
+end
+
+local JSON = { "json", help = "print texts as JSON too" }
+
+M.get = verbs.new("get", {
+  summary = "Print a value of a map, a field of a record, the first item of a queue, or the number of a counter.",
+  examples = {
+    { "holt get stock apple --node n1", "the value under a key" },
+    { "holt get stock apple --connect 192.0.2.1:7001 --keys cron.keys", "the same from another machine" },
+    { "holt get conf --node n1", "all fields of a record" },
+    { "holt get jobs --node n1 --local", "the first item of a queue, as far as this node knows" },
+  },
+  flags = { KEY_JSON, JSON },
+  prepare = function(request, values)
+    return read_key(request, "key", values, "get: ")
+  end,
+  show = show_entry,
+})
+
+-- `holt set COUNTER NUMBER`: the number stands in the place of the key. Returns what is wrong with it.
+local function prepare_counter(request, values)
+  local number = M.value_of(request.key)
+  if math.type(number) ~= "integer" or values.text or values.json_key then
+    return "set: give OBJECT KEY VALUE, or a counter and a whole number of 64 bits"
+  end
+  request.method, request.key, request.value = "counter_set", nil, number
+end
+
+M.set = verbs.new("set", {
+  summary = "Put a value into a map or a record, or set a counter. A value that is not JSON is a text.",
+  examples = {
+    { "holt set stock apple 10 --node n1", "a number" },
+    { "holt set stock pear '{\"qty\": 3}' --node n1", "a table" },
+    { "holt set stock plum 'a text' --node n1", "a text" },
+    { "holt set visits 0 --node n1", "a counter has no key" },
+  },
+  flags = { KEY_JSON, { "text", help = "the value is a text, whatever it looks like" } },
+  prepare = function(request, values)
+    if not request.value then
+      return prepare_counter(request, values)
+    end
+    local problem = read_key(request, "key", values, "set: ")
+    if problem or values.text then
+      return problem
+    end
+    request.value, problem = M.value_of(request.value, "the value")
+    return problem and "set: " .. problem
+  end,
+  show = verbs.silent,
+})
+
+M.remove = verbs.new("remove", {
+  summary = "Remove a key of a map or a field of a record. Exit code 1 when there is none.",
+  examples = { { "holt remove stock apple --node n1", "one entry; holt destroy removes the whole map" } },
+  flags = { KEY_JSON, { "json", help = "print the removed value as JSON" } },
+  prepare = function(request, values)
+    return read_key(request, "key", values, "remove: ")
+  end,
+  show = function(answer, values, request)
+    if values.json or not answer.found then
+      return show_entry(answer, values, request)
+    end
+  end,
+})
+
+M.push = verbs.new("push", {
+  summary = "Append items to a queue in one step. An item that is not JSON is a text.",
+  examples = { { "holt push jobs '{\"id\": 1}' '{\"id\": 2}' --node n1", "two items" } },
+  flags = { { "text", help = "items are texts, whatever they look like" } },
+  prepare = function(request, values, arguments)
+    request.values = table.move(arguments, 2, #arguments, 1, json.array())
+    for i, text in ipairs(values.text and {} or request.values) do
+      local item, problem = M.value_of(text, "item " .. i)
+      if problem then
+        return ("push: item %d: %s"):format(i, problem)
+      end
+      request.values[i] = item
+    end
+  end,
+  show = verbs.silent,
+})
+
+M.pop = verbs.new("pop", {
+  summary = "Take the first item of a queue and print it. Exit code 1 when there is none.",
+  examples = {
+    { "holt pop jobs --node n1", "the first item, gone for all" },
+    { "holt pop jobs --wait 30 --node n1", "or an item that comes within 30 seconds" },
+  },
+  flags = { { "wait", value = "SECONDS", help = "wait for an item (0)", kind = "seconds" }, JSON },
+  show = function(answer, values, request)
+    return show_found(values, answer, "queue '%s' is empty", request.name)
+  end,
+})
+
+M.keys = verbs.new("keys", {
+  summary = "Print the keys of a map, the fields of a record or the events of an emitter; without a name all objects.",
+  examples = {
+    { "holt keys stock --node n1", "one key a line" },
+    { "holt keys orders --prefix ada/ --limit 10", "the first ten with this prefix; --after KEY gives the next page" },
+    { "holt keys --node n1", "kind, size and name of each object" },
+  },
+  flags = {
+    { "prefix", value = "TEXT", help = "of a map: only keys that begin with it, in ascending order" },
+    { "after", value = "KEY", help = "of a map: only keys after KEY, in ascending order; a number needs --json-key" },
+    { "limit", value = "COUNT", help = "of a map: at most COUNT keys, in ascending order" },
+    KEY_JSON,
+    JSON,
+  },
+  prepare = function(request, values)
+    if values.prefix or values.after or values.limit then
+      local limit = values.limit and values.limit:find("^%d+$") and math.tointeger(tonumber(values.limit))
+      request.method, request.prefix, request.after, request.limit = "key_range", values.prefix, values.after, limit
+      return read_key(request, "after", values, "") or not request.name and "--prefix, --after and --limit need the name of a map"
+        or values.limit and not limit and ("--limit takes a whole number from 0 on, not '%s'"):format(values.limit) or nil
+    end
+  end,
+  show = function(list, values, request)
+    if #list == 0 and values.after and not values.json_key and type(M.value_of(values.after)) ~= "string" then
+      term.say("'%s' has no key after the text '%s'; for a key of another type, give --json-key", request.name, values.after)
+    end
+    for _, item in ipairs(list) do
+      if request.name or values.json then
+        show(item, values.json)
+      else
+        term.print(("%-8s %8d  %s"):format(item.kind, item.size, jobs.text(item.name)))
+      end
+    end
+  end,
+})
+
+M.destroy = verbs.new("destroy", {
+  summary = "Remove an object of any kind from the cluster, with all that it holds. Runs of workflows that wait for the jobs of a "
+    .. "queue fail, as after a purge. Exit code 1 when there is none.",
+  examples = {
+    { "holt destroy stock --node n1", "the map and its entries; the name is free again" },
+    { "holt destroy lock:ledger --force --node n1", "a held lock; the holder notices at the next renewal" },
+  },
+  flags = { { "force", help = "also a lock that is held; a remote map without clearing its store" } },
+  prepare = function(request, values)
+    request.is_forced = values.force
+  end,
+  show = verbs.silent,
+})
+
+-- The bytes of a quota, 0 for "auto"; or nil and what is wrong.
+local function quota_of(text)
+  local bytes = sizes.parse(text)
+  if text == "auto" then
+    return 0
+  elseif not bytes then
+    return nil, "is not a size; write it as 512MiB, 2GB or a number of bytes, or auto"
+  elseif bytes < QUOTAS.min then
+    return nil, "is too small; a quota has at least " .. sizes.text(QUOTAS.min)
+  elseif bytes > QUOTAS.max then
+    return nil, "is too large; a quota has at most " .. sizes.text(QUOTAS.max)
+  end
+  return math.floor(bytes)
+end
+
+local function warn_of_quota(cluster)
+  if cluster.max_state_bytes < cluster.state_bytes then
+    term.say("warning: the quota is below the current size of the state: writes that grow the state fail until you remove data")
+  end
+  if cluster.max_state_bytes > cluster.own_max_state_bytes then
+    term.say("warning: this member allows %s, by its memory or its option max_state_bytes; make sure that all members have the "
+      .. "memory for this quota", sizes.text(cluster.own_max_state_bytes))
+  end
+end
+
+local function run_quota(values, size)
+  local bytes, problem
+  if size then
+    bytes, problem = quota_of(size)
+  end
+  if problem then
+    term.say("member quota: '%s' %s", size, problem)
+    return 2
+  end
+  local cluster, code = ask(values, { op = "object", method = "quota", bytes = bytes }, size ~= nil)
+  if not cluster then
+    return code
+  end
+  term.print(values.json and assert(json.encode(cluster)) or status.quota_line(cluster))
+  if size then
+    warn_of_quota(cluster)
+  end
+  return 0
+end
+
+local function run_lift_hold(values, extra)
+  if extra then
+    term.say("member lift-hold: '%s' is one argument too many; the hold is lifted for the whole cluster", extra)
+    return 2
+  end
+  local answer, code = ask(values, { op = "object", method = "lift_hold" }, true)
+  if not answer then
+    return code
+  end
+  term.print(values.json and assert(json.encode(answer)) or ("the cluster has version %d"):format(answer.version))
+  return 0
+end
+
+local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true, ["lift-hold"] = true }
+
+M.member = {
+  name = "member",
+  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE] | lift-hold] [options]",
+  summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state; "
+    .. "end a held upgrade.",
+  examples = {
+    { "holt member --node n1", "one line a member" },
+    { "holt member remove n3 --node n1", "stop n3 first: a running node rejoins at once, under a new id" },
+    { "holt member transfer n2 --node n1", "n2 leads from now on" },
+    { "holt member quota 2GiB --node n1", "the shared objects may take this much memory; auto returns to what the voters allow" },
+    { "holt member lift-hold --node n1", "after --hold-version: the new features begin, and the way back ends" },
+    { "holt member n1 remove n3 --connect office:7001 --keys ops.keys", "ask n1 from another machine; NODE goes with --connect" },
+  },
+  flags = asking.operator_flags(JSON),
+  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE] | lift-hold]" },
+  run = function(values, arguments)
+    asking.check_operator(values)
+    if values.via and not (values.node or MEMBER_ACTIONS[arguments[1]]) then
+      values.node = table.remove(arguments, 1)
+    end
+    local action = arguments[1]
+    if arguments[3] then
+      term.say("member: '%s' is one argument too many; see holt member --help", arguments[3])
+      return 2
+    elseif action == "quota" then
+      return run_quota(values, arguments[2])
+    elseif action == "lift-hold" then
+      return run_lift_hold(values, arguments[2])
+    elseif action and not MEMBER_ACTIONS[action] then
+      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold", action)
+      return 2
+    elseif action == "remove" and not arguments[2] then
+      term.say("member remove: which one? give its name")
+      return 2
+    end
+    local list, code = ask(values, { op = "object", method = "member", action = action, name = arguments[2] }, action ~= nil)
+    if not list then
+      return code
+    elseif not action and #list == 0 then
+      term.say("this node is not a member yet: its cluster has not begun, or it is still joining; holt status says what it waits for")
+    end
+    for _, member in ipairs(action and {} or list) do
+      term.print(values.json and assert(json.encode(member)) or status.member_line(member))
+    end
+    return 0
+  end,
+}
+
+return M

@@ -1,0 +1,112 @@
+--- Makes the verb of an operation from its row: usage, arguments, flags and request. A verb adds only its words and its output.
+-- It sends `"op": "object"` and the row's method, which nodes of earlier releases know too.
+-- @module holt.cli.lib.objects.verbs
+local api = require("holt.api")
+local asking = require("holt.cli.lib.ask")
+local core = require("holt.core")
+local json = require("holt.json")
+local options = require("holt.util.options")
+local term = require("holt.cli.lib.term")
+
+local M = {}
+
+local FIELDS = { OBJECT = "name", QUEUE = "name", WORKFLOW = "name", ID = "job" } -- any other argument is the field of its name
+local LOCAL = { "local", help = "read what this node has applied, without asking the others" }
+
+---@class holt.VerbText What a verb adds to its row.
+---@field summary? string Default: that of the row.
+---@field examples? string[][]
+---@field flags? holt.Flag[] One with the name of a field fills that field.
+---@field like? string It sends the method of this other verb; `usage` then has its own words and arguments.
+---@field usage? string
+---@field prepare? fun(request: table, values: table, arguments: string[]): string|nil Changes the request; returns a usage error.
+---@field show? fun(answer: any, values: table, request: table): integer|nil Default: print the answer as JSON.
+
+---@param usage string
+---@return string words
+---@return string arguments
+local function split(usage)
+  return usage:match("^([%l ]-) ?%f[%u%[\0](.*)$")
+end
+
+---The operations that have a verb, by its words.
+---@type table<string, holt.api.Operation>
+M.operations = {}
+for _, operation in ipairs(api.list) do
+  if operation.verb then
+    M.operations[split(operation.verb)] = operation
+  end
+end
+
+---@param value any
+function M.print_json(value)
+  term.print(assert(json.encode(value)))
+end
+
+---@param operation holt.api.Operation
+---@param names string
+---@param values table
+---@param arguments string[]
+---@return table request
+local function request_of(operation, names, values, arguments)
+  local request, place = { op = "object", method = operation.method, is_local = values["local"] }, 0
+  for field in pairs(operation.request.properties) do
+    request[field] = values[field]
+  end
+  for word in names:gmatch("%u+") do
+    place = place + 1
+    request[FIELDS[word] or word:lower()] = arguments[place]
+  end
+  request.id64, request.job, request.item = request.job and core.to_base64(request.job), nil, nil -- an id may have any bytes
+  return request
+end
+
+---@param words string "queue get"
+---@param text? holt.VerbText
+---@return holt.Verb
+function M.new(words, text)
+  text = text or {}
+  local operation = M.operations[text.like or words]
+  local usage, flags = text.usage or operation.verb --[[@as string]], { table.unpack(text.flags or {}) }
+  local _, names = split(usage)
+  local count, optional = select(2, names:gsub("%u+", "")), select(2, names:gsub("%[", ""))
+  flags[#flags + 1] = operation.request.properties.stale and LOCAL
+  return {
+    name = words,
+    usage = ("holt %s [options]"):format(usage),
+    summary = text.summary or operation.summary,
+    examples = text.examples or { { ("holt %s --node n1"):format(usage), "at the node n1" } },
+    flags = asking.remote_flags(table.unpack(flags)),
+    arguments = { min = count - optional, max = names:find("...", 1, true) and 1000 or count, names = names },
+    run = function(values, arguments)
+      local request = request_of(operation, names, values, arguments)
+      local problem = text.prepare and text.prepare(request, values, arguments)
+      if problem then
+        term.say("%s", problem)
+        return 2
+      end
+      local answer, code = asking.ask(values, request, (operation.rights.name or operation.rights.workflow) == "write")
+      if answer == nil then
+        return code
+      end
+      return (text.show or M.print_json)(answer, values, request) or 0
+    end,
+  }
+end
+
+---Say that a verb has no such inner verb.
+---@param name string "queue"
+---@param word? string
+---@param known string[]
+---@return integer exit
+function M.refuse(name, word, known)
+  local near = word and options.nearest(word, known)
+  term.say("%s: %s%s", name, word and ("there is no verb '%s'"):format(word) or "which verb?",
+    near and (", did you mean: holt %s %s"):format(name, near) or (word and ";" or "") .. " there are: " .. table.concat(known, ", "))
+  return 2
+end
+
+---The output of a verb that prints nothing.
+function M.silent() end
+
+return M

@@ -1,0 +1,154 @@
+--- holt workflow check: replays all open runs against a script. The script runs in this process, and a node only reads the runs.
+-- @module holt.cli.lib.workflows.check
+local asking = require("holt.cli.lib.ask")
+local audit = require("holt.workflow.deploy.audit")
+local base64 = require("holt.base64")
+local core = require("holt.core")
+local dry_run = require("holt.cli.lib.workflows.dry_run")
+local json = require("holt.json")
+local lists = require("holt.util.lists")
+local show = require("holt.util.show")
+local store = require("holt.workflow.store")
+local term = require("holt.cli.lib.term")
+local text = require("holt.util.text")
+
+local SHOWN_MAX = 20 -- misfits of one workflow
+local EXPORT = 'require("holt.workflow.audit").%s(node, require("holt.workflow.store").unpack(require("holt.base64").decode("%s")))'
+
+local verb = {
+  name = "workflow check",
+  usage = "holt workflow check SCRIPT [options] [-- arguments of the script]",
+  summary = "Replay all open runs against the workflows of a script. It does no step, takes no work, and writes nothing to the cluster. "
+    .. "Exit code 1 when a run does not fit.",
+  examples = {
+    { "holt workflow check booking.lua --node n1", "before a deploy" },
+    { "holt workflow check booking.lua --connect 10.0.0.1:7001 --keys ci.keys", "in CI; the right to read the workflows is enough" },
+  },
+  flags = asking.remote_flags({ "json", help = "one JSON object a workflow, with all runs that do not fit" }),
+  arguments = { min = 1, max = 1, names = "SCRIPT" },
+  takes_rest = true,
+}
+
+---Calls a function of holt.workflow.deploy.audit at the node.
+---@alias holt.AuditReader fun(name: string, ...: any): any
+
+---@param client holt.ControlClient
+---@param values table
+---@return holt.AuditReader
+local function reader(client, values)
+  return function(name, ...)
+    local code = EXPORT:format(name, base64.encode(assert(core.msgpack_encode(...))))
+    local scripts_node = rawget(_G, "node") -- With --connect the code runs in this process, and must see the verb's own node.
+    rawset(_G, "node", nil)
+    local answer, err = asking.request(client, values, { op = "eval", code = code })
+    rawset(_G, "node", scripts_node)
+    if err and err.message:find("'holt.workflow.audit' not found", 1, true) then
+      term.stop(1, "this node runs an older holt; give --connect with the address of a member")
+    elseif err then
+      term.stop(asking.EXIT[err.code] or 1, "the runs cannot be read: %s", tostring(err))
+    end
+    return store.unpack((base64.decode(answer[1])))
+  end
+end
+
+---@param read holt.AuditReader
+---@param name string
+---@param visit fun(run: table, tenant?: string)
+local function each_run(read, name, visit)
+  local is_seen = {}
+  for _, state in ipairs({ "dead", false, "dead" }) do -- A run may get stuck, or go on, during the check.
+    local page = {}
+    repeat
+      page = read("export_ids", name, state or nil, page.cursor)
+      local jobs = lists.filter(page.jobs, function(job) return not is_seen[job.id] end)
+      while jobs[1] do
+        for _, run in ipairs(read("export_runs", name, lists.pluck(jobs, "id"))) do
+          local job = table.remove(jobs, 1)
+          is_seen[job.id] = true
+          if run then
+            visit(run, job.tenant)
+          end
+        end
+      end
+    until not page.has_more
+  end
+end
+
+---@param read holt.AuditReader
+---@param workflow holt.workflow.Handle
+---@return { workflow: string, checked: integer, misfits: table[] }
+local function check(read, workflow)
+  local report = { workflow = workflow.name, checked = 0, misfits = json.array({}) }
+  each_run(read, workflow.name, function(run, tenant)
+    run.store = workflow.store
+    report.checked = report.checked + 1
+    local _, problem = audit.judge(workflow, run, tenant)
+    if problem then
+      table.insert(report.misfits, { id = show.utf8(run.id), error = show.utf8(problem) })
+    end
+  end)
+  return report
+end
+
+---@param report table
+local function print_report(report)
+  local count = #report.misfits
+  for i = 1, math.min(count, SHOWN_MAX) do
+    term.print(report.misfits[i].error)
+  end
+  local more = count > SHOWN_MAX and "; --json prints all that do not" or ""
+  term.print(("%s: %d of %d open runs fit%s"):format(report.workflow, report.checked - count, report.checked, more))
+end
+
+---@param path string
+---@return function
+local function load_script(path)
+  local source, err = text.read_lua(path)
+  if not source then
+    return term.stop(2, "cannot read the script %s; give the path of a Lua file", assert(err).message)
+  end
+  local chunk, broken = load(source, "@" .. path)
+  return chunk or term.stop(1, "the script is broken: %s", broken)
+end
+
+-- Standard output belongs to the report.
+local function print_aside(...)
+  local words = table.pack(...)
+  for i = 1, words.n do
+    words[i] = tostring(words[i])
+  end
+  io.stderr:write(table.concat(words, "\t"), "\n")
+end
+
+function verb.run(values, arguments, rest)
+  local path, workflows = arguments[1], {}
+  local chunk = load_script(path)
+  local client = asking.connect(values)
+  core.log_level("warn")
+  rawset(_G, "print", print_aside)
+  function audit.on_declared(workflow)
+    table.insert(workflows, workflow)
+  end
+  local ok, err = dry_run.run(chunk, path, rest)
+  if not ok then
+    term.stop(1, "the script has failed on an empty cluster: %s", assert(err).message)
+  elseif not workflows[1] then
+    term.stop(1, "the top level of %s gives no function to node:workflow, so nothing was checked", path)
+  end
+  local exit = 0
+  for _, workflow in ipairs(workflows) do
+    local report = check(reader(client, values), workflow)
+    if values.json then
+      term.print(assert(json.encode(report)))
+    else
+      print_report(report)
+    end
+    if report.misfits[1] then
+      exit = 1
+    end
+  end
+  client:close()
+  return exit
+end
+
+return verb
