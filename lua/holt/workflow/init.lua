@@ -1,5 +1,15 @@
 --- Workflows: `node:workflow(name, options, f)`, functions that outlast crashes, deploys and days of waiting. They are made of the
--- public calls of queues, maps and transactions. store.lua has the data, replay.lua the `w` of a function, and worker.lua does its calls.
+-- public calls of queues, maps and transactions.
+--
+-- From the ground up. Each part requires only those before it:
+--
+--   checks.lua, figures.lua        the checks of arguments, and the metrics
+--   store/                         how runs are kept in shared objects, and the changes that need no lease
+--   engine/                        the replay of a function, and what a worker does for each call of `w`
+--   deploy/                        whether code fits the open runs, and what becomes of those that it does not fit
+--   admin/                         what operators see of runs, and do to them
+--   starting.lua, signalling.lua   what callers do
+--   worker.lua                     takes one run as far as it can go
 -- @module holt.workflow
 local adoption = require("holt.workflow.deploy.adoption")
 local arguments = require("holt.util.arguments")

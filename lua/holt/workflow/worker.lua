@@ -41,6 +41,15 @@ local ACTIONS = tables.merged(
   (require("holt.workflow.engine.actions.waits"))
 )
 
+-- The replay cannot go on. The run waits for code that fits if this code is the cause, and else for an operator.
+function ACTIONS.stuck(run, call)
+  local problem = ("%s: %s"):format(run.replay:line(), call.error)
+  if call.is_misfit then
+    return fit.park(run, problem)
+  end
+  return writes.stick(run, problem)
+end
+
 -- Whether this call would add a record beyond the limits of a run. A run at its limits can still be undone.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call

@@ -54,7 +54,7 @@ local function of_ready(run, job)
   return hold("worker", "it waits for a free worker; ready: %d, at work: %d", counts.ready, counts.leased)
 end
 
--- A worker that holds a result (unrecorded.lua) has no room to say so, either.
+-- A worker that holds a result (engine/steps/unrecorded.lua) has no room to say so, either.
 ---@param run holt.workflow.Run
 ---@return holt.RunHold|nil
 local function of_leased(run)

@@ -1,7 +1,6 @@
 --- What a worker does when the function of a run has come to an end, or to the end of a round.
 -- @module holt.workflow.engine.actions.ends
 local figures = require("holt.workflow.figures")
-local fit = require("holt.workflow.deploy.fit")
 local store = require("holt.workflow.store")
 local unread = require("holt.workflow.store.unread")
 local writes = require("holt.workflow.engine.writes")
@@ -34,14 +33,6 @@ end
 
 function ACTIONS.raised(_, call)
   error(call.error, 0)
-end
-
-function ACTIONS.stuck(run, call)
-  local problem = ("%s: %s"):format(run.replay:line(), call.error)
-  if call.is_misfit then
-    return fit.park(run, problem)
-  end
-  return writes.stick(run, problem)
 end
 
 return ACTIONS

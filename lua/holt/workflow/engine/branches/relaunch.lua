@@ -1,4 +1,4 @@
---- What a worker does when a run waits for a missing branch: see missing.lua.
+--- What a worker does when a run waits for a missing branch: see store/missing.lua.
 -- @module holt.workflow.engine.branches.relaunch
 local launches = require("holt.workflow.engine.branches.launch")
 local links = require("holt.workflow.store.links")
