@@ -1,6 +1,18 @@
 --- The command line: finds the verb, reads its arguments, runs it.
 -- Exit codes: 0 done, 1 failed, 2 usage, 3 no quorum, 4 time-out, 5 schema, 6 outcome unknown,
 -- 7 no responder. stdout is data, stderr is talk.
+--
+-- Each verb has a file here. What verbs share is in lib/, where each part requires only those before it:
+--
+--   term.lua, args.lua   output and arguments
+--   terminal/            the prompt, --limit, and jobs in words
+--   ask/                 finding and asking a running node
+--   objects/             the verbs of shared objects and queues
+--   workflows/           the verbs of workflows
+--   transfer/            export, import, backup and restore
+--   launch/              starting, keeping and stopping the processes of nodes
+--   project/             the files of a new project, and coverage
+--   help/                the manual and completion
 -- @module holt.cli
 local args = require("holt.cli.lib.args")
 local core = require("holt.core")

@@ -112,4 +112,11 @@ function M.read_lua(path)
   return read(path, M.decode_lua)
 end
 
+---Whether a line is empty: only spaces, or the byte-order mark of an empty file.
+---@param line string|false False stands for a line that was too long to keep.
+---@return boolean
+function M.is_blank(line)
+  return line and not line:find("[^%s\xEF\xBB\xBF\x1A]") or false
+end
+
 return M

@@ -9,6 +9,7 @@ local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
 local resume = require("holt.cli.journal.resume")
 local term = require("holt.cli.lib.term")
+local text = require("holt.util.text")
 local writers = require("holt.cli.journal.writer")
 
 local LAP = 1000
@@ -78,7 +79,7 @@ function Import:read(read, path, file, values)
   for number, line, length in next_line do
     self.number, count = self.resume.done + number, count + 1
     self.resume:pass(self.number, line, length)
-    if not lines.is_blank(line) then
+    if not text.is_blank(line) then
       self:take(self.number, line)
     end
     if count % LAP == 0 then

@@ -263,13 +263,6 @@ local function parse(line, has_schema, place)
   return name, payload, key_in(value, place)
 end
 
----Whether a line is empty: only spaces, or the byte-order mark of an empty file.
----@param line string|false
----@return boolean
-function M.is_blank(line)
-  return line and not line:find("[^%s\xEF\xBB\xBF\x1A]") or false
-end
-
 ---The message of a line: name, payload and key; nil and what is wrong with it.
 ---@param line string|false False: it was too long.
 ---@param has_schema boolean|nil The payload is a message of a schema.

@@ -2,6 +2,7 @@
 -- @module holt.cli.journal.writer
 local core = require("holt.core")
 local lines = require("holt.cli.journal.lines")
+local text = require("holt.util.text")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -27,7 +28,7 @@ Writer.__index = Writer
 ---@return any bytes
 ---@return string? key
 function M.entry_of(log, line, place)
-  if lines.is_blank(line) then
+  if text.is_blank(line) then
     return false
   end
   local name, payload, key = lines.parse(line, log.codecs:schema() ~= nil, place)

@@ -1,20 +1,14 @@
---- holt get, set, remove, push, pop, keys, destroy, member: a running node's shared objects and its members, from the shell. Exit codes:
+--- holt get, set, remove, push, pop, keys, destroy: a running node's shared objects, from the shell. Exit codes:
 -- 0 done, 1 failed or not there, 2 usage, 3 no quorum, 4 time-out, 6 outcome unknown.
 -- @module holt.cli.lib.objects
-local asking = require("holt.cli.lib.ask")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
-local settings = require("holt.cluster.settings")
-local sizes = require("holt.util.sizes")
-local status = require("holt.cli.status")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 local wide = require("holt.util.wide")
 
 local M = {}
 
-local ask = asking.ask
-local QUOTAS = settings.RULES.max_state_bytes
 local KEY_JSON = { "json-key", help = "the key is JSON, not a text: 7 is a number" }
 
 -- An argument of the command line: decoded if it is JSON, else the text itself; nil and a message for a number that would be rounded.
@@ -214,113 +208,5 @@ M.destroy = verbs.new("destroy", {
   end,
   show = verbs.silent,
 })
-
--- The bytes of a quota, 0 for "auto"; or nil and what is wrong.
-local function quota_of(text)
-  local bytes = sizes.parse(text)
-  if text == "auto" then
-    return 0
-  elseif not bytes then
-    return nil, "is not a size; write it as 512MiB, 2GB or a number of bytes, or auto"
-  elseif bytes < QUOTAS.min then
-    return nil, "is too small; a quota has at least " .. sizes.text(QUOTAS.min)
-  elseif bytes > QUOTAS.max then
-    return nil, "is too large; a quota has at most " .. sizes.text(QUOTAS.max)
-  end
-  return math.floor(bytes)
-end
-
-local function warn_of_quota(cluster)
-  if cluster.max_state_bytes < cluster.state_bytes then
-    term.say("warning: the quota is below the current size of the state: writes that grow the state fail until you remove data")
-  end
-  if cluster.max_state_bytes > cluster.own_max_state_bytes then
-    term.say("warning: this member allows %s, by its memory or its option max_state_bytes; make sure that all members have the "
-      .. "memory for this quota", sizes.text(cluster.own_max_state_bytes))
-  end
-end
-
-local function run_quota(values, size)
-  local bytes, problem
-  if size then
-    bytes, problem = quota_of(size)
-  end
-  if problem then
-    term.say("member quota: '%s' %s", size, problem)
-    return 2
-  end
-  local cluster, code = ask(values, { op = "object", method = "quota", bytes = bytes }, size ~= nil)
-  if not cluster then
-    return code
-  end
-  term.print(values.json and assert(json.encode(cluster)) or status.quota_line(cluster))
-  if size then
-    warn_of_quota(cluster)
-  end
-  return 0
-end
-
-local function run_lift_hold(values, extra)
-  if extra then
-    term.say("member lift-hold: '%s' is one argument too many; the hold is lifted for the whole cluster", extra)
-    return 2
-  end
-  local answer, code = ask(values, { op = "object", method = "lift_hold" }, true)
-  if not answer then
-    return code
-  end
-  term.print(values.json and assert(json.encode(answer)) or ("the cluster has version %d"):format(answer.version))
-  return 0
-end
-
-local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true, ["lift-hold"] = true }
-
-M.member = {
-  name = "member",
-  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE] | lift-hold] [options]",
-  summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state; "
-    .. "end a held upgrade.",
-  examples = {
-    { "holt member --node n1", "one line a member" },
-    { "holt member remove n3 --node n1", "stop n3 first: a running node rejoins at once, under a new id" },
-    { "holt member transfer n2 --node n1", "n2 leads from now on" },
-    { "holt member quota 2GiB --node n1", "the shared objects may take this much memory; auto returns to what the voters allow" },
-    { "holt member lift-hold --node n1", "after --hold-version: the new features begin, and the way back ends" },
-    { "holt member n1 remove n3 --connect office:7001 --keys ops.keys", "ask n1 from another machine; NODE goes with --connect" },
-  },
-  flags = asking.operator_flags(JSON),
-  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE] | lift-hold]" },
-  run = function(values, arguments)
-    asking.check_operator(values)
-    if values.via and not (values.node or MEMBER_ACTIONS[arguments[1]]) then
-      values.node = table.remove(arguments, 1)
-    end
-    local action = arguments[1]
-    if arguments[3] then
-      term.say("member: '%s' is one argument too many; see holt member --help", arguments[3])
-      return 2
-    elseif action == "quota" then
-      return run_quota(values, arguments[2])
-    elseif action == "lift-hold" then
-      return run_lift_hold(values, arguments[2])
-    elseif action and not MEMBER_ACTIONS[action] then
-      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold", action)
-      return 2
-    elseif action == "remove" and not arguments[2] then
-      term.say("member remove: which one? give its name")
-      return 2
-    end
-    local list, code = ask(values, { op = "object", method = "member", action = action, name = arguments[2] }, action ~= nil)
-    if not list then
-      return code
-    elseif not action and #list == 0 then
-      term.say("this node is not a member yet: its cluster has not begun, or it is still joining; holt status says what it waits for")
-    end
-    for _, member in ipairs(action and {} or list) do
-      term.print(values.json and assert(json.encode(member)) or status.member_line(member))
-    end
-    return 0
-  end,
-}
 
 return M

@@ -4,8 +4,8 @@ local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
 local json = require("holt.json")
-local lines = require("holt.cli.journal.lines")
 local options = require("holt.util.options")
+local texts = require("holt.util.text")
 local wide = require("holt.util.wide")
 
 local M = {}
@@ -342,7 +342,7 @@ end
 ---@return string? problem
 ---@return holt.ImportedObject? begun The object that this line begins.
 function Reader:take(text)
-  if lines.is_blank(text) then
+  if texts.is_blank(text) then
     return {}
   end
   local before = self.of
