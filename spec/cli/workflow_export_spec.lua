@@ -57,7 +57,7 @@ describe("an import beside an operator and new runs #slow", function()
     node = require("holt").node { cluster = { members = 1 } }
     slips = node:queue("slips", { attempts = 3 })
     pay = node:workflow("pay", function(w) return w:job("slip", slips, 1) end)
-    local transfer = require("holt.objects.transfer")
+    local transfer = require("holt.api.transfer")
     local answer = transfer.answer
     function transfer.answer(at, request)
       local f = request.action == "write" and request.name == "slips" and meanwhile

@@ -32,7 +32,7 @@ describe("an import that stalls", function()
     function step(line, steps_left)
       local items = core.to_base64(table.concat((assert(reader:take(line)))))
       local request = { action = "write", name = "q", kind = "queue", options = "", items = items, steps_left = steps_left }
-      assert(not require("holt.objects.transfer").answer(node, request).code)
+      assert(not require("holt.api.transfer").answer(node, request).code)
     end
     function replied()
       local list = {}

@@ -136,7 +136,7 @@ end
 ---How the tasks of a handle wait for items of its queue: for jobs with the handle's rate, or 0; for `pop` without one.
 ---@type fun(queue: holt.Queue, rate?: integer): holt.MemberWaits|holt.ClientWaits
 function M.queue_waits(queue, rate)
-  return require("holt.backend.member_waits").new(queue, rate)
+  return require("holt.jobs.backend.member_waits").new(queue, rate)
 end
 
 ---How many tasks of this node and of its clients wait for a job of a queue. A client gives nil.

@@ -6,7 +6,7 @@
 -- @module holt.control
 local core = require("holt.core")
 local errors = require("holt.errors")
-local held = require("holt.control.held")
+local held = require("holt.control.blocked_loop")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")

@@ -9,8 +9,8 @@
 -- - A turn is not used: it passes on. After a client's turn has lapsed, the member's own tasks come first.
 -- - A job came while Lua computed: the member's own tasks get one turn at a time, and one more with each job.
 --
--- Calls of `pop` have a second wait queue, to which no pause and no rate applies. Handles wait through holt.backend.member_waits,
--- and clients through holt.backend.server.queues.
+-- Calls of `pop` have a second wait queue, to which no pause and no rate applies. Handles wait through holt.jobs.backend.member_waits,
+-- and clients through holt.jobs.backend.server.queues.
 -- @module holt.jobs.dispatcher
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")

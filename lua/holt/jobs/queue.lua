@@ -40,7 +40,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field policy table The options that hold for its jobs.
 ---@field has_dead? boolean Its dead letter queue exists, or it has none.
 ---@field is_beginning boolean Its options or initial items are being stored.
----@field leases table<table, any> The jobs that this handle holds: see holt.jobs.held.
+---@field leases table<table, any> The jobs that this handle holds: see holt.jobs.reservations.
 ---@field job_waits holt.MemberWaits|holt.ClientWaits
 ---@field pop_waits holt.MemberWaits|holt.ClientWaits
 ---@field recall_after number Seconds for which a reserved job may wait behind Lua that computes.

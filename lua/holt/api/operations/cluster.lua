@@ -62,7 +62,7 @@ return {
       if request.action ~= "copy" and request.action ~= "read" then
         fail("invalid", "the action of a backup is copy or read")
       end
-      return require("holt.objects.transfer").answer(member_for(call, "a backup"), {
+      return require("holt.api.transfer").answer(member_for(call, "a backup"), {
         action = request.action, view = request.view, is_local = request.is_local, timeout = call.timeout, idle = BACKUP_IDLE,
       })
     end,
@@ -73,7 +73,7 @@ return {
     request = schema.object({}), answer = {},
     run = function(call, request)
       local node = request.action == "copy" and member_for(call, "a backup") or call:cluster()
-      return require("holt.objects.transfer").answer(node, request)
+      return require("holt.api.transfer").answer(node, request)
     end,
   },
 }

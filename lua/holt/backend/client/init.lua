@@ -56,9 +56,9 @@ return {
     return errors.fail("unsupported", ("%s needs a member, and '%s' is a client; run it where a member runs"):format(what, node.name))
   end,
 
-  queue_waits = require("holt.backend.client.wait_queue").new,
+  queue_waits = require("holt.jobs.backend.client_waits").new,
   idle_workers = function() end,
-  results = require("holt.backend.client.results"),
+  results = require("holt.jobs.backend.client_results"),
   place = require("holt.backend.client.lock").place,
   watch_lock = require("holt.backend.client.lock").watch,
   ended_leases = function(queue, leases, wait)

@@ -12,19 +12,19 @@ local semaphore = require("holt.util.semaphore")
 local M = {}
 
 local PARTS = {
-  reads = true,
-  views = true,
-  watches = true,
-  copies = true,
-  emitters = true,
-  graph = true,
-  locks = true,
-  producers = true,
-  queues = true,
-  results = true,
-  schedules = true,
-  subjects = true,
-  workers = true,
+  reads = "holt.backend.server.reads",
+  views = "holt.backend.server.views",
+  watches = "holt.backend.server.watches",
+  copies = "holt.backend.server.copies",
+  emitters = "holt.backend.server.emitters",
+  graph = "holt.backend.server.graph",
+  locks = "holt.backend.server.locks",
+  producers = "holt.backend.server.producers",
+  queues = "holt.jobs.backend.server.queues",
+  results = "holt.jobs.backend.server.results",
+  schedules = "holt.schedule.backend.server",
+  subjects = "holt.backend.server.subjects",
+  workers = "holt.jobs.backend.server.workers",
 }
 local PAUSE = 0.005 -- seconds between two checks of a client that is behind
 
@@ -98,7 +98,7 @@ local found = { now = {}, later = {} }
 local function find(name)
   if not (found.now[name] or found.later[name]) and type(name) == "string" then
     local part, rest = name:match("^(%l+)%.(.+)$")
-    local module = PARTS[part] and require("holt.backend.server." .. part) or {}
+    local module = PARTS[part] and require(PARTS[part]) or {}
     found.now[name], found.later[name] = (module.now or {})[rest], (module.later or {})[rest]
   end
   return found.now[name] or found.later[name], found.later[name] ~= nil

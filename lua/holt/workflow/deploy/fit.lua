@@ -7,7 +7,7 @@ local core = require("holt.core")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
-local txn_jobs = require("holt.objects.txn.jobs")
+local txn_jobs = require("holt.jobs.txn")
 local writes = require("holt.workflow.engine.writes")
 
 local M = {}

@@ -49,7 +49,7 @@ end
 ---Rewrite the items of an import that pause or resume a queue. Raises error tables.
 ---@param self holt.workflow.Store
 ---@param role string
----@param items any[][] As in holt.objects.transfer.
+---@param items any[][] As in holt.api.transfer.
 ---@return function|nil finish To be called once the items are written.
 function M.merge(self, role, items)
   local seconds = take_length(items)

@@ -50,7 +50,7 @@ end
 ---Replace those items of an import that would remove or overwrite a run. Raises error tables.
 ---@param node holt.Node
 ---@param object_name string Of an object of a workflow.
----@param items any[][] As in holt.objects.transfer.
+---@param items any[][] As in holt.api.transfer.
 ---@return function|nil finish To be called once the items are written.
 function M.keep_known(node, object_name, items)
   local name, role = store.workflow_of(object_name)

@@ -1,4 +1,4 @@
---- Several questions to one running node, for export, import and backup: see holt.objects.transfer.
+--- Several questions to one running node, for export, import and backup: see holt.api.transfer.
 -- @module holt.cli.lib.transfer
 local asking = require("holt.cli.lib.ask")
 local term = require("holt.cli.lib.term")

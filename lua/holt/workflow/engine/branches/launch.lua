@@ -11,7 +11,7 @@ local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local tasks = require("holt.script.tasks")
 local timers = require("holt.workflow.store.timers")
-local txn_jobs = require("holt.objects.txn.jobs")
+local txn_jobs = require("holt.jobs.txn")
 local writes = require("holt.workflow.engine.writes")
 
 local M = {}

@@ -1,4 +1,4 @@
---- Reads the lines of `holt import`, and makes the operations that holt.objects.transfer writes. Pure.
+--- Reads the lines of `holt import`, and makes the operations that holt.api.transfer writes. Pure.
 -- @module holt.cli.lib.transfer.entries.read
 local contents = require("holt.objects.contents")
 local core = require("holt.core")

@@ -1,5 +1,5 @@
 --- Clients wait at their member for the results of jobs.
--- @module holt.backend.server.results
+-- @module holt.jobs.backend.server.results
 local must = require("holt.util.must")
 local results = require("holt.jobs.results")
 

@@ -1,5 +1,5 @@
 --- Answers `holt tasks` while Lua holds the loop. No task runs then, so the watchdog calls this module.
--- @module holt.control.held
+-- @module holt.control.blocked_loop
 local core = require("holt.core")
 local json = require("holt.json")
 

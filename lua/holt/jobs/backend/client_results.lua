@@ -1,5 +1,5 @@
 --- A client asks its member for the results of jobs. The member holds the question until one of the jobs has ended.
--- @module holt.backend.client.results
+-- @module holt.jobs.backend.client_results
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")

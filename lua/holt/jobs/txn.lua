@@ -1,6 +1,6 @@
 --- Jobs in a transaction: puts, and reports on leases. `peek`, `pop` and `pairs` of the same body do not see their effects.
 -- lua/holt/types/cluster.lua describes the methods.
--- @module holt.objects.txn.jobs
+-- @module holt.jobs.txn
 local acks = require("holt.journal.acks")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")

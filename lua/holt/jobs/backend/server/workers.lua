@@ -1,5 +1,5 @@
 --- What the workers of a client ask: which of their leases have ended, and whether the queue knows their script's options.
--- @module holt.backend.server.workers
+-- @module holt.jobs.backend.server.workers
 local core = require("holt.core")
 local lease_watch = require("holt.jobs.lease_watch")
 local must = require("holt.util.must")

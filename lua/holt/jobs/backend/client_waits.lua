@@ -6,7 +6,7 @@
 -- - The last claim got an item, and the queue has no rate: the next task claims without a grant.
 -- - A job came while Lua computed: the handle asks for one turn at a time, and for one more with each job.
 -- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
--- @module holt.backend.client.wait_queue
+-- @module holt.jobs.backend.client_waits
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")

@@ -1,5 +1,5 @@
---- Clients wait for the items of a queue at the dispatcher of their member. The other side is holt.backend.client.wait_queue.
--- @module holt.backend.server.queues
+--- Clients wait for the items of a queue at the dispatcher of their member. The other side is holt.jobs.backend.client_waits.
+-- @module holt.jobs.backend.server.queues
 local defer = require("holt.util.defer")
 local dispatchers = require("holt.jobs.dispatcher")
 local grants = require("holt.backend.server.grants")

@@ -1,7 +1,7 @@
 --- The jobs that a script has reserved by hand. They are work under way, and go back to their queues when their scope closes.
 --
 -- A scope's group has the queues. `queue.leases` has a holder for each such job, beside `true` for each worker that has a job.
--- @module holt.jobs.held
+-- @module holt.jobs.reservations
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")

@@ -1,6 +1,6 @@
 --- The node's part of `holt export`, `import` and `backup`: it returns objects and its whole state in pieces, and writes
 -- entries in steps. Keys and values are bytes here, as in the log: the node runs no codec, and objects keep theirs.
--- @module holt.objects.transfer
+-- @module holt.api.transfer
 local claims = require("holt.schedule.claims")
 local clock = require("holt.cluster.clock")
 local contents = require("holt.objects.contents")

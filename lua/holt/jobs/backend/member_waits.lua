@@ -1,6 +1,6 @@
---- How the tasks of a member's handle wait for items of its queue: at holt.jobs.dispatcher. holt.backend.client.wait_queue has the same
+--- How the tasks of a member's handle wait for items of its queue: at holt.jobs.dispatcher. holt.jobs.backend.client_waits has the same
 -- methods for a client.
--- @module holt.backend.member_waits
+-- @module holt.jobs.backend.member_waits
 local dispatchers = require("holt.jobs.dispatcher")
 local defer = require("holt.util.defer")
 

@@ -1,6 +1,6 @@
 --- Clients with the same schedule all want to write its entry at the same time. Their member lets one of them try, and sends the others
 -- away when the entry has changed.
--- @module holt.backend.server.schedules
+-- @module holt.schedule.backend.server
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local wait_queues = require("holt.backend.server.wait_queue")
