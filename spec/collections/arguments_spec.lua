@@ -122,7 +122,7 @@ describe("a call of the shared objects", function()
       for name, item in pairs(calls_of("holt." .. class, {})) do
         local is_there
         if class == "Node" then
-          is_there = require("holt.objects").methods[name]
+          is_there = require("holt.node.layers").methods[name]
         else
           is_there = not sample or sample[name]
         end

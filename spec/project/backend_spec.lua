@@ -17,7 +17,7 @@ describe("the backend", function()
     assert.same({
       "lua/holt/cluster/settings.lua",
       "lua/holt/link/peers.lua",
-      "lua/holt/objects/init.lua",
+      "lua/holt/node/layers.lua",
     }, files_with([[cluster_settings\.is_client|settings\.cluster\.client\b|at_client|role\(\) [=~]= "client"]], "lua"))
   end)
 
@@ -30,6 +30,9 @@ describe("the backend", function()
       return types
     end
     assert.same(types_of(require("holt.backend.member")), types_of(require("holt.backend.client")))
+    for _, part in ipairs({ require("holt.jobs.backend"), (require("holt.schedule.backend")) }) do
+      assert.same(types_of(part.member), types_of(part.client))
+    end
   end)
 
   it("is called by C without the name of a module", function()

@@ -1,19 +1,19 @@
 --- The node's part of `holt export`, `import` and `backup`: it returns objects and its whole state in pieces, and writes
 -- entries in steps. Keys and values are bytes here, as in the log: the node runs no codec, and objects keep theirs.
 -- @module holt.api.transfer
-local claims = require("holt.schedule.claims")
 local clock = require("holt.cluster.clock")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local maps = require("holt.objects.map")
 local merging = require("holt.workflow.store.merging")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local orphans = require("holt.workflow.store.orphans")
 local pinned = require("holt.objects.pinned")
+local queue_contents = require("holt.jobs.contents")
 local registry = require("holt.objects.registry")
 local schedule = require("holt.schedule")
+local schedule_import = require("holt.schedule.import")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -110,7 +110,7 @@ end
 
 -- A view of a queue as a source of pieces: lists of paused tenants, of jobs, of ids, then of results, in MessagePack.
 local function in_pieces(node, view, about)
-  local has_jobs, pauses = true, contents.paused_tenants(about)
+  local has_jobs, pauses = true, queue_contents.paused_tenants(about)
   about.paused_tenants = nil
   return {
     read = function()
@@ -119,10 +119,10 @@ local function in_pieces(node, view, about)
         pauses = nil
         return piece, false
       end
-      local jobs = has_jobs and contents.next_jobs(view, clock.now(node)) or nil
+      local jobs = has_jobs and queue_contents.next_jobs(view, clock.now(node)) or nil
       has_jobs = jobs ~= nil
-      local ids = not jobs and contents.next_ids(view) or nil
-      local results = not (jobs or ids) and about.has_results and contents.next_results(view) or nil
+      local ids = not jobs and queue_contents.next_ids(view) or nil
+      local results = not (jobs or ids) and about.has_results and queue_contents.next_results(view) or nil
       return (jobs or ids or results) and must(core.msgpack_encode({ jobs = jobs, ids = ids, results = results })) or "", false
     end,
     close = function()
@@ -217,7 +217,7 @@ function builders.push(op, list, _, value)
 end
 
 function builders.put(op, list, _, value, delay, priority, key, id)
-  table.move({ 1, op.put, false, value, { delay, priority, contents.ms(contents.REMEMBER), key, id } }, 1, 5, #list + 1, list)
+  table.move({ 1, op.put, false, value, { delay, priority, contents.ms(queue_contents.REMEMBER), key, id } }, 1, 5, #list + 1, list)
 end
 
 function builders.count(op, list, _, _, number)
@@ -242,7 +242,7 @@ function builders.pause(op, list, _, _, is_paused)
 end
 
 function builders.settings(_, list, fields)
-  for _, step in ipairs(list.version >= 4 and contents.settings_back(select(2, core.msgpack_decode(fields)), list.version) or {}) do
+  for _, step in ipairs(list.version >= 4 and queue_contents.settings_back(select(2, core.msgpack_decode(fields)), list.version) or {}) do
     table.move({ 1, step.op, false, false, step.args }, 1, 5, #list + 1, list)
   end
 end
@@ -263,21 +263,21 @@ end
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
   if job.number then
-    since(5, list, op.identify, false, false, contents.identify(job, HOLD_REPLIES_MS))
+    since(5, list, op.identify, false, false, queue_contents.identify(job, HOLD_REPLIES_MS))
   end
-  local code, args = contents.put_back(job, list.version, list.now)
+  local code, args = queue_contents.put_back(job, list.version, list.now)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
-  local reply = contents.reply_back(job, list.version)
+  local reply = queue_contents.reply_back(job, list.version)
   if reply then
     table.move({ 1, reply[1], false, false, reply[2] }, 1, 5, #list + 1, list)
   end
   for _, attempt in ipairs(job.history or {}) do
-    since(4, list, op.recall, false, false, contents.recall(attempt, list.now))
+    since(4, list, op.recall, false, false, queue_contents.recall(attempt, list.now))
   end
 end
 
 function builders.result(op, list, fields, value)
-  since(4, list, op.keep, false, value, contents.keep((select(2, core.msgpack_decode(fields)))))
+  since(4, list, op.keep, false, value, queue_contents.keep((select(2, core.msgpack_decode(fields)))))
 end
 
 function builders.remember(op, list, _, _, number, remember, _, id)
@@ -341,42 +341,6 @@ local function write(step, first, last)
   return first - 1, err
 end
 
--- The due time of an entry of the schedules' map; for any other value, a time before all others.
-local function due_of(claim)
-  return type(claim) == "table" and type(claim.due) == "number" and claim.due or -math.huge
-end
-
--- Write a claim unless the cluster has one that is as late. A member can claim between the read and the write.
-local function advance(map, id, claim, timeout)
-  local deadline = core.now() + timeout
-  repeat
-    local found = must(map:get(id, { linearizable = true, timeout = timeout }))
-    local done
-    if found == nil then
-      done = must(map:insert(id, claim, { timeout = timeout }))
-    elseif due_of(found) >= due_of(claim) then
-      done = true
-    else
-      local both = due_of(found) > -math.huge and claims.union(claim, found) or claim
-      done = must(map:update_if(id, both, found, { timeout = timeout }))
-    end
-    if not done and core.now() >= deadline then
-      fail("contended", "the claim of schedule '%s' changes all the time", tostring(id))
-    end
-  until done
-end
-
--- The claims of schedules only move forward, or a due time would run twice. They are written here, and leave the step.
-local function write_claims(step)
-  local map <close> = maps.new(step.node, schedule.MAP, nil, 1)
-  for i, item in ipairs(step.items) do
-    if item[1] == "set" then
-      advance(map, object.decoded(map[1], item[2], true), object.decoded(map[1], item[3]), step.timeout)
-      step.items[i] = { "create" }
-    end
-  end
-end
-
 local function write_all(node, request, conditions)
   local options = must(core.from_base64(request.options), errors.new("invalid", "the options of the object are not base64"))
   local bytes = must(core.from_base64(request.items), errors.new("invalid", "the entries are not base64"))
@@ -392,7 +356,7 @@ local function write_all(node, request, conditions)
   }
   local finish
   if request.name == schedule.MAP and request.kind == "map" and conditions ~= NEVER then
-    write_claims(step)
+    schedule_import.write_claims(node, step.items, step.timeout)
   elseif request.merges and conditions ~= NEVER then
     must(node:barrier(step.timeout))
     finish = merging.keep_known(node, request.name, step.items)

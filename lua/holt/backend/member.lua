@@ -4,13 +4,15 @@
 --
 -- - *Read*: the readers of `core`, such as `core.object_get`. C reads the local state, or calls the backend's `readers`.
 -- - *Submit*: `core.command` and its short forms. The cluster in C proposes the command, or sends it to a member.
--- - *Wait*: for an item, a lock or a due time.
+-- - *Wait*: for a lock.
 -- - *Follow*: the changes of an object.
 --
+-- Jobs and schedules add their own fields: see holt.node.layers.
 -- Every node loads its backend, so a backend requires the modules of the objects only when it needs them.
 -- @module holt.backend.member
 local core = require("holt.core")
 local must = require("holt.util.must")
+local registry = require("holt.objects.registry")
 
 ---@class holt.Backend
 ---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
@@ -113,12 +115,6 @@ function M.further_boots()
   return {}
 end
 
----Whether the operation `declare` with these texts would change nothing.
----@type fun(queue: holt.Queue, ...: string): boolean|nil, holt.Error?
-function M.has_declaration(queue, ...)
-  return core.queue_has_declaration(queue.node, queue.name, ...)
-end
-
 ---Whether this node holds the state of the cluster, which `what` needs.
 ---@type fun(node: holt.Node, what?: string): true|nil, holt.Error?
 function M.holds_state()
@@ -131,26 +127,10 @@ function M.only_produces()
   return false
 end
 
+---The kind and the stored codecs of an object, also of one to which the node only produces.
+M.describe = registry.describe
+
 --- Wait and follow ----------------------------------------------------------------------------------------------------
-
----How the tasks of a handle wait for items of its queue: for jobs with the handle's rate, or 0; for `pop` without one.
----@type fun(queue: holt.Queue, rate?: integer): holt.MemberWaits|holt.ClientWaits
-function M.queue_waits(queue, rate)
-  return require("holt.jobs.backend.member_waits").new(queue, rate)
-end
-
----How many tasks of this node and of its clients wait for a job of a queue. A client gives nil.
----@type fun(node: holt.Node, name: string): integer|nil
-function M.idle_workers(node, name)
-  return require("holt.jobs.dispatcher").idle_workers(node, name)
-end
-
----The results of jobs, once one of them is not pending or `wait` seconds are over.
----@type fun(queue: holt.Queue, ids: (string|integer)[], wait: number, timeout: number): holt.StoredResult[]|nil, holt.Error?
-function M.results(queue, ids, wait, timeout)
-  local await = require("holt.jobs.results").await
-  return require("holt.objects.object").caught(pcall(await, queue.node, queue.name, ids, wait, timeout, queue))
-end
 
 ---A place in a wait queue before that of the log, for a request for a lock. A member waits in the log alone.
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
@@ -159,18 +139,6 @@ function M.place() end
 ---A task that notices the destroy of a held lock. A member needs none, because it follows the lock.
 ---@type fun(lease: table, confirm: fun(lease: table)): holt.Task|nil
 function M.watch_lock() end
-
----The places of the leases that have ended. If none has, it waits at most `wait` seconds until any lease of the queue is revoked.
----@type fun(queue: holt.Queue, leases: holt.LeaseKey[], wait: number): integer[]|nil, holt.Error?
-function M.ended_leases(queue, leases, wait)
-  return require("holt.jobs.lease_watch").await(queue.node, queue.name, leases, wait)
-end
-
----Wait until this node should try to replace the entry of a schedule; false: the entry has changed.
----@type fun(map: holt.Map, id: string, found: table): boolean|nil, holt.Error?
-function M.await_schedule()
-  return true
-end
 
 ---What the watches of a map wait in.
 ---@type fun(map: holt.Map): holt.WatchIndex|holt.Polls

@@ -4,9 +4,9 @@
 -- The operations eval, status, clients, why, session, stop and stop_step concern this process. All others are those of holt.api: emit,
 -- call and object only translate the requests of the shell.
 -- @module holt.control
+local blocked_loop = require("holt.control.blocked_loop")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local held = require("holt.control.blocked_loop")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
@@ -281,7 +281,7 @@ function M.open(name, path, context)
   end
   local newest = context.nodes[#context.nodes]
   core.go(M.serve, control, context, newest and newest.name == name and newest or nil)
-  held.serve(control)
+  blocked_loop.serve(control)
   log.debug("control socket at %s", place)
   return control
 end

@@ -1,7 +1,7 @@
 --- What an operator does to one job: cancel it, promote it, or retry its dead letter.
 -- @module holt.jobs.admin
 local clock = require("holt.cluster.clock")
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local counts = require("holt.jobs.counts")
 local errors = require("holt.errors")

@@ -6,7 +6,7 @@
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local clock = require("holt.cluster.clock")
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local failures = require("holt.jobs.failures")
@@ -15,25 +15,24 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
+local txn_leases = require("holt.objects.txn.leases")
 
 local M = {}
+
+local by_task = txn_leases.by_task -- The job that each task of `queue:work` is doing.
 
 local OP = object.ops("queue")
 local BY_BACKOFF, UNTRIED = core.constants.nack.backoff, core.constants.nack.untried
 local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
 local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
 local RESULT_AT = #"\x81\xa6result" + 1 -- in the MessagePack of { result = … }
-local FAR = 1e12 -- seconds
 local HOLD_MIN, HOLD_MAX = 0.05, 2 -- seconds between two acknowledgements in a full state
 local WAIT_RULES = { timeout = { "seconds" } }
 local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local SNOOZE_RULES = { at = { "seconds" }, at_most = { "seconds" } }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
 
----Milliseconds for the C side; infinity becomes a very large number.
-function M.ms(seconds)
-  return math.ceil(math.min(seconds, FAR) * 1000)
-end
+M.ms = object.ms
 
 ---@class holt.Job
 ---@field queue any The handle that has leased it.
@@ -98,7 +97,7 @@ function M.let_go(job, timeout)
 end
 
 local function is_at_work(job)
-  for _, running in pairs(M.by_task) do
+  for _, running in pairs(by_task) do
     if running == job then
       return true
     end
@@ -158,10 +157,6 @@ function M.finished(job, is_done, is_nacked)
   end
   return finished(job, true)
 end
-
----The job that each task of `queue:work` is doing.
----@type table<any, holt.Job>
-M.by_task = setmetatable({}, { __mode = "k" })
 
 ---Whether the lease has not expired, and this node has heard of no cancel.
 ---@return boolean
@@ -280,7 +275,7 @@ local function ack_by_options(job, given)
   if has_result and opts.fence then
     error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", options.script_level())
   elseif has_result and not job.is_over then
-    if M.by_task[core.current()] == job then
+    if by_task[core.current()] == job then
       return ack_at_work(job, opts)
     end
     return ack_with(job, opts.result, opts.timeout)

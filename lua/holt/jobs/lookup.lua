@@ -2,7 +2,7 @@
 -- @module holt.jobs.lookup
 local arguments = require("holt.util.arguments")
 local clock = require("holt.cluster.clock")
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")

@@ -2,7 +2,7 @@
 -- @module holt.jobs.put
 local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local jobs = require("holt.jobs.job")

@@ -2,14 +2,16 @@
 -- @module holt.jobs.queue
 local admin = require("holt.jobs.admin")
 local codecs = require("holt.objects.codecs")
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local initial = require("holt.objects.initial")
+local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local owners = require("holt.jobs.owners")
 local put = require("holt.jobs.put")
 local queue_options = require("holt.jobs.options")
 local reserve = require("holt.jobs.reserve")
@@ -243,6 +245,7 @@ function Queue:destroy(opts)
 end
 
 Queue.internal.asked_for = queue_options.store
+Queue.internal.lease_holder = jobs -- For transactions: see holt.objects.txn.leases.
 
 ---A handle with the same codec for which only the stored options hold; until there are any, those of this handle.
 ---@param self holt.Queue
@@ -273,14 +276,26 @@ admin.extend(Queue) -- cancel, promote, get, jobs, page, counts, first_of, remem
 results.extend(Queue) -- result, results
 object.finish(Queue, "queue", "kind")
 
--- A job of a workflow stands for a run, which must stay visible when an operator removes the job.
+-- The owner of a queue learns of the jobs that an operator removes.
 ---@param self table
 local function report_removals(self)
   for _, method in ipairs({ "clear", "cancel", "pop", "destroy" }) do
     rawset(self, method, function(...)
-      return require("holt.workflow.store.orphans").after_removal(self.node, self.name, Queue[method](...))
+      return owners.after_removal(self.node, self.name, Queue[method](...))
     end)
   end
+end
+
+---`node:destroy` tells the owner of the queue.
+---@param node holt.Node
+---@param request holt.DestroyRequest
+---@param remove holt.Removal
+---@return any ok
+---@return holt.Error? err
+function M.destroy(node, request, remove)
+  local ok, err = remove()
+  owners.after_removal(node, request.name, ok ~= nil, err)
+  return ok, err
 end
 
 ---Get or create; returns at once.
@@ -306,7 +321,7 @@ function M.new(node, name, given, level, fallback)
   self.twin, self.lease_watch = false, false
   self.pop_waits = node.backend.queue_waits(self)
   self.job_waits = node.backend.queue_waits(self, (fallback or self.settings.own).rate or 0)
-  if name:find("^workflow%.") then
+  if owners.of(name) then
     report_removals(self)
   end
   if given.initial and #given.initial > 0 then

@@ -10,11 +10,11 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local health = require("holt.cluster.health")
-local held = require("holt.jobs.reservations")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
+local reservations = require("holt.jobs.reservations")
 local scope = require("holt.script.scope")
 local workers = require("holt.jobs.worker")
 
@@ -204,7 +204,7 @@ local function held_job(leased, err)
   elseif not leased then
     return nil
   end
-  held.add(leased[1].queue, leased)
+  reservations.add(leased[1].queue, leased)
   return leased[1]
 end
 
@@ -235,7 +235,7 @@ function M.reserve_many(self, count, opts)
   if count > 1 and is_single and not leased.has_refusal then
     fill_batch(self, request, list)
   end
-  held.add(self, list)
+  reservations.add(self, list)
   return list
 end
 

@@ -1,14 +1,16 @@
 --- Jobs in a transaction: puts, and reports on leases. `peek`, `pop` and `pairs` of the same body do not see their effects.
 -- lua/holt/types/cluster.lua describes the methods.
 -- @module holt.jobs.txn
-local acks = require("holt.journal.acks")
 local core = require("holt.core")
+local extensions = require("holt.objects.txn.extensions")
 local jobs = require("holt.jobs.job")
 local lookup = require("holt.jobs.lookup")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
 local options = require("holt.util.options")
 local puts = require("holt.jobs.put")
+local queue_options = require("holt.jobs.options")
+local tables = require("holt.util.tables")
 
 local Txn = {}
 
@@ -156,22 +158,10 @@ local function release(t, place, job, name, numbers, texts)
 end
 
 ---@param t holt.TxnRun
----@param entry holt.Entry
----@param opts any
-local function ack_entry(t, entry, opts)
-  objects.check_open(t, "ack")
-  if not acks.is_offered(entry) then
-    objects.misuse("ack", "an entry can be acknowledged only while its handler runs, and that handler needs the option 'group'")
-  elseif opts ~= nil then
-    objects.misuse("ack", "an entry takes no options")
-  end
-  acks.ack(t, entry)
-end
-
----@param t holt.TxnRun
 function Txn.ack(t, job, opts)
-  if type(job) == "table" and rawget(job, "author") and not is_job(job) then
-    return ack_entry(t, job, opts)
+  local acknowledge = not is_job(job) and extensions.acknowledger_of(job)
+  if acknowledge then
+    return acknowledge(t, job, opts)
   end
   local draft, place = require_lease(t, "ack", job)
   local result = options.check("t:ack", opts, ACK_RULES).result
@@ -279,4 +269,13 @@ local function park(t, job, why)
   release(t, place, job, "park", jobs.fail_args(job, why))
 end
 
-return { methods = Txn, park = park, put_owned = put_owned }
+local methods = tables.merged(Txn)
+options.count_arguments(methods, "t")
+
+-- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
+for _, name in ipairs({ "put", "ack", "progress" }) do
+  methods[name] = core.txn_method(name, methods[name], jobs.class, queue_options.remember_ms)
+  options.count_as_own(methods[name])
+end
+
+return { methods = methods, park = park, put_owned = put_owned }

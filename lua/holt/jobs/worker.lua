@@ -28,6 +28,7 @@ local quota = require("holt.cluster.quota")
 local records = require("holt.script.records")
 local results = require("holt.jobs.results")
 local scope = require("holt.script.scope")
+local txn_leases = require("holt.objects.txn.leases")
 local txn_warnings = require("holt.objects.txn.warnings")
 
 local M = {}
@@ -40,7 +41,7 @@ local NEVER <const> = math.huge
 local LONG = 0.1 -- seconds; after a job that took longer, other queues of this process may ask first
 local OVERDUE = "it did not end within %g s (option 'timeout')"
 
-local by_task, is_news = jobs.by_task, failures.is_news
+local by_task, is_news = txn_leases.by_task, failures.is_news
 local worker_of_task = {}
 
 ---@class holt.WorkerSettings

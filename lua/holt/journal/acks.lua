@@ -9,6 +9,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local missed = require("holt.journal.missed")
+local objects = require("holt.objects.txn.objects")
 
 local M = {}
 
@@ -35,12 +36,6 @@ end
 ---@param entry holt.Entry
 function M.withdraw(entry)
   offers[entry] = nil
-end
-
----@param entry holt.Entry
----@return boolean
-function M.is_offered(entry)
-  return offers[entry] ~= nil
 end
 
 ---@param entry holt.Entry
@@ -103,6 +98,20 @@ function M.ack(t, entry)
   for _, listener in ipairs(t.ack_listeners or {}) do
     listener(t.delivery)
   end
+end
+
+---`t:ack(entry)`, with the checks of its arguments.
+---@param t holt.TxnRun
+---@param entry holt.Entry
+---@param opts any
+function M.acknowledge(t, entry, opts)
+  objects.check_open(t, "ack")
+  if not offers[entry] then
+    objects.misuse("ack", "an entry can be acknowledged only while its handler runs, and that handler needs the option 'group'")
+  elseif opts ~= nil then
+    objects.misuse("ack", "an entry takes no options")
+  end
+  M.ack(t, entry)
 end
 
 ---Call `listener` if the body of a transaction has acknowledged an entry, or as soon as it does.

@@ -460,16 +460,8 @@ function tells.disk_error(log, told)
   say(log, "disk_error", told.err, told.err)
 end
 
----What the node is told of a journal, by kind: tell(node, peer, told).
-M.tells = {}
-for name, tell in pairs(tells) do
-  M.tells[name] = function(node, _, told)
-    local log = node.journals_open[told.name]
-    if log then
-      tell(log, told)
-    end
-  end
-end
+---What the node is told of an open journal, by kind: tell(log, told).
+M.tells = tells
 
 -- A function of a node that calls `f(log, ...)` for each of its open journals.
 local function for_each(f)

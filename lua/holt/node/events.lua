@@ -4,7 +4,6 @@ local cluster_events = require("holt.cluster.events")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
-local journal = require("holt.journal")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
@@ -103,19 +102,33 @@ function tells.closed(node)
   links.watch_keys(node)
   watchdog.set_watch()
   cluster_events.closed(node)
-  journal.closed(node)
+  if next(node.journals_open) then
+    require("holt.journal").closed(node)
+  end
   node.events:fire("closed")
 end
 
-for name, tell in pairs(journal.tells) do
-  tells["journal_" .. name] = tell
+---@param node holt.Node
+---@param kind string "journal_" and what has happened.
+---@param told table
+local function tell_journal(node, kind, told)
+  local what = assert(kind:match("^journal_(.+)$"), kind)
+  local log = node.journals_open[told.name]
+  if log then
+    require("holt.journal").tells[what](log, told)
+  end
 end
 
 function M.dispatch(node, kind, told, ...)
   if kind == "client" then
     return require("holt.backend.server")[told](node, ...)
   end
-  tells[kind](node, told.peer ~= 0 and peers.of(node, told.peer, told) or nil, told)
+  local peer = told.peer ~= 0 and peers.of(node, told.peer, told) or nil
+  if tells[kind] then
+    tells[kind](node, peer, told)
+  else
+    tell_journal(node, kind, told)
+  end
   if kind == "initialized" then
     links.announce(node)
   elseif kind == "close" then

@@ -15,7 +15,6 @@ local events = require("holt.node.events")
 local fields = require("holt.node.fields")
 local habits = require("holt.util.habits")
 local handlers = require("holt.script.handlers")
-local journal = require("holt.journal")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
@@ -35,7 +34,7 @@ local transport = require("holt.link.transport")
 local under_test = require("holt.node.under_test")
 local watchdog = require("holt.node.watchdog")
 
-require("holt.objects") -- registers with the cluster
+require("holt.node.layers") -- It registers with the cluster.
 
 local M = {}
 
@@ -46,8 +45,9 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field cluster_settings table Of a node with a cluster.
 ---@field has_bridge? boolean
 ---@field hears_own? boolean It has had a handler with the option `own`.
----@field backend holt.Backend
+---@field backend holt.NodeBackend
 ---@field objects_open table<string, table<table, holt.OpenHandle>> The handles of shared objects, by kind and name.
+---@field journals_open table<string, holt.Log> By name.
 ---@field emitter_id? integer
 ---@field own_rules? holt.Rules Those of its certificate.
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
@@ -60,7 +60,7 @@ end
 
 ---A journal of this node, got or made: durable, signed events that every holder ends up with.
 function Node:journal(name, opts)
-  return journal.open(self, name, opts, links.advertised(self))
+  return require("holt.journal").open(self, name, opts, links.advertised(self))
 end
 
 ---A shared map of the clients that are online.

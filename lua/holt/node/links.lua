@@ -5,7 +5,6 @@ local cluster = require("holt.cluster")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
-local journal = require("holt.journal")
 local options = require("holt.util.options")
 local peers = require("holt.link.peers")
 local scope = require("holt.script.scope")
@@ -52,7 +51,9 @@ function M.announce(node)
   local text = table.concat(list, " ")
   if text ~= node[fields.ANNOUNCED] then
     node[fields.ANNOUNCED] = text
-    journal.listening(node, list)
+    if next(node.journals_open) then
+      require("holt.journal").listening(node, list)
+    end
   end
 end
 

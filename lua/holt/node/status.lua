@@ -7,7 +7,6 @@ local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local fields = require("holt.node.fields")
 local handlers = require("holt.monitor.handlers")
-local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
@@ -83,6 +82,15 @@ local function groups_of(node)
   return tables.sort_by(groups, "name")
 end
 
+---@param node holt.Node
+---@return holt.JournalStatus[]
+local function journals_of(node)
+  if next(node.journals_open) then
+    return require("holt.monitor.journals").of(node)
+  end
+  return {}
+end
+
 ---What `holt status --json` shows.
 function Node:status()
   local list = lists.filter(core.node_peers(self, true), function(peer) return not peer.self end)
@@ -114,7 +122,7 @@ function Node:status()
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),
     limits = limits.of(self),
-    journals = codec.array(journals.of(self)),
+    journals = codec.array(journals_of(self)),
   })
 end
 

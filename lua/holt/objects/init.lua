@@ -1,4 +1,4 @@
---- The methods of a node that open shared objects, locks and schedules. Loading this registers them with the cluster.
+--- The methods of a node that open shared objects, take locks and run transactions. holt.node.layers gives them to the nodes.
 -- @module holt.objects
 local arguments = require("holt.util.arguments")
 local classes = require("holt.objects.classes")
@@ -11,9 +11,16 @@ local tables = require("holt.util.tables")
 local check_member = cluster.check_member
 
 local Node = {}
+local M = { methods = Node }
 
--- A member that has just started waits for the state.
-local function await_state(self, method, opts, rules)
+---Check the options of a method that lists objects. A member that has just started waits for the state.
+---@param self holt.Node
+---@param method string
+---@param opts any
+---@param rules? table
+---@return boolean|nil ok
+---@return holt.Error? err
+function M.await_state(self, method, opts, rules)
   check_member(self, method, 3)
   local timeout = options.check("node:" .. method, opts, rules or { timeout = { "seconds" } }).timeout
     or self.cluster_settings.request_timeout
@@ -25,7 +32,7 @@ end
 
 ---All shared objects there are: name, kind, size, bytes, state_bytes, revision.
 function Node:objects(opts)
-  local ok, problem = await_state(self, "objects", opts)
+  local ok, problem = M.await_state(self, "objects", opts)
   if not ok then
     return nil, problem
   end
@@ -39,18 +46,8 @@ function Node:objects(opts)
   return list
 end
 
----Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
-function Node:every(text, opts, f)
-  if type(self) ~= "table" or not self.cluster_settings then
-    error("every is a method: call it with a colon, node:every(…)", 2)
-  end
-  local schedule, err = require("holt.schedule").new(self, text, opts, f, 3)
-  return schedule, err
-end
-
 --- Shared objects ----------------------------------------------------------------------------------------------------
 
-local QUEUES_RULES = { prefix = { "string" }, timeout = { "seconds" } }
 local BACKOFF_RULES = { min = { "any" }, max = { "any" } }
 
 -- How deep the tables of an option are compared by their content. Others, such as a `store`, must be the same table.
@@ -118,12 +115,18 @@ local function open(self, kind, name, given)
   return hand_out(object)
 end
 
--- A shared object, got or created: the first write creates it for everyone.
-for _, kind in ipairs({ "map", "queue", "record", "emitter", "counter", "remote_map" }) do
-  Node[kind] = function(self, name, opts)
+---The method of a node that gets or creates a shared object of this kind. The first write creates it for everyone.
+---@param kind string
+---@return fun(self: holt.Node, name: string, opts?: table): any
+function M.opener(kind)
+  return function(self, name, opts)
     local handle = open(self, kind, name, opts) -- no tail call: misuse is told by counting levels
     return handle
   end
+end
+
+for _, kind in ipairs({ "map", "record", "emitter", "counter" }) do
+  Node[kind] = M.opener(kind)
 end
 
 ---The handle of an object of any kind, with its stored codecs; and whether the handle is new, so that the caller closes it.
@@ -137,15 +140,6 @@ function Node:destroy(name, opts)
   check_object(self, "destroy", name, 2)
   opts = options.check("node:destroy", opts, { force = { "boolean" }, timeout = { "seconds" } })
   return require("holt.objects.destroy")(self, { name = name, is_forced = opts.force, timeout = opts.timeout })
-end
-
----The counts of all queues, in the order of their names.
-function Node:queues(opts)
-  local ok, err = await_state(self, "queues", opts, QUEUES_RULES)
-  if not ok then
-    return nil, err
-  end
-  return require("holt.jobs.counts").queues(self, opts and opts.prefix)
 end
 
 local function check_lock(self, method, name)
@@ -203,44 +197,9 @@ function Node:txn(body, opts)
   return transactions.run(self, body, opts)
 end
 
----A function that outlasts crashes, deploys and days of waiting.
-function Node:workflow(name, opts, f)
-  check_member(self, "workflow", 2)
-  return (require("holt.workflow").new(self, name, opts, f))
-end
-
----The counts of all workflows, in the order of their names.
-function Node:workflows(opts)
-  check_member(self, "workflows", 2)
-  return require("holt.workflow").all(self, opts)
-end
-
---- Registration ------------------------------------------------------------------------------------------------------
-
 options.count_arguments(Node, "node")
 
-local M = { methods = Node }
-
----@param node holt.Node
-function M.closed(node)
-  if package.loaded["holt.backend.server"] then
-    require("holt.backend.server").closed(node)
-  end
-  registry.close_all(node)
-  if package.loaded["holt.backend.client.copy"] then
-    require("holt.backend.client.copy").closed(node)
-  end
-  if package.loaded["holt.jobs.lease_watch"] then
-    require("holt.jobs.lease_watch").on_node_close(node)
-  end
-end
-
----@param node holt.Node
-function M.attach(node)
-  node.objects_open = {}
-  node.backend = node.cluster_settings.is_client and require("holt.backend.client") or require("holt.backend.member")
-end
-
+---The node has joined its cluster.
 ---@param node holt.Node
 function M.joined(node)
   if node.emitter_id then
@@ -251,7 +210,5 @@ function M.joined(node)
     require("holt.objects.emitter.stale").withdraw(node)
   end
 end
-
-cluster.register(M)
 
 return M

@@ -39,9 +39,7 @@ local RULES = {
 -- Locks have a separate namespace: a lock may have the same name as the map that it protects.
 local PREFIX = "lock:"
 
-local function ms(seconds)
-  return math.ceil(math.min(seconds, FAR) * 1000)
-end
+local ms = object.ms
 
 --- Doors: this node's handle of one lock name -------------------------------------------------------------------------
 

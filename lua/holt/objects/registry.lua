@@ -202,6 +202,20 @@ function M.find(node, name, is_needed)
   return lists.find_by(list or {}, "name", name), err
 end
 
+---The kind and the stored codecs of an object; nothing if there is no such object.
+---@param node holt.Node
+---@param name string
+---@return { kind: string, options: string }|nil about
+---@return holt.Error? err
+function M.describe(node, name)
+  local view, about = core.object_view(node, name)
+  if not view then
+    return nil, about
+  end
+  view:close()
+  return about
+end
+
 ---Close all handles of a node.
 ---@param node holt.Node
 function M.close_all(node)

@@ -46,23 +46,6 @@ local function options_of(kind, agreement)
   return given, has_unknown
 end
 
----@param node holt.Node
----@param name string
----@return { kind: string, options: string }|nil about
----@return holt.Error? err
-local function describe(node, name)
-  if node.backend.only_produces(node, name, "read") then
-    local seen, err = require("holt.backend.client.producer").describe(node, name)
-    return seen and seen.about, err
-  end
-  local view, about = core.object_view(node, name)
-  if not view then
-    return nil, about
-  end
-  view:close()
-  return about
-end
-
 ---An object that this node does not know may be new: the lookup is repeated after a barrier, or once this member has the state.
 ---@param node holt.Node
 ---@param name string
@@ -70,7 +53,7 @@ end
 ---@return { kind: string, options: string }|nil about
 ---@return holt.Error? err
 local function look_up(node, name, opts)
-  local about, problem = describe(node, name)
+  local about, problem = node.backend.describe(node, name)
   if not about and not problem then
     local ok, err = true, nil ---@type boolean|nil, holt.Error|nil
     if opts.linearizable ~= false then
@@ -81,7 +64,7 @@ local function look_up(node, name, opts)
     if not ok then
       return nil, err
     end
-    return describe(node, name)
+    return node.backend.describe(node, name)
   end
   return about, problem
 end

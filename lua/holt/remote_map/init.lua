@@ -8,6 +8,7 @@
 -- @module holt.remote_map
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local functions = require("holt.remote_map.functions")
 local maps = require("holt.objects.map")
 local messages = require("holt.remote_map.messages")
@@ -254,13 +255,60 @@ end
 ---@param node holt.Node
 ---@param name string
 ---@return holt.RemoteMap
-function M.by_name(node, name)
+local function by_name(node, name)
   local self = object.new(node, RemoteMap, name, { kind = "remote_map", events = EVENTS, options = {} })
   self.views, self.asked, self.agreement = { self[1] }, {}, ""
   self[1] = object.view(self, codecs.raw, codecs.raw)
   self.watched = self[1]
   object.follow(self)
   return self
+end
+
+-- Have the leader clear the store of a remote map that this node has not open. A map that no script serves any more must still go,
+-- and a lost store may be another cluster's by now: so only a store that answers a read is cleared.
+---@param node holt.Node
+---@param name string
+---@param deadline number
+---@return holt.Error|nil
+local function clear_store(node, name, deadline)
+  local map <close> = by_name(node, name)
+  local problem ---@type holt.Error?
+  if node:is_leader() then
+    problem = errors.new("not_found", "the leader's script does not have the map open")
+  else
+    local left = math.max(0, deadline - core.now())
+    problem = select(2, map:sync(math.min(left, map.timeout) / 2))
+  end
+  if problem then
+    core.log("warn", ("%s: destroy leaves the entries of remote_map '%s' in its store: %s"):format(node.name, name, problem.message))
+    return nil
+  end
+  local _, err = map:clear({ timeout = math.max(0, deadline - core.now()) })
+  if err then
+    err.outcome = nil -- It would be that of the first step alone.
+  end
+  return err
+end
+
+---`node:destroy` clears the store first, unless it is forced.
+---@param node holt.Node
+---@param request holt.DestroyRequest
+---@param remove holt.Removal
+---@return any ok
+---@return holt.Error? err
+function M.destroy(node, request, remove)
+  if request.is_forced then
+    return remove()
+  end
+  local served = registry.open_objects(node, "remote_map", request.name)[1]
+  if served then
+    return served:destroy({ timeout = math.max(0, request.deadline - core.now()) })
+  end
+  local err = clear_store(node, request.name, request.deadline)
+  if err then
+    return nil, err
+  end
+  return remove()
 end
 
 ---Get or create; returns at once.

@@ -13,6 +13,7 @@ local NEAR = 5 -- seconds by which a claim may be ahead of a node's time without
 local SPANS_MAX = 8
 local ASSUMED = 24 * 3600 -- seconds before `due` that count as claimed in an entry without spans
 M.NEAR = NEAR
+M.MAP = "holt.schedules"
 
 ---The first and the last second. An empty span, { time + 1, time }, marks a time from which due times count.
 ---@alias holt.ClaimedSpan integer[]

@@ -32,7 +32,7 @@ local zone = require("holt.time.zone")
 
 local M = {}
 
-local MAP, QUEUE = "holt.schedules", "holt.schedule."
+local MAP, QUEUE = claims.MAP, "holt.schedule."
 M.MAP = MAP
 local LATE = 60 -- seconds after which an unclaimed due time counts as missed
 local LOOK = 30 -- seconds between two checks of the clock, which may have been set

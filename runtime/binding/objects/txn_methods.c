@@ -259,14 +259,17 @@ static int l_progress(lua_State *L) {
   return 0;
 }
 
-/* txn_method(name, the method in Lua, the class of jobs, remember_ms) -> its entry point */
+/* txn_method(name, the method in Lua[, the class of jobs, remember_ms]) -> its entry point */
 int holt__l_txn_method(lua_State *L) {
   static const char *const names[] = {"get", "set", "expect", "discard", "put", "ack", "progress", NULL};
   static const lua_CFunction methods[] = {l_get, l_set, l_expect, l_discard, l_put, l_ack, l_progress};
   int method = luaL_checkoption(L, 1, NULL, names);
   luaL_checktype(L, 2, LUA_TFUNCTION);
-  luaL_checktype(L, 3, LUA_TTABLE);
-  luaL_checktype(L, 4, LUA_TFUNCTION);
+  bool is_for_jobs = methods[method] == l_put || methods[method] == l_ack || methods[method] == l_progress;
+  if (is_for_jobs) {
+    luaL_checktype(L, 3, LUA_TTABLE);
+    luaL_checktype(L, 4, LUA_TFUNCTION);
+  }
   lua_settop(L, 4);
   lua_copy(L, lua_upvalueindex(BOX_METATABLE), 1);
   lua_pushcclosure(L, methods[method], 4);

@@ -5,6 +5,7 @@ return {
   ["holt.cli.lib.code_lines"] = "holt.cli.lib.project.code_lines",
   ["holt.cli.lib.entries.read"] = "holt.cli.lib.transfer.entries.read",
   ["holt.cli.lib.restarts"] = "holt.cli.lib.launch.restarts",
+  ["holt.objects.transfer"] = "holt.api.transfer",
   ["holt.workflow.orphans"] = "holt.workflow.store.orphans",
   ["holt.workflow.selection"] = "holt.workflow.admin.selection",
 }

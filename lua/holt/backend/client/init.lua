@@ -6,6 +6,7 @@ local emitters = require("holt.backend.client.emitter")
 local errors = require("holt.errors")
 local producer = require("holt.backend.client.producer")
 local reads = require("holt.backend.client.reads")
+local registry = require("holt.objects.registry")
 local snapshots = require("holt.backend.client.snapshot")
 local targets = require("holt.backend.client.target")
 
@@ -38,6 +39,13 @@ return {
   end,
   reads_copy = reads.copy_of,
   only_produces = producer.only_produces,
+  describe = function(node, name)
+    if not producer.only_produces(node, name, "read") then
+      return registry.describe(node, name)
+    end
+    local seen, err = producer.describe(node, name)
+    return seen and seen.about, err
+  end,
   holders = function(box, timeout)
     local target = targets.of(box)
     return ask.call(target.node, timeout or core.cap_timeout(target.timeout), "locks.holders", target.name)
@@ -49,24 +57,12 @@ return {
   further_boots = function(node, timeout)
     return ask.call(node, timeout, "graph.boots")
   end,
-  has_declaration = function(queue, ...)
-    return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
-  end,
   holds_state = function(node, what)
     return errors.fail("unsupported", ("%s needs a member, and '%s' is a client; run it where a member runs"):format(what, node.name))
   end,
 
-  queue_waits = require("holt.jobs.backend.client_waits").new,
-  idle_workers = function() end,
-  results = require("holt.jobs.backend.client_results"),
   place = require("holt.backend.client.lock").place,
   watch_lock = require("holt.backend.client.lock").watch,
-  ended_leases = function(queue, leases, wait)
-    return ask.call(queue.node, wait + queue.timeout, "workers.ended_leases", queue.name, leases, wait)
-  end,
-  await_schedule = function(map, id, found) -- of the clients of one member, one tries
-    return ask.call(map.node, core.cap_timeout(map.timeout), "schedules.wait", id, found.due, found.plan, found.last or false)
-  end,
   watches = function(map)
     return require("holt.backend.client.polls").new(map[1])
   end,

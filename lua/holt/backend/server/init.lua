@@ -1,4 +1,4 @@
---- A member answers the questions of its clients: "part.name" is the function `name` of the module `part` beside this one.
+--- A member answers the questions of its clients: "part.name" is the function `name` of the module that parts.lua gives for it.
 --
 -- - A function of the part's table `now` runs at once, and must not wait. One of `later` runs in a task, which is canceled when the
 --   client withdraws its question or goes.
@@ -7,25 +7,11 @@
 -- @module holt.backend.server
 local core = require("holt.core")
 local errors = require("holt.errors")
+local parts = require("holt.backend.server.parts")
 local semaphore = require("holt.util.semaphore")
 
 local M = {}
 
-local PARTS = {
-  reads = "holt.backend.server.reads",
-  views = "holt.backend.server.views",
-  watches = "holt.backend.server.watches",
-  copies = "holt.backend.server.copies",
-  emitters = "holt.backend.server.emitters",
-  graph = "holt.backend.server.graph",
-  locks = "holt.backend.server.locks",
-  producers = "holt.backend.server.producers",
-  queues = "holt.jobs.backend.server.queues",
-  results = "holt.jobs.backend.server.results",
-  schedules = "holt.schedule.backend.server",
-  subjects = "holt.backend.server.subjects",
-  workers = "holt.jobs.backend.server.workers",
-}
 local PAUSE = 0.005 -- seconds between two checks of a client that is behind
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
@@ -98,7 +84,7 @@ local found = { now = {}, later = {} }
 local function find(name)
   if not (found.now[name] or found.later[name]) and type(name) == "string" then
     local part, rest = name:match("^(%l+)%.(.+)$")
-    local module = PARTS[part] and require(PARTS[part]) or {}
+    local module = parts.of(part, name) or {}
     found.now[name], found.later[name] = (module.now or {})[rest], (module.later or {})[rest]
   end
   return found.now[name] or found.later[name], found.later[name] ~= nil

@@ -12,6 +12,14 @@ local KINDS = kinds.KINDS
 M.READ_RULES = { linearizable = { "boolean" }, timeout = { "seconds" } }
 M.WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local UNFENCED_RULES = { timeout = { "seconds" } } -- of kinds without fences
+local FAR = 1e12 -- seconds
+
+---Milliseconds for the C side; infinity becomes a very large number.
+---@param seconds number
+---@return integer
+function M.ms(seconds)
+  return math.ceil(math.min(seconds, FAR) * 1000)
+end
 
 ---Misuse is told at the line of the script that called the method.
 function M.check_key(self, method, key)

@@ -4,8 +4,7 @@ local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")
 local entries = require("holt.objects.txn.entries")
 local errors = require("holt.errors")
-local jobs = require("holt.jobs.job")
-local lists = require("holt.util.lists")
+local leases = require("holt.objects.txn.leases")
 local object = require("holt.objects.object")
 local warnings = require("holt.objects.txn.warnings")
 
@@ -58,17 +57,6 @@ function M.unmet_expectation(draft)
   end
 end
 
----@param t holt.TxnRun
----@param job holt.Job
----@return holt.Error|nil
-local function lose_lease(t, job)
-  local _, lost = jobs.finished(job, false)
-  if lists.find(t.ended or NONE, job) then
-    jobs.abandon(job)
-  end
-  return lost
-end
-
 ---The outcome if the condition with this number does not hold.
 ---@param t holt.TxnRun
 ---@param draft holt.Draft
@@ -78,7 +66,7 @@ end
 local function refused(t, draft, number)
   local type, handle, revision, note = draft:condition(number)
   if type == IF.leased then
-    return "failed", lose_lease(t, note)
+    return "failed", leases.lose(t, note)
   elseif type == IF.fits then
     return "failed", counters.too_large(handle)
   elseif type == IF.fence then
@@ -105,10 +93,7 @@ local function conclude(t, draft, ok, detail, answer)
     end
     local ended = t.ended
     if ended then
-      local finished, is_nacked = jobs.finished, t.is_nacked or NONE
-      for i = 1, #ended do
-        finished(ended[i], true, is_nacked[ended[i]])
-      end
+      leases.finish(t, ended)
     end
     return "committed"
   elseif ok == false then

@@ -3,7 +3,6 @@
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")
-local jobs = require("holt.jobs.job")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
@@ -99,7 +98,7 @@ end
 local function ttl_ms(handle, call, opts)
   local ttl = opts ~= nil and options.tolerate(call, opts, SET_RULES[handle.kind]).ttl or handle.ttl
   if ttl and ttl > 0 then
-    return jobs.ms(ttl)
+    return object.ms(ttl)
   end
 end
 

@@ -11,7 +11,7 @@ local commit = require("holt.objects.txn.commit")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local items = require("holt.objects.txn.items")
-local jobs = require("holt.jobs.job")
+local leases = require("holt.objects.txn.leases")
 local options = require("holt.util.options")
 local warnings = require("holt.objects.txn.warnings")
 
@@ -191,7 +191,7 @@ function M.run(node, body, opts)
   elseif opts ~= M.OPTIMISTIC then
     opts = options.check("node:txn", opts, RULES)
   end
-  local job = jobs.by_task[core.current() or false] ---@type any
+  local job = leases.by_task[core.current() or false] ---@type any
   if job and job.barrier_error then
     job.barrier_error = nil
   end

@@ -1,23 +1,21 @@
---- The class of `t`: the methods of the files beside this one, and those that take objects of several kinds.
+--- The class of `t`: the methods of the files beside this one, those that take objects of several kinds, and those of higher layers.
 -- lua/holt/types/cluster.lua describes them.
 -- @module holt.objects.txn.methods
-local Job = require("holt.jobs.job").class
 local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")
 local entries = require("holt.objects.txn.entries")
+local extensions = require("holt.objects.txn.extensions")
 local items = require("holt.objects.txn.items")
-local jobs = require("holt.jobs.txn")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
 local options = require("holt.util.options")
-local queue_options = require("holt.jobs.options")
 local ranges = require("holt.objects.range")
 local scans = require("holt.objects.txn.scans")
 local tables = require("holt.util.tables")
 
 local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
 
-local Txn = tables.merged(entries.methods, items.methods, jobs.methods, { add = counters.add })
+local Txn = tables.merged(entries.methods, items.methods, { add = counters.add })
 Txn.__index = Txn
 Txn.__name = "holt.txn"
 Txn.series = {} -- The first run at a member has no series of its own, and only reads this one.
@@ -76,29 +74,6 @@ function Txn.fence(t, handle, fence)
   end
 end
 
----The functions with which a workflow adds its reads and writes.
----@param t holt.TxnRun
----@param method string
----@param workflow any
----@return table
-local function internals_of(t, method, workflow)
-  objects.check_open(t, method)
-  if type(workflow) ~= "table" or workflow.kind ~= "workflow" then
-    objects.misuse(method, "expected what node:workflow returns, got %s", type(workflow))
-  end
-  return workflow.internal
-end
-
----@param t holt.TxnRun
-function Txn.start(t, workflow, id, input, opts)
-  return internals_of(t, "start", workflow).start(workflow, t, id, input, opts)
-end
-
----@param t holt.TxnRun
-function Txn.signal(t, workflow, id, name, value, opts)
-  return internals_of(t, "signal", workflow).signal(workflow, t, id, name, value, opts)
-end
-
 ---@param t holt.TxnRun
 function Txn.abort(t, err)
   objects.check_open(t, "abort")
@@ -112,9 +87,18 @@ end
 options.count_arguments(Txn, "t")
 
 -- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
-for _, name in ipairs({ "get", "set", "expect", "discard", "put", "ack", "progress" }) do
-  Txn[name] = core.txn_method(name, Txn[name], Job, queue_options.remember_ms)
+for _, name in ipairs({ "get", "set", "expect", "discard" }) do
+  Txn[name] = core.txn_method(name, Txn[name])
   options.count_as_own(Txn[name])
+end
+
+-- The first call of a registered method loads its module.
+for name, module in pairs(extensions.methods) do
+  Txn[name] = function(...)
+    local method = require(module).methods[name]
+    Txn[name] = method
+    return method(...)
+  end
 end
 
 return Txn

@@ -1,13 +1,12 @@
 --- Clients with the same schedule all want to write its entry at the same time. Their member lets one of them try, and sends the others
 -- away when the entry has changed.
 -- @module holt.schedule.backend.server
+local claims = require("holt.schedule.claims")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { later = {} }
-
-local MAP = "holt.schedules"
 
 ---`about` of a wait queue has the `id` of a schedule, and the `due`, `plan` and `last` that its waiters have read.
 ---@type holt.WaitRules
@@ -36,7 +35,7 @@ local RULES = {
 ---@return boolean
 function M.later.wait(asker, id, due, plan, last)
   local key = table.concat({ id, due or "", plan or "", last or "" }, "\0")
-  local waits = wait_queues.open(asker, RULES, MAP, key, { id = id, due = due, plan = plan, last = last })
+  local waits = wait_queues.open(asker, RULES, claims.MAP, key, { id = id, due = due, plan = plan, last = last })
   return waits:wait(asker, id, 1) > 0
 end
 

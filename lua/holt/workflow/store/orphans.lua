@@ -4,7 +4,7 @@
 -- The cluster answers each such removal with a *reminder*, a job that makes one worker search: see runtime/jobs/reminder.c.
 -- The removing node also searches if it can, so that its operator sees the stuck runs at once, and without a worker.
 -- @module holt.workflow.store.orphans
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local import_pause = require("holt.workflow.store.import_pause")
 local links = require("holt.workflow.store.links")
@@ -215,19 +215,6 @@ function M.note_removal(node, queue_name)
     searches[node][name] = { is_due = true }
     core.go(search, node, name)
   end
-end
-
----Pass on the results of a removal from a queue, and note it if it may have happened.
----@param node holt.Node
----@param queue_name string
----@param result any
----@return any ...
-function M.after_removal(node, queue_name, result, ...)
-  local err = ...
-  if result or err and err.code == "unknown" then
-    M.note_removal(node, queue_name)
-  end
-  return result, ...
 end
 
 ---@param job holt.Job Of the queue of replies.

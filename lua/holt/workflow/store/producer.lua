@@ -1,5 +1,5 @@
 --- A client with only the right `produce` to a workflow may neither write nor read its runs, so it asks its member to.
--- The other side is holt.backend.server.producers.
+-- The other side is holt.workflow.server.
 -- @module holt.workflow.store.producer
 local ask = require("holt.backend.client.ask")
 local clock = require("holt.cluster.clock")

@@ -1,6 +1,6 @@
 --- Jobs and the counts of queues, in words for a terminal.
 -- @module holt.cli.lib.terminal.jobs
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local backlog = require("holt.jobs.counts")
 local json = require("holt.json")
 local show = require("holt.util.show")

@@ -2,7 +2,7 @@
 -- @module holt.workflow.engine.calls.waits
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
-local contents = require("holt.objects.contents")
+local contents = require("holt.jobs.contents")
 local history = require("holt.workflow.engine.calls.history")
 local options = require("holt.util.options")
 local store = require("holt.workflow.store")

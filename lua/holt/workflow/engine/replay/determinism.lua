@@ -14,7 +14,7 @@ local SOURCES = { clock = "reads a clock", chance = "draws a random number", obj
 local UNSORTABLE = "has a loop over keys that are tables or functions, whose order differs between replays; use a list, or names as keys"
 
 -- What these modules read does not reach the script: they write the log, count, open handles, or are the calls of `w`.
-local HARMLESS = { "log", "metric", "objects/init", "workflow/engine/calls", "workflow/init" }
+local HARMLESS = { "log", "metric", "node/layers", "objects/init", "workflow/engine/calls", "workflow/init" }
 
 local hooks = { own_source = OWN }
 local current ---@type holt.workflow.Replay Nil in an undo, which only sorts its keys.

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
 local json = require("holt.json")
 local options = require("holt.util.options")
+local queue_contents = require("holt.jobs.contents")
 local texts = require("holt.util.text")
 local wide = require("holt.util.wide")
 
@@ -92,7 +93,7 @@ local function bytes(line, name, codec)
   return found --[[@as string]]
 end
 
--- The value of an optional field, checked by a rule of holt.objects.contents; null is as good as none.
+-- The value of an optional field, checked by a rule of holt.jobs.contents; null is as good as none.
 ---@param line table
 ---@param name string
 ---@param rule? string By default the one of that name.
@@ -105,7 +106,7 @@ local function option(line, name, rule)
     return nil
   end
   value = math.type(value) == "float" and math.tointeger(value) or value -- spreadsheets write 5.0
-  local problem = contents.RULES[rule or name](value)
+  local problem = queue_contents.RULES[rule or name](value)
   if problem then
     wrong('"%s" %s', name, problem)
   end
@@ -186,7 +187,7 @@ function Reader:head(line)
     if type(more.settings) == "table" and has(line, "dead") then -- a name that is not UTF-8
       more.settings.dead = bytes(line, "dead", field.RAW)
     end
-    local problem = contents.settings_problem(name, more)
+    local problem = queue_contents.settings_problem(name, more)
     if problem then
       wrong("%s", problem)
     end
@@ -225,7 +226,7 @@ end
 function Reader:remembered(line)
   self:name_unknown(line, "id")
   local id = option(line, "remembered", "id") or wrong('"remembered" is the id of a job')
-  local remember = option(line, "remember") or contents.REMEMBER
+  local remember = option(line, "remember") or queue_contents.REMEMBER
   return { remember > 0 and pack("remember", nil, nil, option(line, "number"), contents.ms(remember), nil, id) or nil }
 end
 
@@ -257,14 +258,14 @@ end
 function Reader:job(line, of)
   self:name_unknown(line, "job")
   local body, job = bytes(line, "item", of.codecs.value), {}
-  for _, name in ipairs(contents.JOB_FIELDS) do
+  for _, name in ipairs(queue_contents.JOB_FIELDS) do
     job[name] = option(line, name)
   end
   job.key, job.state, job.history = option(line, "group", "key") or job.key, nil, option(line, "history")
   local remember = option(line, "remember")
   if job.at and job.delay then
     self.warn('"at" is ignored beside "delay"')
-  elseif job.at and job.at >= contents.AT_DOUBTFUL and not (job.number and job.at == contents.NEVER) then
+  elseif job.at and job.at >= queue_contents.AT_DOUBTFUL and not (job.number and job.at == queue_contents.NEVER) then
     self.warn('"at" is thousands of years ahead: it counts seconds since 1970, not milliseconds')
   end
   if job.id and not job.number and not job.from then
@@ -272,13 +273,13 @@ function Reader:job(line, of)
       self.warn(("the job is left out: an earlier one has the id %s"):format(json.encode(job.id)))
       return {}
     end
-    self.ids[job.id], remember = true, remember or contents.REMEMBER
+    self.ids[job.id], remember = true, remember or queue_contents.REMEMBER
   end
   local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant
     or job.history or job.reply)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
-  elseif is_put and (not job.id or remember == contents.REMEMBER) then
+  elseif is_put and (not job.id or remember == queue_contents.REMEMBER) then
     return { pack("put", nil, body, contents.ms(job.delay), job.priority, job.key, job.id) }
   end
   local is_remembered = job.id and remember and remember > 0

@@ -4,6 +4,7 @@ local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
 local json = require("holt.json")
+local queue_contents = require("holt.jobs.contents")
 local show = require("holt.util.show")
 
 local M = {}
@@ -51,7 +52,7 @@ function M.head(name, about)
     parts[#parts + 1] = part("next", about.next)
   end
   parts[#parts + 1] = about.is_paused and '"paused":true' or nil
-  local settings, resumes_in = contents.settings_of(about)
+  local settings, resumes_in = queue_contents.settings_of(about)
   parts[#parts + 1] = resumes_in and part("resumes_in", resumes_in)
   if settings and settings.dead and not utf8.len(settings.dead) then
     parts[#parts + 1], settings.dead = part("dead", settings.dead), nil
@@ -85,7 +86,7 @@ function M.jobs(about, jobs)
   local list = {}
   for i, job in ipairs(jobs) do
     local parts = { field.write("item", about.codecs.value, job.body) }
-    for _, name in ipairs(contents.JOB_FIELDS) do
+    for _, name in ipairs(queue_contents.JOB_FIELDS) do
       parts[#parts + 1] = job[name] and part(name == "key" and "group" or name, job[name])
     end
     for _, attempt in ipairs(job.history or {}) do

@@ -1,0 +1,62 @@
+--- The fields of `node.backend` for queues and jobs, at a member and at a client. The member's answers to a client are in server/.
+-- Every node loads this module, so it requires the others only when it needs them.
+-- @module holt.jobs.backend
+local ask = require("holt.backend.client.ask")
+local core = require("holt.core")
+
+--- At a member --------------------------------------------------------------------------------------------------------
+
+---@class holt.JobsBackend
+local member = {}
+
+---Whether the operation `declare` with these texts would change nothing.
+---@type fun(queue: holt.Queue, ...: string): boolean|nil, holt.Error?
+function member.has_declaration(queue, ...)
+  return core.queue_has_declaration(queue.node, queue.name, ...)
+end
+
+---How the tasks of a handle wait for items of its queue: for jobs with the handle's rate, or 0; for `pop` without one.
+---@type fun(queue: holt.Queue, rate?: integer): holt.MemberWaits|holt.ClientWaits
+function member.queue_waits(queue, rate)
+  return require("holt.jobs.backend.member_waits").new(queue, rate)
+end
+
+---How many tasks of this node and of its clients wait for a job of a queue. A client gives nil.
+---@type fun(node: holt.Node, name: string): integer|nil
+function member.idle_workers(node, name)
+  return require("holt.jobs.dispatcher").idle_workers(node, name)
+end
+
+---The results of jobs, once one of them is not pending or `wait` seconds are over.
+---@type fun(queue: holt.Queue, ids: (string|integer)[], wait: number, timeout: number): holt.StoredResult[]|nil, holt.Error?
+function member.results(queue, ids, wait, timeout)
+  local await = require("holt.jobs.results").await
+  return require("holt.objects.object").caught(pcall(await, queue.node, queue.name, ids, wait, timeout, queue))
+end
+
+---The places of the leases that have ended. If none has, it waits at most `wait` seconds until any lease of the queue is revoked.
+---@type fun(queue: holt.Queue, leases: holt.LeaseKey[], wait: number): integer[]|nil, holt.Error?
+function member.ended_leases(queue, leases, wait)
+  return require("holt.jobs.lease_watch").await(queue.node, queue.name, leases, wait)
+end
+
+--- At a client --------------------------------------------------------------------------------------------------------
+
+---@type holt.JobsBackend
+local client = {
+  has_declaration = function(queue, ...)
+    return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
+  end,
+  queue_waits = function(queue, rate)
+    return require("holt.jobs.backend.client_waits").new(queue, rate)
+  end,
+  idle_workers = function() end,
+  results = function(queue, ids, wait, timeout)
+    return require("holt.jobs.backend.client_results")(queue, ids, wait, timeout)
+  end,
+  ended_leases = function(queue, leases, wait)
+    return ask.call(queue.node, wait + queue.timeout, "workers.ended_leases", queue.name, leases, wait)
+  end,
+}
+
+return { member = member, client = client }

@@ -1,0 +1,555 @@
+--- What an export of a queue holds, and the operations that put it back: its jobs, remembered ids, results, options and pauses.
+-- `queue:export()` and `holt export` share these forms.
+-- @module holt.jobs.contents
+local clock = require("holt.cluster.clock")
+local codecs = require("holt.objects.codecs")
+local contents = require("holt.objects.contents")
+local core = require("holt.core")
+local must = require("holt.util.must")
+local object = require("holt.objects.object")
+local queue_values = require("holt.jobs.option_values")
+
+local M = {}
+
+---A time of day from here on (the year 5138) is most likely given in milliseconds.
+M.AT_DOUBTFUL = 1e11
+
+---The time of day of a job that waits until it is promoted.
+M.NEVER = 1e12
+
+local PIECE = contents.PIECE
+local NUMBER_MAX = (1 << 55) - 1
+local AGES_MAX = 10000 -- jobs; beyond that plain items lose their age, so that many still fit into one entry of the log
+local NONE = {}
+local NO_RESULTS = { results = function() end } -- in place of a view: an older member knows no such pages
+
+local ms, seconds, seconds_of = contents.ms, contents.seconds_rule, contents.seconds_of
+
+M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has it
+
+---@class holt.ExportedJob
+---@field body any
+---@field number? integer
+---@field state? "ready"|"waiting"|"delayed"|"leased" At the export; after an import the state follows from the other fields.
+---@field priority? integer
+---@field attempts? integer
+---@field delay? number Seconds that are left.
+---@field at? number Seconds since 1970.
+---@field age? number Seconds since it was first ready.
+---@field key? string
+---@field id? string
+---@field tenant? string
+---@field reply? string The queue that its end is reported to.
+---@field error? string
+---@field traceback? string
+---@field from? string Of a dead letter: the queue that it was in.
+---@field origin_number? integer Of a dead letter: its number in that queue.
+---@field idempotency_key? string Of the job of a run.
+---@field worker_id? string The id that its workers have seen, if `put` did not give it or another job has it now.
+---@field history? holt.Attempt[]
+---@field own_attempts? integer The run of a workflow owns the job, and allows so many attempts; 0: as for the queue.
+---@field own_backoff_min? number
+---@field own_backoff_max? number
+---@field own_dead? string Takes its dead letter if the queue names no other queue.
+
+---@class holt.ExportedResult
+---@field number integer Of its job.
+---@field keep number Seconds that are left.
+---@field failed? boolean
+---@field id? string
+---@field value? any
+---@field error? string
+
+---@class holt.ExportedId
+---@field id string
+---@field number? integer Of its job.
+---@field remember number Seconds that are left.
+
+---@class holt.ExportedPause
+---@field tenant string
+---@field seconds? number That are left; without them the pause has no end.
+
+--- Fields ------------------------------------------------------------------------------------------------------------
+
+---@param min integer
+---@param max integer
+---@return holt.FieldRule
+local function whole(min, max)
+  return function(value)
+    if math.type(value) ~= "integer" or value < min or value > max then
+      return ("is a whole number from %d to %d"):format(min, max)
+    end
+  end
+end
+
+---@param max integer
+---@param is_name? boolean
+---@return holt.FieldRule
+local function text(max, is_name)
+  return function(value)
+    if type(value) ~= "string" or #value > max or (is_name and value:find("\0", 1, true)) then
+      return ("is a text of at most %d bytes%s"):format(max, is_name and " and no zero byte" or "")
+    end
+  end
+end
+
+---@type table<string, holt.FieldRule>
+M.RULES = {
+  number = whole(0, NUMBER_MAX),
+  origin_number = whole(0, NUMBER_MAX),
+  next = whole(0, NUMBER_MAX),
+  priority = whole(-100, 100),
+  attempts = whole(0, 0xFFFFFFFF),
+  delay = seconds("seconds"),
+  age = seconds("seconds"),
+  remember = seconds("seconds"),
+  ttl = seconds("seconds"),
+  resumes_in = seconds("seconds"),
+  at = seconds("seconds since 1970"),
+  state = text(16),
+  key = text(1024, true),
+  id = text(1024),
+  worker_id = text(1024),
+  idempotency_key = text(255),
+  tenant = text(core.constants.limit.tenant),
+  seconds = seconds("seconds"),
+  error = text(65535),
+  traceback = text(65535),
+  from = text(255, true),
+  reply = text(255, true),
+  own_attempts = whole(0, 0xFFFFFFFF),
+  own_backoff_min = seconds("seconds"),
+  own_backoff_max = seconds("seconds"),
+  own_dead = text(255, true),
+  keep = seconds("seconds"),
+  started = seconds("seconds since 1970"),
+  duration = seconds("seconds"),
+  node = text(255),
+  worker = text(255),
+}
+
+---@param given any
+---@param needed string
+---@param fields string[]
+---@return string|nil
+local function fields_problem(given, needed, fields)
+  if type(given) ~= "table" or given[needed] == nil then
+    return ("must be a table with '%s'"):format(needed)
+  end
+  for _, name in ipairs(fields) do
+    local wrong = given[name] ~= nil and M.RULES[name](given[name])
+    if wrong then
+      return ("is wrong: '%s' %s"):format(name, wrong)
+    end
+  end
+  return nil
+end
+
+---@type holt.FieldRule
+function M.RULES.history(list)
+  for _, attempt in pairs(type(list) == "table" and list or { list }) do
+    if fields_problem(attempt, "started", { "started", "duration", "node", "worker", "error" }) then
+      return "is a list of attempts, each with `started`, and maybe `duration`, `node`, `worker` and `error`"
+    end
+  end
+end
+
+---The fields of a job besides its body, in the order of an export.
+M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
+  "traceback", "origin_number", "worker_id", "idempotency_key", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead" }
+
+--- Reading -----------------------------------------------------------------------------------------------------------
+
+---@param value integer|nil
+---@return integer|nil
+local function unless_zero(value)
+  return value ~= 0 and value or nil
+end
+
+---The attempts of a job.
+---@param job holt.StoredJob
+---@param now number The cluster's time of day.
+---@param with_running? boolean Also the attempt under way.
+---@return holt.Attempt[]|nil
+function M.history_of(job, now, with_running)
+  local list = job.history and {}
+  for _, attempt in ipairs(job.history or NONE) do
+    list[#list + 1] = (with_running or not attempt.is_running) and { node = attempt.node, worker = attempt.worker, error = attempt.error,
+      started = math.max(0, ms(now) - attempt.ago_ms) / 1000, duration = attempt.duration_ms / 1000 } or nil
+  end
+  return list and list[1] and list
+end
+
+---The next results of a queue's view, with their values in MessagePack; nil at the end.
+---@param view holt.QueueView
+---@return holt.ExportedResult[]|nil
+function M.next_results(view)
+  local list = view:results(PIECE) --[=[@as table[]?]=]
+  for i, kept in ipairs(list or NONE) do
+    list[i] = { number = kept.number, keep = seconds_of(kept.keep_ms), failed = kept.state == "failed" or nil, id = kept.id,
+      value = kept.bytes, error = kept.error }
+  end
+  return list
+end
+
+---The next jobs of a queue's view, with their bodies as bytes; nil at the end.
+---@param view holt.QueueView
+---@param now number The cluster's time of day.
+---@return holt.ExportedJob[]|nil
+function M.next_jobs(view, now)
+  local stored = view:jobs(PIECE)
+  if not stored then
+    return nil
+  end
+  local list = {}
+  for i, job in ipairs(stored) do
+    list[i] = {
+      body = job.bytes,
+      number = job.number,
+      state = job.state,
+      priority = unless_zero(job.priority),
+      attempts = unless_zero(job.attempts),
+      delay = seconds_of(job.delay_ms),
+      at = seconds_of(job.at_ms),
+      age = seconds_of(job.age_ms),
+      key = job.key,
+      id = job.id,
+      tenant = job.tenant,
+      reply = job.reply,
+      own_attempts = job.own_attempts,
+      own_backoff_min = job.own_backoff_min_ms and job.own_backoff_min_ms / 1000,
+      own_backoff_max = job.own_backoff_max_ms and job.own_backoff_max_ms / 1000,
+      own_dead = job.own_dead,
+      error = job.error,
+      traceback = job.traceback,
+      from = job.from,
+      origin_number = job.origin_number,
+      worker_id = job.worker_id,
+      idempotency_key = job.idempotency_key,
+      history = M.history_of(job, now),
+    }
+    local limit = seconds_of(job.limit_ms)
+    if limit and now + limit < list[i].at then -- An export has one end for each wait, so it takes the earlier one.
+      list[i].delay, list[i].at = limit, nil
+    end
+  end
+  return list
+end
+
+---The next remembered ids of a queue's view; nil at the end.
+---@param view holt.QueueView
+---@return holt.ExportedId[]|nil
+function M.next_ids(view)
+  local list = view:ids(PIECE)
+  for i, known in ipairs(list or {}) do
+    list[i] = { id = known.id, number = known.number, remember = seconds_of(known.remember_ms) }
+  end
+  return list
+end
+
+---The paused tenants of a queue's view; nil if there is none.
+---@param about { paused_tenants?: { tenant: string, left_ms: integer }[] }
+---@return holt.ExportedPause[]|nil
+function M.paused_tenants(about)
+  local list = {}
+  for i, pause in ipairs(about.paused_tenants or {}) do
+    list[i] = { tenant = pause.tenant, seconds = seconds_of(pause.left_ms) }
+  end
+  return list[1] and list
+end
+
+--- Writing -----------------------------------------------------------------------------------------------------------
+
+---The arguments of the operation `identify`, by which the next job keeps its number and id. It needs version 5.
+---@param job holt.ExportedJob With a number.
+---@param hold_ms integer For how long the replies of the replaced jobs are held back from now on.
+---@return table arguments The second counts the jobs, which get consecutive numbers.
+function M.identify(job, hold_ms)
+  return { job.number, 1, job.origin_number or core.constants.job.none, hold_ms, job.worker_id or "", job.idempotency_key or "" }
+end
+
+---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
+---@param job holt.ExportedJob
+---@param version integer Of the shared objects, which the operations keep to.
+---@param now number The cluster's time of day.
+---@return integer op
+---@return table|false arguments
+function M.put_back(job, version, now)
+  local op = object.ops("queue")
+  local priority, key, id = job.priority or 0, job.key or "", job.id or ""
+  local tenant = job.tenant ~= "" and job.tenant or nil
+  if tenant or version >= 3 then
+    local code = tenant and op.put_back_for or op.put_back
+    return code, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
+      key, id, job.error or "", job.traceback or "", job.from or "", tenant }
+  end
+  local delay = ms(job.delay or job.at and job.at - now)
+  if delay == 0 and priority == 0 and key == "" and id == "" then
+    return op.push, false
+  end
+  return op.put, { delay, priority, ms(M.REMEMBER), key, not job.from and id or "" }
+end
+
+---The operation that follows that one if the job has a reply, as { op, arguments }. Before version 4 it is refused.
+---@param job holt.ExportedJob
+---@param version number Of the cluster.
+---@return table|nil
+function M.reply_back(job, version)
+  local op = object.ops("queue")
+  if not job.reply or job.reply == "" then
+    return nil
+  elseif not job.own_attempts or version < 5 then
+    return { op.reply_to, { job.reply } }
+  end
+  local has_backoff = job.own_backoff_min and 1 or 0
+  local min, max = ms(job.own_backoff_min), ms(job.own_backoff_max or job.own_backoff_min)
+  return { op.own, { job.own_attempts, has_backoff, min, max, job.reply, job.own_dead or "", job.idempotency_key or "" } }
+end
+
+---The stored options of a queue, and the time that is left of its pause, as an export has them.
+---@param about { settings?: holt.QueueValues, pause_ms?: integer } Of the queue's view.
+---@return holt.StoredQueueOptions|nil settings
+---@return number|nil resumes_in
+function M.settings_of(about)
+  return about.settings and next(about.settings) and queue_values.options(about.settings), seconds_of(about.pause_ms)
+end
+
+---What is wrong with these fields of an export, or nil.
+---@param name string Of the queue.
+---@param given { settings: any, resumes_in: any, declared: any }
+---@return string|nil
+function M.settings_problem(name, given)
+  local wrong = given.resumes_in ~= nil and M.RULES.resumes_in(given.resumes_in)
+  if wrong then
+    return "'resumes_in' " .. wrong
+  elseif given.declared ~= nil and not queue_values.digests_of(given.declared) then
+    return "'declared' is not as an export has written it; leave it out"
+  elseif given.settings ~= nil then
+    wrong = type(given.settings) ~= "table" and "it must have options by name" or queue_values.problem(name, given.settings, true)
+  end
+  return wrong and "'settings': " .. wrong or nil
+end
+
+---The operations that put them back, each as { op, args }. The options replace all that the queue has.
+---@param given { settings?: table, resumes_in?: number, declared?: string }
+---@param version integer Of the shared objects.
+---@return table[]
+function M.settings_back(given, version)
+  local op, list = object.ops("queue"), {}
+  for i, args in ipairs(given.settings and queue_values.operations(queue_values.of(given.settings), true) or {}) do
+    list[i] = { op = op.configure, args = args }
+  end
+  if given.declared and version >= 5 then
+    list[#list + 1] = { op = op.declare_back, args = { queue_values.digests_of(given.declared) } }
+  end
+  if given.resumes_in then
+    list[#list + 1] = { op = op.pause, args = { 0 } }
+    list[#list + 1] = { op = op.pause_for, args = { ms(given.resumes_in) } }
+  end
+  return list
+end
+
+---The arguments of the operation `recall`, which follows the one that puts the job back.
+---@param attempt holt.Attempt
+---@param now number The cluster's time of day.
+---@return table
+function M.recall(attempt, now)
+  return { ms(now - attempt.started), ms(attempt.duration), attempt.node or "", attempt.worker or "", attempt.error or "" }
+end
+
+---The arguments of the operation `keep`.
+---@param kept holt.ExportedResult
+---@return table
+function M.keep(kept)
+  return { kept.number, kept.failed and 1 or 0, ms(kept.keep or M.REMEMBER), kept.id or "", kept.error or "" }
+end
+
+--- queue:export() and queue:import() ---------------------------------------------------------------------------------
+
+---Add all that a queue holds to its export: see KNOWN.
+---@param queue holt.Queue
+---@param result table
+function M.export_jobs(queue, result)
+  result.items = {}
+  for i, item in queue:pairs() do
+    result.items[i] = item
+  end
+  result.head, result.tail = core.object_ends(queue[1])
+  local view <close>, about = core.queue_view(queue.node, queue.name)
+  if not view or not about then
+    return
+  end
+  local jobs, ids = {}, {}
+  for list in function() return M.next_jobs(view, clock.now(queue.node)) end do
+    table.move(list, 1, #list, #jobs + 1, jobs)
+  end
+  for list in M.next_ids, view do
+    table.move(list, 1, #list, #ids + 1, ids)
+  end
+  for list in M.next_results, about.has_results and view or NO_RESULTS do
+    for _, kept in ipairs(list) do
+      kept.value = kept.value and select(2, must(core.msgpack_decode(kept.value)))
+    end
+    result.results = table.move(list, 1, #list, #(result.results or NONE) + 1, result.results or {})
+  end
+  for _, job in ipairs(jobs) do
+    job.body = object.decoded(queue[1], job.body)
+  end
+  result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
+  result.settings, result.resumes_in = M.settings_of(about)
+  result.declared = about.declared and core.to_base64(about.declared)
+  result.paused_tenants = M.paused_tenants(about)
+end
+
+---What can be wrong with an item of each optional list of an export.
+---@type table<string, fun(item: any): string|nil>
+local LISTS = {
+  jobs = function(job)
+    return fields_problem(job, "body", M.JOB_FIELDS) or fields_problem(job, "body", { "history" })
+  end,
+  results = function(kept)
+    return fields_problem(kept, "number", { "number", "keep", "id", "error" })
+      or kept.value ~= nil and not core.msgpack_encode(kept.value) and "has a value that cannot be encoded" or nil
+  end,
+  ids = function(known)
+    return fields_problem(known, "id", { "id", "number", "remember" })
+  end,
+  paused_tenants = function(pause)
+    return fields_problem(pause, "tenant", { "tenant", "seconds" }) or pause.tenant == "" and "has an empty 'tenant'" or nil
+  end,
+}
+
+local KNOWN = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "results", "next", "paused", "resumes_in", "settings",
+  "paused_tenants", "declared" }
+
+---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
+---@param queue holt.Queue
+---@param given table
+function M.check(queue, given)
+  object.check_export(queue, given, "items", function() end, 4)
+  for _, name in ipairs(KNOWN) do
+    if LISTS[name] and given[name] ~= nil then
+      object.check_export(queue, given, name, LISTS[name], 4)
+    end
+  end
+  local wrong = given.next ~= nil and M.RULES.next(given.next)
+  if wrong then
+    error(("queue:import: 'next' %s"):format(wrong), 3)
+  end
+  wrong = M.settings_problem(queue.name, given)
+  if wrong then
+    error("queue:import: " .. wrong, 4)
+  end
+  contents.warn_of_unknown(queue, given, KNOWN)
+end
+
+-- The jobs to put back. A script may have edited `items`: then that list says which ready jobs there are, and in which order.
+---@param queue holt.Queue
+---@param given table
+---@return holt.ExportedJob[]
+local function chosen_jobs(queue, given)
+  local ready, leased, later, places = {}, {}, {}, {}
+  for place, job in ipairs(given.jobs or {}) do
+    places[job] = place
+    table.insert(job.state == "ready" and ready or job.state == "leased" and leased or later, job)
+  end
+  table.sort(ready, function(a, b)
+    if (a.priority or 0) ~= (b.priority or 0) then
+      return (a.priority or 0) > (b.priority or 0)
+    end
+    return places[a] < places[b]
+  end)
+  local by_body, is_edited = {}, #ready ~= #given.items
+  for i = #ready, 1, -1 do
+    local bytes = core.object_encode(queue[1], ready[i].body) or i
+    by_body[bytes] = by_body[bytes] or {}
+    table.insert(by_body[bytes], ready[i])
+  end
+  local list = leased
+  for i, item in ipairs(given.items) do
+    local job = table.remove(by_body[core.object_encode(queue[1], item) or 0] or {})
+    list[#list + 1], is_edited = job or { body = item }, is_edited or job ~= ready[i]
+  end
+  return is_edited and table.move(later, 1, #later, #list + 1, list) or given.jobs or {}
+end
+
+-- Whether `push` makes this job, apart from its number and age.
+---@param job holt.ExportedJob
+---@return boolean
+local function is_plain(job)
+  return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
+    or job.tenant or job.history or job.reply)
+end
+
+-- Have the next job of `list` keep its number. Consecutive numbers share one operation, so that many jobs fit into a command.
+---@param list table[]
+---@param job holt.ExportedJob
+---@param last? table What this function has returned for the previous job.
+---@return table|nil
+local function add_identity(list, job, last)
+  if not job.number then
+    return nil
+  end
+  local is_consecutive = last and job.number == last[1] + last[2]
+  local needs_own = job.origin_number or job.worker_id or job.idempotency_key
+  if last and is_consecutive and not needs_own then
+    last[2] = last[2] + 1
+    return last
+  end
+  list[#list + 1] = { op = object.ops("queue").identify, args = M.identify(job, 0) }
+  return list[#list].args
+end
+
+---The operations that replace a queue's content by an export.
+---@param queue holt.Queue
+---@param given table
+---@param version integer Of the shared objects, which the operations keep to.
+---@return table[]
+function M.import_jobs(queue, given, version)
+  local op = object.ops("queue")
+  local list = { version >= 5 and { op = op.replace, args = { 0, given.next or 0 } } or { op = op.clear } }
+  if given.paused ~= nil then
+    list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
+  end
+  for _, step in ipairs(version >= 4 and M.settings_back(given, version) or NONE) do
+    list[#list + 1] = step
+  end
+  for _, pause in ipairs(given.paused_tenants or {}) do
+    list[#list + 1] = { op = op.pause_tenant, args = { 1, ms(pause.seconds), pause.tenant } }
+  end
+  local jobs, expected = chosen_jobs(queue, given), 0
+  local identity
+  for _, job in ipairs(jobs) do
+    if version >= 5 then
+      identity = add_identity(list, job, identity)
+    end
+    local code, args = op.push, false ---@type integer, table|false
+    if not is_plain(job) or (job.age and #jobs <= AGES_MAX) then
+      code, args = M.put_back(job, version, clock.now(queue.node))
+    elseif not identity and (job.number or 0) > expected and version >= 3 then
+      list[#list + 1] = { op = op.skip_to, args = { job.number } }
+    end
+    list[#list + 1] = { op = code, value = job.body, args = args, also = M.reply_back(job, version) }
+    expected = (job.number or expected) + 1
+    for _, attempt in ipairs(version >= 4 and job.history or NONE) do
+      list[#list + 1] = { op = op.recall, args = M.recall(attempt, clock.now(queue.node)) }
+    end
+  end
+  if version < 3 then
+    return list
+  end
+  for _, known in ipairs(given.ids or {}) do
+    list[#list + 1] = { op = op.remember, args = { known.number or 0, ms(known.remember or M.REMEMBER), known.id } }
+  end
+  local raw = object.view(queue, codecs.raw, codecs.raw)
+  for _, kept in ipairs(version >= 4 and given.results or NONE) do
+    local bytes = kept.value ~= nil and core.msgpack_encode(kept.value) or ""
+    list[#list + 1] = { op = op.keep, value = bytes, box = raw, args = M.keep(kept) }
+  end
+  if given.next then
+    list[#list + 1] = { op = op.skip_to, args = { given.next } }
+  end
+  return list
+end
+
+return M

@@ -1,0 +1,115 @@
+--- Assembles the layers from shared objects up to workflows. A lower layer knows no higher one: this module registers the higher ones
+-- by the names of their modules, and each is loaded on first use. docs/ARCHITECTURE.md lists the points of registration.
+-- @module holt.node.layers
+local classes = require("holt.objects.classes")
+local cluster = require("holt.cluster")
+local jobs_backend = require("holt.jobs.backend")
+local objects = require("holt.objects")
+local options = require("holt.util.options")
+local owners = require("holt.jobs.owners")
+local questions = require("holt.backend.server.parts")
+local registry = require("holt.objects.registry")
+local schedule_backend = require("holt.schedule.backend")
+local tables = require("holt.util.tables")
+local txn = require("holt.objects.txn.extensions")
+
+local check_member = cluster.check_member
+
+local Node = {}
+
+--- Jobs ---------------------------------------------------------------------------------------------------------------
+
+local QUEUES_RULES = { prefix = { "string" }, timeout = { "seconds" } }
+
+classes.register("queue", "holt.jobs.queue")
+txn.register("holt.jobs.txn", { "put", "promote", "cancel", "ack", "nack", "snooze", "fail", "extend", "progress" })
+questions.register("queues", "holt.jobs.backend.server.queues")
+questions.register("results", "holt.jobs.backend.server.results")
+questions.register("workers", "holt.jobs.backend.server.workers")
+
+Node.queue = objects.opener("queue")
+
+---The counts of all queues, in the order of their names.
+function Node:queues(opts)
+  local ok, err = objects.await_state(self, "queues", opts, QUEUES_RULES)
+  if not ok then
+    return nil, err
+  end
+  return require("holt.jobs.counts").queues(self, opts and opts.prefix)
+end
+
+--- Journals -----------------------------------------------------------------------------------------------------------
+
+txn.register_ack("author", "holt.journal.acks")
+
+--- Schedules and remote maps ------------------------------------------------------------------------------------------
+
+classes.register("remote_map", "holt.remote_map")
+questions.register("schedules", "holt.schedule.backend.server")
+
+Node.remote_map = objects.opener("remote_map")
+
+---Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
+function Node:every(text, opts, f)
+  if type(self) ~= "table" or not self.cluster_settings then
+    error("every is a method: call it with a colon, node:every(…)", 2)
+  end
+  local schedule, err = require("holt.schedule").new(self, text, opts, f, 3)
+  return schedule, err
+end
+
+--- Workflows ----------------------------------------------------------------------------------------------------------
+
+txn.register("holt.workflow.txn", { "start", "signal" })
+owners.register("workflow.", "holt.workflow.store.orphans")
+for _, question in ipairs({ "producers.start", "producers.signal", "producers.outcome" }) do
+  questions.register(question, "holt.workflow.server")
+end
+
+---A function that outlasts crashes, deploys and days of waiting.
+function Node:workflow(name, opts, f)
+  check_member(self, "workflow", 2)
+  return (require("holt.workflow").new(self, name, opts, f))
+end
+
+---The counts of all workflows, in the order of their names.
+function Node:workflows(opts)
+  check_member(self, "workflows", 2)
+  return require("holt.workflow").all(self, opts)
+end
+
+--- The life of a node -------------------------------------------------------------------------------------------------
+
+options.count_arguments(Node, "node")
+
+local M = { methods = tables.merged(objects.methods, Node), joined = objects.joined }
+
+---@class holt.NodeBackend: holt.Backend, holt.JobsBackend, holt.ScheduleBackend
+
+---@param node holt.Node
+function M.attach(node)
+  node.objects_open = {}
+  if node.cluster_settings.is_client then
+    node.backend = tables.merged(require("holt.backend.client"), jobs_backend.client, schedule_backend.client)
+  else
+    node.backend = tables.merged(require("holt.backend.member"), jobs_backend.member, schedule_backend.member)
+  end
+end
+
+---@param node holt.Node
+function M.closed(node)
+  if package.loaded["holt.backend.server"] then
+    require("holt.backend.server").closed(node)
+  end
+  registry.close_all(node)
+  if package.loaded["holt.backend.client.copy"] then
+    require("holt.backend.client.copy").closed(node)
+  end
+  if package.loaded["holt.jobs.lease_watch"] then
+    require("holt.jobs.lease_watch").on_node_close(node)
+  end
+end
+
+cluster.register(M)
+
+return M

@@ -1,0 +1,42 @@
+--- What higher layers add to the `t` of a transaction. They register by the name of a module, which is loaded on first use.
+-- @module holt.objects.txn.extensions
+local M = {}
+
+---By the name of a method, the module that has it in its table `methods`.
+---@type table<string, string>
+M.methods = {}
+
+local acknowledgers = {} ---@type { field: string, module: string }[]
+
+---Call this before the first transaction.
+---@param module string
+---@param names string[]
+function M.register(module, names)
+  for _, name in ipairs(names) do
+    assert(not M.methods[name], "the method is registered already")
+    M.methods[name] = module
+  end
+end
+
+---Let `t:ack` take another kind of message, which is a table with this field.
+---@param field string
+---@param module string It has the function `acknowledge(t, message, opts)`.
+function M.register_ack(field, module)
+  acknowledgers[#acknowledgers + 1] = { field = field, module = module }
+end
+
+---@param message any
+---@return (fun(t: holt.TxnRun, message: any, opts: any))|nil acknowledge
+function M.acknowledger_of(message)
+  if type(message) ~= "table" then
+    return nil
+  end
+  for _, known in ipairs(acknowledgers) do
+    if rawget(message, known.field) then
+      return require(known.module).acknowledge
+    end
+  end
+  return nil
+end
+
+return M

@@ -1,0 +1,61 @@
+local test = require("holt.test")
+
+-- A script pays only for the layers that it uses.
+
+local SCRIPT = [[
+local holt = require("holt")
+local address = arg[1]
+local cluster = address and { name = "shop", client = true } or { name = "shop", members = 1 }
+node = holt.node { connect = address, cluster = cluster }
+assert(node:ready(20))
+
+local seen = holt.channel(10)
+node:on("hello." .. node.name, function() seen:send("event") end, { own = true })
+assert(node:emit("hello." .. node.name))
+assert(seen:receive() == "event")
+
+local news = node:emitter("news")
+assert(news:subscribe(node.name, function() seen:send("news") end))
+assert(news:publish(node.name))
+assert(seen:receive() == "news")
+
+local stock = node:map("stock")
+assert(stock:set(node.name, 1))
+assert(node:txn(function(t) t:set(stock, node.name, t:get(stock, node.name) + 1) end))
+assert(stock:get(node.name) == 2)
+
+local mail = node:queue("mail." .. node.name)
+mail:work(function(letter) seen:send(letter) end)
+assert(mail:put("letter"))
+assert(seen:receive() == "letter")
+
+assert(node:status().name == node.name)
+local function list_modules()
+  for name in pairs(package.loaded) do
+    print(("at exit: %s."):format(name))
+  end
+end
+at_exit = setmetatable({}, { __gc = list_modules })
+is_done = true
+]]
+
+local UNUSED = { "workflow", "journal", "connector", "redis", "postgres", "mqtt", "nats", "remote_map" }
+
+describe("a script that uses only events, an emitter, a map and a queue", function()
+  it("loads no module of workflows, journals or connectors, at a client and at its member", function()
+    local member = test.start({ name = "m", script = SCRIPT })
+    local client = test.start({ name = "c", listen = false, args = { member:address() }, script = SCRIPT })
+    for _, node in ipairs({ member, client }) do
+      node:wait_for("is_done")
+    end
+    for _, node in ipairs({ client, member }) do
+      assert.is_true(node:status().open)
+      node:stop()
+      local output = node:output()
+      assert.matches("at exit: holt.jobs.worker.", output, 1, true)
+      for _, word in ipairs(UNUSED) do
+        assert.is_nil(output:match("at exit: holt[%w_.]*%." .. word .. "[%w_.]*"))
+      end
+    end
+  end)
+end)
