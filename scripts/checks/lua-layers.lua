@@ -1,4 +1,5 @@
 --- For scripts/check-includes: a module of lua/holt/ requires only modules of its own row and of earlier ones, and never in a cycle.
+-- Nor do two folders with the same parent use each other, be it by way of other folders or of the files beside them.
 --
 -- A module requires every module that it names in a string: so `require`, `pcall(require, …)`, a lazy wrapper, a table of names and
 -- `package.loaded[…]` all count. `"holt.folder." .. name` counts as every module below that folder. Comments do not count, nor does
@@ -116,6 +117,70 @@ local function find_cycles(modules, complain)
   end
 end
 
+---Where two paths part: the file or folder of each that lies in their deepest common folder. A folder ends with a slash.
+---@param a string
+---@param b string
+---@return string
+---@return string
+local function siblings(a, b)
+  local common = 0
+  for slash in a:gmatch("()/") do
+    if a:sub(1, slash) == b:sub(1, slash) then
+      common = slash
+    end
+  end
+  local parent = a:sub(1, common)
+  return parent .. a:match("^[^/]+/?", common + 1), parent .. b:match("^[^/]+/?", common + 1)
+end
+
+---@alias holt.check.Use { to: string, place: string }
+
+---The shortest way from `start` to each file or folder that it uses, by breadth-first search.
+---@param uses table<string, holt.check.Use[]>
+---@param start string
+---@return table<string, string> ways In words.
+local function ways_from(uses, start)
+  local ways, queue = { [start] = "" }, { start }
+  for _, from in ipairs(queue) do
+    for _, use in ipairs(uses[from] or {}) do
+      if not ways[use.to] then
+        ways[use.to] = ("%s\n  %s uses %s"):format(ways[from], use.place, use.to)
+        queue[#queue + 1] = use.to
+      end
+    end
+  end
+  return ways
+end
+
+---Complain of each two folders that use each other.
+---@param modules holt.check.Module[]
+---@param complain fun(format: string, ...)
+local function find_folder_cycles(modules, complain)
+  local uses, folders = {}, {}
+  for _, module in ipairs(modules) do
+    for _, edge in ipairs(module.requires) do
+      local points_up = module.row and edge.module.row and edge.module.row > module.row -- That has its own complaint.
+      if not points_up then
+        local from, to = siblings(module.path, edge.module.path)
+        if not uses[from] and from:find("/$") then
+          folders[#folders + 1] = from
+        end
+        uses[from] = uses[from] or {}
+        table.insert(uses[from], { to = to, place = edge.place })
+      end
+    end
+  end
+  local ways = {}
+  for i, folder in ipairs(folders) do
+    ways[folder] = ways_from(uses, folder)
+    for _, earlier in ipairs({ table.unpack(folders, 1, i - 1) }) do
+      if ways[earlier][folder] and ways[folder][earlier] then
+        complain("a cycle of folders: %s and %s%s%s", earlier, folder, ways[earlier][folder], ways[folder][earlier])
+      end
+    end
+  end
+end
+
 ---@param rows string[][] Of the table: the folders and files of a layer, and a description.
 ---@param sources { path: string, text: string }[]
 ---@param complain fun(format: string, ...)
@@ -149,4 +214,5 @@ return function(rows, sources, complain)
     end
   end
   find_cycles(modules, complain)
+  find_folder_cycles(modules, complain)
 end

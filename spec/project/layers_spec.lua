@@ -64,6 +64,21 @@ describe("the check of the layers", function()
     fails_with("lua/holt/util/c.lua:2: a cycle: holt.util.a -> holt.util.b -> holt.util.c -> holt.util.a")
   end)
 
+  it("fails on a cycle between two folders, although their modules have none", function()
+    plant("lua/holt/schedule/planted.lua", 'require("holt.remote_map.messages")') -- These two folders share a row.
+    plant("lua/holt/remote_map/planted.lua", 'require("holt.schedule.cron")')
+    assert(os.execute(("cd %s/lua/holt/util && mkdir left right"):format(tree)))
+    plant("lua/holt/util/left/a.lua", 'require("holt.util.right.b")')
+    plant("lua/holt/util/right/b.lua", "")
+    plant("lua/holt/util/right/c.lua", 'require("holt.util.between")')
+    plant("lua/holt/util/between.lua", 'require("holt.util.left.d")')
+    plant("lua/holt/util/left/d.lua", "")
+    fails_with("a cycle of folders: lua/holt/remote_map/ and lua/holt/schedule/",
+      "lua/holt/schedule/planted.lua:1 uses lua/holt/remote_map/",
+      "a cycle of folders: lua/holt/util/left/ and lua/holt/util/right/",
+      "lua/holt/util/between.lua:1 uses lua/holt/util/left/")
+  end)
+
   it("fails on a module without a layer, and on a require of a module that does not exist", function()
     plant("lua/holt/stray.lua", [[return require("holt.scope"), 'require("holt.drain")']])
     fails_with("stray.lua has no layer", "there is no module holt.scope", "there is no module holt.drain")
