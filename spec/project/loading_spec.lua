@@ -59,3 +59,17 @@ describe("a script that uses only events, an emitter, a map and a queue", functi
     end
   end)
 end)
+
+describe("the methods that higher layers add to a transaction", function()
+  it("exist also if the module of transactions is loaded before that of nodes, as by some commands #slow", function()
+    local start = ("package.path, package.cpath = %q, %q"):format(package.path, package.cpath)
+    local program = test.program({ "lua5.4", "-e", start, test.write("early.lua", [[
+      require("holt.objects.txn")
+      local node <close> = require("holt").node { cluster = { name = "shop", members = 1 } }
+      local mail = node:queue("mail")
+      assert(node:txn(function(t) t:put(mail, "letter") end))
+      print("got " .. mail:pop())]]) })
+    assert.same(0, (program:wait()), program:output())
+    assert.matches("got letter", program:output(), 1, true)
+  end)
+end)

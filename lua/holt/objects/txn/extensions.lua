@@ -2,19 +2,23 @@
 -- @module holt.objects.txn.extensions
 local M = {}
 
----By the name of a method, the module that has it in its table `methods`.
----@type table<string, string>
-M.methods = {}
+---The class of `t`, to which methods.lua adds the methods of this layer.
+---@type table<string, any>
+M.class = {}
 
 local acknowledgers = {} ---@type { field: string, module: string }[]
 
----Call this before the first transaction.
----@param module string
+---The first call of one of these methods replaces it by that of the module.
+---@param module string It has the table `methods`.
 ---@param names string[]
 function M.register(module, names)
   for _, name in ipairs(names) do
-    assert(not M.methods[name], "the method is registered already")
-    M.methods[name] = module
+    assert(not M.class[name], "the method is registered already")
+    M.class[name] = function(...)
+      local method = require(module).methods[name]
+      M.class[name] = method
+      return method(...)
+    end
   end
 end
 

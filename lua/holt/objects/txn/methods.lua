@@ -15,7 +15,8 @@ local tables = require("holt.util.tables")
 
 local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
 
-local Txn = tables.merged(entries.methods, items.methods, { add = counters.add })
+local Txn = extensions.class
+tables.assign(Txn, tables.merged(entries.methods, items.methods, { add = counters.add }))
 Txn.__index = Txn
 Txn.__name = "holt.txn"
 Txn.series = {} -- The first run at a member has no series of its own, and only reads this one.
@@ -90,15 +91,6 @@ options.count_arguments(Txn, "t")
 for _, name in ipairs({ "get", "set", "expect", "discard" }) do
   Txn[name] = core.txn_method(name, Txn[name])
   options.count_as_own(Txn[name])
-end
-
--- The first call of a registered method loads its module.
-for name, module in pairs(extensions.methods) do
-  Txn[name] = function(...)
-    local method = require(module).methods[name]
-    Txn[name] = method
-    return method(...)
-  end
 end
 
 return Txn
