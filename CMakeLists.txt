@@ -44,7 +44,8 @@ holt_folder(wire holt_base)
 holt_folder(raft holt_base)
 holt_folder(collections holt_base holt_wire)
 holt_folder(jobs holt_collections)
-target_link_libraries(holt_collections INTERFACE holt_jobs) # see collections/queue_kind.h
+holt_folder(runs holt_jobs)
+target_link_libraries(holt_collections INTERFACE holt_runs) # see collections/queue_kind.h
 holt_folder(dag holt_base holt_wire)
 holt_folder(graph holt_base holt_wire)
 holt_folder(env holt_base PkgConfig::UV)

@@ -10,8 +10,8 @@
 #include "collections/catalog.h"
 #include "collections/kind.h"
 #include "collections/range_read.h"
-#include "collections/suspects.h"
-#include "collections/workflow.h"
+#include "runs/suspects.h"
+#include "runs/trimming.h"
 
 /* Only the epoch of a restore leads to such a revision. A state before version 5 has no other trace of it. */
 #define RESTORED_REVISION (UINT64_C(1) << 40)

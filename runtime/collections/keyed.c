@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "collections/kind.h"
-#include "collections/workflow.h"
+#include "runs/trimming.h"
 
 enum { ENDS = 0 };
 

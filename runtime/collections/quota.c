@@ -5,7 +5,7 @@
  *
  * These commands may use the reserve: those that say so, those that acknowledge a job, and those that add
  * only to locks, subscriptions and remote maps. The runs of workflows may overdraw it, up to a ceiling.
- * jobs/admission.c keeps them away from that.
+ * runs/admission.c keeps them away from that.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "collections/quota.h"

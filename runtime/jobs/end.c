@@ -3,9 +3,9 @@
  *
  * A clear, an import and a destroy drop the trees of a queue in constant time, with all keys, ids, tenants
  * and results. A job that owes a reply comes here afterwards, from collections/finalizer.c. */
-#include "collections/suspects.h"
-#include "collections/workflow.h"
-#include "jobs/admission.h"
+#include "runs/suspects.h"
+#include "runs/trimming.h"
+#include "runs/admission.h"
 #include "jobs/jobs_impl.h"
 #include "jobs/park.h"
 

@@ -1,5 +1,5 @@
 /* expiry.c - what happens in a queue when a deadline expires, or a time of day comes. */
-#include "jobs/admission.h"
+#include "runs/admission.h"
 #include "jobs/tenant.h"
 
 enum { PIECE = 1024 }; /* jobs that one entry makes ready. All members must use the same number */

@@ -4,7 +4,7 @@
  * Only a large result that a run waits for needs room.
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "collections/estimate.h"
-#include "jobs/overdraft.h"
+#include "runs/overdraft.h"
 #include "jobs/tenant.h"
 
 enum {

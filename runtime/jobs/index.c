@@ -20,7 +20,7 @@
 
 #include "base/rand.h"
 #include "collections/estimate.h"
-#include "collections/suspects.h"
+#include "runs/suspects.h"
 #include "jobs/lists.h"
 #include "jobs/origins.h"
 #include "jobs/tenant.h"

@@ -5,7 +5,7 @@
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c, admission.c
- *   life cycle  hold.c, state.c, hold_end.c, overdraft.c, reply.c, options.c, park.c, end.c
+ *   life cycle  tombstone.c, state.c, tombstone_reap.c, overdraft.c, reply.c, options.c, park.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c, reminder.c
  *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
@@ -451,7 +451,7 @@ void holt__job_disarm(struct holt_collections *c, struct holt_object *queue, str
 /* The invariant of one job, in constant time. Returned: a static text that says what is wrong, or NULL. */
 const char *holt__job_fault(const struct holt_object *queue, const struct holt__job *job);
 
-/* --- hold.c, hold_end.c --------------------------------------------------------------------------------- */
+/* --- tombstone.c, tombstone_reap.c --------------------------------------------------------------------------------- */
 
 struct holt__hold {
   uint64_t number, fence, until_ms;

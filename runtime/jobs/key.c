@@ -2,7 +2,7 @@
  *
  * In sides[HOLT__KEYS], with big-endian numbers:
  *
- *   key 0            -> the number of a job that has ended, but still holds the key (hold.c)
+ *   key 0            -> the number of a job that has ended, but still holds the key (tombstone.c)
  *   key 0 number     -> nothing: a job
  *   key 0 position   -> the number of a job that has a position of its own */
 #include "jobs/jobs_impl.h"

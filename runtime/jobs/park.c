@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "jobs/admission.h"
+#include "runs/admission.h"
 
 static const char MISFIT[] = "waits for code that fits: "; /* As in lua/holt/workflow/deploy/fit.lua. */
 

@@ -7,7 +7,7 @@
 
 #include "jobs/jobs_impl.h"
 
-/* The key is kept by a hold (hold.c) with this fence, which no lease has. */
+/* The key is kept by a hold (tombstone.c) with this fence, which no lease has. */
 enum { HOLT__PARKED_FENCE = 0 };
 
 /* A leased job is about to become a dead letter. */
@@ -25,7 +25,7 @@ void holt__park_end(struct holt__run *run, const struct holt_object *letters, co
 /* The queue `letters` is about to lose all that it has. */
 void holt__park_end_all(struct holt__run *run, const struct holt_object *letters);
 
-/* hold.c */
+/* tombstone.c */
 void holt__hold_store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold);
 /* letter.c. Move back the letter of the HOLT_OP_PICK before a reserve with this pace, if the limits let it
  * begin. Returns its ready item, borrowed; or NULL, and then the reserve has its answer. */

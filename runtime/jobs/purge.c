@@ -2,7 +2,7 @@
  *
  * Its cost depends on the jobs that run, not on the backlog. Options, pauses and holds outlast it. The
  * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
-#include "collections/suspects.h"
+#include "runs/suspects.h"
 #include "jobs/park.h"
 
 static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {

@@ -2,10 +2,10 @@
 #include <string.h>
 
 #include "collections/queue_kind.h"
-#include "collections/suspects.h"
-#include "jobs/admission.h"
+#include "runs/suspects.h"
+#include "runs/admission.h"
 #include "jobs/park.h"
-#include "jobs/reminder.h"
+#include "runs/reminder.h"
 #include "jobs/tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */

@@ -6,7 +6,7 @@
  * - The state is full: the reply loses a large result, and is pushed all the same. An owner (terms.h) needs
  *   the result in order to end, so it always gets it: the quota has admitted the command (overdraft.c).
  * - A job with an owner is removed while it runs: the reply has the job's id, and is delayed until the lease
- *   or the hold (hold.c) ends. So the owner does not undo what the worker is still doing.
+ *   or the hold (tombstone.c) ends. So the owner does not undo what the worker is still doing.
  * - The queue was destroyed, or an import has not brought it: it begins anew.
  * - An object of another kind has taken its name: there is no reply, and the leader logs that. */
 #include "jobs/reply.h"

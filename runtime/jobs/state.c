@@ -10,7 +10,7 @@
  * Ready jobs of one priority are in the order of their numbers. From version 4 on, a job that comes again
  * after a failed attempt or a delay is requeued: it goes behind all jobs that are there. Otherwise a few jobs
  * that keep failing would occupy every worker. The runs of a workflow have another order: admission.c. */
-#include "jobs/admission.h"
+#include "runs/admission.h"
 #include "jobs/jobs_impl.h"
 
 static const struct move {

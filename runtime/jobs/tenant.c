@@ -12,7 +12,7 @@
  *
  * Each of these values begins with a deadline, or 0; its key is the reference of that deadline. */
 #include "jobs/tenant.h"
-#include "jobs/runs.h"
+#include "runs/runs.h"
 
 enum {
   FAILING = 0,    /* the place in `counts` that no state has */
@@ -29,7 +29,7 @@ enum {
   RANK,                             /* its place in the rotation; TURN 0: it is out */
   SLOT_US,                          /* rate.c */
   COUNTS,                           /* of its jobs, by state */
-  HOLDS = COUNTS + HOLT_JOB_STATES, /* See hold.c. It is stored only if it is not 0. */
+  HOLDS = COUNTS + HOLT_JOB_STATES, /* See tombstone.c. It is stored only if it is not 0. */
   FIELDS
 };
 

@@ -1,8 +1,8 @@
 /* work.c - the operations of producers and workers: put, reserve, ack, nack, extend, progress. */
 #include <string.h>
 
-#include "jobs/admission.h"
-#include "jobs/overdraft.h"
+#include "runs/admission.h"
+#include "runs/overdraft.h"
 #include "jobs/park.h"
 #include "jobs/tenant.h"
 

@@ -10,7 +10,7 @@
 #include "collections/quota.h"
 #include "jobs/declared.h"
 #include "jobs/origins.h"
-#include "jobs/supply.h"
+#include "runs/supply.h"
 #include "jobs/terms.h"
 
 #define VIEW "holt.queue_view"

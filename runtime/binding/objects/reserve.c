@@ -7,7 +7,7 @@
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "jobs/jobs.h"
-#include "jobs/supply.h"
+#include "runs/supply.h"
 
 enum { RECALL_LOOK_MS = 20, JOBS_VERSION = 2, RECALL_VERSION = 4 };
 #define FOR_EVER_MS ((uint64_t)1 << 50)

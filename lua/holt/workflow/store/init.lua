@@ -417,7 +417,7 @@ function M.drop_records(t, run, how)
 end
 
 ---Replace the entries of an open run with the one that is kept, and tell its parent. The caller ends its job.
----Near the quota the cluster removes `input` and empties `steps`: see runtime/collections/workflow.c.
+---Near the quota the cluster removes `input` and empties `steps`: see runtime/runs/trimming.c.
 ---@param t holt.Txn
 ---@param run holt.workflow.Run
 ---@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string, tenant?: string }

@@ -1,5 +1,5 @@
 /* ended_run.c - see ended_run.h. It finds the borders of fields, and decodes no value. */
-#include "collections/ended_run.h"
+#include "runs/ended_run.h"
 
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* runs.h - which queues belong to workflows. */
-#ifndef HOLT_JOBS_RUNS_H
-#define HOLT_JOBS_RUNS_H
+#ifndef HOLT_RUNS_RUNS_H
+#define HOLT_RUNS_RUNS_H
 
-#include "collections/workflow.h"
+#include "runs/trimming.h"
 #include "jobs/jobs_impl.h"
 
 /* Whether the jobs of the queue are the runs of a workflow. */
@@ -10,4 +10,4 @@ static inline bool holt__queue_has_runs(const struct holt_collections *c, const 
   return holt__workflow_owns(queue, ".jobs") && c->version >= 5;
 }
 
-#endif /* HOLT_JOBS_RUNS_H */
+#endif /* HOLT_RUNS_RUNS_H */

@@ -1,16 +1,16 @@
-/* workflow.c - near the quota, ended runs give up their input and steps. From version 5 on.
+/* trimming.c - near the quota, ended runs give up their input and steps. From version 5 on.
  *
  * The machine does this, so it needs no worker and no rights, and makes room before a write is refused. An
  * ended run is an entry "done:" ID or "failed:" ID that expires. The index of its map lists it until it is
  * trimmed: the revision of the entry, big-endian, and then its key.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
-#include "collections/workflow.h"
+#include "runs/trimming.h"
 
 #include <string.h>
 
 #include "collections/catalog.h"
-#include "collections/ended_run.h"
+#include "runs/ended_run.h"
 #include "collections/estimate.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* hold.c - what remains of a job that was canceled or purged while it ran. From version 5 on.
+/* tombstone.c - what remains of a job that was canceled or purged while it ran. From version 5 on.
  *
  * Its worker may still be at work. So a hold takes the job's key, and its place in the tenant's limit, until
  * the worker reports on the job or the lease is over. No reader sees a hold as a job. In sides[HOLT__MORE]:

@@ -1,6 +1,6 @@
 /* supply.h - how many jobs workers can take, once the quota has had its say. See admission.c. */
-#ifndef HOLT_JOBS_SUPPLY_H
-#define HOLT_JOBS_SUPPLY_H
+#ifndef HOLT_RUNS_SUPPLY_H
+#define HOLT_RUNS_SUPPLY_H
 
 #include "collections/collections.h"
 
@@ -14,4 +14,4 @@ uint64_t holt_queue_fan_out_max(const struct holt_collections *c, const struct h
  * only if a reserve would get nothing. */
 uint64_t holt_queue_supply(const struct holt_collections *c, const struct holt_object *queue);
 
-#endif /* HOLT_JOBS_SUPPLY_H */
+#endif /* HOLT_RUNS_SUPPLY_H */

@@ -1,9 +1,9 @@
 /* admission.h - the order and the admission of a workflow's runs, for the other files of a queue. */
-#ifndef HOLT_JOBS_ADMISSION_H
-#define HOLT_JOBS_ADMISSION_H
+#ifndef HOLT_RUNS_ADMISSION_H
+#define HOLT_RUNS_ADMISSION_H
 
 #include "jobs/jobs_impl.h"
-#include "jobs/runs.h"
+#include "runs/runs.h"
 
 /* The kinds of permits: the first byte of a key in sides[HOLT__MORE], and of its deadline. */
 enum { HOLT__REF_PERMIT = 'a', HOLT__REF_FINISHING = 'F' };
@@ -29,4 +29,4 @@ void holt__admission_ended(struct holt__run *run, struct holt_object *queue, con
 void holt__admission_restored(struct holt_collections *c, struct holt_object *queue,
                               const struct holt_item *item);
 
-#endif /* HOLT_JOBS_ADMISSION_H */
+#endif /* HOLT_RUNS_ADMISSION_H */

@@ -1,9 +1,9 @@
 /* suspects.h - the changes of one command that may have left a run of a workflow without its job or reply.
  *
  * A later operation of the command may make up for such a change. So it is only noted here, and
- * jobs/reminder.c judges it after the command. No suspect outlasts its entry of the log. */
-#ifndef HOLT_COLLECTIONS_SUSPECTS_H
-#define HOLT_COLLECTIONS_SUSPECTS_H
+ * runs/reminder.c judges it after the command. No suspect outlasts its entry of the log. */
+#ifndef HOLT_RUNS_SUSPECTS_H
+#define HOLT_RUNS_SUSPECTS_H
 
 #include "collections/machine.h"
 
@@ -32,4 +32,4 @@ void holt__suspect_all(struct holt_collections *c);
 /* Remove one suspect. False: there is none. */
 bool holt__suspect_take(struct holt_collections *c, struct holt__suspect *out);
 
-#endif /* HOLT_COLLECTIONS_SUSPECTS_H */
+#endif /* HOLT_RUNS_SUSPECTS_H */

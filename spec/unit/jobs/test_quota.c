@@ -4,7 +4,7 @@
 
 #include "base/rand.h"
 #include "collections/quota.h"
-#include "replica.h"
+#include "collections/replica.h"
 
 static const uint8_t ZEROS[4000];
 

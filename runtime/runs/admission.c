@@ -33,9 +33,9 @@
  *   'O'                      -> the smallest size of the state that a holder has met in this overdraft u64
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
-#include "jobs/admission.h"
+#include "runs/admission.h"
 
-#include "jobs/supply.h"
+#include "runs/supply.h"
 #include "jobs/tenant.h"
 
 enum {

@@ -7,9 +7,9 @@
  * - A reminder waits already: it covers this command too.
  * - A worker has the reminder: its search may have passed the run, so a further one is put.
  * - The reminder itself is removed: that puts a new one, as long as any run is open. */
-#include "jobs/reminder.h"
+#include "runs/reminder.h"
 
-#include "collections/suspects.h"
+#include "runs/suspects.h"
 #include "jobs/jobs_impl.h"
 
 enum { DELAY_MS = 20000, NAME_BYTES = UINT8_MAX + sizeof ".replies" };

@@ -1,6 +1,6 @@
 /* overdraft.h - the room for the results of jobs that runs have put. From version 5 on. */
-#ifndef HOLT_JOBS_OVERDRAFT_H
-#define HOLT_JOBS_OVERDRAFT_H
+#ifndef HOLT_RUNS_OVERDRAFT_H
+#define HOLT_RUNS_OVERDRAFT_H
 
 #include "jobs/jobs_impl.h"
 
@@ -10,4 +10,4 @@ uint64_t holt__overdraft_limit(struct holt_collections *c, const struct holt__jo
  * False: more such jobs follow than one command may move. */
 bool holt__overdraft_defer(struct holt__run *run, struct holt_object *queue);
 
-#endif /* HOLT_JOBS_OVERDRAFT_H */
+#endif /* HOLT_RUNS_OVERDRAFT_H */

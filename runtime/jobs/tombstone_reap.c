@@ -1,4 +1,4 @@
-/* hold_end.c - the ways in which a hold (hold.c) ends, so that the next job of its key or tenant may run. */
+/* tombstone_reap.c - the ways in which a hold (tombstone.c) ends, so that the next job of its key or tenant may run. */
 #include "jobs/tenant.h"
 
 void holt__hold_end(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "collections/ended_run.h"
+#include "runs/ended_run.h"
 #include "collections/quota.h"
 #include "collections/replica.h"
 

@@ -1,6 +1,6 @@
 /* ended_run.h - the value of a workflow's ended run: a MessagePack map. All bytes are borrowed. */
-#ifndef HOLT_COLLECTIONS_ENDED_RUN_H
-#define HOLT_COLLECTIONS_ENDED_RUN_H
+#ifndef HOLT_RUNS_ENDED_RUN_H
+#define HOLT_RUNS_ENDED_RUN_H
 
 #include <stdbool.h>
 
@@ -11,4 +11,4 @@ bool holt__ended_run_is_whole(struct holt_buf value);
 /* Append such a value to `out`: without `input`, with an empty list of `steps`, and with `trimmed`. */
 void holt__ended_run_trim(struct holt_buf value, struct holt_writer *out);
 
-#endif /* HOLT_COLLECTIONS_ENDED_RUN_H */
+#endif /* HOLT_RUNS_ENDED_RUN_H */

@@ -1,8 +1,8 @@
-/* workflow.h - what the machine knows of workflows: the names of their objects, and their ended runs.
+/* trimming.h - what the machine knows of workflows: the names of their objects, and their ended runs.
  *
  * lua/holt/workflow/store/init.lua describes the layout. */
-#ifndef HOLT_COLLECTIONS_WORKFLOW_H
-#define HOLT_COLLECTIONS_WORKFLOW_H
+#ifndef HOLT_RUNS_TRIMMING_H
+#define HOLT_RUNS_TRIMMING_H
 
 #include "collections/kind.h"
 
@@ -21,4 +21,4 @@ bool holt__ended_need_trim(const struct holt_collections *c);
 /* Trim a bounded number of ended runs, the oldest first, as long as that is needed. Returns how many. */
 uint32_t holt__ended_trim(struct holt_collections *c, uint64_t revision);
 
-#endif /* HOLT_COLLECTIONS_WORKFLOW_H */
+#endif /* HOLT_RUNS_TRIMMING_H */

@@ -9,9 +9,9 @@
  * - If it is leased already, its result may use three quarters of the overdraft.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
-#include "jobs/overdraft.h"
+#include "runs/overdraft.h"
 
-#include "jobs/admission.h"
+#include "runs/admission.h"
 #include "jobs/tenant.h"
 
 enum {

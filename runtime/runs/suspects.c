@@ -1,10 +1,10 @@
 /* suspects.c - see suspects.h. A key of the tree is the suspicion, the object's name, a zero and the id. */
-#include "collections/suspects.h"
+#include "runs/suspects.h"
 
 #include <string.h>
 
 #include "collections/catalog.h"
-#include "collections/workflow.h"
+#include "runs/trimming.h"
 
 static const char PREFIX[] = "workflow.", OPEN[] = "open:";
 
