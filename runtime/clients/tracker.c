@@ -57,7 +57,7 @@ void holt__trackers_sent(struct holt_client *c, const struct holt_cluster_op *op
       holt_item_drop(holt_tree_remove(sent, holt_item_key(old)));
     uint8_t bytes[8];
     struct holt_writer keys = {0};
-    holt_written_keys(op->command, tracker_of(at)->name, &keys);
+    holt_written_keys(HOLT_CLUSTER_MODEL, op->command, tracker_of(at)->name, &keys);
     if (keys.len == 0) continue;
     struct holt_item *item = holt_item_new(key_of(bytes, op->seq), holt_buf(keys.data, keys.len), op->seq);
     holt_item_drop(holt_tree_put(sent, item));

@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/list.h"
+#include "cluster/core/model.h"
 #include "cluster/health.h"
 #include "cluster/time/day_clock.h"
 #include "collections/collections.h"

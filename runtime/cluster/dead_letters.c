@@ -5,16 +5,6 @@
 #include "base/log.h"
 #include "cluster/drive.h"
 
-/* The name of the workflow whose runs are the jobs of this queue (lua/holt/workflow/store/init.lua), or no bytes.
- */
-static struct holt_buf workflow_of(const char *queue) {
-  static const char PREFIX[] = "workflow.";
-  if (strncmp(queue, PREFIX, strlen(PREFIX)) != 0) return holt_buf_text("");
-  const char *name = queue + strlen(PREFIX);
-  size_t len = strcspn(name, ".");
-  return holt_buf(name, strcmp(name + len, ".jobs") == 0 ? len : 0);
-}
-
 void holt__log_dead_letter(void *arg, const char *queue, const char *dead, const struct holt_job_info *job) {
   const struct holt_cluster *c = arg;
   char number[24];
@@ -23,7 +13,7 @@ void holt__log_dead_letter(void *arg, const char *queue, const char *dead, const
   struct holt_buf why = job->error.len > 0 ? job->error : holt_buf_text("no reason was given");
   const uint8_t *line_end = memchr(why.data, '\n', why.len);
   if (line_end) why.len = (size_t)(line_end - why.data);
-  struct holt_buf workflow = workflow_of(queue);
+  struct holt_buf workflow = holt_workflow_of_queue(queue);
   if (workflow.len > 0)
     holt_log(HOLT_LOG_WARN,
              "%s: run %.*s of workflow '%.*s' is stuck (holt workflow get shows its steps): %.*s",

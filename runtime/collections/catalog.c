@@ -19,7 +19,7 @@ static struct holt_buf key_of(uint8_t out[KEY_BYTES_MAX], uint8_t kind, const ch
 }
 
 void holt__catalog_add(struct holt_collections *c, struct holt_object *object) {
-  const struct holt__kind *kind = holt__kind(object->kind);
+  const struct holt__kind *kind = object->type;
   holt_list_init(&object->activity);
   if (kind->has_work) holt_list_push(&c->idle, &object->activity);
   uint8_t room[KEY_BYTES_MAX];

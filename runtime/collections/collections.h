@@ -1,4 +1,4 @@
-/* collections.h - maps, queues, records, counters and subscriptions as one deterministic machine.
+/* collections.h - shared objects as one deterministic machine.
  *
  * Every member applies the same commands in the same order and holds the same objects: commands go in as
  * bytes, answers come out as bytes, nothing else is looked at; no clock, no chance, no order of a hash table.
@@ -17,8 +17,13 @@
 #include "collections/tree.h"
 
 struct holt_collections;
-struct holt_job_info; /* jobs/jobs.h */
+/* The kinds and policies of a machine: see model.h. A model is a constant, and is never copied. */
+struct holt_data_model;
+/* Maps, records, emitters, counters, semaphores and remote maps, without policies. */
+extern const struct holt_data_model holt_plain_model;
 
+/* Logs and snapshots contain the numbers of kinds, operations and conditions. So this header assigns them
+ * all, also those that a layer above implements. */
 enum holt_kind {
   HOLT_KIND_MAP = 1,
   HOLT_KIND_QUEUE,
@@ -44,10 +49,12 @@ enum { HOLT_SIDE_WAITERS = 0 };
 /* One shared object. Owned by the machine; any entry may end it: see holt_collections_ended. */
 struct holt_object {
   char name[256];
-  uint8_t kind;            /* enum holt_kind */
-  uint64_t number;         /* in order of creation, from 0; never given twice */
-  uint64_t revision;       /* of the last change */
-  struct holt_buf options; /* what all members must agree on: codecs and the like; opaque */
+  uint8_t kind;                  /* enum holt_kind */
+  const struct holt__kind *type; /* The descriptor of its kind: kind.h. */
+  const void *policy;            /* From the model, or NULL: model.h. */
+  uint64_t number;               /* in order of creation, from 0; never given twice */
+  uint64_t revision;             /* of the last change */
+  struct holt_buf options;       /* what all members must agree on: codecs and the like; opaque */
   /* Map, record: key to value. Queue: its ready jobs, see jobs/record.c. Emitter: the event's name,
    * a zero byte, the member's id (eight bytes, big-endian) to its metadata. */
   struct holt_tree tree;
@@ -61,7 +68,7 @@ struct holt_object {
   uint64_t tallies[HOLT_TALLIES]; /* the same */
   struct holt_tree to_finalize;   /* derived too: see finalizer.c */
   uint64_t to_finalize_hash;
-  struct holt_queue_flow *flow;  /* owned; NULL: nothing has passed through it. See jobs/flow.c */
+  void *statistics;              /* Owned, or NULL: what its kind has measured at this member. */
   uint64_t identity, items_hash; /* the machine's own: parts of the state's hash */
   uint32_t watchers;             /* how many want its changes told: see holt_collections_on_change */
   uint64_t lineage;              /* see holt_object_lineage */
@@ -76,7 +83,7 @@ struct holt_object {
   uint64_t listed_bytes; /* the memory of that part of `index` which is the same at all members */
 };
 
-struct holt_collections *holt_collections_new(void);
+struct holt_collections *holt_collections_new(const struct holt_data_model *model);
 /* With millions of entries that takes long: see holt_collections_free_some. */
 void holt_collections_free(struct holt_collections *c);
 /* Free a bounded piece of it (about 256 nodes of its trees). False: all of it is gone, `c` too. Once begun,
@@ -229,7 +236,7 @@ struct holt_op_shape {
 };
 
 /* The operation `op` of a kind; NULL when the kind does not have it. */
-const struct holt_op_shape *holt_op_shape(uint8_t kind, uint8_t op);
+const struct holt_op_shape *holt_op_shape(const struct holt_data_model *model, uint8_t kind, uint8_t op);
 /* The form of an object's content, for code that works with several kinds: transactions, the shell. */
 enum holt_form { HOLT_FORM_OWN, HOLT_FORM_ENTRIES /* values under keys */, HOLT_FORM_ITEMS /* in order */ };
 enum holt_form holt_kind_form(uint8_t kind);
@@ -264,6 +271,7 @@ enum { HOLT_COMMAND_OBJECTS_MAX = 255, HOLT_KEY_MAX = 65535 };
  * condition fails no operation runs. A command creates the objects that it names; from version 3 on not those
  * for which it has only conditions and refused operations. */
 struct holt_command {
+  const struct holt_data_model *model;
   struct holt_writer *out;
   size_t conditions_at, ops_at; /* where the counts stand */
   uint32_t objects, conditions, ops;
@@ -271,7 +279,8 @@ struct holt_command {
 };
 
 /* `is_silent`: the changes are not told to listeners. */
-void holt_command_begin(struct holt_command *command, struct holt_writer *out, bool is_silent);
+void holt_command_begin(struct holt_command *command, const struct holt_data_model *model,
+                        struct holt_writer *out, bool is_silent);
 /* Name an object; returns the number by which conditions and operations mean it. `name`: 1 to 255 bytes. */
 uint8_t holt_command_object(struct holt_command *command, uint8_t kind, const char *name,
                             struct holt_buf options);
@@ -284,17 +293,18 @@ void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t 
                           const struct holt_op_args *args);
 void holt_command_end(struct holt_command *command);
 /* The kind of the first object that a command names; 0: it is no command. */
-uint8_t holt_command_kind(struct holt_buf command);
+uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf command);
 /* The version of the shared objects that a command needs; 0: it is no command. */
-uint8_t holt_command_version(struct holt_buf command);
+uint8_t holt_command_version(const struct holt_data_model *model, struct holt_buf command);
 /* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */
-bool holt_command_records_work(struct holt_buf command);
+bool holt_command_records_work(const struct holt_data_model *model, struct holt_buf command);
 /* Whether it renews or releases a place of a semaphore by its ticket. */
-bool holt_command_has_ticket(struct holt_buf command);
+bool holt_command_has_ticket(const struct holt_data_model *model, struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
 /* The names of the objects that a command touches, until `each` returns false. HOLT_EINVAL: no command. */
-int holt_command_names(struct holt_buf command, bool (*each)(void *arg, struct holt_buf name), void *arg);
+int holt_command_names(const struct holt_data_model *model, struct holt_buf command,
+                       bool (*each)(void *arg, struct holt_buf name), void *arg);
 
 /* --- Applying and answers ------------------------------------------------------------------------------ */
 
@@ -395,9 +405,6 @@ typedef void (*holt_change_cb)(void *arg, struct holt_object *object, enum holt_
  * exist yet. Watching is this member's own affair: it is in no snapshot and no hash. */
 void holt_collections_watch(struct holt_collections *c, const char *name, bool is_wanted);
 void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, void *arg);
-/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` may be NULL. */
-typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
-void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
 
 /* Of the entry applied last. */
 uint64_t holt_collections_revision(const struct holt_collections *c);
@@ -428,7 +435,7 @@ size_t holt_frozen_read(struct holt_frozen *frozen, uint8_t *out, size_t cap);
 
 struct holt_restore;
 
-struct holt_restore *holt_restore_new(void);
+struct holt_restore *holt_restore_new(const struct holt_data_model *model);
 void holt_restore_free(struct holt_restore *restore);
 /* Free it but for what it has made so far, which is returned: the caller's, to be freed in pieces. */
 struct holt_collections *holt_restore_abandon(struct holt_restore *restore);

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "collections/kind.h"
+#include "collections/model.h"
 
 enum { VERSION = 1, SILENT = 1, RESERVE = 2, AT_FLAGS = 1 };
 
@@ -26,6 +26,18 @@ static const uint8_t CONDITION_FIELDS[HOLT_CONDITIONS] = {
     [HOLT_IF_NOT_DEAD] = HAS_KEY | HAS_REVISION,
 };
 
+/* One of the kind's operations, or the one that all kinds have; NULL: neither. */
+static const struct holt__op_type *op_type(const struct holt__kind *kind, uint8_t op) {
+  if (op == HOLT_OP_DESTROY) return &holt__op_destroy;
+  return op < HOLT_OPS ? kind->ops[op] : NULL;
+}
+
+const struct holt_op_shape *holt_op_shape(const struct holt_data_model *model, uint8_t kind, uint8_t op) {
+  const struct holt__kind *known = holt__kind(model, kind);
+  const struct holt__op_type *type = known ? op_type(known, op) : NULL;
+  return type ? &type->shape : NULL;
+}
+
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
 static void write_long(struct holt_writer *out, struct holt_buf bytes) {
@@ -39,8 +51,9 @@ static void write_short(struct holt_writer *out, struct holt_buf bytes) {
   if (bytes.len > 0) holt_write_bytes(out, bytes.data, bytes.len);
 }
 
-void holt_command_begin(struct holt_command *command, struct holt_writer *out, bool is_silent) {
-  *command = (struct holt_command){.out = out};
+void holt_command_begin(struct holt_command *command, const struct holt_data_model *model,
+                        struct holt_writer *out, bool is_silent) {
+  *command = (struct holt_command){.model = model, .out = out};
   holt_write_u8(out, VERSION);
   holt_write_u8(out, is_silent ? SILENT : 0);
   command->conditions_at = out->len; /* for now: where the number of objects stands */
@@ -104,7 +117,7 @@ void holt_command_condition(struct holt_command *command, uint8_t object, uint8_
 void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t op,
                           const struct holt_op_args *args) {
   HOLT_ASSERT(object < command->objects);
-  const struct holt_op_shape *shape = holt_op_shape(command->kinds[object], op);
+  const struct holt_op_shape *shape = holt_op_shape(command->model, command->kinds[object], op);
   HOLT_ASSERT(shape);
   begin_ops(command);
   holt_write_u8(command->out, object);
@@ -158,8 +171,8 @@ static const struct holt__op_type *read_op(const struct holt__command_view *view
   op->object = holt_read_u8(in);
   op->op = holt_read_u8(in);
   const struct holt__kind *kind =
-      op->object < view->object_count ? holt__kind(view->objects[op->object].kind) : NULL;
-  const struct holt__op_type *type = kind ? holt__op_type(kind, op->op) : NULL;
+      op->object < view->object_count ? holt__kind(view->model, view->objects[op->object].kind) : NULL;
+  const struct holt__op_type *type = kind ? op_type(kind, op->op) : NULL;
   if (!type) {
     in->failed = true;
     return NULL;
@@ -182,14 +195,17 @@ static void read_objects(struct holt__command_view *view) {
     object->kind = holt_read_u8(in);
     object->name = holt_read_bytes(in, holt_read_u8(in));
     object->options = read_short(in);
-    const struct holt__kind *kind = holt__kind(object->kind);
+    const struct holt__kind *kind = holt__kind(view->model, object->kind);
     bool is_sound = kind && object->name.len > 0 && !memchr(object->name.data, 0, object->name.len);
     if (!in->failed && !is_sound) in->failed = true;
-    if (is_sound && kind->version > view->version) view->version = kind->version;
+    uint8_t needed = holt_kind_version(object->kind);
+    if (is_sound && needed > view->version) view->version = needed;
   }
 }
 
-int holt__command_view(struct holt__command_view *view, struct holt_buf bytes) {
+int holt__command_view(struct holt__command_view *view, const struct holt_data_model *model,
+                       struct holt_buf bytes) {
+  view->model = model;
   view->rest = holt_reader(bytes);
   struct holt_reader *in = &view->rest;
   uint8_t version = holt_read_u8(in), flags = holt_read_u8(in);
@@ -217,13 +233,14 @@ int holt__command_view(struct holt__command_view *view, struct holt_buf bytes) {
   return look.failed || holt_reader_left(&look) != 0 ? HOLT_EINVAL : 0;
 }
 
-uint8_t holt_command_version(struct holt_buf command) {
+uint8_t holt_command_version(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
-  return holt__command_view(&view, command) == 0 ? view.version : 0;
+  return holt__command_view(&view, model, command) == 0 ? view.version : 0;
 }
 
-uint8_t holt_command_kind(struct holt_buf command) {
+uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view; /* too large to be zeroed for each command */
+  view.model = model;
   view.rest = holt_reader(command);
   view.version = 1;
   holt_read_u16(&view.rest); /* version and flags */
@@ -240,9 +257,10 @@ size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf comma
   return object && object->tree.count > 0 ? (size_t)(object->tree.bytes / object->tree.count) : 0;
 }
 
-int holt_command_names(struct holt_buf command, bool (*each)(void *arg, struct holt_buf name), void *arg) {
+int holt_command_names(const struct holt_data_model *model, struct holt_buf command,
+                       bool (*each)(void *arg, struct holt_buf name), void *arg) {
   struct holt__command_view view;
-  int rc = holt__command_view(&view, command);
+  int rc = holt__command_view(&view, model, command);
   for (uint32_t i = 0; rc == 0 && i < view.object_count; i++)
     if (!each(arg, view.objects[i].name)) return 0;
   return rc;
@@ -260,24 +278,24 @@ const struct holt__op_type *holt__op_next(struct holt__command_view *view, struc
   return read_op(view, &view->rest, op);
 }
 
-bool holt_command_records_work(struct holt_buf command) {
+bool holt_command_records_work(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
   struct holt__condition condition;
-  if (holt__command_view(&view, command) != 0) return false;
+  if (holt__command_view(&view, model, command) != 0) return false;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
-    if (holt__kind(view.objects[op.object].kind)->records_work[op.op]) return true;
+    if (holt__kind(model, view.objects[op.object].kind)->records_work[op.op]) return true;
   }
   return false;
 }
 
-bool holt_command_has_ticket(struct holt_buf command) {
+bool holt_command_has_ticket(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
   struct holt__condition condition;
-  if (holt__command_view(&view, command) != 0) return false;
+  if (holt__command_view(&view, model, command) != 0) return false;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {

@@ -32,7 +32,5 @@ static const struct holt__op_type SET = {
     {.name = "set", .op = HOLT_OP_COUNT_SET, .numbers = 1, .version = 2, .result = HOLT_RESULT_BYTES}, set};
 
 const struct holt__kind holt__counter = {
-    .name = "counter",
-    .version = 2,
     .ops = {[HOLT_OP_COUNT_ADD] = &ADD, [HOLT_OP_COUNT_SET] = &SET, [HOLT_OP_FENCE] = &holt__op_fence},
 };

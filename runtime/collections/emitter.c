@@ -30,8 +30,6 @@ static const struct holt__op_type WITHDRAW = {
     {.name = "withdraw", .op = HOLT_OP_WITHDRAW, .fields = HOLT_HAS_KEY, .version = 1}, withdraw};
 
 const struct holt__kind holt__emitter = {
-    .name = "emitter",
-    .version = 1,
     .ops = {[HOLT_OP_SET] = &holt__op_set,
             [HOLT_OP_INSERT] = &holt__op_insert,
             [HOLT_OP_UPDATE] = &holt__op_update,

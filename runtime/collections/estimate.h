@@ -1,11 +1,8 @@
-/* estimate.h - the growth of a command, which quota.c and the kinds estimate before it runs. */
+/* estimate.h - the growth of a command, which estimate.c and the kinds estimate before it runs. */
 #ifndef HOLT_COLLECTIONS_ESTIMATE_H
 #define HOLT_COLLECTIONS_ESTIMATE_H
 
 #include "collections/kind.h"
-
-/* An item's head, that of the allocator, and its share of a node that is half full. */
-enum { HOLT__ITEM_BYTES = 72 };
 
 /* What a command does to one of its objects. */
 struct holt__target {
@@ -20,7 +17,7 @@ struct holt__estimate {
   struct holt_map seen; /* hashes of the keys and jobs that earlier operations named */
   struct holt_collections *c;
   uint64_t added;
-  uint64_t result_bytes; /* The large results for runs. They have limits of their own. */
+  uint64_t result_bytes; /* The large results of jobs that have an owner. They have limits of their own. */
   bool lacks_room;       /* One of these results exceeds its limit. */
   uint8_t version;
   bool adds_data; /* to a map, record, queue or counter */
@@ -34,6 +31,8 @@ static inline uint64_t holt__item_bytes(const struct holt_item *item) {
   return item ? (uint64_t)HOLT__ITEM_BYTES + item->key_len + item->value_len : 0;
 }
 
+/* Whether the quota admits the operations of a command whose conditions are read. */
+bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view);
 /* Only for the first operation on a key does the state tell what it finds. */
 bool holt__estimate_is_first(struct holt__estimate *e, const struct holt__op *op, struct holt_buf key);
 /* The operation empties its object. */

@@ -39,7 +39,7 @@ static void drop_fences_of_side(struct holt_collections *c, struct holt_object *
   struct holt_cursor cursor;
   holt_cursor_seek(&cursor, side < 0 ? &object->tree : &object->sides[side], holt_buf(NULL, 0));
   for (const struct holt_item *item; object->leases > 0 && (item = holt_cursor_next(&cursor)) != NULL;) {
-    uint64_t fence = holt__kind(object->kind)->weigh(side, item).fence;
+    uint64_t fence = object->type->weigh(side, item).fence;
     if (holt_map_get(&c->fences.held, fence) == object) holt__fence_hold(c, object, fence, false);
   }
 }
@@ -101,16 +101,6 @@ bool holt__fence_admits(const struct holt_collections *c, const struct holt_obje
          is_newest_of_its_lineage(&c->fences.locks, fence) ||
          is_newest_of_its_lineage(&c->fences.jobs, fence);
 }
-
-static void store(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  holt__run_open(run, object);
-  if (op->numbers[0] > object->numbers[HOLT_FENCE]) object->numbers[HOLT_FENCE] = op->numbers[0];
-  holt__run_shut(run, object);
-  holt__run_answer(run, true, NULL);
-}
-
-const struct holt__op_type holt__op_fence = {
-    {.name = "fence", .op = HOLT_OP_FENCE, .numbers = 1, .version = 2}, store};
 
 /* --- Snapshots ------------------------------------------------------------------------------------------ */
 

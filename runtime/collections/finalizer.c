@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
-#include "collections/kind.h"
+#include "collections/model.h"
 
 enum { PIECE = 256 }; /* Items of one step. All members must use the same number. */
 
@@ -85,7 +85,7 @@ void holt__finalizer_reschedule(struct holt__run *run, const struct holt_object 
   struct holt_collections *c = run->c;
   for (struct holt__batch *batch = c->batches; batch; batch = batch->next) {
     if (batch->due_ms <= c->now_ms || strcmp(batch->name, object->name) != 0) continue;
-    if (holt__kind(batch->kind)->is_orphan(holt_tree_first(&batch->items))) continue;
+    if (holt__kind(c->model, batch->kind)->is_orphan(holt_tree_first(&batch->items))) continue;
     holt__batch_postpone(c, batch, c->now_ms + delay_ms);
     run->has_batch = true;
   }
@@ -113,7 +113,7 @@ uint64_t holt__finalizer_due_ms(const struct holt_collections *c) {
 static void finalize_first(struct holt__run *run, struct holt__batch *batch) {
   struct holt_item *item = holt_item_hold(holt_tree_first(&batch->items));
   holt__batch_remove(run->c, batch, holt_item_key(item));
-  holt__kind(batch->kind)->finalize(run, batch->name, item);
+  holt__kind(run->c->model, batch->kind)->finalize(run, batch->name, item);
   holt_item_drop(item);
 }
 

@@ -5,10 +5,15 @@
  * deadline for the same time. sides[HOLT_SIDE_INITIAL] has the keys that the option `initial` has named. */
 #include <string.h>
 
-#include "collections/kind.h"
-#include "runs/trimming.h"
+#include "collections/model.h"
 
 enum { ENDS = 0 };
+
+static void trigger(struct holt_collections *c, struct holt_object *object, struct holt_buf key,
+                    enum holt__map_event event) {
+  const struct holt__map_policy *policy = object->policy;
+  if (policy) policy->trigger(c, object, key, event);
+}
 
 /* --- Entries that expire ------------------------------------------------------------------------------- */
 
@@ -21,7 +26,7 @@ static void last(struct holt__run *run, struct holt_object *object, struct holt_
   if (object->sides[ENDS].count == 0) return;
   uint64_t ends_ms = holt_object_ends_ms(object, key);
   if (ends_ms == 0) return;
-  holt__ended_remove(run->c, object, key);
+  trigger(run->c, object, key, HOLT__EXPIRY_ENDING);
   holt__due_remove(run->c, object, ends_ms, key);
   holt__run_side_take(run, object, ENDS, key);
 }
@@ -38,11 +43,11 @@ static void touch(struct holt__run *run, struct holt_object *object, const struc
   holt_put_u64(ends, run->c->now_ms + ttl_ms);
   holt__run_side_put(run, object, ENDS, op->key, holt_buf(ends, sizeof ends));
   holt__due_add(run->c, object, run->c->now_ms + ttl_ms, op->key);
-  holt__ended_add(run->c, object, op->key);
+  trigger(run->c, object, op->key, HOLT__EXPIRY_ADDED);
 }
 
 static void expire(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
-  holt__ended_remove(run->c, object, key);
+  trigger(run->c, object, key, HOLT__EXPIRY_ENDING);
   holt__run_side_take(run, object, ENDS, key);
   holt__run_take(run, object, key, HOLT_CHANGE_EXPIRE);
 }
@@ -51,14 +56,15 @@ static void restored(struct holt_collections *c, struct holt_object *object, int
                      const struct holt_item *item) {
   if (side != ENDS || item->value_len != 8) return;
   holt__due_add(c, object, holt_get_u64(holt_item_value(item).data), holt_item_key(item));
-  holt__ended_add(c, object, holt_item_key(item));
+  trigger(c, object, holt_item_key(item), HOLT__EXPIRY_ADDED);
 }
 
 /* --- Operations ---------------------------------------------------------------------------------------- */
 
 static void put(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   last(run, object, op->key);
-  holt__run_put(run, object, op->key, op->value);
+  bool is_new = holt__run_put(run, object, op->key, op->value);
+  if (is_new) trigger(run->c, object, op->key, HOLT__KEY_INSERTED);
 }
 
 static void take(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
@@ -194,17 +200,9 @@ static const struct holt__op_type MARK_INITIAL = {
   [HOLT_OP_FENCE] = &holt__op_fence, [HOLT_OP_INITIAL] = &INITIAL, [HOLT_OP_MARK_INITIAL] = &MARK_INITIAL
 
 const struct holt__kind holt__map = {
-    .name = "map",
-    .form = HOLT_FORM_ENTRIES,
     .has_past = true,
     .has_initial = true,
-    .version = 1,
     .ops = {KEYED_OPS, [HOLT_OP_TOUCH] = &TOUCH, [HOLT_OP_NOTE_REFUSALS] = &NOTE_REFUSALS},
     .due = expire,
     .restored = restored};
-const struct holt__kind holt__record = {.name = "record",
-                                        .form = HOLT_FORM_ENTRIES,
-                                        .has_past = true,
-                                        .has_initial = true,
-                                        .version = 1,
-                                        .ops = {KEYED_OPS}};
+const struct holt__kind holt__record = {.has_past = true, .has_initial = true, .ops = {KEYED_OPS}};

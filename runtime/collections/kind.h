@@ -1,33 +1,40 @@
-/* kind.h - the descriptor of a kind of object: its name, its operations, and its handlers for deadlines and
- * for members that leave.
+/* kind.h - the descriptor of a kind of object: its operations, and its handlers for deadlines and for
+ * members that leave.
  *
- * Each kind has a file of its own with its descriptor; kinds.c lists them. Commands, snapshots, the binding
- * and the Lua handles read these descriptors, and have no tables of kinds. docs/HACKING.md describes how to
- * add a kind. */
+ * Each kind has a file of its own with its descriptor; a data model (model.h) lists them. Commands,
+ * snapshots, the binding and the Lua handles read these descriptors, and the names in kinds.c.
+ * docs/HACKING.md describes how to add a kind. */
 #ifndef HOLT_COLLECTIONS_KIND_H
 #define HOLT_COLLECTIONS_KIND_H
 
 #include "collections/machine.h"
+
+/* What a command has to do with one of its objects. */
+enum holt__use {
+  HOLT__USE_FOUND = 1,   /* It existed before. */
+  HOLT__USE_ASKED = 2,   /* A condition or an operation names it. */
+  HOLT__USE_WRITTEN = 4, /* An operation on it was done. */
+};
 
 /* One command that is being applied, or one batch of deadlines. */
 struct holt__run {
   struct holt_collections *c;
   uint64_t revision;
   bool is_silent;
-  struct holt_writer *answer;          /* NULL: no answer is needed */
-  size_t answer_at;                    /* Where the answer to this command begins in `answer`. */
-  bool was_done;                       /* the result of the previous operation */
-  uint32_t extra_results;              /* in the answer, beyond one for each operation */
-  size_t leased_bytes;                 /* of the jobs in the answer */
-  bool has_batch;                      /* The command has left items to finalize. */
-  bool is_of_workflow;                 /* The command needs the lease of a run of a workflow. */
-  bool may_overdraw;                   /* It needs such a lease, or that of a reply to a run. */
-  const struct holt_object *run_queue; /* With `is_of_workflow`: the queue of that run. */
-  uint64_t run_number;                 /* With `is_of_workflow`: the number of its job. */
+  struct holt_writer *answer; /* NULL: no answer is needed */
+  size_t answer_at;           /* Where the answer to this command begins in `answer`. */
+  bool was_done;              /* the result of the previous operation */
+  uint32_t extra_results;     /* in the answer, beyond one for each operation */
+  size_t leased_bytes;        /* of the jobs in the answer */
+  bool has_batch;             /* The command has left items to finalize. */
+  bool may_overdraw;          /* A kind has let the command grow the state up to holt__quota_ceiling. */
+  /* A kind has noted that the command needs a lease in this object, or NULL. */
+  const struct holt_object *leased;
+  uint64_t leased_item;   /* With `leased`: the number of the item that has the lease. */
   uint64_t added;         /* The number of the last item that an operation has added to a queue. */
   struct holt__op prefix; /* An earlier operation that modifies later ones. Its `op` is 0 if there is none. */
   struct holt_object *objects[HOLT_COMMAND_OBJECTS_MAX]; /* NULL: it does not exist */
-  uint8_t uses[HOLT_COMMAND_OBJECTS_MAX];                /* of each: enum use in collections.c */
+  uint8_t uses[HOLT_COMMAND_OBJECTS_MAX];                /* of each: enum holt__use */
 };
 
 /* What one item means beyond its bytes. */
@@ -46,20 +53,19 @@ struct holt__op_type {
 };
 
 struct holt__kind {
-  const char *name;
-  enum holt_form form;
-  uint8_t version;   /* the first cluster version that supports it */
   bool has_past;     /* its last changes are retained: past.c */
   bool has_initial;  /* sides[HOLT_SIDE_INITIAL] outlasts `clear` */
   bool is_transient; /* from version 3 on, an object ends when its tree and its sides are empty */
   const struct holt__op_type *ops[HOLT_OPS];
   bool records_work[HOLT_OPS]; /* see holt_command_records_work */
   bool has_indexed_side;       /* The quota counts one item of the index for each item of sides[0]. */
+  size_t shared_bytes;         /* The size of what all its objects share: see `shared` of the machine. */
   bool has_waiters;            /* Watchers are told of an insert even if the command is silent. */
-  /* Note what an operation frees, and return what it adds. NULL: quota.c knows the operations. */
+  /* Note what an operation frees, and return what it adds. NULL: estimate.c knows the operations. */
   uint64_t (*estimate)(struct holt__estimate *estimate, const struct holt__op *op);
   /* The condition HOLT_IF_LEASED. NULL: it never holds. */
-  bool (*is_leased)(const struct holt_object *object, struct holt_buf key, uint64_t fence);
+  bool (*is_leased)(struct holt__run *run, const struct holt_object *object, struct holt_buf key,
+                    uint64_t fence);
   /* The opposite of the condition HOLT_IF_NOT_DEAD. NULL: the kind has no dead letters. */
   bool (*is_dead)(struct holt_collections *c, const struct holt_object *object, struct holt_buf id,
                   uint64_t number);
@@ -85,28 +91,23 @@ struct holt__kind {
   void (*begin)(struct holt__run *run, struct holt_object *object);
   /* All items are about to be removed: remove what the machine has derived from them. NULL: nothing. */
   void (*emptying)(struct holt_collections *c, const struct holt_object *object);
-  /* An entry of the log has left suspects (suspects.h): take them all. Only the kind queue has this. */
-  void (*judge_suspects)(struct holt__run *run);
+  /* The machine is being freed: move the shared trees to its grave. It may be called again. NULL: none. */
+  void (*bury_shared)(struct holt_collections *c);
   /* A member was removed from the cluster. `id`: eight bytes, big-endian. */
   void (*member_left)(struct holt__run *run, struct holt_object *object, const uint8_t id[8]);
 };
 
-/* kinds.c; NULL for an unknown number. */
-const struct holt__kind *holt__kind(uint8_t kind);
-/* One of the kind's operations, or of those that all kinds have; NULL: neither. */
-const struct holt__op_type *holt__op_type(const struct holt__kind *kind, uint8_t op);
-
 extern const struct holt__kind holt__map, holt__record; /* keyed.c */
 extern const struct holt__op_type holt__op_set, holt__op_insert, holt__op_update, holt__op_update_if,
     holt__op_remove, holt__op_remove_if;                            /* keyed.c */
-extern const struct holt__op_type holt__op_clear, holt__op_destroy; /* collections.c */
-extern const struct holt__op_type holt__op_fence; /* fence.c; every kind with writes has it */
+extern const struct holt__op_type holt__op_clear, holt__op_destroy; /* common.c */
+extern const struct holt__op_type holt__op_fence; /* common.c; every kind with writes has it */
 extern const struct holt__kind holt__emitter;     /* emitter.c */
 extern const struct holt__kind holt__counter;     /* counter.c */
 extern const struct holt__kind holt__semaphore;   /* semaphore.c */
 extern const struct holt__kind holt__remote_map;  /* remote_map.c */
 
-/* --- Changing an object (collections.c) ---------------------------------------------------------------- */
+/* --- Changing an object (change.c) --------------------------------------------------------------------- */
 
 /* Create an object; none has this name. */
 struct holt_object *holt__run_create(struct holt__run *run, uint8_t kind, const char *name,
@@ -118,8 +119,8 @@ uint64_t holt__fence_next(struct holt__run *run);
 /* Call these two around every change of an object's own fields: they update the hash. */
 void holt__run_open(struct holt__run *run, struct holt_object *object);
 void holt__run_shut(struct holt__run *run, struct holt_object *object);
-/* Put an item into the tree, or remove it; listeners get an event. */
-void holt__run_put(struct holt__run *run, struct holt_object *object, struct holt_buf key,
+/* Put an item into the tree, or remove it; listeners get an event. holt__run_put: whether the key is new. */
+bool holt__run_put(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                    struct holt_buf value);
 void holt__run_take(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                     enum holt_change_type as);

@@ -1,4 +1,12 @@
-/* machine.h - what the files of collections/ share: the state behind collections.h. */
+/* machine.h - what the files of collections/ share: the state behind collections.h.
+ *
+ * A file calls only files that stand before it here:
+ *
+ *   bytes     tree.c, key_range.c, range_read.c, floors.c, kinds.c
+ *   state     catalog.c, quota.c, past.c, fence.c, due.c, finalizer.c, objects.c
+ *   changes   change.c, common.c, command.c, written_keys.c
+ *   kinds     keyed.c, emitter.c, counter.c, semaphore.c, remote_map.c; plain.c lists them
+ *   the log   estimate.c, apply.c, advance.c, collections.c, snapshot.c */
 #ifndef HOLT_COLLECTIONS_MACHINE_H
 #define HOLT_COLLECTIONS_MACHINE_H
 
@@ -51,6 +59,9 @@ struct holt__batch {
 };
 
 struct holt_collections {
+  const struct holt_data_model *model;
+  /* Owned, or NULL: what the objects of a kind share. It is in no snapshot and no hash. */
+  void *shared[HOLT_KINDS];
   struct holt_object **objects; /* in order of creation; NULL where one has ended, but never at the end */
   size_t count, cap, holes;     /* `count` includes the holes */
   uint64_t made, ended;         /* objects so far: the next number; those that have ended at this member */
@@ -66,34 +77,21 @@ struct holt_collections {
   struct holt_tree watches;    /* name of an absent object -> the number of its watchers u32 */
   struct holt_tree catalog;    /* this and the next two: catalog.c */
   struct holt_list busy, idle;
-  struct holt_tree origins;  /* which queues hold the dead letters of which: jobs/origins.c */
-  struct holt_tree suspects; /* of the command that is being applied: suspects.h */
+  struct holt_tree deferred; /* What policies will check at the end of this command: model.h. */
   holt_change_cb on_change;
   void *arg;
-  const char *(*name_of)(void *arg, uint64_t id); /* see holt_collections_name_by */
-  void *name_arg;
-  holt_dead_cb on_dead;
-  void *dead_arg;
-  void (*on_id_clash)(void *arg, const char *queue, uint64_t id); /* see jobs/clash.h */
-  void *id_clash_arg;
-  /* See jobs/reply.h. */
-  void (*on_lost_reply)(void *arg, const char *queue, struct holt_buf id, struct holt_buf reply);
-  void *lost_reply_arg;
   uint8_t version;
-  bool may_have_ended_runs; /* False saves workflow.c a search. It may differ between members. */
-  struct holt__past *past;  /* a ring */
+  bool may_compact;        /* False saves the model a search. It may differ between members. */
+  struct holt__past *past; /* a ring */
   size_t past_first, past_count, past_cap;
   struct holt_map past_dropped; /* lineage -> the revision of its last change that was dropped */
   uint64_t past_dropped_from;   /* … among the changes after this revision */
   uint64_t past_bytes,
-      past_from;           /* every change after revision past_from is retained; UINT64_MAX: not known yet */
-  uint64_t revision;       /* of the entry applied last */
-  uint64_t now_ms;         /* by the time stamps of the log */
-  struct holt_tree due;    /* objects by their first deadline: due.c */
-  struct holt_tree alarms; /* queues by their first time of day: jobs/alarm.c */
-  struct holt_tree limits; /* queues by the first limit of such a wait */
-  uint64_t loaded_ms;      /* the time of the snapshot that it began with */
-  bool is_replaying;       /* see holt_collections_set_replaying */
+      past_from;        /* every change after revision past_from is retained; UINT64_MAX: not known yet */
+  uint64_t revision;    /* of the entry applied last */
+  uint64_t now_ms;      /* by the time stamps of the log */
+  struct holt_tree due; /* objects by their first deadline: due.c */
+  uint64_t loaded_ms;   /* the time of the snapshot that it began with */
   struct holt_writer due_key; /* room for one */
 };
 
@@ -114,7 +112,14 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
 uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item);
 uint64_t holt__object_hash(const struct holt_object *object);
 
-void holt__position_key(uint8_t out[8], uint64_t position);
+/* A number as eight bytes, big-endian, so that keys sort by it; and the reverse. */
+static inline void holt__position_key(uint8_t out[8], uint64_t position) {
+  holt_put_u64(out, __builtin_bswap64(position));
+}
+
+static inline uint64_t holt__position_of(const uint8_t bytes[8]) {
+  return __builtin_bswap64(holt_get_u64(bytes));
+}
 
 /* --- Fences (fence.c) ---------------------------------------------------------------------------------- */
 
@@ -153,6 +158,7 @@ struct holt__op {
 
 /* A command taken apart; conditions and operations are read one by one, in order. */
 struct holt__command_view {
+  const struct holt_data_model *model;
   bool is_silent, may_use_reserve;
   uint8_t version; /* the first cluster version that supports the whole command */
   uint32_t object_count, condition_count, op_count;
@@ -162,7 +168,8 @@ struct holt__command_view {
 
 /* HOLT_EINVAL: not a command. Conditions and operations are looked through as well, so that reading them
  * afterwards cannot fail. */
-int holt__command_view(struct holt__command_view *view, struct holt_buf bytes);
+int holt__command_view(struct holt__command_view *view, const struct holt_data_model *model,
+                       struct holt_buf bytes);
 void holt__condition_next(struct holt__command_view *view, struct holt__condition *condition);
 /* The number of operations, once the conditions are read. */
 void holt__ops_begin(struct holt__command_view *view);
@@ -172,25 +179,29 @@ const struct holt__op_type *holt__op_next(struct holt__command_view *view, struc
 
 /* --- The quota (quota.c) ------------------------------------------------------------------------------- */
 
+enum {
+  HOLT__OBJECT_BYTES = 1280, /* Its struct, its place in the lists, and its head in the frozen snapshot. */
+  HOLT__ITEM_BYTES = 72,     /* Its head, that of the allocator, and its share of a node that is half full. */
+};
+
 /* The object's trees have changed: count its bytes again. */
 void holt__quota_count(struct holt_collections *c, struct holt_object *object);
 /* The rules of counting have changed with the version: count all objects again. */
 void holt__quota_recount(struct holt_collections *c);
-/* Whether the quota admits the operations of a command whose conditions are read. */
-struct holt__run;
-bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view);
 bool holt__quota_is_exceeded(const struct holt_collections *c);
+/* The size of the state at which the reserve is used up. */
+uint64_t holt__quota_reserve_end(struct holt_quota quota);
 /* The size of the state at which half of the reserve is used. */
 uint64_t holt__quota_half_reserve(const struct holt_collections *c);
 /* Whether so many more bytes leave half of the reserve free. */
 bool holt__quota_fits_half_reserve(const struct holt_collections *c, uint64_t bytes);
 /* The state grows by up to `bytes` in a way that cannot be refused: move the reserve above that. */
 void holt__quota_raise_reserve(struct holt_collections *c, uint64_t bytes);
-/* The size up to which the runs of workflows may overdraw the reserve. */
+/* The size up to which privileged commands may overdraw the reserve. */
 uint64_t holt__quota_ceiling(const struct holt_collections *c);
 /* Whether so many more bytes leave the state in the first half of the way from its quota to that ceiling. */
 bool holt__quota_fits_half_overdraft(const struct holt_collections *c, uint64_t bytes);
-/* A run has written. What it has added beyond half of the reserve takes no room from other workers. */
+/* Such a command was applied. What it has added beyond half of the reserve takes no room from others. */
 void holt__quota_note_overdraft(struct holt_collections *c, uint64_t before_bytes);
 uint64_t holt__quota_tree_bytes(const struct holt_tree *tree);
 

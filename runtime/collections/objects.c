@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "collections/catalog.h"
-#include "collections/kind.h"
+#include "collections/model.h"
 
 /* --- Watching ------------------------------------------------------------------------------------------ */
 
@@ -90,6 +90,22 @@ uint64_t holt_collections_ended(const struct holt_collections *c) {
 
 /* --- One object ----------------------------------------------------------------------------------------- */
 
+uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item) {
+  uint64_t seed = holt_hash_u64(item->revision ^ holt_hash_u64(object->number + 1));
+  seed = holt_hash_u64(seed ^ item->key_len ^ (uint64_t)(side + 1) << 32);
+  return holt_hash_bytes(seed, item->bytes, item->key_len + item->value_len);
+}
+
+uint64_t holt__object_hash(const struct holt_object *object) {
+  uint64_t hash = object->identity + object->items_hash;
+  uint64_t numbers[] = {object->revision, object->head, object->tail};
+  for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+    hash = holt_hash_u64(hash ^ holt_hash_u64(numbers[i] + i));
+  for (uint64_t i = 0; i < HOLT_NUMBERS; i++) /* skip zeros: version 1 had no numbers */
+    if (object->numbers[i] != 0) hash = holt_hash_u64(hash ^ holt_hash_u64(object->numbers[i] ^ i << 56));
+  return hash;
+}
+
 uint64_t holt_object_lineage(uint8_t kind, const char *name, struct holt_buf options) {
   return holt_hash_bytes(holt_hash_bytes(kind, name, strlen(name)), options.data, options.len);
 }
@@ -100,6 +116,9 @@ struct holt_object *holt__object_new(struct holt_collections *c, uint8_t kind, c
   HOLT_ASSERT(strlen(name) < sizeof object->name);
   memcpy(object->name, name, strlen(name) + 1);
   object->kind = kind;
+  object->type = holt__kind(c->model, kind);
+  HOLT_ASSERT(object->type);
+  if (c->model->policy_of) object->policy = c->model->policy_of(kind, name);
   object->number = c->made++;
   uint8_t *copy = holt_alloc(options.len + 1);
   if (options.len > 0) memcpy(copy, options.data, options.len);
@@ -132,12 +151,12 @@ static void bury_trees(struct holt_object *object, struct holt_grave *grave) {
 
 static void object_free(struct holt_object *object) {
   free((void *)(uintptr_t)object->options.data);
-  free(object->flow);
+  free(object->statistics);
   free(object);
 }
 
 void holt__object_empty(struct holt_collections *c, struct holt_object *object) {
-  if (holt__kind(object->kind)->emptying) holt__kind(object->kind)->emptying(c, object);
+  if (object->type->emptying) object->type->emptying(c, object);
   holt__fences_drop(c, object);
   bury_trees(object, &c->grave);
   object->items_hash = object->to_finalize_hash = 0;
@@ -175,7 +194,7 @@ bool holt__objects_free_some(struct holt_collections *c) {
 
 void holt__object_weigh(struct holt_collections *c, struct holt_object *object, int side,
                         const struct holt_item *item, int sign) {
-  const struct holt__kind *kind = holt__kind(object->kind);
+  const struct holt__kind *kind = object->type;
   holt__quota_count(c, object);
   if (!kind->weigh) return;
   if (kind->has_work) holt__catalog_update(c, object, kind->has_work(object));

@@ -181,8 +181,6 @@ static const struct holt__op_type RESULT = {
     result};
 
 const struct holt__kind holt__remote_map = {
-    .name = "remote_map",
-    .version = 2,
     .ops = {[HOLT_OP_REMOTE_ASK] = &ASK,
             [HOLT_OP_REMOTE_TELL] = &TELL,
             [HOLT_OP_REMOTE_DONE] = &DONE,

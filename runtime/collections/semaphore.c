@@ -288,8 +288,6 @@ static const struct holt__op_type KEEP_WAITING = {
     {.name = "keep_waiting", .op = HOLT_OP_KEEP_WAITING, .numbers = 2, .version = 6}, keep_waiting};
 
 const struct holt__kind holt__semaphore = {
-    .name = "semaphore",
-    .version = 2,
     .is_transient = true,
     .ops = {[HOLT_OP_ACQUIRE] = &ACQUIRE,
             [HOLT_OP_RENEW] = &RENEW,

@@ -16,7 +16,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "collections/kind.h"
+#include "collections/model.h"
 
 enum { MAGIC = 0x544c4f48, ITEM_HEAD_BYTES = 16 };
 #define BATCH_MARK UINT64_MAX /* No object has this number. */
@@ -220,9 +220,9 @@ struct holt_restore {
   struct holt__batch *batch; /* Takes the items in place of `object`, unless it is NULL. */
 };
 
-struct holt_restore *holt_restore_new(void) {
+struct holt_restore *holt_restore_new(const struct holt_data_model *model) {
   struct holt_restore *restore = holt_alloc(sizeof *restore);
-  restore->c = holt_collections_new();
+  restore->c = holt_collections_new(model);
   return restore;
 }
 
@@ -270,7 +270,8 @@ static int take_batch(struct holt_restore *restore, struct holt_reader *in) {
   struct holt_buf name = holt_read_bytes(in, holt_read_u8(in));
   uint64_t due_ms = holt_read_u64(in), count = holt_read_u64(in);
   if (in->failed) return HOLT_EAGAIN;
-  if (!holt__kind(kind) || !holt__kind(kind)->finalize) return HOLT_EPROTOCOL;
+  const struct holt__kind *type = holt__kind(restore->c->model, kind);
+  if (!type || !type->finalize) return HOLT_EPROTOCOL;
   if (name.len == 0 || memchr(name.data, 0, name.len)) return HOLT_EPROTOCOL;
   char text[256] = "";
   memcpy(text, name.data, name.len);
@@ -295,7 +296,8 @@ static int take_object(struct holt_restore *restore, struct holt_reader *in) {
   }
   if (in->failed) return HOLT_EAGAIN;
   char text[256];
-  if (!holt_kind_name(kind) || name.len == 0 || memchr(name.data, 0, name.len)) return HOLT_EPROTOCOL;
+  if (!holt__kind(restore->c->model, kind)) return HOLT_EPROTOCOL;
+  if (name.len == 0 || memchr(name.data, 0, name.len)) return HOLT_EPROTOCOL;
   memcpy(text, name.data, name.len);
   text[name.len] = 0;
   if (holt_collections_find(restore->c, text)) return HOLT_EPROTOCOL;
@@ -339,7 +341,7 @@ static int take_item(struct holt_restore *restore, struct holt_reader *in) {
   struct holt_item *old = holt_tree_put(tree == 0 ? &object->tree : &object->sides[tree - 1], item);
   holt_item_drop(old);
   restore->items_left[tree]--;
-  const struct holt__kind *kind = holt__kind(object->kind);
+  const struct holt__kind *kind = object->type;
   holt__object_weigh(restore->c, object, tree - 1, item, 1);
   if (kind->restored) kind->restored(restore->c, object, tree - 1, item);
   return old ? HOLT_EPROTOCOL : 0;
@@ -375,7 +377,7 @@ int holt_restore_finish(struct holt_restore *restore, struct holt_collections **
   restore->c->made = restore->made;
   if (holt_collections_hash(restore->c) != restore->hash) return HOLT_EPROTOCOL;
   *out = restore->c;
-  restore->c = holt_collections_new();
+  restore->c = holt_collections_new(restore->c->model);
   restore->has_head = false;
   return 0;
 }

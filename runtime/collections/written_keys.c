@@ -5,10 +5,11 @@
 
 #include "collections/kind.h"
 
-void holt_written_keys(struct holt_buf command, const char *name, struct holt_writer *out) {
+void holt_written_keys(const struct holt_data_model *model, struct holt_buf command, const char *name,
+                       struct holt_writer *out) {
   struct holt__command_view view;
   struct holt__condition condition;
-  if (holt__command_view(&view, command) != 0) return;
+  if (holt__command_view(&view, model, command) != 0) return;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {

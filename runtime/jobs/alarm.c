@@ -12,7 +12,7 @@
 #include "jobs/jobs_impl.h"
 
 static struct holt_tree *tree_of(struct holt_collections *c, uint8_t order) {
-  return order == HOLT__BY_TIME ? &c->alarms : &c->limits;
+  return order == HOLT__BY_TIME ? &holt__queues(c)->alarms : &holt__queues(c)->limits;
 }
 
 static const struct holt_item *first_job(const struct holt_object *queue, uint8_t order) {
@@ -61,11 +61,11 @@ static uint64_t first_ms(const struct holt_tree *alarms) {
 }
 
 uint64_t holt_collections_alarm_ms(const struct holt_collections *c) {
-  return first_ms(&c->alarms);
+  return first_ms(&holt__queues(c)->alarms);
 }
 
 uint64_t holt_collections_limit_ms(const struct holt_collections *c) {
-  return first_ms(&c->limits);
+  return first_ms(&holt__queues(c)->limits);
 }
 
 struct holt_object *holt__alarm_next(struct holt_collections *c, uint8_t order, uint64_t now_ms,

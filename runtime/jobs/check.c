@@ -1,7 +1,7 @@
 /* check.c - the invariants of a whole queue. state.c checks those of one job after each move. */
 #include "jobs/tenant.h"
 
-/* What the jobs and holds that were seen so far must have in the queue. */
+/* What the jobs and tombstones that were seen so far must have in the queue. */
 struct sums {
   uint64_t records[HOLT_JOB_STATES], keys, deadlines, replies, blocking;
   uint64_t of_tenants[HOLT_JOB_STATES];
@@ -62,14 +62,14 @@ static const char *check_id(const struct holt_object *queue, const struct holt_i
   return "an id has neither a job nor an end";
 }
 
-static const char *check_hold(const struct holt_object *queue, const struct holt_item *item,
-                              struct sums *sums) {
-  struct holt__hold hold;
-  if (!holt__hold_read(item, &hold)) return NULL;
+static const char *check_tombstone(const struct holt_object *queue, const struct holt_item *item,
+                                   struct sums *sums) {
+  struct holt__tombstone tombstone;
+  if (!holt__tombstone_read(item, &tombstone)) return NULL;
   sums->deadlines++;
-  if (hold.key.len == 0) return NULL;
+  if (tombstone.key.len == 0) return NULL;
   sums->keys++;
-  return holt__key_owner(queue, hold.key) == HOLT_JOB_NONE ? NULL : "a job has the key of a hold";
+  return holt__key_owner(queue, tombstone.key) == HOLT_JOB_NONE ? NULL : "a job has the key of a tombstone";
 }
 
 static const char *check_tenant(const struct holt_object *queue, const struct holt_item *item,
@@ -99,9 +99,9 @@ static const char *check_sums(const struct holt_object *queue, const struct sums
     if (sums->of_tenants[state] != 0) return "the counts of the tenants are wrong";
   }
   uint64_t deadlines =
-      count_marked(&queue->due, 8, HOLT__DUE_JOB) + count_marked(&queue->due, 8, HOLT__REF_HOLD);
-  if (sums->deadlines != deadlines) return "the deadlines do not match the jobs and holds";
-  if (sums->keys != queue->sides[HOLT__KEYS].count) return "the keys do not match the jobs and holds";
+      count_marked(&queue->due, 8, HOLT__DUE_JOB) + count_marked(&queue->due, 8, HOLT__REF_TOMBSTONE);
+  if (sums->deadlines != deadlines) return "the deadlines do not match the jobs and tombstones";
+  if (sums->keys != queue->sides[HOLT__KEYS].count) return "the keys do not match the jobs and tombstones";
   if (sums->replies != queue->to_finalize.count) return "the owed replies do not match the jobs";
   if (sums->blocking != count_marked(&queue->index, 0, HOLT__BLOCKING)) return "the index of leases is wrong";
   return holt_queue_available(queue) <= queue->tree.count ? NULL : "more jobs are held back than are ready";
@@ -114,7 +114,7 @@ const char *holt_queue_check(const struct holt_object *queue) {
   } passes[] = {{&queue->sides[HOLT__JOBS], check_record},
                 {&queue->tree, check_ready},
                 {&queue->sides[HOLT__IDS], check_id},
-                {&queue->sides[HOLT__MORE], check_hold},
+                {&queue->sides[HOLT__MORE], check_tombstone},
                 {&queue->sides[HOLT__MORE], check_tenant}};
   struct sums sums = {0};
   for (size_t i = 0; i < sizeof passes / sizeof passes[0]; i++) {

@@ -8,8 +8,8 @@
 #define HAS_UNNAMED (UINT64_C(1) << 62)
 
 void holt_collections_on_id_clash(struct holt_collections *c, holt_id_clash_cb cb, void *arg) {
-  c->on_id_clash = cb;
-  c->id_clash_arg = arg;
+  holt__queues(c)->on_id_clash = cb;
+  holt__queues(c)->id_clash_arg = arg;
 }
 
 static void note(struct holt__run *run, struct holt_object *queue, uint64_t use) {
@@ -21,9 +21,11 @@ static void note(struct holt__run *run, struct holt_object *queue, uint64_t use)
     holt__run_shut(run, queue);
   }
   bool has_both_sorts = use > HAS_UNNAMED;
-  if (!has_both_sorts || !c->on_id_clash) return;
+  const struct holt__queues *queues = holt__queues(c);
+  if (!has_both_sorts || !queues->on_id_clash) return;
   uint64_t lowest = use - HAS_UNNAMED - 1;
-  if (lowest < queue->tail && holt__flow_clash(queue)) c->on_id_clash(c->id_clash_arg, queue->name, lowest);
+  if (lowest < queue->tail && holt__flow_clash(queue))
+    queues->on_id_clash(queues->id_clash_arg, queue->name, lowest);
 }
 
 void holt__clash_note_unnamed(struct holt__run *run, struct holt_object *queue) {

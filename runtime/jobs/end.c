@@ -3,9 +3,6 @@
  *
  * A clear, an import and a destroy drop the trees of a queue in constant time, with all keys, ids, tenants
  * and results. A job that owes a reply comes here afterwards, from collections/finalizer.c. */
-#include "runs/suspects.h"
-#include "runs/trimming.h"
-#include "runs/admission.h"
 #include "jobs/jobs_impl.h"
 #include "jobs/park.h"
 
@@ -44,25 +41,10 @@ static void remove_job(struct holt__run *run, struct holt_object *queue, const s
   holt__index_age(queue, job->since_ms, -1);
   holt__result_tell(run, queue, job->number);
   free_id(run, queue, job, false);
-  if (holt__queue_has_runs(run->c, queue)) holt__admission_ended(run, queue, job);
+  holt__policy_observe(run, queue, job, HOLT__JOB_LEFT);
   if (!holt__job_is_ordered(job)) return;
   holt__key_leave(run, queue, job);
   holt__job_unblock_next(run, queue, job->key);
-}
-
-/* A run of a workflow may depend on the job. Workers simply acknowledge timers, orders and reminders. */
-static void suspect(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job,
-                    bool is_ack) {
-  if (job->from.len > 0) {
-    holt__suspect_add(run->c, HOLT__SUSPECT_JOB, job->from, job->id);
-    return;
-  }
-  if (holt__workflow_owns(queue, ".replies")) {
-    if (is_ack && !holt__is_reply(job->body)) return;
-  } else if (!holt__workflow_owns(queue, ".jobs")) {
-    return;
-  }
-  holt__suspect_add(run->c, HOLT__SUSPECT_JOB, holt_buf_text(queue->name), job->id);
 }
 
 /* The order of the steps is part of the log's meaning: near the quota it decides whether a result fits. */
@@ -84,14 +66,15 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
   if (has_outcome && run->c->version >= ending->result_version) holt__result_keep(run, queue, job, result);
   if (ending->outcome == HOLT_JOB_DONE) holt__flow_finished(run->c, queue);
   if (!ending->moves_on) {
-    suspect(run, queue, job, end.how == HOLT__END_ACK);
+    const struct holt__queue_policy *policy = holt__queue_policy(queue);
+    if (policy) policy->ended(run->c, queue, job, end.how == HOLT__END_ACK);
     holt__run_open(run, queue);
     queue->head++;
     holt__run_shut(run, queue);
   }
   if (ending->is_forced && job->state == HOLT_JOB_LEASED) {
     holt__queue_tell_revoked(run, queue);
-    holt__hold_begin(run, queue, job);
+    holt__tombstone_begin(run, queue, job);
   }
   remove_job(run, queue, job);
   if (job->origin != 0) holt__park_end(run, queue, job);

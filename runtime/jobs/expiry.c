@@ -1,5 +1,4 @@
 /* expiry.c - what happens in a queue when a deadline expires, or a time of day comes. */
-#include "runs/admission.h"
 #include "jobs/tenant.h"
 
 enum { PIECE = 1024 }; /* jobs that one entry makes ready. All members must use the same number */
@@ -20,6 +19,12 @@ static void job_due(struct holt__run *run, struct holt_object *queue, uint64_t n
   holt__job_close(&job);
 }
 
+static void scheduler_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
+  const struct holt__scheduler *scheduler = holt__queue_scheduler(run->c, queue);
+  HOLT_ASSERT(scheduler);
+  scheduler->due(run, queue, ref);
+}
+
 void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
   if (holt__tenant_due(run, queue, ref)) return;
   switch (ref.data[0]) {
@@ -29,19 +34,17 @@ void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct ho
   case HOLT__REF_PAUSE:
     holt__queue_pause(run, queue, false, 0);
     break;
-  case HOLT__REF_HOLD:
-    holt__hold_end(run, queue, ref);
-    break;
-  case HOLT__REF_PERMIT:
-  case HOLT__REF_FINISHING:
-    holt__admission_release(run, queue, ref.data[0], holt__position_of(ref.data + 1));
+  case HOLT__REF_TOMBSTONE:
+    holt__tombstone_end(run, queue, ref);
     break;
   case HOLT__REF_ID:
     holt__id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));
     break;
-  default:
-    HOLT_ASSERT(ref.data[0] == HOLT__DUE_JOB);
+  case HOLT__DUE_JOB:
     job_due(run, queue, holt__position_of(ref.data + 1));
+    break;
+  default:
+    scheduler_due(run, queue, ref);
   }
 }
 

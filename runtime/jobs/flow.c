@@ -10,16 +10,16 @@ const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS] = {5,     25,    10
                                                                 10000, 30000, 60000, 300000, 900000, 3600000};
 
 void holt_collections_set_replaying(struct holt_collections *c, bool is_replaying) {
-  c->is_replaying = is_replaying;
+  holt__queues(c)->is_replaying = is_replaying;
 }
 
 static struct holt_queue_flow *flow_of(struct holt_object *queue) {
-  if (!queue->flow) queue->flow = holt_alloc(sizeof *queue->flow);
-  return queue->flow;
+  if (!queue->statistics) queue->statistics = holt_alloc(sizeof(struct holt_queue_flow));
+  return queue->statistics;
 }
 
 static void add_time(const struct holt_collections *c, struct holt_job_times *times, uint64_t took_ms) {
-  if (c->is_replaying) return;
+  if (holt__queues(c)->is_replaying) return;
   int at = 0;
   while (at < HOLT_JOB_TIME_BOUNDS && took_ms > holt_job_time_bounds_ms[at]) at++;
   times->buckets[at]++;
@@ -36,42 +36,42 @@ void holt__flow_stir(const struct holt_collections *c, struct holt_object *queue
 }
 
 void holt__flow_put(struct holt_object *queue) {
-  if (flow_of(queue)->use == HOLT_USE_UNKNOWN) queue->flow->use = HOLT_USE_JOBS;
+  if (flow_of(queue)->use == HOLT_USE_UNKNOWN) flow_of(queue)->use = HOLT_USE_JOBS;
 }
 
 bool holt__flow_clash(struct holt_object *queue) {
   bool is_first = !flow_of(queue)->has_id_clash;
-  queue->flow->has_id_clash = true;
+  flow_of(queue)->has_id_clash = true;
   return is_first;
 }
 
 void holt__flow_taken(const struct holt_collections *c, struct holt_object *queue,
                       const struct holt__job *job, enum holt_queue_use use) {
   holt__flow_stir(c, queue);
-  queue->flow->use = use;
+  flow_of(queue)->use = use;
   bool has_come_again = job->fence != 0 || job->attempts > 0;
   if (has_come_again && job->due_ms != 0) /* before version 5 a promote erases that time */
-    add_time(c, &queue->flow->waits, since(job->due_ms, c->now_ms));
+    add_time(c, &flow_of(queue)->waits, since(job->due_ms, c->now_ms));
   else if (!has_come_again && job->since_ms != 0)
-    add_time(c, &queue->flow->waits, holt__job_age_ms(job->since_ms, c->now_ms));
+    add_time(c, &flow_of(queue)->waits, holt__job_age_ms(job->since_ms, c->now_ms));
 }
 
 void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue,
                     const struct holt__job *job) {
   holt__flow_stir(c, queue);
   uint64_t ran_ms = holt__history_running_ms(job, c->now_ms);
-  if (ran_ms != HOLT_JOB_NONE) add_time(c, &queue->flow->runs, ran_ms);
+  if (ran_ms != HOLT_JOB_NONE) add_time(c, &flow_of(queue)->runs, ran_ms);
 }
 
 void holt__flow_finished(const struct holt_collections *c, struct holt_object *queue) {
-  flow_of(queue)->finished += !c->is_replaying;
+  flow_of(queue)->finished += !holt__queues(c)->is_replaying;
 }
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
 const struct holt_queue_flow *holt_queue_flow(const struct holt_object *queue) {
   static const struct holt_queue_flow none;
-  return queue->flow ? queue->flow : &none;
+  return queue->statistics ? queue->statistics : &none;
 }
 
 /* After a snapshot the use is unknown. Pushed items leave nothing in the sides. */

@@ -8,11 +8,11 @@
 
 enum { LEASE_BYTES = 16, RESULT_BYTES = 1 + LEASE_BYTES };
 
-uint64_t holt_reserve_lease_ms(struct holt_buf command) {
+uint64_t holt_reserve_lease_ms(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
   uint64_t lease_ms = 0;
-  if (holt_command_kind(command) != HOLT_KIND_QUEUE) return 0;
-  if (holt__command_view(&view, command) != 0 || view.condition_count > 0) return 0;
+  if (holt_command_kind(model, command) != HOLT_KIND_QUEUE) return 0;
+  if (holt__command_view(&view, model, command) != 0 || view.condition_count > 0) return 0;
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
@@ -37,10 +37,11 @@ void holt_reserve_digest(struct holt_buf bytes, struct holt_writer *digest) {
 }
 
 static void begin_nacks(struct holt_command *nacks, struct holt_writer *out,
-                        const struct holt__command_object *queue) {
+                        const struct holt__command_view *reserve) {
+  const struct holt__command_object *queue = &reserve->objects[0];
   char name[UINT8_MAX + 1] = "";
   memcpy(name, queue->name.data, queue->name.len); /* Its length has come from one byte. */
-  holt_command_begin(nacks, out, false);
+  holt_command_begin(nacks, reserve->model, out, false);
   holt_command_object(nacks, queue->kind, name, queue->options);
 }
 
@@ -53,17 +54,19 @@ static size_t results_max(struct holt__command_view view) {
   return view.op_count + (size_t)((op.numbers[1] & ~HOLT_RESERVE_KNOWS_KEYS) >> HOLT_RESERVE_MORE_SHIFT);
 }
 
-int holt_reserve_give_back(struct holt_buf reserve, struct holt_buf digest, struct holt_give_back *out) {
+int holt_reserve_give_back(const struct holt_data_model *model, struct holt_buf reserve,
+                           struct holt_buf digest, struct holt_give_back *out) {
   struct holt__command_view view;
   struct holt_command nacks;
   bool has_ack = false;
   *out = (struct holt_give_back){0};
-  if (holt_reserve_lease_ms(reserve) == 0 || holt__command_view(&view, reserve) != 0) return HOLT_EPROTOCOL;
+  if (holt_reserve_lease_ms(model, reserve) == 0 || holt__command_view(&view, model, reserve) != 0)
+    return HOLT_EPROTOCOL;
   if (digest.len == 0) return 0;
   size_t count = digest.len / RESULT_BYTES;
   if (digest.len % RESULT_BYTES != 0 || count < view.op_count || count > results_max(view))
     return HOLT_EPROTOCOL;
-  begin_nacks(&nacks, &out->command, &view.objects[0]);
+  begin_nacks(&nacks, &out->command, &view);
   holt_write_u8(&out->answer, HOLT_ANSWER_DONE);
   holt_write_u32(&out->answer, (uint32_t)count);
   holt__ops_begin(&view);

@@ -6,11 +6,11 @@
 #ifndef HOLT_JOBS_GIVE_BACK_H
 #define HOLT_JOBS_GIVE_BACK_H
 
-#include "base/buf.h"
+#include "collections/collections.h"
 
 /* The length of the leases that a command asks for. 0 unless it reserves, and at most acknowledges besides.
  */
-uint64_t holt_reserve_lease_ms(struct holt_buf command);
+uint64_t holt_reserve_lease_ms(const struct holt_data_model *model, struct holt_buf command);
 /* Append the digest of an answer. An answer that says that nothing was done has an empty digest. */
 void holt_reserve_digest(struct holt_buf answer, struct holt_writer *digest);
 
@@ -20,6 +20,7 @@ struct holt_give_back {
   struct holt_writer answer;  /* The answer without the jobs. Empty unless the command also acknowledged. */
 };
 /* HOLT_EPROTOCOL: the digest does not fit the reserve, and `out` is empty. */
-int holt_reserve_give_back(struct holt_buf reserve, struct holt_buf digest, struct holt_give_back *out);
+int holt_reserve_give_back(const struct holt_data_model *model, struct holt_buf reserve,
+                           struct holt_buf digest, struct holt_give_back *out);
 
 #endif /* HOLT_JOBS_GIVE_BACK_H */

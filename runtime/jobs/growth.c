@@ -1,10 +1,9 @@
 /* growth.c - what the operations of a queue add to the state, for the quota.
  *
  * The operations of workers on their jobs (reserve, ack, nack, extend) and retries count as adding nothing.
- * Only a large result that a run waits for needs room.
+ * Only a large result that an owner (terms.h) waits for needs room.
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "collections/estimate.h"
-#include "runs/overdraft.h"
 #include "jobs/tenant.h"
 
 enum {
@@ -49,11 +48,19 @@ static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, c
   return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], HOLT__ITEM_BYTES);
 }
 
-static void note_result(struct holt__estimate *e, const struct holt__job *job, struct holt_buf value) {
+static uint64_t result_limit(struct holt_collections *c, const struct holt_object *queue,
+                             const struct holt__job *job) {
+  if (c->quota.max_bytes == 0) return UINT64_MAX;
+  const struct holt__queue_policy *policy = holt__queue_policy(queue);
+  return policy ? policy->result_limit(c, job) : holt__quota_ceiling(c);
+}
+
+static void note_result(struct holt__estimate *e, const struct holt_object *queue,
+                        const struct holt__job *job, struct holt_buf value) {
   if (job->terms.len == 0 || job->reply.len == 0) return;
   if (value.len == 0 || holt__result_is_small(job, value)) return;
   e->result_bytes += value.len;
-  if (e->c->bytes + e->result_bytes > holt__overdraft_limit(e->c, job)) e->lacks_room = true;
+  if (e->c->bytes + e->result_bytes > result_limit(e->c, queue, job)) e->lacks_room = true;
 }
 
 static void ack(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
@@ -65,7 +72,7 @@ static void ack(struct holt__estimate *e, struct holt__target *target, const str
   struct holt__job job;
   holt__job_load(target->object, op->numbers[0], &job);
   target->freed += holt__item_bytes(job.record);
-  if (op->op == HOLT_OP_FINISH) note_result(e, &job, op->value);
+  if (op->op == HOLT_OP_FINISH) note_result(e, target->object, &job, op->value);
   holt__job_close(&job);
   e->has_ack = true;
 }

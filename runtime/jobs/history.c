@@ -63,8 +63,8 @@ static void append(struct holt__job *job, struct attempt attempt) {
 }
 
 void holt_collections_name_by(struct holt_collections *c, holt_name_cb cb, void *arg) {
-  c->name_of = cb;
-  c->name_arg = arg;
+  holt__queues(c)->name_of = cb;
+  holt__queues(c)->name_arg = arg;
 }
 
 void holt__history_begin(struct holt__run *run, struct holt__job *job) {
@@ -76,7 +76,8 @@ void holt__history_begin(struct holt__run *run, struct holt__job *job) {
     worker = holt_buf(zero + 1, job->dead.len - (size_t)(zero + 1 - job->dead.data));
     job->dead.len -= worker.len + 1;
   }
-  struct holt_buf node = holt_buf_text(c->name_of ? c->name_of(c->name_arg, job->holder) : "");
+  const struct holt__queues *queues = holt__queues(c);
+  struct holt_buf node = holt_buf_text(queues->name_of ? queues->name_of(queues->name_arg, job->holder) : "");
   append(job, (struct attempt){c->now_ms + HOLT__FAR_MS, OPEN, {[NODE] = node, [WORKER] = worker}});
 }
 

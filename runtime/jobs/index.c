@@ -4,7 +4,7 @@
  * the lists in it (lists.c), so its counts change in place. Its items, by the first byte of their key:
  *
  *   BY_AGE      a second, big-endian    -> how many jobs were first ready in it u64, the first such time u64
- *   BY_READY_AGE the same for the ready jobs of a workflow, by when they last became ready
+ *   BY_READY_AGE the same for ready jobs, by when they last became ready, if the policy asks for it
  *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
  *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
@@ -20,7 +20,6 @@
 
 #include "base/rand.h"
 #include "collections/estimate.h"
-#include "runs/suspects.h"
 #include "jobs/lists.h"
 #include "jobs/origins.h"
 #include "jobs/tenant.h"
@@ -210,7 +209,7 @@ void holt__index_emptying(struct holt_collections *c, const struct holt_object *
   while ((item = holt_cursor_next(&cursor)) != NULL && item->bytes[0] == HOLT__BY_ORIGIN) {
     struct holt_buf from = holt_buf(item->bytes + 1, item->key_len - 1);
     holt__origins_note(c, queue, from, false);
-    holt__suspect_add(c, HOLT__SUSPECT_QUEUE, from, holt_buf(NULL, 0));
+    holt__policy_purged(c, queue, from);
   }
 }
 
@@ -227,10 +226,11 @@ static void list_blocking(struct holt_object *queue, uint64_t number, int step) 
   holt__list_mark(queue, holt_buf(key, sizeof key), step);
 }
 
-/* A run may sleep for days, so the age of its job does not tell whether it is late. */
-static void count_ready_run(struct holt_object *queue, const struct holt__job *job, int step) {
-  static const char PREFIX[] = "workflow.";
-  if (job->since_ms == 0 || strncmp(queue->name, PREFIX, sizeof PREFIX - 1) != 0) return;
+/* If a job may sleep for days, its age does not tell whether it is late. */
+static void count_ready_age(struct holt_object *queue, const struct holt__job *job, int step) {
+  const struct holt__queue_policy *policy = holt__queue_policy(queue);
+  if (!policy || !policy->has_ready_age) return;
+  if (job->since_ms == 0) return;
   uint64_t woken_ms = job->due_ms + HOLT__FAR_MS;
   uint64_t since_ms = woken_ms > job->since_ms ? woken_ms : job->since_ms;
   uint8_t key[9] = {HOLT__BY_READY_AGE};
@@ -249,7 +249,7 @@ void holt__index_record(struct holt_collections *c, struct holt_object *queue, c
     uint64_t letters = holt_queue_letters(queue, job->from);
     if (letters <= 1) holt__origins_note(c, queue, job->from, letters == 1);
   }
-  if (job->state == HOLT_JOB_READY) count_ready_run(queue, job, step);
+  if (job->state == HOLT_JOB_READY) count_ready_age(queue, job, step);
   if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
   if (holt__job_blocks_others(job)) list_blocking(queue, job->number, step);
 }
@@ -269,7 +269,7 @@ void holt__index_error(struct holt_object *queue, const struct holt__job *job, u
 
 void holt__index_failure(const struct holt_collections *c, struct holt_object *queue,
                          const struct holt__job *job, uint64_t revision) {
-  queue->tallies[FAILURES] += !c->is_replaying;
+  queue->tallies[FAILURES] += !holt__queues(c)->is_replaying;
   holt__index_error(queue, job, revision);
 }
 

@@ -7,6 +7,9 @@
 
 #include "collections/collections.h"
 
+/* The plain data model with queues, and without policies. */
+extern const struct holt_data_model holt_jobs_model;
+
 enum holt_job_state {
   HOLT_JOB_READY = 1,
   HOLT_JOB_WAITING, /* for an earlier job of its key */
@@ -123,6 +126,10 @@ struct holt_job_attempt {
 
 /* The last attempts of a job, the oldest first. Returns how many. */
 int holt_job_attempts(const struct holt_job_info *job, struct holt_job_attempt out[HOLT_JOB_HISTORY_MAX]);
+/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` may be NULL. */
+typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
+void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
+
 /* The name of the member or client with this id, "" if it has none; borrowed during one command. All members
  * must give the same name at the same entry. */
 typedef const char *(*holt_name_cb)(void *arg, uint64_t id);
@@ -154,7 +161,7 @@ struct holt_queue_summary {
   uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */
   uint64_t lasting;  /* items of its sides that outlast a clear */
   uint64_t paused_tenants;
-  /* Only in a queue of a workflow: the longest time for which a job has been ready without a break. */
+  /* The longest time for which a job has been ready without a break, if the queue's policy asks for it. */
   uint64_t ready_age_ms;
   bool is_paused;
   bool has_failed; /* and these describe the last failed attempt: */
@@ -175,7 +182,8 @@ uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf fro
 /* How many ready jobs workers may take now as far as their tenants go; a pause or rate of the queue aside. */
 uint64_t holt_queue_available(const struct holt_object *queue);
 /* How many items there are for a command that takes one: those, or for a pop all that are ready. */
-uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf command);
+uint64_t holt_queue_items_for(const struct holt_collections *c, const struct holt_object *queue,
+                              struct holt_buf command);
 
 struct holt_tenant_summary {
   uint64_t counts[HOLT_JOB_STATES], failing;

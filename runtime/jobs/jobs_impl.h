@@ -4,17 +4,20 @@
  *
  *   bytes       record.c, history.c, settings.c, declared.c, rate.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
- *               result.c, store.c, clash.c, name.c, admission.c
- *   life cycle  tombstone.c, state.c, tombstone_reap.c, overdraft.c, reply.c, options.c, park.c, end.c
- *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c, reminder.c
- *   outside     queue.c has the descriptor for collections/; view.c and check.c read */
+ *               result.c, store.c, clash.c, name.c
+ *   life cycle  tombstone.c, state.c, tombstone_reap.c, reply.c, options.c, park.c, end.c
+ *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
+ *   outside     queue.c has the descriptor and the data model; view.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
 #define HOLT_JOBS_JOBS_IMPL_H
 
 #include <string.h>
 
 #include "collections/kind.h"
+#include "jobs/clash.h"
 #include "jobs/jobs.h"
+#include "jobs/policy.h"
+#include "jobs/reply.h"
 
 enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS, HOLT__MORE };                 /* places in sides */
 enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US, HOLT__ID_USE }; /* places in numbers */
@@ -24,7 +27,7 @@ enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued 
 enum { HOLT__FRONT = 0 }; /* The place of the ready jobs that go before all others of their line. */
 enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 21 };
 /* The first byte of the reference of a deadline. The number of a job follows HOLT__DUE_JOB. */
-enum { HOLT__REF_HOLD = 'h', HOLT__REF_ID = 'i', HOLT__DUE_JOB = 'j', HOLT__REF_RESULT = 'k' };
+enum { HOLT__REF_TOMBSTONE = 'h', HOLT__REF_ID = 'i', HOLT__DUE_JOB = 'j', HOLT__REF_RESULT = 'k' };
 
 /* States as bits of a set. A job that has not entered its queue has the state 0. */
 enum {
@@ -34,6 +37,23 @@ enum {
   HOLT__DELAYED = 1 << HOLT_JOB_DELAYED,
   HOLT__LEASED = 1 << HOLT_JOB_LEASED,
 };
+
+/* What all queues of a machine share. */
+struct holt__queues {
+  struct holt_tree origins; /* Which queues hold the dead letters of which: origins.c. */
+  struct holt_tree alarms;  /* Queues by their first time of day: alarm.c. */
+  struct holt_tree limits;  /* Queues by the first limit of such a wait. */
+  bool is_replaying;        /* See holt_collections_set_replaying. */
+  holt_name_cb name_of;
+  holt_dead_cb on_dead;
+  holt_id_clash_cb on_id_clash;
+  holt_lost_reply_cb on_lost_reply;
+  void *name_arg, *dead_arg, *id_clash_arg, *lost_reply_arg;
+};
+
+static inline struct holt__queues *holt__queues(const struct holt_collections *c) {
+  return c->shared[HOLT_KIND_QUEUE];
+}
 
 struct holt__job {
   struct holt_item *record; /* held: as it is stored; texts and body may point into it. NULL: it has none */
@@ -150,8 +170,6 @@ struct holt__id {
 
 /* --- record.c ------------------------------------------------------------------------------------------- */
 
-/* Eight bytes, big-endian: the reverse of holt__position_key. */
-uint64_t holt__position_of(const uint8_t bytes[8]);
 uint8_t holt__rank_of(int64_t priority);
 /* Both borrow from the items, and hold none: `record` and `ready` stay NULL.
  * False: the item is damaged. `records`: sides[HOLT__JOBS]. */
@@ -375,7 +393,7 @@ void holt__result_restored(struct holt_collections *c, struct holt_object *queue
 
 /* --- key.c ---------------------------------------------------------------------------------------------- */
 
-/* The number of the job that may run; HOLT_JOB_NONE: the key has no job, or a hold. */
+/* The number of the job that may run; HOLT_JOB_NONE: the key has no job, or a tombstone. */
 uint64_t holt__key_owner(const struct holt_object *queue, struct holt_buf key);
 /* The number of the next job of this job's key, or HOLT_JOB_NONE. */
 uint64_t holt__key_follower(const struct holt_object *queue, const struct holt__job *job);
@@ -430,7 +448,7 @@ enum holt__move {
   HOLT__MOVE_WAKE,
   HOLT__MOVE_WAKE_AGAIN, /* The delay that followed a lease is over. */
   HOLT__MOVE_PROMOTE,
-  HOLT__MOVE_DEFER, /* The state has no room for its result: see overdraft.c. */
+  HOLT__MOVE_DEFER, /* The state has no room for its result: see `throttle` in policy.h. */
   HOLT__MOVE_RESERVE,
   HOLT__MOVE_EXTEND,
   HOLT__MOVE_GIVE_BACK,
@@ -443,7 +461,7 @@ void holt__job_move(struct holt__run *run, struct holt_object *queue, struct hol
                     enum holt__move name);
 /* Add a new job, after the others of its key. */
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
-/* A job or a hold has left the key: move the next job, if it may run now. */
+/* A job or a tombstone has left the key: move the next job, if it may run now. */
 void holt__job_unblock_next(struct holt__run *run, struct holt_object *queue, struct holt_buf key);
 /* Add the deadline that the job's state needs; remove the one that it has. */
 void holt__job_arm(struct holt_collections *c, struct holt_object *queue, struct holt__job *job);
@@ -451,43 +469,44 @@ void holt__job_disarm(struct holt_collections *c, struct holt_object *queue, str
 /* The invariant of one job, in constant time. Returned: a static text that says what is wrong, or NULL. */
 const char *holt__job_fault(const struct holt_object *queue, const struct holt__job *job);
 
-/* --- tombstone.c, tombstone_reap.c --------------------------------------------------------------------------------- */
+/* --- tombstone.c, tombstone_reap.c ---------------------------------------------------------------------- */
 
-struct holt__hold {
+struct holt__tombstone {
   uint64_t number, fence, until_ms;
   uint64_t revision; /* of the job's last record */
   struct holt_buf key, tenant;
-  struct holt_buf reply, reply_id; /* The queue and id of a reply that waits for the hold, or empty. */
+  struct holt_buf reply, reply_id; /* The queue and id of a reply that waits for the tombstone, or empty. */
 };
 
-enum { HOLT__HOLD_REF_BYTES = 17 };
+enum { HOLT__TOMBSTONE_REF_BYTES = 17 };
 
-/* The key of a hold's item, in `out`. */
-struct holt_buf holt__hold_ref(uint8_t out[HOLT__HOLD_REF_BYTES], uint64_t number, uint64_t fence);
-/* The hold borrows from the item. False: that is NULL, damaged, or something else. */
-bool holt__hold_read(const struct holt_item *item, struct holt__hold *hold);
-/* A job is ended by force. It leaves a hold if it blocks others. */
-void holt__hold_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* These end a hold, if there is one: by its deadline's reference, by its lease, or as unreserve.c names it.
- */
-void holt__hold_end(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
-void holt__hold_release(struct holt__run *run, struct holt_object *queue, uint64_t number, uint64_t fence);
-void holt__hold_unreserve(struct holt__run *run, struct holt_object *queue, uint64_t revision,
-                          uint64_t until_ms);
-/* Each running job leaves a hold. `index` and `records` are those of the queue before it was cleared. */
-void holt__holds_begin(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
-                       const struct holt_tree *records);
-/* The queue is about to be destroyed: its holds, and those of its running jobs, become orphans. */
-void holt__holds_orphan(struct holt__run *run, struct holt_object *queue);
+/* The key of a tombstone's item, in `out`. */
+struct holt_buf holt__tombstone_ref(uint8_t out[HOLT__TOMBSTONE_REF_BYTES], uint64_t number, uint64_t fence);
+/* The tombstone borrows from the item. False: that is NULL, damaged, or something else. */
+bool holt__tombstone_read(const struct holt_item *item, struct holt__tombstone *tombstone);
+/* A job is ended by force. It leaves a tombstone if it blocks others. */
+void holt__tombstone_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* These end a tombstone, if any: by its deadline's reference, by its lease, or as unreserve.c names it. */
+void holt__tombstone_end(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
+void holt__tombstone_release(struct holt__run *run, struct holt_object *queue, uint64_t number,
+                             uint64_t fence);
+void holt__tombstone_unreserve(struct holt__run *run, struct holt_object *queue, uint64_t revision,
+                               uint64_t until_ms);
+/* Each running job leaves a tombstone. `index` and `records` are those of the queue before it was cleared. */
+void holt__tombstones_begin(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
+                            const struct holt_tree *records);
+/* The queue is about to be destroyed: its tombstones, and those of its running jobs, become orphans. */
+void holt__tombstones_orphan(struct holt__run *run, struct holt_object *queue);
 /* The queue is about to get a job: it takes over the orphans of its name. */
-void holt__holds_adopt(struct holt__run *run, struct holt_object *queue);
+void holt__tombstones_adopt(struct holt__run *run, struct holt_object *queue);
 /* These remove orphans of the queue's name, if there are any. */
 void holt__orphan_release(struct holt__run *run, const struct holt_object *queue, struct holt_buf ref);
 void holt__orphans_unreserve(struct holt__run *run, const struct holt_object *queue, uint64_t revision,
                              uint64_t until_ms);
-/* The queue was cleared: put back the holds of `side`, which is what sides[HOLT__MORE] was before. */
-void holt__holds_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side);
-void holt__hold_restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item);
+/* The queue was cleared: put back the tombstones of `side`, which is what sides[HOLT__MORE] was before. */
+void holt__tombstones_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side);
+void holt__tombstone_restored(struct holt_collections *c, struct holt_object *queue,
+                              const struct holt_item *item);
 
 /* --- end.c ---------------------------------------------------------------------------------------------- */
 

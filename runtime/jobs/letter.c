@@ -6,6 +6,11 @@
 #include "jobs/park.h"
 #include "jobs/tenant.h"
 
+void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg) {
+  holt__queues(c)->on_dead = cb;
+  holt__queues(c)->dead_arg = arg;
+}
+
 /* The letter of a job with terms waits so long for the decision of its owner. */
 static const uint64_t HELD_MS = UINT64_C(10) * 365 * 86400 * 1000;
 
@@ -38,9 +43,10 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
   holt__index_error(letters, &letter, run->revision);
   struct holt_job_info told = {
       .number = job->number, .attempts = job->attempts, .id = job->id, .error = job->error};
-  /* A deploy can bring thousands of misfits, so each worker logs only one a minute. */
-  if (run->c->on_dead && !holt__park_is_misfit(run, queue, job))
-    run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);
+  /* Thousands of jobs can be parked at once, so their workers log that, and only once a minute. */
+  const struct holt__queues *queues = holt__queues(run->c);
+  if (queues->on_dead && !holt__park_is_intended(run, queue, job))
+    queues->on_dead(queues->dead_arg, queue->name, letters->name, &told);
   holt__job_end(run, queue, job, (struct holt__end){.how = HOLT__END_FAIL, .error = job->error});
   if (job->from.len == 0) holt__growth_note_letter(run->c, before_bytes);
   return true;

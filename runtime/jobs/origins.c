@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "collections/catalog.h"
-#include "collections/machine.h"
+#include "jobs/jobs_impl.h"
 
 enum { NUMBER_BYTES = 8, KEY_BYTES_MAX = 1 + UINT8_MAX + NUMBER_BYTES };
 
@@ -28,16 +28,16 @@ void holt__origins_note(struct holt_collections *c, const struct holt_object *ho
   struct holt_buf key = key_of(room, from, holder->number);
   struct holt_buf address = holt_buf(&holder, sizeof(struct holt_object *));
   if (is_held)
-    holt_item_drop(holt_tree_put(&c->origins, holt_item_new(key, address, 0)));
+    holt_item_drop(holt_tree_put(&holt__queues(c)->origins, holt_item_new(key, address, 0)));
   else
-    holt_item_drop(holt_tree_remove(&c->origins, key));
+    holt_item_drop(holt_tree_remove(&holt__queues(c)->origins, key));
 }
 
 void holt_queues_holding(struct holt_collections *c, struct holt_buf from, holt_queue_cb cb, void *arg) {
   uint8_t room[KEY_BYTES_MAX];
   struct holt_buf key = key_of(room, from, 0);
   struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, &c->origins, key);
+  holt_cursor_seek(&cursor, &holt__queues(c)->origins, key);
   for (const struct holt_item *item; has_same_origin(item = holt_cursor_next(&cursor), key);) {
     const struct holt_object *holder;
     memcpy(&holder, holt_item_value(item).data, sizeof(struct holt_object *));
@@ -49,14 +49,14 @@ static bool has_letters(const struct holt_collections *c, const struct holt_obje
   uint8_t room[KEY_BYTES_MAX];
   struct holt_buf key = key_of(room, holt_buf_text(queue->name), 0);
   struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, &c->origins, key);
+  holt_cursor_seek(&cursor, &holt__queues(c)->origins, key);
   return has_same_origin(holt_cursor_next(&cursor), key);
 }
 
 /* Report the queues that have dead letters and no jobs. */
 static void report_empty_origins(struct holt_collections *c, holt_queue_cb cb, void *arg) {
   struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, &c->origins, holt_buf(NULL, 0));
+  holt_cursor_seek(&cursor, &holt__queues(c)->origins, holt_buf(NULL, 0));
   const struct holt_item *previous = NULL;
   for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL; previous = item) {
     if (has_same_origin(previous, holt_item_key(item))) continue;

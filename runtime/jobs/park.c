@@ -4,36 +4,33 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "runs/admission.h"
 
-static const char MISFIT[] = "waits for code that fits: "; /* As in lua/holt/workflow/deploy/fit.lua. */
-
-/* In place of a revision, the hold has this mark of the queue with its letter. A copy of the letter in
+/* In place of a revision, the tombstone has this mark of the queue with its letter. A copy of the letter in
  * another queue, which anyone may import, has no power over the key. */
 static uint64_t mark_of(const struct holt_object *letters) {
   return holt_hash_bytes(0, letters->name, strlen(letters->name));
 }
 
-static bool load(const struct holt_object *queue, uint64_t number, struct holt__hold *hold) {
-  uint8_t room[HOLT__HOLD_REF_BYTES];
-  struct holt_buf ref = holt__hold_ref(room, number, HOLT__PARKED_FENCE);
-  return holt__hold_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), hold);
+static bool load(const struct holt_object *queue, uint64_t number, struct holt__tombstone *tombstone) {
+  uint8_t room[HOLT__TOMBSTONE_REF_BYTES];
+  struct holt_buf ref = holt__tombstone_ref(room, number, HOLT__PARKED_FENCE);
+  return holt__tombstone_read(holt_tree_get(&queue->sides[HOLT__MORE], ref), tombstone);
 }
 
 static void release(struct holt__run *run, struct holt_object *queue, uint64_t number) {
-  uint8_t room[HOLT__HOLD_REF_BYTES];
-  holt__hold_end(run, queue, holt__hold_ref(room, number, HOLT__PARKED_FENCE));
+  uint8_t room[HOLT__TOMBSTONE_REF_BYTES];
+  holt__tombstone_end(run, queue, holt__tombstone_ref(room, number, HOLT__PARKED_FENCE));
 }
 
 static void keep_key(struct holt__run *run, struct holt_object *queue, uint64_t number, struct holt_buf key,
                      const struct holt_object *letters) {
   release(run, queue, number); /* An import may have given the number of a parked job to this one. */
-  struct holt__hold hold = {.number = number,
-                            .fence = HOLT__PARKED_FENCE,
-                            .until_ms = holt__job_after(run, HOLT__FAR_MS),
-                            .revision = mark_of(letters),
-                            .key = key};
-  holt__hold_store(run, queue, &hold);
+  struct holt__tombstone tombstone = {.number = number,
+                                      .fence = HOLT__PARKED_FENCE,
+                                      .until_ms = holt__job_after(run, HOLT__FAR_MS),
+                                      .revision = mark_of(letters),
+                                      .key = key};
+  holt__tombstone_store(run, queue, &tombstone);
 }
 
 void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
@@ -42,10 +39,12 @@ void holt__park_begin(struct holt__run *run, struct holt_object *queue, const st
   if (letters && holt__job_is_ordered(job)) keep_key(run, queue, job->number, job->key, letters);
 }
 
-bool holt__park_is_misfit(const struct holt__run *run, const struct holt_object *queue,
-                          const struct holt__job *job) {
-  if (!holt__queue_has_runs(run->c, queue) || job->error.len < strlen(MISFIT)) return false;
-  return memcmp(job->error.data, MISFIT, strlen(MISFIT)) == 0;
+bool holt__park_is_intended(const struct holt__run *run, const struct holt_object *queue,
+                            const struct holt__job *job) {
+  const struct holt__scheduler *scheduler = holt__queue_scheduler(run->c, queue);
+  if (!scheduler) return false;
+  size_t len = strlen(scheduler->parked_error);
+  return job->error.len >= len && memcmp(job->error.data, scheduler->parked_error, len) == 0;
 }
 
 void holt__park_import(struct holt__run *run, const struct holt_object *letters,
@@ -54,37 +53,37 @@ void holt__park_import(struct holt__run *run, const struct holt_object *letters,
   struct holt_buf key = letter->key;
   if (key.len == 0 || key.len > HOLT_JOB_TEXT_MAX || memchr(key.data, 0, key.len)) return;
   struct holt_object *origin = holt__other_queue(run, letters->name, letter->from, NULL);
-  if (!origin || !holt__park_is_misfit(run, origin, letter)) return;
-  /* The right to write another queue must not be enough to block the runs of a workflow. */
+  if (!origin || !holt__park_is_intended(run, origin, letter)) return;
+  /* The right to write another queue must not be enough to block the jobs of this one. */
   if (strncmp(letters->name, origin->name, strlen(origin->name)) != 0) return;
-  if (run->c->batches) holt__holds_adopt(run, origin);
+  if (run->c->batches) holt__tombstones_adopt(run, origin);
   if (holt_queue_first_of_key(origin, key) != HOLT_JOB_NONE) return;
   holt__job_skip_to(run, origin, letter->origin); /* Later jobs of the key must sort behind its number. */
   keep_key(run, origin, letter->origin - 1, key, letters);
 }
 
 bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job) {
-  struct holt__hold hold;
-  return load(queue, job->number, &hold) && holt__is_same(hold.key, job->key);
+  struct holt__tombstone tombstone;
+  return load(queue, job->number, &tombstone) && holt__is_same(tombstone.key, job->key);
 }
 
 void holt__park_end(struct holt__run *run, const struct holt_object *letters,
                     const struct holt__job *letter) {
   HOLT_ASSERT(letter->origin != 0);
   struct holt_object *origin = holt__other_queue(run, letters->name, letter->from, NULL);
-  struct holt__hold hold;
-  if (!origin || !load(origin, letter->origin - 1, &hold)) return;
-  if (hold.revision == mark_of(letters) && holt__is_same(hold.key, letter->key))
-    release(run, origin, hold.number);
+  struct holt__tombstone tombstone;
+  if (!origin || !load(origin, letter->origin - 1, &tombstone)) return;
+  if (tombstone.revision == mark_of(letters) && holt__is_same(tombstone.key, letter->key))
+    release(run, origin, tombstone.number);
 }
 
 static void release_all(struct holt__run *run, struct holt_object *queue, uint64_t mark) {
-  uint8_t room[HOLT__HOLD_REF_BYTES];
-  struct holt_buf first = holt__hold_ref(room, 0, HOLT__PARKED_FENCE);
-  struct holt__hold hold;
-  while (holt__hold_read(holt__seek(&queue->sides[HOLT__MORE], first, first.len - 8), &hold)) {
-    if (hold.revision == mark) release(run, queue, hold.number);
-    first = holt__hold_ref(room, hold.number + 1, HOLT__PARKED_FENCE);
+  uint8_t room[HOLT__TOMBSTONE_REF_BYTES];
+  struct holt_buf first = holt__tombstone_ref(room, 0, HOLT__PARKED_FENCE);
+  struct holt__tombstone tombstone;
+  while (holt__tombstone_read(holt__seek(&queue->sides[HOLT__MORE], first, first.len - 8), &tombstone)) {
+    if (tombstone.revision == mark) release(run, queue, tombstone.number);
+    first = holt__tombstone_ref(room, tombstone.number + 1, HOLT__PARKED_FENCE);
   }
 }
 

@@ -7,15 +7,16 @@
 
 #include "jobs/jobs_impl.h"
 
-/* The key is kept by a hold (tombstone.c) with this fence, which no lease has. */
+/* The key is kept by a tombstone (tombstone.c) with this fence, which no lease has. */
 enum { HOLT__PARKED_FENCE = 0 };
 
 /* A leased job is about to become a dead letter. */
 void holt__park_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
-/* Whether the job is that of a run which waits for code that fits, as its error says. */
-bool holt__park_is_misfit(const struct holt__run *run, const struct holt_object *queue,
-                          const struct holt__job *job);
-/* An import has brought a dead letter. That of a misfit takes its key again, unless a job has the key. */
+/* Whether the job is parked on purpose: its error says so, in the words of the queue's scheduler. */
+bool holt__park_is_intended(const struct holt__run *run, const struct holt_object *queue,
+                            const struct holt__job *job);
+/* An import has brought a dead letter. If it was parked on purpose, it takes its key again, unless a job has
+ * it. */
 void holt__park_import(struct holt__run *run, const struct holt_object *letters,
                        const struct holt__job *letter);
 /* Whether the queue has kept the key for this job, which comes back. */
@@ -26,7 +27,8 @@ void holt__park_end(struct holt__run *run, const struct holt_object *letters, co
 void holt__park_end_all(struct holt__run *run, const struct holt_object *letters);
 
 /* tombstone.c */
-void holt__hold_store(struct holt__run *run, struct holt_object *queue, const struct holt__hold *hold);
+void holt__tombstone_store(struct holt__run *run, struct holt_object *queue,
+                           const struct holt__tombstone *tombstone);
 /* letter.c. Move back the letter of the HOLT_OP_PICK before a reserve with this pace, if the limits let it
  * begin. Returns its ready item, borrowed; or NULL, and then the reserve has its answer. */
 struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_object *queue, uint64_t pace);

@@ -23,11 +23,12 @@ static bool completes(const struct holt__op *op, const struct holt__op *previous
   return adds_job(previous->op) && op->object == previous->object;
 }
 
-void holt_command_produces(struct holt_buf command, bool is_produced[HOLT_COMMAND_OBJECTS_MAX]) {
+void holt_command_produces(const struct holt_data_model *model, struct holt_buf command,
+                           bool is_produced[HOLT_COMMAND_OBJECTS_MAX]) {
   struct holt__command_view view;
   bool has_other_use[HOLT_COMMAND_OBJECTS_MAX] = {false};
   memset(is_produced, 0, HOLT_COMMAND_OBJECTS_MAX * sizeof *is_produced);
-  if (holt__command_view(&view, command) != 0) return;
+  if (holt__command_view(&view, model, command) != 0) return;
   for (uint32_t i = 0; i < view.condition_count; i++) {
     struct holt__condition condition;
     holt__condition_next(&view, &condition);

@@ -6,6 +6,7 @@
 
 /* For each object, in the order of the command: whether it is a queue that the command only adds jobs to.
  * All are false for bytes that are no command. */
-void holt_command_produces(struct holt_buf command, bool is_produced[HOLT_COMMAND_OBJECTS_MAX]);
+void holt_command_produces(const struct holt_data_model *model, struct holt_buf command,
+                           bool is_produced[HOLT_COMMAND_OBJECTS_MAX]);
 
 #endif /* HOLT_JOBS_PRODUCE_H */

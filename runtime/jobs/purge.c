@@ -1,20 +1,19 @@
 /* purge.c - removing all jobs of a queue, by a clear or at the start of an import.
  *
- * Its cost depends on the jobs that run, not on the backlog. Options, pauses and holds outlast it. The
+ * Its cost depends on the jobs that run, not on the backlog. Options, pauses and tombstones outlast it. The
  * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
-#include "runs/suspects.h"
 #include "jobs/park.h"
 
 static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  holt__suspect_add(run->c, HOLT__SUSPECT_QUEUE, holt_buf_text(queue->name), holt_buf(NULL, 0));
+  holt__policy_purged(run->c, queue, holt_buf_text(queue->name));
   holt__park_end_all(run, queue);
   struct holt_tree index = holt_tree_share(&queue->index);
   struct holt_tree records = holt_tree_share(&queue->sides[HOLT__JOBS]);
   struct holt_tree more = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__options_clear_rest(run, queue, op);
-  if (run->is_silent) holt__result_tell(run, queue, HOLT_JOB_NONE); /* Nobody has heard of the clear. */
-  holt__holds_keep(run, queue, &more);
-  holt__holds_begin(run, queue, &index, &records);
+  if (run->is_silent) holt__result_tell(run, queue, HOLT_JOB_NONE); /* No watcher has heard of it. */
+  holt__tombstones_keep(run, queue, &more);
+  holt__tombstones_begin(run, queue, &index, &records);
   holt_tree_bury(&index, &run->c->grave);
   holt_tree_bury(&records, &run->c->grave);
   holt_tree_bury(&more, &run->c->grave);
@@ -28,8 +27,8 @@ static void replace(struct holt__run *run, struct holt_object *queue, const stru
 }
 
 void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record) {
-  struct holt__hold orphan;
-  if (holt__hold_read(record, &orphan)) return; /* Its lease is over. */
+  struct holt__tombstone orphan;
+  if (holt__tombstone_read(record, &orphan)) return; /* Its lease is over. */
   struct holt__job job;
   if (!holt__job_read(record, &job)) return;
   holt__job_end(run, NULL, &job, (struct holt__end){.how = HOLT__END_PURGE, .purged_queue = name});

@@ -1,11 +1,8 @@
 /* queue.c - the descriptor of the kind queue, with push and pop. jobs_impl.h lists the files of jobs. */
 #include <string.h>
 
-#include "collections/queue_kind.h"
-#include "runs/suspects.h"
-#include "runs/admission.h"
+#include "collections/model.h"
 #include "jobs/park.h"
-#include "runs/reminder.h"
 #include "jobs/tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
@@ -97,8 +94,9 @@ static void restored(struct holt_collections *c, struct holt_object *queue, int 
     holt__result_restored(c, queue, item);
     holt__options_restored(c, queue, item);
     holt__tenant_restored(c, queue, item);
-    holt__admission_restored(c, queue, item);
-    holt__hold_restored(c, queue, item);
+    const struct holt__scheduler *scheduler = holt__queue_scheduler(c, queue);
+    if (scheduler) scheduler->restored(c, queue, item);
+    holt__tombstone_restored(c, queue, item);
   }
   holt__index_restored(c, queue, side, item);
 }
@@ -117,25 +115,42 @@ static const struct holt__op_type PUSH = {
     {.name = "push", .op = HOLT_OP_PUSH, .fields = HOLT_HAS_VALUE, .version = 1}, push};
 static const struct holt__op_type POP = {{.name = "pop", .op = HOLT_OP_POP, .version = 1}, pop};
 
-static bool is_hold(const struct holt_item *item) {
-  struct holt__hold hold;
-  return holt__hold_read(item, &hold);
+static bool is_tombstone(const struct holt_item *item) {
+  struct holt__tombstone tombstone;
+  return holt__tombstone_read(item, &tombstone);
 }
 
 static void destroying(struct holt__run *run, struct holt_object *queue) {
-  holt__suspect_add(run->c, HOLT__SUSPECT_QUEUE, holt_buf_text(queue->name), holt_buf(NULL, 0));
+  if (run->c->version >= 5) holt__floor_raise(&run->c->floors, queue->name, queue->tail);
+  holt__policy_purged(run->c, queue, holt_buf_text(queue->name));
   holt__park_end_all(run, queue);
-  holt__holds_orphan(run, queue);
+  holt__tombstones_orphan(run, queue);
 }
 
 static bool has_work(const struct holt_object *queue) {
   return queue->tree.count > 0 || queue->sides[HOLT__JOBS].count > 0;
 }
 
-const struct holt__kind holt_queue_kind = {
-    .name = "queue",
-    .form = HOLT_FORM_ITEMS,
-    .version = 1,
+static bool is_leased(struct holt__run *run, const struct holt_object *queue, struct holt_buf number,
+                      uint64_t fence) {
+  if (!holt__job_is_leased(queue, number, fence)) return false;
+  const struct holt__queue_policy *policy = holt__queue_policy(queue);
+  if (policy && policy->lease_may_overdraw) run->may_overdraw = run->c->version >= 5;
+  if (holt__queue_scheduler(run->c, queue)) {
+    run->leased = queue;
+    run->leased_item = holt_get_u64(number.data);
+  }
+  return true;
+}
+
+static void bury_shared(struct holt_collections *c) {
+  struct holt__queues *queues = holt__queues(c);
+  holt_tree_bury(&queues->origins, &c->grave);
+  holt_tree_bury(&queues->alarms, &c->grave);
+  holt_tree_bury(&queues->limits, &c->grave);
+}
+
+const struct holt__kind holt__queue = {
     .ops = {[HOLT_OP_PUSH] = &PUSH,
             [HOLT_OP_POP] = &POP,
             [HOLT_OP_CLEAR] = &holt__op_clear_queue,
@@ -186,17 +201,21 @@ const struct holt__kind holt_queue_kind = {
                      [HOLT_OP_SNOOZE_WITHIN] = true},
     .has_indexed_side = true,
     .has_waiters = true,
+    .shared_bytes = sizeof(struct holt__queues),
     .estimate = holt__growth_estimate,
-    .is_leased = holt__job_is_leased,
+    .is_leased = is_leased,
     .is_dead = holt__job_is_dead,
     .finalize = holt__purge_finalize,
     .destroying = destroying,
-    .is_orphan = is_hold,
+    .is_orphan = is_tombstone,
     .is_fitting = is_fitting,
     .due = holt__queue_due,
     .restored = restored,
     .emptying = holt__index_emptying,
-    .judge_suspects = holt__reminders_put,
+    .bury_shared = bury_shared,
     .has_work = has_work,
     .weigh = weigh,
 };
+
+const struct holt_data_model holt_jobs_model = {
+    .kinds = {HOLT__PLAIN_KINDS, [HOLT_KIND_QUEUE] = &holt__queue}};

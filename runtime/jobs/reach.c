@@ -33,7 +33,7 @@ void holt_command_reach(struct holt_collections *c, struct holt_buf command,
   struct walk walk = {.each = each, .arg = arg};
   struct holt__command_view view;
   struct holt__condition condition;
-  if (holt__command_view(&view, command) != 0) return;
+  if (holt__command_view(&view, c->model, command) != 0) return;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count && !walk.is_over; i++) {

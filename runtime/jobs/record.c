@@ -52,12 +52,6 @@ static size_t head_bytes_of(uint8_t flags) {
   return flags & IS_REQUEUED ? AT_END : flags & HAS_TIMES ? AT_BEHIND : AT_SINCE;
 }
 
-uint64_t holt__position_of(const uint8_t bytes[8]) {
-  uint64_t value = 0;
-  for (int i = 0; i < 8; i++) value = value << 8 | bytes[i];
-  return value;
-}
-
 uint8_t holt__rank_of(int64_t priority) {
   if (priority > HOLT__PRIORITY_MAX) priority = HOLT__PRIORITY_MAX;
   if (priority < -HOLT__PRIORITY_MAX) priority = -HOLT__PRIORITY_MAX;

@@ -4,9 +4,9 @@
  * and `state`, and with `error` and `result` if there are any.
  *
  * - The state is full: the reply loses a large result, and is pushed all the same. An owner (terms.h) needs
- *   the result in order to end, so it always gets it: the quota has admitted the command (overdraft.c).
+ *   the result in order to end, so it always gets it: the quota has admitted the command (growth.c).
  * - A job with an owner is removed while it runs: the reply has the job's id, and is delayed until the lease
- *   or the hold (tombstone.c) ends. So the owner does not undo what the worker is still doing.
+ *   or the tombstone (tombstone.c) ends. So the owner does not undo what the worker is still doing.
  * - The queue was destroyed, or an import has not brought it: it begins anew.
  * - An object of another kind has taken its name: there is no reply, and the leader logs that. */
 #include "jobs/reply.h"
@@ -79,8 +79,8 @@ void holt__reply_release(struct holt__run *run, const char *queue, struct holt_b
 }
 
 void holt_collections_on_lost_reply(struct holt_collections *c, holt_lost_reply_cb cb, void *arg) {
-  c->on_lost_reply = cb;
-  c->lost_reply_arg = arg;
+  holt__queues(c)->on_lost_reply = cb;
+  holt__queues(c)->lost_reply_arg = arg;
 }
 
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
@@ -90,7 +90,8 @@ void holt__reply_send(struct holt__run *run, const char *queue, const struct hol
   uint8_t digits[HOLT__DIGITS_BYTES];
   result.id = holt__job_worker_id(job, digits);
   if (!replies) {
-    if (run->c->on_lost_reply) run->c->on_lost_reply(run->c->lost_reply_arg, queue, result.id, job->reply);
+    const struct holt__queues *queues = holt__queues(run->c);
+    if (queues->on_lost_reply) queues->on_lost_reply(queues->lost_reply_arg, queue, result.id, job->reply);
     return;
   }
   bool needs_room = run->c->version < 5 || !holt__result_is_small(job, result.value);

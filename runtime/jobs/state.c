@@ -4,13 +4,12 @@
  *             for its key             ^                         ^                 │  ^───────────┘
  *                                     └─────────────────────────┴─give back, fail─┘
  *
- * A job skips the states that do not apply to it. end.c has the ways out of a queue. In a full state,
- * overdraft.c can delay a ready job.
+ * A job skips the states that do not apply to it. end.c has the ways out of a queue. A policy can
+ * delay a ready job.
  *
  * Ready jobs of one priority are in the order of their numbers. From version 4 on, a job that comes again
  * after a failed attempt or a delay is requeued: it goes behind all jobs that are there. Otherwise a few jobs
- * that keep failing would occupy every worker. The runs of a workflow have another order: admission.c. */
-#include "runs/admission.h"
+ * that keep failing would occupy every worker. A scheduler (policy.h) can give another order. */
 #include "jobs/jobs_impl.h"
 
 static const struct move {
@@ -88,7 +87,8 @@ static bool needs_record(const struct holt__job *job) {
 
 static void make_ready(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                        bool requeues) {
-  if (holt__queue_has_runs(run->c, queue) && holt__admission_goes_first(run, job)) {
+  const struct holt__scheduler *scheduler = holt__queue_scheduler(run->c, queue);
+  if (scheduler && scheduler->goes_first(run, job)) {
     job->behind = HOLT__FRONT;
     job->requeued_at = run->revision;
   } else if (requeues && run->c->version >= 4) {
@@ -130,12 +130,12 @@ void holt__job_move(struct holt__run *run, struct holt_object *queue, struct hol
     holt__job_store(run, queue, job);
     holt__job_arm(run->c, queue, job);
   }
-  if (holt__queue_has_runs(run->c, queue)) holt__admission_moved(run, queue, job);
+  holt__policy_observe(run, queue, job, HOLT__JOB_MOVED);
   HOLT_ASSERT(holt__job_fault(queue, job) == NULL);
 }
 
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
-  if (run->c->batches) holt__holds_adopt(run, queue);
+  if (run->c->batches) holt__tombstones_adopt(run, queue);
   holt__job_name(run, queue, job);
   if (holt__job_is_ordered(job)) holt__key_join(run, queue, job);
   holt__index_age(queue, job->since_ms, 1);

@@ -12,7 +12,6 @@
  *
  * Each of these values begins with a deadline, or 0; its key is the reference of that deadline. */
 #include "jobs/tenant.h"
-#include "runs/runs.h"
 
 enum {
   FAILING = 0,    /* the place in `counts` that no state has */
@@ -26,10 +25,10 @@ enum {
   DUE_MS,
   HELD_BACK, /* of its ready jobs, those that may not begin */
   TURN,
-  RANK,                             /* its place in the rotation; TURN 0: it is out */
-  SLOT_US,                          /* rate.c */
-  COUNTS,                           /* of its jobs, by state */
-  HOLDS = COUNTS + HOLT_JOB_STATES, /* See tombstone.c. It is stored only if it is not 0. */
+  RANK,                                  /* its place in the rotation; TURN 0: it is out */
+  SLOT_US,                               /* rate.c */
+  COUNTS,                                /* of its jobs, by state */
+  TOMBSTONES = COUNTS + HOLT_JOB_STATES, /* See tombstone.c. It is stored only if it is not 0. */
   FIELDS
 };
 
@@ -79,7 +78,7 @@ static void load(const struct holt_object *queue, struct holt_buf name, struct t
 
 static void save(struct holt__run *run, struct holt_object *queue, const struct tenant *tenant) {
   uint8_t room[HOLT__TENANT_KEY_MAX], value[8 * FIELDS];
-  size_t len = tenant->fields[HOLDS] != 0 ? sizeof value : sizeof value - 8;
+  size_t len = tenant->fields[TOMBSTONES] != 0 ? sizeof value : sizeof value - 8;
   bool exists = false;
   if (memcmp(tenant->fields, tenant->stored, sizeof tenant->fields) == 0) return;
   for (size_t i = 0; i < FIELDS; i++) {
@@ -103,7 +102,8 @@ static uint64_t available_of(const uint64_t fields[FIELDS]) {
 static void apply_limits(struct tenant *tenant, const struct holt__queue_options *options, bool is_paused,
                          uint64_t now_ms) {
   uint64_t *fields = tenant->fields, rate = options->tenant_rate, workers = options->tenant_workers;
-  uint64_t ready = fields[COUNTS + HOLT_JOB_READY], leased = fields[COUNTS + HOLT_JOB_LEASED] + fields[HOLDS];
+  uint64_t ready = fields[COUNTS + HOLT_JOB_READY];
+  uint64_t leased = fields[COUNTS + HOLT_JOB_LEASED] + fields[TOMBSTONES];
   uint64_t most = is_paused || (workers != 0 && leased >= workers) ? 0 : ready;
   if (workers != 0 && most > 0 && most > workers - leased) most = workers - leased;
   uint64_t idle_ms = holt__rate_idle_ms(fields[SLOT_US], rate), available = rate == 0 ? most : 0, jobs = 0;
@@ -147,7 +147,7 @@ static void settle(struct holt__run *run, struct holt_object *queue, struct tena
     holt__turn_rotate(run, queue, tenant->name, turn_in(stored), false);
     holt__turn_rotate(run, queue, tenant->name, turn, true);
   }
-  if (holt__queue_has_runs(run->c, queue))
+  if (holt__queue_scheduler(run->c, queue))
     holt__turn_note_front(run, queue, tenant->name, turn_in(stored), turn);
   save(run, queue, tenant);
   if (fields[HELD_BACK] < stored[HELD_BACK] && available_of(fields) > available_of(stored)) {
@@ -193,21 +193,21 @@ void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const s
   settle(run, queue, &tenant, &options);
 }
 
-void holt__tenant_count_hold(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
-                             int step) {
+void holt__tenant_count_tombstone(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
+                                  int step) {
   struct holt__queue_options options;
   struct tenant tenant;
   holt__queue_options(queue, &options);
   load(queue, name, &tenant);
-  HOLT_ASSERT(step > 0 || tenant.fields[HOLDS] > 0);
-  tenant.fields[HOLDS] += (uint64_t)step;
+  HOLT_ASSERT(step > 0 || tenant.fields[TOMBSTONES] > 0);
+  tenant.fields[TOMBSTONES] += (uint64_t)step;
   settle(run, queue, &tenant, &options);
 }
 
 uint64_t holt__tenant_growth(const struct holt_object *queue, struct holt_buf tenant, uint64_t item_bytes) {
   uint64_t each = item_bytes + HOLT__TENANT_KEY_HEAD + tenant.len + HOLT__READY_KEY_MAX;
   if (tenant.len == 0) return queue && holt__turn_has_rounds(queue) ? each : 0;
-  return 6 * each + 8 * HOLDS; /* the tenant, its line and turn, the round, the job and a plain one */
+  return 6 * each + 8 * TOMBSTONES; /* the tenant, its line and turn, the round, the job and a plain one */
 }
 
 /* --- New limits ---------------------------------------------------------------------------------------- */
@@ -321,10 +321,11 @@ void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
-uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf command) {
+uint64_t holt_queue_items_for(const struct holt_collections *c, const struct holt_object *queue,
+                              struct holt_buf command) {
   struct holt__command_view view;
   struct holt__op op;
-  if (queue->tallies[HOLT__HELD_BACK] == 0 || holt__command_view(&view, command) != 0 ||
+  if (queue->tallies[HOLT__HELD_BACK] == 0 || holt__command_view(&view, c->model, command) != 0 ||
       view.condition_count > 0 || view.op_count != 1)
     return queue->tree.count;
   holt__ops_begin(&view);

@@ -42,9 +42,9 @@ void holt__turn_note_front(struct holt__run *run, struct holt_object *queue, str
  * for a job that leaves. The job is not in the queue's tree, unless it is ready in both. */
 void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const struct holt_item *before,
                        const struct holt__job *after);
-/* A hold takes a place in the tenant's limit of workers (`step` 1), or frees it (-1). */
-void holt__tenant_count_hold(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
-                             int step);
+/* A tombstone takes a place in the tenant's limit of workers (`step` 1), or frees it (-1). */
+void holt__tenant_count_tombstone(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
+                                  int step);
 /* Whether its pause and limits would let a further job of the tenant begin now. */
 bool holt__tenant_has_room(const struct holt_object *queue, struct holt_buf name, uint64_t now_ms);
 /* The stored limits of tenants have changed. */

@@ -1,4 +1,4 @@
-/* terms.h - a job that has an owner, such as the run of a workflow. From version 5 on.
+/* terms.h - a job that has an owner, which has put it and waits for its end. From version 5 on.
  *
  * The owner gets the job's reply, and may give it attempts and a back-off in place of the queue's. The job's
  * dead letter is delayed until the owner cancels or promotes it. So no retry repeats a job whose owner acts

@@ -15,7 +15,7 @@
  *   't' tenant ready key    -> nothing: a job of the line; its key begins with the rank
  *   'u' rank                -> struct round
  *   'u' rank turn           -> the name of the tenant: the rotation; the turn is big-endian
- *   'b' rank turn           -> the same for the tenants with a job at HOLT__FRONT, in a workflow's queue */
+ *   'b' rank turn           -> the same for the tenants with a job at HOLT__FRONT, if there is a scheduler */
 #include "jobs/tenant.h"
 
 enum { ROUND_KEY_BYTES = 2, TURN_KEY_BYTES = 10, ROUND_BYTES = 24 };

@@ -30,7 +30,7 @@ static void unreserve(struct holt__run *run, struct holt_object *queue, const st
     has_found = true;
     if (run->c->version < 5) break;
   }
-  holt__hold_unreserve(run, queue, op->numbers[0], op->numbers[1]);
+  holt__tombstone_unreserve(run, queue, op->numbers[0], op->numbers[1]);
   run->answer->len = answer_len; /* The operation has one result, however many jobs go back. */
   holt__run_answer(run, has_found, NULL);
 }

@@ -1,8 +1,6 @@
 /* work.c - the operations of producers and workers: put, reserve, ack, nack, extend, progress. */
 #include <string.h>
 
-#include "runs/admission.h"
-#include "runs/overdraft.h"
 #include "jobs/park.h"
 #include "jobs/tenant.h"
 
@@ -85,12 +83,14 @@ static bool fits_answer(const struct holt__run *run, const struct holt_item *rea
 /* The ready item that a reserve gets; or NULL, and then the reserve has its answer. */
 static struct holt_item *choose(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   if (run->prefix.op == HOLT_OP_PICK) return holt__letter_take_picked(run, queue, op->numbers[4]);
-  bool has_runs = holt__queue_has_runs(run->c, queue);
-  if (!has_runs && !holt__overdraft_defer(run, queue)) {
+  const struct holt__queue_policy *policy = holt__queue_policy(queue);
+  const struct holt__scheduler *scheduler = holt__queue_scheduler(run->c, queue);
+  bool has_throttle = policy && !scheduler;
+  if (has_throttle && !policy->throttle(run, queue)) {
     holt__job_answer(run, false, 1); /* The worker asks again after a millisecond. */
     return NULL;
   }
-  struct holt_item *first = has_runs ? holt__admission_next(run->c, queue) : holt__turn_next(queue);
+  struct holt_item *first = scheduler ? scheduler->next(run->c, queue) : holt__turn_next(queue);
   if (first && !fits_answer(run, first)) first = NULL;
   return holt__queue_admits(run, queue, op->numbers[4], first != NULL) ? first : NULL;
 }
@@ -101,7 +101,7 @@ static void reserve_one(struct holt__run *run, struct holt_object *queue, const 
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
-  if (holt__queue_has_runs(run->c, queue)) holt__admission_take(run, queue, &job);
+  holt__policy_observe(run, queue, &job, HOLT__JOB_LEASING);
   job.attempts++;
   job.fence = holt__fence_next(run);
   job.due_ms = holt__job_after(run, op->numbers[0]);
@@ -138,7 +138,7 @@ static bool take_lease(struct holt__run *run, struct holt_object *queue, const s
   holt__run_answer(run, is_leased, NULL);
   if (is_leased) return true;
   holt__job_close(job);
-  if (op->op != HOLT_OP_EXTEND) holt__hold_release(run, queue, op->numbers[0], op->numbers[1]);
+  if (op->op != HOLT_OP_EXTEND) holt__tombstone_release(run, queue, op->numbers[0], op->numbers[1]);
   return false;
 }
 

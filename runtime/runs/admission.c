@@ -35,8 +35,8 @@
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "runs/admission.h"
 
-#include "runs/supply.h"
 #include "jobs/tenant.h"
+#include "runs/supply.h"
 
 enum {
   LIMITED_PERCENT = 25, /* Below this share of the quota no run needs a permit. */
@@ -50,6 +50,9 @@ enum {
   COUNTED_MAX = 32, /* The supply counts so many begun runs. */
   PERMIT_KEY_BYTES = 9,
   DOUBLINGS_MAX = 25, /* So many doublings of a second give a year. */
+  /* The first bytes of keys. The key of a permit is also the reference of its deadline. */
+  PERMIT = 'a',
+  FINISHING = 'F',
   WOKEN = 'W',
   GRANTED = 'G',
   CHILDREN = 'C',
@@ -102,11 +105,11 @@ static struct holt_buf permit_key(uint8_t out[PERMIT_KEY_BYTES], uint8_t kind, u
 
 bool holt__admission_is_finishing(const struct holt_object *queue, uint64_t number) {
   uint8_t room[PERMIT_KEY_BYTES];
-  return load(queue, permit_key(room, HOLT__REF_FINISHING, number)) != 0;
+  return load(queue, permit_key(room, FINISHING, number)) != 0;
 }
 
 bool holt__admission_has_finishing(const struct holt_object *queue) {
-  return load(queue, holt_buf(&(uint8_t){HOLT__REF_FINISHING}, 1)) != 0;
+  return load(queue, holt_buf(&(uint8_t){FINISHING}, 1)) != 0;
 }
 
 static void count_taken(struct holt__run *run, struct holt_object *queue, uint8_t kind, int step) {
@@ -128,7 +131,7 @@ static uint64_t all_permits(const struct holt_collections *c, const struct holt_
 static uint64_t free_permits(const struct holt_collections *c, const struct holt_object *queue) {
   uint64_t permits = all_permits(c, queue);
   if (permits == UNLIMITED) return UNLIMITED;
-  uint64_t taken = load(queue, holt_buf(&(uint8_t){HOLT__REF_PERMIT}, 1));
+  uint64_t taken = load(queue, holt_buf(&(uint8_t){PERMIT}, 1));
   return permits > taken ? permits - taken : 0;
 }
 
@@ -147,7 +150,7 @@ static uint64_t free_leases(const struct holt_collections *c, const struct holt_
   uint64_t fitting = left_of(middle + c->quota.max_bytes / HALF_RESERVE_SHARE, c->bytes) / RUN_BYTES;
   uint64_t leases = left_of(FEW + fitting, queue->tallies[HOLT_JOB_LEASED]);
   if (!is_in_reserve(c)) return leases;
-  uint64_t taken = load(queue, holt_buf(&(uint8_t){HOLT__REF_FINISHING}, 1));
+  uint64_t taken = load(queue, holt_buf(&(uint8_t){FINISHING}, 1));
   uint64_t permits = left_of(fitting + (c->bytes > middle ? 1 : 2), taken);
   return permits < leases ? permits : leases;
 }
@@ -161,7 +164,7 @@ static void take(struct holt__run *run, struct holt_object *queue, uint8_t kind,
   store(run, queue, key, until_ms);
   holt__due_add(run->c, queue, until_ms, key);
   count_taken(run, queue, kind, 1);
-  if (kind != HOLT__REF_FINISHING) return;
+  if (kind != FINISHING) return;
   store(run, queue, permit_key(room, GRANTED, number), until_ms);
   store(run, queue, permit_key(room, CHILDREN, ~number), NO_CHILD);
 }
@@ -187,12 +190,12 @@ static uint64_t patience_ms(const struct holt_collections *c, const struct holt_
   return ((UINT64_C(1) << doublings) - 1) * 1000;
 }
 
-void holt__admission_take(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+/* A ready job is about to be leased. It takes a permit if it needs one. */
+static void leasing(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   if (has_begun(job) || is_overdrawn(run->c)) {
-    if (is_in_reserve(run->c)) take(run, queue, HOLT__REF_FINISHING, job->number, FINISHING_MS);
+    if (is_in_reserve(run->c)) take(run, queue, FINISHING, job->number, FINISHING_MS);
   } else if (all_permits(run->c, queue) != UNLIMITED) {
-    take(run, queue, HOLT__REF_PERMIT, job->number,
-         is_above(run->c, NEAR_PERCENT) ? NEAR_PERMIT_MS : PERMIT_MS);
+    take(run, queue, PERMIT, job->number, is_above(run->c, NEAR_PERCENT) ? NEAR_PERMIT_MS : PERMIT_MS);
   }
 }
 
@@ -208,8 +211,8 @@ static void wake_workers(struct holt__run *run, struct holt_object *queue) {
   holt__run_tell(run, queue, HOLT_CHANGE_INSERT, NULL, NULL);
 }
 
-void holt__admission_release(struct holt__run *run, struct holt_object *queue, uint8_t kind,
-                             uint64_t number) {
+/* Free the permit of a job, if it has one. */
+static void release(struct holt__run *run, struct holt_object *queue, uint8_t kind, uint64_t number) {
   uint8_t room[PERMIT_KEY_BYTES];
   struct holt_buf key = permit_key(room, kind, number);
   uint64_t until_ms = load(queue, key);
@@ -217,7 +220,7 @@ void holt__admission_release(struct holt__run *run, struct holt_object *queue, u
   holt__due_remove(run->c, queue, until_ms, key);
   store(run, queue, key, 0);
   count_taken(run, queue, kind, -1);
-  if (kind == HOLT__REF_FINISHING) {
+  if (kind == FINISHING) {
     note_woken(run, queue, number, false);
     store(run, queue, permit_key(room, GRANTED, number), 0);
     store(run, queue, permit_key(room, CHILDREN, ~number), 0);
@@ -225,9 +228,9 @@ void holt__admission_release(struct holt__run *run, struct holt_object *queue, u
   wake_workers(run, queue);
 }
 
-void holt__admission_ended(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  holt__admission_release(run, queue, HOLT__REF_PERMIT, job->number);
-  holt__admission_release(run, queue, HOLT__REF_FINISHING, job->number);
+static void left(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  release(run, queue, PERMIT, job->number);
+  release(run, queue, FINISHING, job->number);
   note_overdraft(run, queue);
   if (job->state == HOLT_JOB_LEASED && is_above(run->c, NEAR_PERCENT)) wake_workers(run, queue);
 }
@@ -242,10 +245,10 @@ static bool goes_on(const struct holt__job *job, uint64_t until_ms) {
 }
 
 static void note_child(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (!run->is_of_workflow || run->run_queue != queue) return;
+  if (run->leased != queue) return;
   if (has_begun(job) || job->number + 1 != queue->tail) return;
   uint8_t room[PERMIT_KEY_BYTES];
-  struct holt_buf key = permit_key(room, CHILDREN, ~run->run_number);
+  struct holt_buf key = permit_key(room, CHILDREN, ~run->leased_item);
   if (load(queue, key) == NO_CHILD) store(run, queue, key, job->number);
 }
 
@@ -258,17 +261,17 @@ static uint64_t permit_end_ms(const struct holt_collections *c, const struct hol
   return usual_ms > patient_ms && goes_on(job, usual_ms) ? usual_ms : patient_ms;
 }
 
-void holt__admission_moved(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+static void moved(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   uint8_t room[PERMIT_KEY_BYTES];
   if (job->state == HOLT_JOB_DELAYED && is_above(run->c, NEAR_PERCENT)) wake_workers(run, queue);
   note_child(run, queue, job);
-  struct holt_buf key = permit_key(room, HOLT__REF_FINISHING, job->number);
+  struct holt_buf key = permit_key(room, FINISHING, job->number);
   uint64_t until_ms = load(queue, key);
   if (until_ms == 0) return;
   note_overdraft(run, queue);
   uint64_t end_ms = permit_end_ms(run->c, queue, job);
   if (end_ms <= run->c->now_ms) {
-    holt__admission_release(run, queue, HOLT__REF_FINISHING, job->number);
+    release(run, queue, FINISHING, job->number);
     return;
   }
   note_woken(run, queue, job->number, job->state == HOLT_JOB_READY);
@@ -278,20 +281,39 @@ void holt__admission_moved(struct holt__run *run, struct holt_object *queue, con
   holt__due_add(run->c, queue, end_ms, key);
 }
 
-void holt__admission_restored(struct holt_collections *c, struct holt_object *queue,
-                              const struct holt_item *item) {
+static void observe(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                    enum holt__job_event event) {
+  switch (event) {
+  case HOLT__JOB_LEASING:
+    leasing(run, queue, job);
+    break;
+  case HOLT__JOB_MOVED:
+    moved(run, queue, job);
+    break;
+  case HOLT__JOB_LEFT:
+    left(run, queue, job);
+    break;
+  }
+}
+
+static void due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
+  HOLT_ASSERT(ref.data[0] == PERMIT || ref.data[0] == FINISHING);
+  release(run, queue, ref.data[0], holt__position_of(ref.data + 1));
+}
+
+static void restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item) {
   if (item->key_len != PERMIT_KEY_BYTES || item->value_len != 8) return;
-  if (item->bytes[0] != HOLT__REF_PERMIT && item->bytes[0] != HOLT__REF_FINISHING) return;
+  if (item->bytes[0] != PERMIT && item->bytes[0] != FINISHING) return;
   holt__due_add(c, queue, holt_get_u64(holt_item_value(item).data), holt_item_key(item));
 }
 
 /* --- The next run -------------------------------------------------------------------------------------- */
 
-bool holt__admission_goes_first(const struct holt__run *run, const struct holt__job *job) {
+static bool goes_first(const struct holt__run *run, const struct holt__job *job) {
   if (job->attempts > 0) return is_above(run->c, NEAR_PERCENT);
   bool was_ready = job->record && job->since_ms != 0; /* This also tells a waiting run that was imported. */
   if (was_ready || has_begun(job)) return true;
-  bool is_child = run->is_of_workflow && !job->record;
+  bool is_child = run->leased && !job->record;
   return is_child && is_above(run->c, LIMITED_PERCENT);
 }
 
@@ -342,12 +364,27 @@ static struct holt_item *next_woken(const struct holt_collections *c, const stru
   return is_overdrawn(c) ? next_child(c, queue) : NULL;
 }
 
-struct holt_item *holt__admission_next(const struct holt_collections *c, const struct holt_object *queue) {
+static struct holt_item *next_run(const struct holt_collections *c, const struct holt_object *queue) {
   struct holt_item *woken = is_above(c, NEAR_PERCENT) ? next_woken(c, queue) : NULL;
   if (woken || free_leases(c, queue) == 0) return woken;
   struct holt_item *next = holt__turn_next(queue);
   if (!next || free_permits(c, queue) > 0) return next;
   return is_begun_item(queue, next) ? next : holt__turn_next_front(queue);
+}
+
+const struct holt__scheduler holt__admission_scheduler = {
+    .goes_first = goes_first,
+    .next = next_run,
+    .observe = observe,
+    .due = due,
+    .restored = restored,
+    .parked_error = "waits for code that fits: ", /* As in lua/holt/workflow/deploy/fit.lua. */
+};
+
+/* --- The supply ----------------------------------------------------------------------------------------- */
+
+static bool has_runs(const struct holt_collections *c, const struct holt_object *object) {
+  return object->kind == HOLT_KIND_QUEUE && holt__queue_scheduler(c, object) == &holt__admission_scheduler;
 }
 
 /* A lower bound of the jobs that workers can take without a permit. */
@@ -364,28 +401,28 @@ static uint64_t count_front(const struct holt_object *queue) {
 }
 
 bool holt_queue_holds_new_runs(const struct holt_collections *c, const struct holt_object *queue) {
-  return holt__queue_has_runs(c, queue) && free_permits(c, queue) == 0;
+  return has_runs(c, queue) && free_permits(c, queue) == 0;
 }
 
 bool holt_queue_holds_begun_runs(const struct holt_collections *c, const struct holt_object *queue) {
-  return holt__queue_has_runs(c, queue) && free_leases(c, queue) == 0;
+  return has_runs(c, queue) && free_leases(c, queue) == 0;
 }
 
 uint64_t holt_queue_fan_out_max(const struct holt_collections *c, const struct holt_object *queue) {
-  if (!holt__queue_has_runs(c, queue) || !is_above(c, LIMITED_PERCENT)) return 0;
+  if (!has_runs(c, queue) || !is_above(c, LIMITED_PERCENT)) return 0;
   uint64_t limit = reserve_middle(c);
   return c->bytes < limit ? 1 + (limit - c->bytes) / RUN_BYTES : 1;
 }
 
 uint64_t holt_queue_supply(const struct holt_collections *c, const struct holt_object *queue) {
   uint64_t available = holt_queue_available(queue);
-  if (!holt__queue_has_runs(c, queue)) return available;
+  if (!has_runs(c, queue)) return available;
   uint64_t leases = free_leases(c, queue);
   if (leases == 0) return next_woken(c, queue) ? 1 : 0;
   if (leases < available) available = leases;
   uint64_t permits = free_permits(c, queue);
   if (permits >= available) return available;
-  if (!holt__admission_next(c, queue)) return 0;
+  if (!next_run(c, queue)) return 0;
   uint64_t supply = permits + count_front(queue);
   if (supply == 0) return 1;
   return supply < available ? supply : available;

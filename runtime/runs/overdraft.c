@@ -11,8 +11,8 @@
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "runs/overdraft.h"
 
-#include "runs/admission.h"
 #include "jobs/tenant.h"
+#include "runs/admission.h"
 
 enum {
   NAME_BYTES = 256,
@@ -58,7 +58,6 @@ static bool yields(struct holt_collections *c, const struct holt__job *job) {
 }
 
 uint64_t holt__overdraft_limit(struct holt_collections *c, const struct holt__job *job) {
-  if (c->quota.max_bytes == 0) return UINT64_MAX;
   uint64_t ceiling = holt__quota_ceiling(c);
   return yields(c, job) ? ceiling - (ceiling - c->quota.max_bytes) / 4 : ceiling;
 }

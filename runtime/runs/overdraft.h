@@ -4,7 +4,7 @@
 
 #include "jobs/jobs_impl.h"
 
-/* The size of the state up to which a large result of this job of a run is accepted. */
+/* The size of a state with a quota up to which a large result of this job of a run is accepted. */
 uint64_t holt__overdraft_limit(struct holt_collections *c, const struct holt__job *job);
 /* Before a reserve: delay the next ready jobs whose results would take the room of finishing runs.
  * False: more such jobs follow than one command may move. */

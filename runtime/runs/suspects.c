@@ -1,12 +1,13 @@
-/* suspects.c - see suspects.h. A key of the tree is the suspicion, the object's name, a zero and the id. */
+/* suspects.c - see suspects.h. They are the keys of the machine's tree `deferred`: the suspicion, the
+ * object's name, a zero and the id. */
 #include "runs/suspects.h"
 
 #include <string.h>
 
 #include "collections/catalog.h"
-#include "runs/trimming.h"
+#include "runs/names.h"
 
-static const char PREFIX[] = "workflow.", OPEN[] = "open:";
+static const char PREFIX[] = HOLT__WORKFLOW_PREFIX, OPEN[] = "open:";
 
 static bool is_of_workflow(struct holt_buf name) {
   size_t at = strlen(PREFIX);
@@ -15,8 +16,8 @@ static bool is_of_workflow(struct holt_buf name) {
   return memchr(name.data + at, '.', name.len - at) != NULL;
 }
 
-void holt__suspect_add(struct holt_collections *c, enum holt__suspicion why, struct holt_buf name,
-                       struct holt_buf id) {
+static void add(struct holt_collections *c, enum holt__suspicion why, struct holt_buf name,
+                struct holt_buf id) {
   if (c->version < 5 || !is_of_workflow(name)) return;
   struct holt_writer key = {0};
   holt_write_u8(&key, (uint8_t)why);
@@ -24,27 +25,46 @@ void holt__suspect_add(struct holt_collections *c, enum holt__suspicion why, str
   holt_write_u8(&key, 0);
   if (id.len > 0) holt_write_bytes(&key, id.data, id.len);
   struct holt_item *item = holt_item_new(holt_buf(key.data, key.len), holt_buf(NULL, 0), 0);
-  holt_item_drop(holt_tree_put(&c->suspects, item));
+  holt_item_drop(holt_tree_put(&c->deferred, item));
   holt_writer_free(&key);
 }
 
-void holt__suspect_key(struct holt_collections *c, const struct holt_object *object, struct holt_buf key) {
+void holt__suspect_key(struct holt_collections *c, const struct holt_object *map, struct holt_buf key) {
   if (key.len <= strlen(OPEN) || key.data[key.len - 1] != 0) return;
-  if (memcmp(key.data, OPEN, strlen(OPEN)) != 0 || !holt__workflow_owns(object, ".runs")) return;
+  if (memcmp(key.data, OPEN, strlen(OPEN)) != 0) return;
   if (memchr(key.data, 0, key.len - 1)) return; /* The key of a page of w:each ends in a zero too. */
-  holt__suspect_add(c, HOLT__SUSPECT_HEAD, holt_buf_text(object->name), holt_buf(NULL, 0));
+  add(c, HOLT__SUSPECT_HEAD, holt_buf_text(map->name), holt_buf(NULL, 0));
+}
+
+/* A run of a workflow may depend on the job. Workers simply acknowledge timers, orders and reminders. */
+void holt__suspect_job(struct holt_collections *c, const struct holt_object *queue,
+                       const struct holt__job *job, bool is_ack) {
+  if (job->from.len > 0) {
+    add(c, HOLT__SUSPECT_JOB, job->from, job->id);
+    return;
+  }
+  if (holt__workflow_owns(queue, ".replies")) {
+    if (is_ack && !holt__is_reply(job->body)) return;
+  } else if (!holt__workflow_owns(queue, ".jobs")) {
+    return;
+  }
+  add(c, HOLT__SUSPECT_JOB, holt_buf_text(queue->name), job->id);
+}
+
+void holt__suspect_queue(struct holt_collections *c, struct holt_buf name) {
+  add(c, HOLT__SUSPECT_QUEUE, name, holt_buf(NULL, 0));
 }
 
 void holt__suspect_all(struct holt_collections *c) {
   const struct holt_object *map = NULL;
   while ((map = holt_catalog_next(c, HOLT_KIND_MAP, PREFIX, map)) != NULL)
-    holt__suspect_add(c, HOLT__SUSPECT_UPGRADE, holt_buf_text(map->name), holt_buf(NULL, 0));
+    add(c, HOLT__SUSPECT_UPGRADE, holt_buf_text(map->name), holt_buf(NULL, 0));
 }
 
 bool holt__suspect_take(struct holt_collections *c, struct holt__suspect *out) {
-  const struct holt_item *first = holt_tree_first(&c->suspects);
+  const struct holt_item *first = holt_tree_first(&c->deferred);
   if (!first) return false;
-  out->item = holt_tree_remove(&c->suspects, holt_item_key(first));
+  out->item = holt_tree_remove(&c->deferred, holt_item_key(first));
   const char *name = (const char *)out->item->bytes + 1;
   size_t id_at = strlen(name) + 2;
   out->why = (enum holt__suspicion)out->item->bytes[0];

@@ -1,11 +1,11 @@
 /* suspects.h - the changes of one command that may have left a run of a workflow without its job or reply.
  *
  * A later operation of the command may make up for such a change. So it is only noted here, and
- * runs/reminder.c judges it after the command. No suspect outlasts its entry of the log. */
+ * reminder.c judges it after the command. No suspect outlasts its entry of the log. */
 #ifndef HOLT_RUNS_SUSPECTS_H
 #define HOLT_RUNS_SUSPECTS_H
 
-#include "collections/machine.h"
+#include "jobs/jobs_impl.h"
 
 enum holt__suspicion {
   HOLT__SUSPECT_JOB,     /* A job or its dead letter has ended. */
@@ -22,11 +22,14 @@ struct holt__suspect {
   struct holt_buf id;
 };
 
-/* It ignores an object of no workflow, and does nothing before version 5. `name` and `id` are copied. */
-void holt__suspect_add(struct holt_collections *c, enum holt__suspicion why, struct holt_buf name,
-                       struct holt_buf id);
-/* A key is new in the tree of an object. */
-void holt__suspect_key(struct holt_collections *c, const struct holt_object *object, struct holt_buf key);
+/* These ignore what concerns no workflow, and do nothing before version 5. Their arguments are borrowed. */
+
+/* A key is new in the map of a workflow's runs. */
+void holt__suspect_key(struct holt_collections *c, const struct holt_object *map, struct holt_buf key);
+/* The functions `ended` and `purged` of jobs/policy.h. */
+void holt__suspect_job(struct holt_collections *c, const struct holt_object *queue,
+                       const struct holt__job *job, bool is_ack);
+void holt__suspect_queue(struct holt_collections *c, struct holt_buf name);
 /* Suspect every workflow, at the upgrade to version 5. */
 void holt__suspect_all(struct holt_collections *c);
 /* Remove one suspect. False: there is none. */

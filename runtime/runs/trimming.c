@@ -10,23 +10,11 @@
 #include <string.h>
 
 #include "collections/catalog.h"
-#include "runs/ended_run.h"
 #include "collections/estimate.h"
+#include "runs/ended_run.h"
+#include "runs/names.h"
 
-enum {
-  TRIM_PERCENT = 70, /* It is below the level of the alert, so ended runs alone rarely raise that. */
-  PIECE = 256,       /* So many runs are trimmed with one entry of the log. */
-  REVISION_BYTES = 8,
-};
-
-static const char PREFIX[] = "workflow.";
-
-bool holt__workflow_name_ends(const char *name, const char *suffix) {
-  if (strncmp(name, PREFIX, strlen(PREFIX)) != 0) return false;
-  const char *own = name + strlen(PREFIX);
-  const char *dot = memchr(own, '.', strlen(own));
-  return dot && strcmp(dot, suffix) == 0;
-}
+enum { REVISION_BYTES = 8 };
 
 /* --- The index ----------------------------------------------------------------------------------------- */
 
@@ -35,7 +23,6 @@ static bool begins_with(struct holt_buf key, const char *prefix) {
 }
 
 static const struct holt_item *find_ended(const struct holt_object *map, struct holt_buf key) {
-  if (!holt__workflow_owns(map, ".runs")) return NULL;
   if (!begins_with(key, "done:") && !begins_with(key, "failed:")) return NULL;
   return holt_tree_get(&map->tree, key);
 }
@@ -58,7 +45,7 @@ void holt__ended_add(struct holt_collections *c, struct holt_object *map, struct
   const struct holt_item *entry = find_ended(map, key);
   if (!entry || !holt__ended_run_is_whole(holt_item_value(entry))) return;
   set_listed(c, map, entry, true);
-  c->may_have_ended_runs = true;
+  c->may_compact = true;
 }
 
 void holt__ended_remove(struct holt_collections *c, struct holt_object *map, struct holt_buf key) {
@@ -68,16 +55,11 @@ void holt__ended_remove(struct holt_collections *c, struct holt_object *map, str
 
 /* --- Trimming ------------------------------------------------------------------------------------------ */
 
-bool holt__ended_need_trim(const struct holt_collections *c) {
-  if (!c->may_have_ended_runs || c->version < 5) return false;
-  return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes / 100 * TRIM_PERCENT;
-}
-
 /* The map that has the oldest listed run, or NULL. */
 static struct holt_object *find_oldest(struct holt_collections *c) {
   struct holt_object *map = NULL, *found = NULL;
   const struct holt_item *oldest = NULL;
-  while ((map = holt_catalog_next(c, HOLT_KIND_MAP, PREFIX, map)) != NULL) {
+  while ((map = holt_catalog_next(c, HOLT_KIND_MAP, HOLT__WORKFLOW_PREFIX, map)) != NULL) {
     const struct holt_item *first = holt_tree_first(&map->index);
     if (!first) continue;
     if (oldest && memcmp(first->bytes, oldest->bytes, REVISION_BYTES) >= 0) continue;
@@ -100,15 +82,8 @@ static void trim_first(struct holt__run *run, struct holt_object *map) {
   holt_writer_free(&value);
 }
 
-uint32_t holt__ended_trim(struct holt_collections *c, uint64_t revision) {
-  uint32_t count = 0;
-  for (; count < PIECE && holt__ended_need_trim(c); count++) {
-    struct holt_object *map = find_oldest(c);
-    if (!map) {
-      c->may_have_ended_runs = false;
-      break;
-    }
-    trim_first(&(struct holt__run){.c = c, .revision = revision}, map);
-  }
-  return count;
+bool holt__ended_trim(struct holt__run *run) {
+  struct holt_object *map = find_oldest(run->c);
+  if (map) trim_first(run, map);
+  return map != NULL;
 }

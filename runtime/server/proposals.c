@@ -170,7 +170,7 @@ static bool check_name(void *arg, struct holt_buf name) {
 static int check_version(struct holt_cluster *cluster, struct holt_buf command, struct holt_err *err) {
   enum { FIRST_CHECKED = 6 };
   if (holt_collections_version(holt_cluster_collections(cluster)) == HOLT_COLLECTIONS_VERSION) return 0;
-  uint8_t version = holt_command_version(command);
+  uint8_t version = holt_command_version(HOLT_CLUSTER_MODEL, command);
   return version < FIRST_CHECKED ? 0 : holt_cluster_knows(cluster, version, err);
 }
 
@@ -178,7 +178,7 @@ static int check_command(struct check *check, struct holt_buf command) {
   struct holt__connection *conn = check->conn;
   int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, &check->err);
   if (rc != 0) return rc;
-  if (holt_command_names(command, check_name, check) != 0)
+  if (holt_command_names(HOLT_CLUSTER_MODEL, command, check_name, check) != 0)
     return holt_err_set(&check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
   if (check->err.code != 0) return check->err.code;
   return check_version(conn->server->end.cluster, command, &check->err);

@@ -2,7 +2,10 @@
 -- A folder uses what it includes, and the folders whose functions it calls: a header may bring those in for it.
 -- Inside the folders of ONE_WAY, the files use each other's functions without a cycle, and so do their subfolders.
 
-local ONE_WAY = { graph = true, events = true, calls = true, cluster = true, clients = true, server = true, jobs = true }
+local ONE_WAY = {
+  graph = true, events = true, calls = true, cluster = true, clients = true, server = true,
+  collections = true, jobs = true, runs = true,
+}
 local MODULE = "^runtime/[^/]+/[^/]+" -- a file or a subfolder of a folder
 
 local LIBRARIES = { -- header: the word that stands for it in the table

@@ -70,7 +70,7 @@ static void submit(struct task *task) {
   struct holt_command command;
   uint64_t now_ns = nanoseconds(CLOCK_MONOTONIC);
   uint64_t left_ms = me.ends_ns > now_ns ? (me.ends_ns - now_ns) / 1000000 : 1;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t map =
       holt_command_object(&command, HOLT_KIND_MAP, task->is_filling ? "ends" : "stays", holt_buf_text("o"));
   if (task->is_filling)

@@ -97,7 +97,7 @@ static void submit(struct task *task) {
   struct holt_writer out = {0};
   struct holt_command command;
   if (task->is_filling && p->filled >= p->entries) return;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t map = holt_command_object(&command, HOLT_KIND_MAP, "m", holt_buf_text("o"));
   if (task->is_filling) {
     for (int i = 0; i < BATCH && p->filled < p->entries; i++)

@@ -3,6 +3,7 @@
  * restores, with the same deadlines, and whose queues keep their invariants. */
 #include "base/assert.h"
 #include "jobs/jobs.h"
+#include "runs/runs.h"
 
 static bool on_name(void *arg, struct holt_buf name) {
   const struct holt_buf *command = arg;
@@ -18,7 +19,7 @@ static void check_queues(struct holt_collections *c) {
 }
 
 static void apply(struct holt_buf command) {
-  struct holt_collections *c = holt_collections_new(), *copy;
+  struct holt_collections *c = holt_collections_new(&holt_runs_model), *copy;
   struct holt_writer answer = {0};
   holt_collections_set_version(c, HOLT_COLLECTIONS_VERSION);
   for (uint64_t revision = 1; revision <= 2; revision++) {
@@ -27,7 +28,7 @@ static void apply(struct holt_buf command) {
     check_queues(c);
   }
   struct holt_frozen *frozen = holt_collections_freeze(c);
-  struct holt_restore *restore = holt_restore_new();
+  struct holt_restore *restore = holt_restore_new(&holt_runs_model);
   uint8_t piece[256];
   for (size_t len; (len = holt_frozen_read(frozen, piece, sizeof piece)) > 0;)
     HOLT_ASSERT(holt_restore_feed(restore, holt_buf(piece, len)) == 0);
@@ -47,7 +48,7 @@ static void apply(struct holt_buf command) {
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct holt_buf command = holt_buf(data, size);
-  (void)holt_command_names(command, on_name, &command);
+  (void)holt_command_names(&holt_runs_model, command, on_name, &command);
   apply(command);
   return 0;
 }

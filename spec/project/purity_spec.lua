@@ -56,11 +56,13 @@ describe("purity", function()
 
   it("of graph/: nothing but base/, wire/ and memory", function() assert.same({}, strangers("graph", { "base", "wire" })) end)
 
-  it("of collections/: nothing but base/, memory, and the descriptor of queues", function()
-    assert.same({ "holt_queue_kind" }, strangers("collections", { "base" }))
-  end)
+  it("of collections/: nothing but base/ and memory", function() assert.same({}, strangers("collections", { "base" })) end)
 
   it("of jobs/: nothing but base/, collections/ and memory", function() assert.same({}, strangers("jobs", { "base", "collections" })) end)
+
+  it("of runs/: nothing but base/, collections/, jobs/ and memory", function()
+    assert.same({}, strangers("runs", { "base", "collections", "jobs" }))
+  end)
 
   it("would be noticed missing: env/ calls names that are not allowed", function()
     local found = table.concat(strangers("env", { "base" }), " ")

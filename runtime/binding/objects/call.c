@@ -355,7 +355,7 @@ void holt__submit_op(const struct lua_object *object, struct holt_cluster_reques
                      const struct holt_op_args *args, uint64_t timeout_ms) {
   struct holt_writer bytes = {0}; /* Lua may be in the middle of the node's command */
   struct holt_command command;
-  holt_command_begin(&command, &bytes, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &bytes, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op_args(&command, number, op, args);
   holt_command_end(&command);

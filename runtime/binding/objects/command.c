@@ -62,7 +62,7 @@ static int write_ops(lua_State *L, struct holt_command *command, uint8_t *versio
     const struct lua_object *object = holt__check_object(L, -1);
     lua_pop(L, 1);
     const struct holt_op_shape *shape =
-        op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
+        op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
     if (shape == NULL) return holt_err_set(err, HOLT_EINVAL, "not an operation of this kind");
     if (shape->version > *version) *version = shape->version;
     if (holt_kind_version(object->kind) > *version) *version = holt_kind_version(object->kind);
@@ -101,7 +101,7 @@ static int l_command(lua_State *L) {
   if (check_keys(L, 5, only, &err) != 0 || check_keys(L, 6, only, &err) != 0) return holt_lua_fail(L, &err);
   struct holt_command command;
   node->command.len = 0;
-  holt_command_begin(&command, &node->command, is_silent);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, is_silent);
   for (lua_Integer i = 1; i <= boxes; i++) {
     lua_rawgeti(L, 4, i);
     struct lua_object *object = holt__check_object(L, -1);

@@ -106,7 +106,7 @@ void holt__draft_read(struct draft *draft, uint8_t object, struct holt_buf key, 
 struct draft_op *holt__draft_operate(struct draft *draft, uint8_t object, uint8_t op) {
   HOLT_ASSERT(object < draft->object_count);
   struct draft_object *target = &draft->objects[object];
-  const struct holt_op_shape *shape = holt_op_shape(target->handle->kind, op);
+  const struct holt_op_shape *shape = holt_op_shape(HOLT_CLUSTER_MODEL, target->handle->kind, op);
   if (shape == NULL) return NULL;
   target->is_written = true;
   if (op == HOLT_OP_CLEAR) target->is_cleared = true;
@@ -180,7 +180,7 @@ static int write_op(const struct draft *draft, const struct draft_op *op, struct
 
 int holt__draft_write(struct draft *draft, struct holt_writer *out, struct holt_err *err) {
   struct holt_command command;
-  holt_command_begin(&command, out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, out, false);
   for (size_t i = 0; i < draft->object_count; i++) {
     const struct lua_object *handle = draft->objects[i].handle;
     holt_command_object(&command, handle->kind, handle->name, handle->options);

@@ -287,7 +287,7 @@ static int l_object_kinds(lua_State *L) {
     lua_setfield(L, -2, "form");
     lua_newtable(L);
     for (int op = 1; op < HOLT_OPS; op++) {
-      const struct holt_op_shape *shape = holt_op_shape((uint8_t)kind, (uint8_t)op);
+      const struct holt_op_shape *shape = holt_op_shape(HOLT_CLUSTER_MODEL, (uint8_t)kind, (uint8_t)op);
       if (shape == NULL) continue;
       lua_pushinteger(L, op);
       lua_setfield(L, -2, shape->name);

@@ -21,7 +21,7 @@ static void give_back(struct cluster_call *call, struct holt_cluster *cluster) {
   const struct lua_object *queue = call->object;
   struct holt_writer bytes = {0}; /* Lua may be in the middle of the node's command. */
   struct holt_command command;
-  holt_command_begin(&command, &bytes, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &bytes, false);
   uint8_t number = holt_command_object(&command, queue->kind, queue->name, queue->options);
   for (struct holt_result job; holt_answer_next(&answer, &job) == 0;) {
     if (!job.is_done || job.value.len < 16) continue;
@@ -144,7 +144,7 @@ static int l_queue_reserve(lua_State *L) {
 
   struct holt_command command;
   node->command.len = 0;
-  holt_command_begin(&command, &node->command, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, false);
   uint8_t number = holt_command_object(&command, queue->kind, queue->name, queue->options);
   if (dead != NULL) holt_command_object(&command, dead->kind, dead->name, dead->options);
   if (ack != NULL) holt_command_op_args(&command, number, ack->op, &ack_args);

@@ -37,7 +37,7 @@ static int l_object_write(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer op = luaL_checkinteger(L, 2);
   const struct holt_op_shape *shape =
-      op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
+      op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
   if (shape == NULL || shape->numbers + shape->texts != 0)
     return luaL_argerror(L, 2, "not an operation of this kind");
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
@@ -55,7 +55,7 @@ static int l_object_write(lua_State *L) {
   if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
   struct holt_command command;
   node->command.len = 0;
-  holt_command_begin(&command, &node->command, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op(&command, number, (uint8_t)op, operands.key, operands.value, operands.expected);
   holt_command_end(&command);
@@ -65,7 +65,7 @@ static int l_object_write(lua_State *L) {
 const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object *object, int at) {
   lua_Integer op = luaL_checkinteger(L, at);
   const struct holt_op_shape *shape =
-      op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
+      op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
   if (shape == NULL || (shape->fields & ~HOLT_HAS_VALUE) != 0)
     luaL_argerror(L, at, "not an operation of this kind without a key");
   return shape;
@@ -95,7 +95,7 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
   struct holt_command command;
   node->command.len = 0;
-  holt_command_begin(&command, &node->command, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op_args(&command, number, shape->op, &args);
   holt_command_end(&command);

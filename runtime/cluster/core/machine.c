@@ -12,7 +12,7 @@
 
 void holt__machine_init(struct holt__machine *machine) {
   memset(machine, 0, sizeof *machine);
-  machine->collections = holt_collections_new();
+  machine->collections = holt_collections_new(HOLT_CLUSTER_MODEL);
 }
 
 void holt__machine_free(struct holt__machine *machine) {
@@ -384,7 +384,7 @@ void holt__freeze_close(struct holt__freeze *freeze) {
 void holt__thaw_init(struct holt__thaw *thaw) {
   memset(thaw, 0, sizeof *thaw);
   holt__machine_init(&thaw->machine);
-  thaw->restore = holt_restore_new();
+  thaw->restore = holt_restore_new(HOLT_CLUSTER_MODEL);
 }
 
 static int read_head(struct holt__thaw *thaw, struct holt_buf bytes) {

@@ -7,6 +7,7 @@
 #ifndef HOLT_CLUSTER_CORE_ROSTER_H
 #define HOLT_CLUSTER_CORE_ROSTER_H
 
+#include "cluster/core/model.h"
 #include "collections/collections.h"
 #include "link/link.h"
 #include "raft/sessions.h"

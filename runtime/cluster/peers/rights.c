@@ -114,8 +114,8 @@ int holt__rights_check_command(const struct holt_cluster *c, struct holt_link *l
                                struct holt_err *err) {
   if (holt_link_may_all(link, HOLT_MAY_WRITE)) return 0;
   struct look look = {.link = link, .err = err};
-  holt_command_produces(command, look.is_produced);
-  if (holt_command_names(command, look_at_listed, &look) != 0) return HOLT_EINVAL;
+  holt_command_produces(HOLT_CLUSTER_MODEL, command, look.is_produced);
+  if (holt_command_names(HOLT_CLUSTER_MODEL, command, look_at_listed, &look) != 0) return HOLT_EINVAL;
   if (look.code == 0) holt_command_reach(c->machine.collections, command, look_at_name, &look);
   return look.code;
 }

@@ -22,7 +22,7 @@ void holt_cluster_replace(struct holt_cluster *c) {
   while (at != unsent) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
     at = at->next;
-    if (!holt_command_has_ticket(holt_buf(op->command + 1, op->len - 1))) continue;
+    if (!holt_command_has_ticket(HOLT_CLUSTER_MODEL, holt_buf(op->command + 1, op->len - 1))) continue;
     holt__op_end(c, op, op->tries_open > 0 ? HOLT_EUNKNOWN : HOLT_EEXPIRED, holt_buf(NULL, 0));
     at = unsent->next; /* The callback may have changed the list. */
   }

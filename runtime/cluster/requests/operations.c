@@ -67,7 +67,7 @@ static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_reque
 int holt_cluster_check_room(const struct holt_cluster *c, struct holt_buf command, struct holt_err *err) {
   if (command.len <= SMALL_BYTES || c->requests->own_bytes < holt_cluster_write_bytes_max(c)) return 0;
   if (command.len >= c->config.entry_bytes_max) return 0; /* It is refused for its size. */
-  if (holt_command_records_work(command)) return 0;
+  if (holt_command_records_work(HOLT_CLUSTER_MODEL, command)) return 0;
   return holt_err_set(
       err, HOLT_EBUSY,
       "%.0f MiB of writes are under way at this node, which is all that its memory allows; "

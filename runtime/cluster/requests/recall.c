@@ -32,7 +32,7 @@ static struct holt_writer begin_message(uint8_t what, uint64_t session, uint64_t
 
 static bool is_overdue(struct holt_cluster *c, const struct holt__op *op) {
   if (op->is_relayed || op->is_answered || op->tries_open == 0) return false;
-  uint64_t lease_ms = holt_reserve_lease_ms(command_of(op));
+  uint64_t lease_ms = holt_reserve_lease_ms(HOLT_CLUSTER_MODEL, command_of(op));
   if (lease_ms == 0) return false;
   if (holt__checkup_own(c).health >= HOLT_STALLED) return true;
   return holt__cluster_now(c) >= op->sent_ms + lease_ms / LEASE_SHARE;
@@ -92,8 +92,8 @@ static void on_answer(struct holt_cluster *c, uint64_t seq, struct holt_buf dige
   struct holt__op *op = holt_map_get(&c->requests->op_by_seq, seq);
   struct holt_give_back back;
   if (!op || !is_overdue(c, op) || !holt__requests_may_send(c)) return;
-  if (holt_reserve_give_back(command_of(op), digest, &back) != 0) return;
-  uint64_t lease_ms = holt_reserve_lease_ms(command_of(op));
+  if (holt_reserve_give_back(HOLT_CLUSTER_MODEL, command_of(op), digest, &back) != 0) return;
+  uint64_t lease_ms = holt_reserve_lease_ms(HOLT_CLUSTER_MODEL, command_of(op));
   holt__op_end(c, op, back.answer.len > 0 ? 0 : HOLT_EBUSY, holt_buf(back.answer.data, back.answer.len));
   if (back.command.len > 0) submit_at_once(c, &back.command, lease_ms);
   holt_writer_free(&back.command);

@@ -198,7 +198,7 @@ static inline void ready(struct room *room, int i, uint64_t ms) {
 static inline void command(struct holt_writer *out, uint8_t kind, uint8_t op, const char *key,
                            const char *value) {
   struct holt_command c;
-  holt_command_begin(&c, out, false);
+  holt_command_begin(&c, HOLT_CLUSTER_MODEL, out, false);
   uint8_t object = holt_command_object(&c, kind, kind == HOLT_KIND_MAP ? "m" : "q", holt_buf_text("o"));
   holt_command_op(&c, object, op, holt_buf_text(key), holt_buf_text(value), holt_buf(NULL, 0));
   holt_command_end(&c);

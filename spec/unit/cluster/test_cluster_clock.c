@@ -17,7 +17,7 @@ static void put_later(struct room *room, int i, uint64_t delay_ms) {
   struct holt_writer out = {0};
   struct holt_command command;
   struct waiting w = {0};
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t queue = holt_command_object(&command, HOLT_KIND_QUEUE, "q", holt_buf_text("o"));
   holt_command_op_args(&command, queue, HOLT_OP_PUT, &args);
   holt_command_end(&command);

@@ -143,7 +143,7 @@ static void submit(struct client *c, uint8_t kind, struct holt_buf key, struct h
       [HOLT_KIND_MAP] = "m", [HOLT_KIND_RECORD] = "r", [HOLT_KIND_QUEUE] = "q", [HOLT_KIND_EMITTER] = "e"};
   struct holt_writer out = {0};
   struct holt_command command;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t object = holt_command_object(&command, kind, NAMES[kind], holt_buf_text("o"));
   holt_command_op(&command, object, c->op, key, value, expected);
   holt_command_end(&command);
@@ -221,7 +221,7 @@ static void begin_transfer(struct client *c) {
   uint64_t values[3] = {MONEY, 0, 0};
   c->op = HOLT_OP_SET;
   c->key[0] = 0;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t bank = holt_command_object(&command, HOLT_KIND_MAP, "bank", holt_buf_text("o"));
   if (look_at_bank(run, c->station, accounts)) {
     for (int i = 0; i < 3; i++) {
@@ -277,7 +277,7 @@ static void begin_life(struct client *c) {
   struct holt_command command;
   snprintf(c->key, sizeof c->key, "l%u", (unsigned)holt_rand_below(&c->run->rand, 3));
   c->op = OPS[holt_rand_below(&c->run->rand, sizeof OPS)];
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t map = holt_command_object(&command, HOLT_KIND_MAP, c->key, holt_buf_text("o"));
   holt_command_op(&command, map, c->op, holt_buf_text("key"), holt_buf_text("1"), holt_buf(NULL, 0));
   holt_command_end(&command);

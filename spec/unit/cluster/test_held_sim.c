@@ -158,7 +158,7 @@ static void ask(struct worker *w, uint8_t op, uint32_t thing, const struct holt_
   w->op = op;
   w->thing = thing;
   w->asked_ms = holt_env_now_ms(station_of(w)->env);
-  holt_command_begin(&c, &out, false);
+  holt_command_begin(&c, HOLT_CLUSTER_MODEL, &out, false);
   uint8_t object = holt_command_object(&c, is_lock ? HOLT_KIND_SEMAPHORE : HOLT_KIND_QUEUE,
                                        is_lock ? LOCK[thing].name : "jobs", holt_buf_text("o"));
   if (!is_lock) holt_command_object(&c, HOLT_KIND_QUEUE, "dead", holt_buf_text("o"));

@@ -5,8 +5,11 @@
 #include <stdlib.h>
 
 #include "collections/collections.h"
-#include "jobs/jobs.h"
 #include "unit.h"
+
+#ifndef MODEL /* The replica.h of a higher folder names its own. */
+#define MODEL (&holt_plain_model)
+#endif
 
 struct replica {
   struct holt_collections *c;
@@ -16,7 +19,7 @@ struct replica {
 };
 
 static struct replica replica_new(uint8_t version) {
-  struct replica b = {.c = holt_collections_new(), .now_ms = 1000};
+  struct replica b = {.c = holt_collections_new(MODEL), .now_ms = 1000};
   if (version > 1) holt_collections_set_version(b.c, version);
   return b;
 }
@@ -37,7 +40,7 @@ static struct holt_result replica_run(struct replica *b, uint8_t kind, const cha
                                       const struct holt_op_args *more_args) {
   struct holt_writer out = {0};
   struct holt_command command;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, MODEL, &out, false);
   uint8_t object = holt_command_object(&command, kind, name, holt_buf(NULL, 0));
   holt_command_op_args(&command, object, op, args);
   if (more) holt_command_op_args(&command, object, more, more_args);
@@ -59,19 +62,10 @@ static inline uint64_t result_number(struct holt_result result, size_t place) {
   return holt_get_u64(result.value.data + 8 * place);
 }
 
-/* Fail unless every queue keeps its invariants. */
-static inline void replica_check(const struct replica *b) {
-  const struct holt_object *object;
-  for (size_t i = 0; (object = holt_collections_at(b->c, i)) != NULL; i++) {
-    const char *fault = object->kind == HOLT_KIND_QUEUE ? holt_queue_check(object) : NULL;
-    if (fault) fail_msg("queue '%s': %s", object->name, fault);
-  }
-}
-
 /* What another member makes of a snapshot. */
-static struct holt_collections *replica_copy(const struct holt_collections *c) {
+static inline struct holt_collections *replica_copy(const struct holt_collections *c) {
   struct holt_frozen *frozen = holt_collections_freeze(c);
-  struct holt_restore *restore = holt_restore_new();
+  struct holt_restore *restore = holt_restore_new(MODEL);
   uint8_t piece[97];
   uint64_t total = 0;
   for (size_t len; (len = holt_frozen_read(frozen, piece, sizeof piece)) > 0; total += len)

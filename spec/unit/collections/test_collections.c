@@ -154,7 +154,7 @@ static struct holt_result one(struct bench *b, uint8_t kind, const char *name, u
                               const char *value, const char *expected) {
   struct holt_writer out = {0};
   struct holt_command command;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, &holt_plain_model, &out, false);
   uint8_t object = holt_command_object(&command, kind, name, B("o"));
   holt_command_op(&command, object, op, B(key), B(value), B(expected));
   holt_command_end(&command);
@@ -177,7 +177,7 @@ static void assert_result(struct holt_result result, bool is_done, const char *v
 
 static int set_up(void **state) {
   struct bench *b = calloc(1, sizeof *b);
-  b->c = holt_collections_new();
+  b->c = holt_collections_new(&holt_plain_model);
   *state = b;
   return 0;
 }
@@ -213,28 +213,6 @@ static void each_operation_on_a_map_answers(void **state) {
 #undef MAP
 }
 
-static void a_queue_gives_items_in_the_order_they_came(void **state) {
-  struct bench *b = *state;
-  char text[16];
-  for (int i = 0; i < 300; i++) {
-    snprintf(text, sizeof text, "%d", i);
-    assert_result(one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_PUSH, NULL, text, NULL), true, NULL);
-  }
-  for (int i = 0; i < 300; i++) {
-    snprintf(text, sizeof text, "%d", i);
-    struct holt_result result = one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_POP, NULL, NULL, NULL);
-    assert_result(result, true, text);
-  }
-  assert_result(one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_POP, NULL, NULL, NULL), false, NULL);
-  const struct holt_object *q = holt_collections_find(b->c, "q");
-  assert_int_equal(q->head, 300);
-  assert_int_equal(q->tail, 300);
-  one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_PUSH, NULL, "x", NULL);
-  one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_CLEAR, NULL, NULL, NULL);
-  one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_PUSH, NULL, "y", NULL);
-  assert_result(one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_POP, NULL, NULL, NULL), true, "y");
-}
-
 static void subscribe(struct bench *b, const char *event, uint64_t member, uint8_t op) {
   uint8_t key[64];
   size_t len = strlen(event);
@@ -242,7 +220,7 @@ static void subscribe(struct bench *b, const char *event, uint64_t member, uint8
   for (int i = 0; i < 8; i++) key[len + 1 + (size_t)i] = (uint8_t)(member >> (56 - 8 * i));
   struct holt_writer out = {0};
   struct holt_command command;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, &holt_plain_model, &out, false);
   uint8_t object = holt_command_object(&command, HOLT_KIND_EMITTER, "e", B("o"));
   holt_command_op(&command, object, op, holt_buf(key, len + 9), B("meta"), B(NULL));
   holt_command_end(&command);
@@ -273,20 +251,20 @@ static void all_conditions_hold_or_nothing_is_done(void **state) {
   for (int round = 0; round < 2; round++) { /* the second one meets the first one's changes */
     struct holt_writer out = {0};
     struct holt_command command;
-    holt_command_begin(&command, &out, false);
+    holt_command_begin(&command, &holt_plain_model, &out, false);
     uint8_t stock = holt_command_object(&command, HOLT_KIND_MAP, "stock", B("o"));
-    uint8_t jobs = holt_command_object(&command, HOLT_KIND_QUEUE, "jobs", B("o"));
+    uint8_t orders = holt_command_object(&command, HOLT_KIND_RECORD, "orders", B("o"));
     holt_command_condition(&command, stock, HOLT_IF_EQUAL, B("apple"), B("3"), 0);
     holt_command_condition(&command, stock, HOLT_IF_REVISION, B("apple"), B(NULL), apple);
     holt_command_condition(&command, stock, HOLT_IF_ABSENT, B("pear"), B(NULL), 0);
-    holt_command_condition(&command, jobs, HOLT_IF_UNCHANGED, B(NULL), B(NULL), 0);
+    holt_command_condition(&command, orders, HOLT_IF_UNCHANGED, B(NULL), B(NULL), 0);
     holt_command_op(&command, stock, HOLT_OP_SET, B("apple"), B("3"), B(NULL));
-    holt_command_op(&command, jobs, HOLT_OP_PUSH, B(NULL), B("ship"), B(NULL));
+    holt_command_op(&command, orders, HOLT_OP_SET, B(round == 0 ? "first" : "second"), B("ship"), B(NULL));
     holt_command_end(&command);
     apply(b, &out);
     assert_int_equal(b->read.type, round == 0 ? HOLT_ANSWER_DONE : HOLT_ANSWER_CONFLICT);
     if (round == 1) assert_int_equal(b->read.at, 1); /* equal, but touched since */
-    assert_int_equal(holt_collections_find(b->c, "jobs")->tree.count, 1);
+    assert_int_equal(holt_collections_find(b->c, "orders")->tree.count, 1);
   }
 }
 
@@ -303,7 +281,7 @@ static void a_name_means_one_kind_and_one_set_of_options(void **state) {
   for (size_t i = 0; i < 3; i++) {
     struct holt_writer out = {0};
     struct holt_command command;
-    holt_command_begin(&command, &out, false);
+    holt_command_begin(&command, &holt_plain_model, &out, false);
     uint8_t fresh = holt_command_object(&command, HOLT_KIND_MAP, "fresh", B("o"));
     uint8_t object = holt_command_object(&command, cases[i].kind, "m", B(cases[i].options));
     holt_command_op(&command, fresh, HOLT_OP_SET, B("a"), B("1"), B(NULL));
@@ -351,7 +329,7 @@ static void watchers_are_told_of_changes_in_their_order(void **state) {
   one(b, HOLT_KIND_MAP, "m", HOLT_OP_CLEAR, NULL, NULL, NULL);
   struct holt_writer out = {0};
   struct holt_command command;
-  holt_command_begin(&command, &out, true);
+  holt_command_begin(&command, &holt_plain_model, &out, true);
   uint8_t object = holt_command_object(&command, HOLT_KIND_MAP, "m", B("o"));
   holt_command_op(&command, object, HOLT_OP_SET, B("z"), B("9"), B(NULL));
   holt_command_end(&command);
@@ -374,9 +352,9 @@ static void random_command(struct bench *b, struct holt_rand *rand) {
   if (choice < 60)
     one(b, HOLT_KIND_MAP, choice % 2 ? "m1" : "m2", OPS[holt_rand_below(rand, 5)], key, value, "v1");
   else if (choice < 75)
-    one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_PUSH, NULL, value, NULL);
+    one(b, HOLT_KIND_RECORD, "r", HOLT_OP_SET, key, value, NULL);
   else if (choice < 88)
-    one(b, HOLT_KIND_QUEUE, "q", HOLT_OP_POP, NULL, NULL, NULL);
+    one(b, HOLT_KIND_RECORD, "r", HOLT_OP_REMOVE, key, NULL, NULL);
   else if (choice < 90)
     one(b, HOLT_KIND_MAP, "m2", HOLT_OP_CLEAR, NULL, NULL, NULL);
   else
@@ -419,7 +397,7 @@ static void a_snapshot_is_the_state_when_it_was_frozen_and_restores_to_it(void *
     all_bytes(frozen, &bytes, &rand);
     holt_frozen_free(frozen);
 
-    struct holt_restore *restore = holt_restore_new();
+    struct holt_restore *restore = holt_restore_new(&holt_plain_model);
     struct bench twin = {.revision = revision};
     assert_int_equal(feed_all(restore, holt_buf(bytes.data, bytes.len), &rand), 0);
     assert_int_equal(holt_restore_finish(restore, &twin.c), 0);
@@ -446,7 +424,7 @@ static void a_damaged_snapshot_is_refused(void **state) {
   holt_frozen_free(frozen);
   for (size_t bit = 0; bit < bytes.len * 8; bit++) {
     bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
-    struct holt_restore *restore = holt_restore_new();
+    struct holt_restore *restore = holt_restore_new(&holt_plain_model);
     struct holt_collections *out = NULL;
     int rc = feed_all(restore, holt_buf(bytes.data, bytes.len), &rand);
     if (rc == 0) rc = holt_restore_finish(restore, &out);
@@ -455,7 +433,7 @@ static void a_damaged_snapshot_is_refused(void **state) {
     bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
   }
   for (size_t len = 0; len < bytes.len; len++) {
-    struct holt_restore *restore = holt_restore_new();
+    struct holt_restore *restore = holt_restore_new(&holt_plain_model);
     struct holt_collections *out = NULL;
     int rc = feed_all(restore, holt_buf(bytes.data, len), &rand);
     if (rc == 0) rc = holt_restore_finish(restore, &out);
@@ -472,12 +450,12 @@ static void bytes_that_are_no_command_are_answered_and_change_nothing(void **sta
   one(b, HOLT_KIND_MAP, "m", HOLT_OP_SET, "a", "1", NULL);
   struct holt_writer good = {0};
   struct holt_command command;
-  holt_command_begin(&command, &good, false);
+  holt_command_begin(&command, &holt_plain_model, &good, false);
   uint8_t m = holt_command_object(&command, HOLT_KIND_MAP, "m", B("o"));
-  uint8_t q = holt_command_object(&command, HOLT_KIND_QUEUE, "q", B("o"));
+  uint8_t r = holt_command_object(&command, HOLT_KIND_RECORD, "r", B("o"));
   holt_command_condition(&command, m, HOLT_IF_EQUAL, B("a"), B("1"), 0);
   holt_command_op(&command, m, HOLT_OP_UPDATE_IF, B("a"), B("1"), B("1"));
-  holt_command_op(&command, q, HOLT_OP_PUSH, B(NULL), B("x"), B(NULL));
+  holt_command_op(&command, r, HOLT_OP_SET, B("k"), B("x"), B(NULL));
   holt_command_end(&command);
   unsigned refused = 0;
   for (int i = 0; i < 20000; i++) {
@@ -496,6 +474,18 @@ static void bytes_that_are_no_command_are_answered_and_change_nothing(void **sta
   holt_writer_free(&good);
 }
 
+static void a_kind_that_the_model_lacks_makes_a_command_invalid(void **state) {
+  struct bench *b = *state;
+  struct holt_writer out = {0};
+  struct holt_command command;
+  holt_command_begin(&command, &holt_plain_model, &out, false);
+  holt_command_object(&command, HOLT_KIND_QUEUE, "q", B("o"));
+  holt_command_end(&command);
+  apply(b, &out);
+  assert_int_equal(b->read.code, HOLT_EINVAL);
+  assert_int_equal(holt_collections_count(b->c), 0);
+}
+
 int main(void) {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
   const struct CMUnitTest tests[] = {
@@ -503,13 +493,13 @@ int main(void) {
       cmocka_unit_test(a_shared_tree_does_not_see_later_changes),
       cmocka_unit_test(a_walk_begins_at_the_key_sought),
       STORY(each_operation_on_a_map_answers),
-      STORY(a_queue_gives_items_in_the_order_they_came),
       STORY(a_member_that_leaves_takes_its_subscriptions_along),
       STORY(all_conditions_hold_or_nothing_is_done),
       STORY(a_name_means_one_kind_and_one_set_of_options),
       STORY(watchers_are_told_of_changes_in_their_order),
       STORY(a_snapshot_is_the_state_when_it_was_frozen_and_restores_to_it),
       STORY(a_damaged_snapshot_is_refused),
+      STORY(a_kind_that_the_model_lacks_makes_a_command_invalid),
       STORY(bytes_that_are_no_command_are_answered_and_change_nothing),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

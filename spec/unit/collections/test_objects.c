@@ -1,28 +1,6 @@
 /* Objects that end, and the fences and tickets that outlast them. */
-#include "base/rand.h"
+#include "collections/fences.h"
 #include "collections/machine.h"
-#include "replica.h"
-
-struct turn {
-  uint64_t ticket, fence;
-};
-
-static struct turn acquire(struct replica *r, const char *name, uint64_t ttl_ms, uint64_t wait_ms) {
-  struct holt_op_args args = {.numbers = {ttl_ms, wait_ms, 1, 1}, .texts = {holt_buf_text("n1")}};
-  struct holt_result result = replica_run(r, HOLT_KIND_SEMAPHORE, name, HOLT_OP_ACQUIRE, &args, 0, NULL);
-  return (struct turn){result_number(result, 0), result_number(result, 1)};
-}
-
-static struct holt_result with_ticket(struct replica *r, uint8_t op, const char *name, uint64_t ticket) {
-  struct holt_op_args args = {.numbers = {ticket, 1000}};
-  return replica_run(r, HOLT_KIND_SEMAPHORE, name, op, &args, 0, NULL);
-}
-
-static struct turn take_once(struct replica *r, const char *name) {
-  struct turn turn = acquire(r, name, 1000, 0);
-  assert_true(with_ticket(r, HOLT_OP_RELEASE, name, turn.ticket).is_done);
-  return turn;
-}
 
 static void take_many(struct replica *r, int count) {
   for (int i = 0; i < count; i++) {
@@ -30,29 +8,6 @@ static void take_many(struct replica *r, int count) {
     snprintf(name, sizeof name, "order %d", i);
     take_once(r, name);
   }
-}
-
-static bool writes(struct replica *r, uint64_t fence) {
-  struct holt_writer out = {0};
-  struct holt_command command;
-  holt_command_begin(&command, &out, false);
-  uint8_t map = holt_command_object(&command, HOLT_KIND_MAP, "map", holt_buf(NULL, 0));
-  holt_command_condition(&command, map, HOLT_IF_FENCE, holt_buf(NULL, 0), holt_buf(NULL, 0), fence);
-  holt_command_op_args(&command, map, HOLT_OP_FENCE, &(struct holt_op_args){.numbers = {fence}});
-  holt_command_end(&command);
-  r->answer.len = 0;
-  replica_pass(r, 0);
-  holt_collections_apply(r->c, r->revision, holt_buf(out.data, out.len), &r->answer);
-  holt_writer_free(&out);
-  return r->answer.data[0] == HOLT_ANSWER_DONE;
-}
-
-/* The replica goes on from a snapshot of itself. */
-static void restart(struct replica *r) {
-  struct holt_collections *copy = replica_copy(r->c);
-  holt_collections_stand(copy, r->revision, r->now_ms);
-  holt_collections_free(r->c);
-  r->c = copy;
 }
 
 static void a_million_locks_that_were_taken_once_leave_next_to_nothing(void **state) {
@@ -129,70 +84,6 @@ static void locks_that_are_granted_by_one_entry_have_different_fences(void **sta
   replica_free(&r);
 }
 
-static void put(struct replica *r, uint8_t op, uint64_t time_ms) {
-  replica_run(r, HOLT_KIND_QUEUE, "jobs", op, &(struct holt_op_args){.numbers = {time_ms}}, 0, NULL);
-}
-
-/* The ticket is the job's number. */
-static struct turn reserve(struct replica *r, uint64_t lease_ms) {
-  struct holt_op_args args = {.numbers = {lease_ms}};
-  struct holt_result result = replica_run(r, HOLT_KIND_QUEUE, "jobs", HOLT_OP_RESERVE, &args, 0, NULL);
-  assert_true(result.is_done);
-  return (struct turn){result_number(result, 0), result_number(result, 1)};
-}
-
-static void ack(struct replica *r, struct turn job) {
-  struct holt_op_args args = {.numbers = {job.ticket, job.fence}};
-  assert_true(replica_run(r, HOLT_KIND_QUEUE, "jobs", HOLT_OP_ACK, &args, 0, NULL).is_done);
-}
-
-static void a_lease_that_has_ended_gives_way_only_to_the_next_lease_of_its_job(void **state) {
-  (void)state;
-  struct replica r = replica_new(3);
-  for (int i = 0; i < 3; i++) put(&r, HOLT_OP_PUT, 0);
-  struct turn expired = reserve(&r, 100), done = reserve(&r, 1000), other = reserve(&r, 1000);
-  assert_true(writes(&r, other.fence));
-  ack(&r, other);
-  ack(&r, done);
-  replica_pass(&r, 100);
-  for (int life = 0; life < 2; life++) {
-    assert_true(writes(&r, expired.fence));
-    assert_true(writes(&r, done.fence));
-    restart(&r);
-  }
-  struct turn next = reserve(&r, 1000);
-  assert_true(writes(&r, next.fence));
-  assert_false(writes(&r, expired.fence));
-  ack(&r, next);
-  assert_false(writes(&r, expired.fence));
-  assert_int_equal(r.c->fences.held.count, 0);
-  replica_free(&r);
-}
-
-static void jobs_do_not_push_out_the_fences_of_locks(void **state) {
-  (void)state;
-  struct replica r = replica_new(3);
-  struct turn released = take_once(&r, "door");
-  for (int i = 0; i < 2 * GRANTS_MAX; i++) {
-    put(&r, HOLT_OP_PUT, 0);
-    ack(&r, reserve(&r, 1000));
-  }
-  restart(&r);
-  assert_true(writes(&r, take_once(&r, "other").fence));
-  assert_true(writes(&r, released.fence));
-  replica_free(&r);
-}
-
-static void a_destroyed_queue_leaves_no_alarm(void **state) {
-  (void)state;
-  struct replica r = replica_new(3);
-  put(&r, HOLT_OP_PUT_AT, 5000);
-  assert_true(holt_collections_alarm_ms(r.c) == 5000);
-  replica_run(&r, HOLT_KIND_QUEUE, "jobs", HOLT_OP_DESTROY, &(struct holt_op_args){0}, 0, NULL);
-  assert_true(holt_collections_alarm_ms(r.c) == UINT64_MAX);
-  replica_free(&r);
-}
-
 static void a_big_object_is_freed_in_pieces_and_a_frozen_state_keeps_it(void **state) {
   (void)state;
   enum { COUNT = 100000 };
@@ -208,7 +99,7 @@ static void a_big_object_is_freed_in_pieces_and_a_frozen_state_keeps_it(void **s
   int pieces = 0;
   while (holt_collections_tidy(r.c)) pieces++;
   assert_true(pieces > 5);
-  struct holt_restore *restore = holt_restore_new();
+  struct holt_restore *restore = holt_restore_new(MODEL);
   struct holt_collections *before;
   uint8_t piece[4096];
   for (size_t len; (len = holt_frozen_read(frozen, piece, sizeof piece)) > 0;)
@@ -221,75 +112,11 @@ static void a_big_object_is_freed_in_pieces_and_a_frozen_state_keeps_it(void **s
   replica_free(&r);
 }
 
-/* Some operations of any kinds on a few names; small numbers hit tickets, jobs and fences. */
-static void draw_command(struct holt_rand *rand, uint64_t revision, struct holt_writer *out) {
-  static const char *const TEXTS[] = {"", "a", "b", "c", "d", "e"};
-  struct holt_command command;
-  uint8_t kinds[2];
-  uint64_t first = holt_rand_below(rand, 5);
-  holt_command_begin(&command, out, false);
-  for (uint64_t i = 0; i < 2; i++) {
-    uint64_t name = 1 + (first + i) % 5;
-    kinds[i] = (uint8_t)(1 + (name + revision / 200) % (HOLT_KINDS - 1));
-    holt_command_object(&command, kinds[i], TEXTS[name], holt_buf(NULL, 0));
-  }
-  if (holt_rand_below(rand, 4) == 0)
-    holt_command_condition(&command, 0, HOLT_IF_FENCE, holt_buf(NULL, 0), holt_buf(NULL, 0),
-                           revision - holt_rand_below(rand, 20));
-  for (uint64_t left = 1 + holt_rand_below(rand, 3); left > 0;) {
-    uint8_t object = (uint8_t)holt_rand_below(rand, 2), op = (uint8_t)holt_rand_below(rand, HOLT_OPS);
-    if (!holt_op_shape(kinds[object], op) || (op == HOLT_OP_DESTROY && holt_rand_below(rand, 4) > 0))
-      continue;
-    struct holt_op_args args = {.key = holt_buf_text(TEXTS[holt_rand_below(rand, 6)])};
-    for (int i = 0; i < HOLT_OP_NUMBERS_MAX; i++)
-      args.numbers[i] =
-          holt_rand_below(rand, 4) > 0 ? holt_rand_below(rand, 6) : revision - holt_rand_below(rand, 10);
-    for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++)
-      args.texts[i] = holt_buf_text(TEXTS[holt_rand_below(rand, 6)]);
-    holt_command_op_args(&command, object, op, &args);
-    left--;
-  }
-  holt_command_end(&command);
-}
-
-static void a_member_that_restarts_from_snapshots_answers_any_command_as_one_that_does_not(void **state) {
-  (void)state;
-  uint64_t ended = 0;
-  for (uint64_t seed = 1; seed <= 100; seed++) {
-    struct holt_rand rand;
-    holt_rand_seed(&rand, seed);
-    struct replica r[2] = {replica_new(3 + seed % 4), replica_new(3 + seed % 4)};
-    r[0].revision = r[1].revision = 20;
-    for (int step = 0; step < 1000; step++) {
-      struct holt_writer command = {0};
-      draw_command(&rand, r[0].revision, &command);
-      for (int i = 0; i < 2; i++) {
-        replica_pass(&r[i], step % 3 == 0);
-        r[i].answer.len = 0;
-        holt_collections_apply(r[i].c, r[i].revision, holt_buf(command.data, command.len), &r[i].answer);
-      }
-      holt_writer_free(&command);
-      assert_int_equal(r[0].answer.len, r[1].answer.len);
-      assert_memory_equal(r[0].answer.data, r[1].answer.data, r[0].answer.len);
-      assert_true(holt_collections_hash(r[0].c) == holt_collections_hash(r[1].c));
-      if (step % 20 != 0) continue;
-      restart(&r[1]);
-      assert_int_equal(r[0].c->fences.held.count, r[1].c->fences.held.count);
-      for (size_t i = 0; i < holt_collections_count(r[0].c); i++)
-        assert_int_equal(holt_object_size(holt_collections_at(r[0].c, i)),
-                         holt_object_size(holt_collections_at(r[1].c, i)));
-    }
-    ended += holt_collections_ended(r[0].c);
-    for (int i = 0; i < 2; i++) replica_free(&r[i]);
-  }
-  assert_true(ended > 1000);
-}
-
 /* Add to a counter on condition that the sum fits. The type of the answer. */
 static uint8_t add_if_it_fits(struct replica *r, int64_t amount) {
   struct holt_writer out = {0};
   struct holt_command command;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, MODEL, &out, false);
   uint8_t counter = holt_command_object(&command, HOLT_KIND_COUNTER, "sum", holt_buf(NULL, 0));
   holt_command_condition(&command, counter, HOLT_IF_FITS, holt_buf(NULL, 0), holt_buf(NULL, 0),
                          (uint64_t)amount);
@@ -342,11 +169,7 @@ int main(void) {
       cmocka_unit_test(a_late_ticket_finds_nothing_in_the_next_life_of_its_name),
       cmocka_unit_test(holder_and_stale_holder_stay_apart_however_many_locks_pass),
       cmocka_unit_test(locks_that_are_granted_by_one_entry_have_different_fences),
-      cmocka_unit_test(a_lease_that_has_ended_gives_way_only_to_the_next_lease_of_its_job),
-      cmocka_unit_test(jobs_do_not_push_out_the_fences_of_locks),
-      cmocka_unit_test(a_destroyed_queue_leaves_no_alarm),
       cmocka_unit_test(a_big_object_is_freed_in_pieces_and_a_frozen_state_keeps_it),
-      cmocka_unit_test(a_member_that_restarts_from_snapshots_answers_any_command_as_one_that_does_not),
       cmocka_unit_test(a_sum_fits_up_to_each_end_of_64_bits),
       cmocka_unit_test(the_condition_that_a_sum_fits_is_invalid_before_version_4),
   };

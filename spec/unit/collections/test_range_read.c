@@ -17,7 +17,7 @@ static enum holt_answer_type apply_condition(struct holt_collections *c, uint64_
   struct holt_writer out = {0}, bytes = {0};
   struct holt_command command;
   struct holt_answer answer;
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, MODEL, &out, false);
   holt_command_object(&command, HOLT_KIND_MAP, "m", holt_buf(NULL, 0));
   holt_command_condition(&command, 0, HOLT_IF_RANGE, holt_buf(NULL, 0), holt_buf(value->data, value->len), 0);
   holt_command_end(&command);

@@ -194,7 +194,7 @@ static uint8_t fenced_set(struct replica *r, uint64_t token) {
   struct holt_writer out = {0};
   struct holt_command command;
   struct holt_op_args args = {.numbers = {token}, .key = holt_buf_text("k"), .value = holt_buf_text("v")};
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, MODEL, &out, false);
   uint8_t map = holt_command_object(&command, HOLT_KIND_MAP, "map", holt_buf(NULL, 0));
   holt_command_condition(&command, map, HOLT_IF_FENCE, holt_buf(NULL, 0), holt_buf(NULL, 0), token);
   holt_command_op_args(&command, map, HOLT_OP_FENCE, &args);

@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "collections/quota.h"
-#include "collections/replica.h"
 #include "jobs/declared.h"
+#include "jobs/replica.h"
 
 /* Returns the rate that the queue has afterwards. */
 static uint64_t declare(struct replica *r, const char *node, bool is_member, uint64_t rate) {

@@ -21,7 +21,7 @@ static struct holt_writer command_with(uint8_t first) {
   struct holt_writer out = {0};
   struct holt_command command;
   struct holt_op_args args = {.numbers = {700}};
-  holt_command_begin(&command, &out, false);
+  holt_command_begin(&command, &holt_jobs_model, &out, false);
   holt_command_object(&command, HOLT_KIND_QUEUE, "mail", holt_buf(NULL, 0));
   holt_command_op_args(&command, 0, first, &args);
   for (int i = 0; i < 2; i++) holt_command_op_args(&command, 0, HOLT_OP_RESERVE, &args);
@@ -32,8 +32,8 @@ static struct holt_writer command_with(uint8_t first) {
 static void only_a_reserve_with_at_most_an_ack_is_given_back(void **state) {
   (void)state;
   struct holt_writer with_ack = command_with(HOLT_OP_ACK), with_put = command_with(HOLT_OP_PUT);
-  assert_int_equal(holt_reserve_lease_ms(bytes_of(&with_ack)), 700);
-  assert_int_equal(holt_reserve_lease_ms(bytes_of(&with_put)), 0);
+  assert_int_equal(holt_reserve_lease_ms(&holt_jobs_model, bytes_of(&with_ack)), 700);
+  assert_int_equal(holt_reserve_lease_ms(&holt_jobs_model, bytes_of(&with_put)), 0);
   holt_writer_free(&with_ack);
   holt_writer_free(&with_put);
 }
@@ -58,7 +58,7 @@ static void a_random_digest_is_refused_or_leaves_the_caller_no_job(void **state)
     struct holt_give_back back;
     for (size_t i = 0; i < sizeof digest; i++) digest[i] = (uint8_t)(holt_rand_below(&rand, 3) * 127);
     size_t len = 1 + holt_rand_below(&rand, sizeof digest);
-    int rc = holt_reserve_give_back(bytes_of(&reserve), holt_buf(digest, len), &back);
+    int rc = holt_reserve_give_back(&holt_jobs_model, bytes_of(&reserve), holt_buf(digest, len), &back);
     assert_int_equal(rc, len == 51 ? 0 : HOLT_EPROTOCOL);
     if (rc != 0) continue;
     assert_int_equal(back.command.len > 0, digest[17] != 0 || digest[34] != 0);
@@ -75,7 +75,7 @@ static void each_job_of_a_batch_is_given_back(void **state) {
   struct holt_writer reserve = {0};
   struct holt_command command;
   struct holt_op_args three = {.numbers = {700, UINT64_C(2) << HOLT_RESERVE_MORE_SHIFT}};
-  holt_command_begin(&command, &reserve, false);
+  holt_command_begin(&command, &holt_jobs_model, &reserve, false);
   holt_command_object(&command, HOLT_KIND_QUEUE, "mail", holt_buf(NULL, 0));
   holt_command_end(&command);
   size_t head_bytes = reserve.len;
@@ -84,7 +84,8 @@ static void each_job_of_a_batch_is_given_back(void **state) {
   for (size_t count = 1; count <= 4; count++) {
     struct holt_give_back back;
     digest[(count - 1) * RESULT_BYTES] = 1;
-    int rc = holt_reserve_give_back(bytes_of(&reserve), holt_buf(digest, count * RESULT_BYTES), &back);
+    int rc = holt_reserve_give_back(&holt_jobs_model, bytes_of(&reserve),
+                                    holt_buf(digest, count * RESULT_BYTES), &back);
     assert_int_equal(rc, count <= 3 ? 0 : HOLT_EPROTOCOL);
     if (rc == 0) assert_int_equal(back.command.len, head_bytes + count * NACK_BYTES);
     holt_writer_free(&back.command);

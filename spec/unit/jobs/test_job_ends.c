@@ -4,7 +4,7 @@
 
 #include "collections/floors.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 #define ARGS(...) (&(struct holt_op_args){__VA_ARGS__})
 #define TEXT      holt_buf_text

@@ -4,9 +4,9 @@
 #include "base/rand.h"
 #include "collections/estimate.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
 #include "jobs/jobs_impl.h"
 #include "jobs/origins.h"
+#include "jobs/replica.h"
 
 enum { QUEUES = 4, TENANTS = 3, JOBS_MAX = 1000, PAGE_JOBS = 3 };
 

@@ -1,7 +1,7 @@
 /* The limit of a rate holds for any arrivals; stored options and the end of a pause are in a snapshot. */
 #include "base/rand.h"
-#include "collections/replica.h"
 #include "jobs/jobs_impl.h"
+#include "jobs/replica.h"
 
 enum { JOBS = 20000 };
 

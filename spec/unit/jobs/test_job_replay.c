@@ -8,7 +8,7 @@
 
 #include "base/rand.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 #ifndef SEEDS
 #define SEEDS 8
@@ -45,7 +45,7 @@ static uint8_t draw_op(struct log *log) {
   uint8_t version = holt_collections_version(log->replayed.c);
   for (;;) {
     uint8_t op = BELOW(2) ? ONE_OF(FREQUENT) : (uint8_t)BELOW(64);
-    const struct holt_op_shape *shape = holt_op_shape(HOLT_KIND_QUEUE, op);
+    const struct holt_op_shape *shape = holt_op_shape(MODEL, HOLT_KIND_QUEUE, op);
     if (!shape || shape->version > version) continue;
     bool is_rare = op == HOLT_OP_CLEAR || op == HOLT_OP_DESTROY;
     if (!is_rare || BELOW(6) == 0) return op;

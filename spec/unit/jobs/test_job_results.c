@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 static struct holt_result op(struct replica *r, uint8_t op, struct holt_op_args args) {
   return replica_run(r, HOLT_KIND_QUEUE, "q", op, &args, 0, NULL);

@@ -1,7 +1,7 @@
 /* What is derived from jobs agrees with the jobs, on every member and after a snapshot; a queue that is read
  * by a view and put back is the same queue. */
 #include "base/rand.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 static struct holt_result op(struct replica *r, const char *queue, uint8_t op, struct holt_op_args args) {
   return replica_run(r, HOLT_KIND_QUEUE, queue, op, &args, 0, NULL);

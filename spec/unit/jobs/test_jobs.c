@@ -1,6 +1,6 @@
 /* Jobs of a queue: leased to one worker at a time, never lost, in order by key, dead after their attempts. */
 #include "base/rand.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 enum { LEASE_MS = 100 };
 

@@ -4,7 +4,7 @@
 
 #include "base/rand.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 static const uint8_t ZEROS[4000];
 
@@ -79,7 +79,7 @@ static void write_command(struct holt_rand *rand, bool has_tenants, struct holt_
                                     HOLT_OP_TOUCH,  HOLT_OP_INITIAL};
   static const uint8_t QUEUE_OPS[] = {HOLT_OP_PUSH, HOLT_OP_PUT, HOLT_OP_PUT_AT, HOLT_OP_POP, HOLT_OP_CANCEL};
   struct holt_command command;
-  holt_command_begin(&command, out, false);
+  holt_command_begin(&command, MODEL, out, false);
   holt_command_object(&command, HOLT_KIND_MAP, "map", holt_buf(NULL, 0));
   holt_command_object(&command, HOLT_KIND_QUEUE, "queue", holt_buf(NULL, 0));
   uint8_t near = (uint8_t)holt_rand_below(rand, 100); /* operations of one command often share a key */

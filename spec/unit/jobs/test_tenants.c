@@ -3,7 +3,7 @@
 
 #include "base/rand.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "jobs/replica.h"
 
 enum { TENANTS = 5, PRIORITIES = 3, TICK_MS = 700, GAP_MS = 2000, RATE = 1000000 / GAP_MS };
 

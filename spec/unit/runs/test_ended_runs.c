@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "runs/ended_run.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "runs/ended_run.h"
+#include "runs/replica.h"
 
 #define KEPT "\xa5value\xd9\x02ok\xa6parent\x81\xa2id\x92\xcd\x01\x01\xc2"
 static const char WHOLE[] = "\x84\xa5input\xb4twenty bytes of text" KEPT "\xa5steps\xc4\x03one";

@@ -2,7 +2,7 @@
  * the log, no job is stuck, and a queue that is worked off leaves nothing behind. */
 #include "base/rand.h"
 #include "collections/quota.h"
-#include "collections/replica.h"
+#include "runs/replica.h"
 
 enum { SEEDS = 20, STEPS = 1500, LEASES = 4, FAR_MS = 100000 };
 
