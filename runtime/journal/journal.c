@@ -10,8 +10,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "env/hang.h"
-#include "journal/authors.h"
-#include "journal/journal_impl.h"
+#include "journal/authors/authors.h"
+#include "journal/core/core.h"
 
 /* --- What others use --------------------------------------------------------------------------------------
  */

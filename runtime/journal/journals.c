@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "env/watchdog.h"
-#include "journal/journal_impl.h"
+#include "journal/core/core.h"
 #include "link/rights.h"
 
 struct holt_journals *holt_journals_new(struct holt_env *env, struct holt_links *links, const char *node_name,
@@ -160,7 +160,7 @@ struct names {
   void *arg;
 };
 
-/* A journal NAME has a table "NAME/log" (book.c). */
+/* A journal NAME has a table "NAME/log" (logstore.c). */
 static void on_table(void *arg, const char *table) {
   const struct names *names = arg;
   char name[HOLT_BOOK_NAME_MAX + 1];

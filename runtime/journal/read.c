@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "journal/authors.h"
-#include "journal/journal_impl.h"
+#include "journal/authors/authors.h"
+#include "journal/core/core.h"
 
 enum { LOOK_FOR_TIME = 16384 /* entries looked at one by one behind a mark; a mark is at most 4,096 away */ };
 

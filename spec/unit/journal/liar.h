@@ -8,7 +8,7 @@
 
 #include "base/rand.h"
 #include "env/sim.h"
-#include "journal/journal_impl.h" /* crypto, and holt__dag_ops */
+#include "journal/core/core.h" /* crypto, and holt__dag_ops */
 #include "transport/transport.h"
 #include "unit.h"
 #include "wire/wire.h"

@@ -1,7 +1,7 @@
 /* SHA-256 and Ed25519 against the examples of FIPS 180-4 and RFC 8032, section 7.1. */
 #include <stdio.h>
 
-#include "journal/crypto.h"
+#include "journal/core/crypto.h"
 #include "unit.h"
 
 static struct holt_buf from_hex(const char *text, uint8_t *out) {

@@ -1,7 +1,7 @@
 /* Journals on simulated nodes: what is emitted is durable, everywhere, in causal order, through cuts and
  * deaths. */
 #include "env/sim.h"
-#include "journal/journal_impl.h" /* a forger speaks for itself */
+#include "journal/core/core.h" /* a forger speaks for itself */
 #include "node/node.h"
 #include "store/kv_rot.h"
 #include "unit.h"

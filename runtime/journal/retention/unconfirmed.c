@@ -1,0 +1,205 @@
+/* unconfirmed.c - how many users' entries of this data folder no other holder has confirmed.
+ *
+ * An entry names what was here before it, so holders confirm ours in the order of the log. The state is a
+ * range of positions and the count of our entries in it. Commits extend the range; confirmations and
+ * retention move its start. A note saves it now and then, and an opening counts what lies behind the note.
+ * An entry that all holders refuse keeps the later ones in the count. */
+#include "base/log.h"
+#include "journal/core/core.h"
+
+#define NOTE "unshared"
+enum { NOTE_FIELDS = 5, SAVE_ENTRIES = 4096, SLICE = 8192, LOOK_MS = 1000 };
+
+static void save(struct holt_journal *j) {
+  struct holt__unshared *u = &j->unshared;
+  const uint64_t fields[NOTE_FIELDS] = {u->from, u->to, u->count, u->dropped, u->has_met_holder};
+  holt__numbers_save(j, NOTE, fields, NOTE_FIELDS);
+  u->saved_to = u->to;
+}
+
+static void count_anew(struct holt__unshared *u, uint64_t from) {
+  u->from = u->to = u->saved_to = from;
+  u->count = 0;
+}
+
+static bool is_own_chain(const struct holt_journal *j, uint32_t number) {
+  struct holt_dag_chain chain;
+  struct holt_dag_author author;
+  if (number >= holt_dag_chain_count(j->dag)) return false;
+  holt_dag_chain(j->dag, number, &chain);
+  holt_dag_author(j->dag, chain.author, &author);
+  return memcmp(author.directory, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY) == 0;
+}
+
+static bool is_counted(const struct holt_journal *j, const struct holt_book_entry *entry) {
+  return is_own_chain(j, entry->chain) && holt__is_users(j, entry->bytes);
+}
+
+static bool is_held(const struct holt_journal *j, uint32_t chain, uint64_t number) {
+  HOLT_LIST_EACH(&j->exchanges, at, next)
+    if (holt_dag_link_holds(HOLT_CONTAINER(at, struct holt__exchange, node)->link, chain, number))
+      return true;
+  return false;
+}
+
+static void extended(struct holt_journal *j) {
+  struct holt__unshared *u = &j->unshared;
+  if (u->count == 0) u->from = u->to;
+  if (u->to - u->saved_to >= SAVE_ENTRIES) save(j);
+}
+
+static void count_up_to(struct holt_journal *j, uint64_t end) {
+  struct holt__unshared *u = &j->unshared;
+  struct holt_book_scan scan;
+  struct holt_book_entry entry;
+  holt_book_scan(&scan, j->book, u->to);
+  while (u->to < end) {
+    int rc = holt_book_scan_next(&scan, &entry);
+    if (rc != 0 && rc != HOLT_ECORRUPT) break;
+    u->count += rc == 0 && is_counted(j, &entry);
+    u->to = entry.arrival + 1;
+  }
+  holt_book_scan_close(&scan);
+  extended(j);
+}
+
+/* Moves the start of the range toward `end`. An unconfirmed entry stops it, unless that is being dropped. */
+static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
+  struct holt__unshared *u = &j->unshared;
+  struct holt_book_scan scan;
+  struct holt_book_entry entry;
+  uint64_t before = u->count;
+  holt_book_scan(&scan, j->book, u->from);
+  while (u->count > 0 && u->from < end && u->from < u->to) {
+    int rc = holt_book_scan_next(&scan, &entry);
+    if (rc != 0 && rc != HOLT_ECORRUPT) break;
+    if (rc == 0 && is_counted(j, &entry)) {
+      bool is_shared = is_held(j, entry.chain, entry.number);
+      if (!is_shared && !is_dropping) break;
+      u->dropping += !is_shared;
+      u->count--;
+    }
+    u->from = entry.arrival + 1;
+  }
+  holt_book_scan_close(&scan);
+  if (u->count == 0 || u->from == u->to) count_anew(u, u->to);
+  if (u->count != before) save(j);
+}
+
+void holt__unshared_look(struct holt_journal *j) {
+  struct holt__unshared *u = &j->unshared;
+  if (j->is_dead || j->is_broken) return;
+  uint64_t count_end = u->to + SLICE, pass_end = u->from + SLICE;
+  if (u->to < holt_book_next(j->book)) count_up_to(j, count_end);
+  if (u->is_confirming) pass(j, pass_end, false);
+  u->is_confirming = u->is_confirming && (u->from >= pass_end || u->to < holt_book_next(j->book));
+  bool has_more = u->to >= count_end || (u->count > 0 && u->from >= pass_end);
+  if (has_more && !j->is_closing) holt_timer_start(&u->timer, 1);
+}
+
+static void on_timer(void *arg) {
+  holt__unshared_look(arg);
+}
+
+void holt__unshared_load(struct holt_journal *j) {
+  struct holt__unshared *u = &j->unshared;
+  uint64_t fields[NOTE_FIELDS] = {0};
+  uint64_t first = holt_book_first(j->book);
+  holt__numbers_load(j, NOTE, fields, NOTE_FIELDS);
+  u->earlier_to = holt_book_next(j->book);
+  u->from = fields[0];
+  u->to = u->saved_to = fields[1];
+  u->count = fields[2];
+  u->dropped = fields[3];
+  u->has_met_holder = fields[4] != 0;
+  if (j->is_repaired || u->from < first || u->to > holt_book_next(j->book)) count_anew(u, first);
+  if (j->is_repaired) save(j);
+  holt_timer_init(&u->timer, j->all->env, on_timer, j);
+  holt__unshared_look(j);
+}
+
+static bool holds_our_newest(const struct holt_journal *j, const struct holt__exchange *x) {
+  struct holt_dag_author author;
+  if (j->self == UINT32_MAX || j->unshared.newest == 0) return false;
+  holt_dag_author(j->dag, j->self, &author);
+  return holt_dag_link_holds(x->link, author.chain, j->unshared.newest);
+}
+
+/* A holder may take the chain of this start and refuse an earlier one, such as one without a proof. */
+static bool holds_our_earlier(const struct holt_journal *j, const struct holt__exchange *x) {
+  if (j->unshared.from >= j->unshared.earlier_to) return true;
+  for (uint32_t number = 0; number < holt_dag_chain_count(j->dag); number++) {
+    struct holt_dag_chain chain;
+    struct holt_dag_author author;
+    holt_dag_chain(j->dag, number, &chain);
+    if (chain.author == j->self || !is_own_chain(j, number)) continue;
+    holt_dag_author(j->dag, chain.author, &author);
+    if (chain.tip > author.horizon && !holt_dag_link_holds(x->link, number, chain.tip)) return false;
+  }
+  return true;
+}
+
+static void look_soon(struct holt__unshared *u) {
+  u->is_confirming = true;
+  if (!holt_timer_is_active(&u->timer)) holt_timer_start(&u->timer, LOOK_MS);
+}
+
+void holt__unshared_confirm(struct holt_journal *j, const struct holt__exchange *x) {
+  struct holt__unshared *u = &j->unshared;
+  u->has_met_holder = true;
+  if (u->from == holt_book_next(j->book)) return;
+  if (!holds_our_newest(j, x) || !holds_our_earlier(j, x)) {
+    look_soon(u);
+    return;
+  }
+  count_anew(u, holt_book_next(j->book));
+  u->has_warned = false;
+  save(j);
+}
+
+void holt__unshared_will_drop(struct holt_journal *j, uint64_t up_to) {
+  struct holt__unshared *u = &j->unshared;
+  if (u->to < up_to) count_up_to(j, up_to);
+  u->from_before_drop = u->from;
+  pass(j, up_to, true);
+}
+
+static void settle_drop(struct holt_journal *j, int status) {
+  struct holt__unshared *u = &j->unshared;
+  if (status == 0)
+    u->dropped += u->dropping;
+  else
+    count_anew(u, u->from_before_drop);
+  if (status == 0 && u->has_met_holder && !u->has_warned) {
+    u->has_warned = true;
+    holt_log(HOLT_LOG_WARN,
+             "%s: journal '%s': keep drops entries that no other holder has; raise its limits, or set "
+             "keep.confirmed_by",
+             j->all->node_name, j->name);
+  }
+  u->dropping = 0;
+  save(j);
+}
+
+void holt__unshared_committed(struct holt_journal *j, int status) {
+  struct holt__unshared *u = &j->unshared;
+  uint64_t appended = 0, own = 0;
+  if (u->dropping > 0) settle_drop(j, status);
+  if (status != 0) return;
+  HOLT_LIST_EACH(&j->commit.chunks, at, next) {
+    const struct holt__chunk *chunk = HOLT_CONTAINER(at, struct holt__chunk, node);
+    appended += chunk->count;
+    if (!is_own_chain(j, chunk->chain)) continue;
+    if (chunk->first == 1) u->earlier_to = holt_book_next(j->book);
+    if (chunk->author != j->self) look_soon(u); /* A restored folder gets its entries back. */
+    for (uint32_t i = 0; i < chunk->count; i++) {
+      if (!holt__is_users(j, holt_dag_run_entry(&chunk->run, chunk->skip + i))) continue;
+      own++;
+      if (chunk->author == j->self) u->newest = chunk->first + i;
+    }
+  }
+  if (u->to + appended != holt_book_next(j->book)) return; /* The count has yet to get here. */
+  u->to += appended;
+  u->count += own;
+  extended(j);
+}

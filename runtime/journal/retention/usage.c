@@ -1,0 +1,56 @@
+/* usage.c - the number and the bytes of the users' entries, for keep.entries and keep.bytes.
+ *
+ * The tally names the range of positions that it covers, and a note saves it with each cut. If the range does
+ * not fit the log, as after a failed commit or a repair, the log is counted again. */
+#include "journal/core/core.h"
+
+#define NOTE         "tally"
+#define ANNOUNCEMENT "EventPeer"
+enum { NOTE_FIELDS = 4, SLICE = 8192, SLICE_BYTES = 16 << 20 };
+
+bool holt__is_users(const struct holt_journal *j, struct holt_buf bytes) {
+  struct holt_dag_entry entry;
+  if (holt_dag_entry_decode(bytes, &j->options.limits, &entry) != 0) return false;
+  if (entry.kind != HOLT_DAG_EVENT) return false;
+  return entry.name.len != strlen(ANNOUNCEMENT) || memcmp(entry.name.data, ANNOUNCEMENT, entry.name.len) != 0;
+}
+
+void holt__tally_save(struct holt_journal *j) {
+  struct holt__tally *t = &j->tally;
+  const uint64_t fields[NOTE_FIELDS] = {t->from, t->to, t->entries, t->bytes};
+  holt__numbers_save(j, NOTE, fields, NOTE_FIELDS);
+  t->saved_to = t->to;
+}
+
+void holt__tally_load(struct holt_journal *j) {
+  uint64_t fields[NOTE_FIELDS];
+  if (!holt__numbers_load(j, NOTE, fields, NOTE_FIELDS)) return;
+  if (j->is_repaired) {
+    holt__tally_save(j);
+    return;
+  }
+  j->tally = (struct holt__tally){
+      .from = fields[0], .to = fields[1], .entries = fields[2], .bytes = fields[3], .saved_to = fields[1]};
+}
+
+bool holt__tally_count(struct holt_journal *j) {
+  struct holt__tally *t = &j->tally;
+  struct holt_book_scan scan;
+  struct holt_book_entry entry;
+  uint64_t first = holt_book_first(j->book);
+  if (t->from != first || t->to < first || t->to > holt_book_next(j->book))
+    *t = (struct holt__tally){.from = first, .to = first, .saved_to = first};
+  uint64_t end = t->to + SLICE, end_bytes = t->bytes + SLICE_BYTES;
+  holt_book_scan(&scan, j->book, t->to);
+  while (t->to < end && t->bytes < end_bytes) {
+    int rc = holt_book_scan_next(&scan, &entry);
+    if (rc != 0 && rc != HOLT_ECORRUPT) break;
+    t->to = entry.arrival + 1;
+    if (rc != 0 || !holt__is_users(j, entry.bytes)) continue;
+    t->entries++;
+    t->bytes += entry.bytes.len;
+  }
+  holt_book_scan_close(&scan);
+  if (t->to - t->saved_to >= SLICE) holt__tally_save(j);
+  return t->to >= end || t->bytes >= end_bytes;
+}
