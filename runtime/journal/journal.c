@@ -159,7 +159,7 @@ struct loading {
 static int load_author(void *arg, struct holt_buf key, struct holt_buf record) {
   struct loading *l = arg;
   uint8_t wanted[4]; /* they come in order */
-  struct holt_buf expected = holt_book_author_key(l->next++, wanted);
+  struct holt_buf expected = holt_logstore_author_key(l->next++, wanted);
   bool is_next = key.len == expected.len && memcmp(key.data, expected.data, key.len) == 0;
   return record.data == NULL || !is_next ? HOLT_ECORRUPT : holt_dag_load(l->dag, record);
 }
@@ -170,7 +170,7 @@ static int load_dag(struct holt_journal *j, struct holt_err *err) {
   struct holt_kv_txn *txn;
   int rc = holt_kv_begin(j->all->kv, &txn);
   if (rc == 0) {
-    rc = holt_book_records(j->book, txn, HOLT_BOOK_AUTHOR, load_author, &loading);
+    rc = holt_logstore_records(j->log, txn, HOLT_LOGSTORE_AUTHOR, load_author, &loading);
     holt_kv_end(txn);
   }
   if (rc == 0) rc = holt_dag_loaded(j->dag);
@@ -332,7 +332,7 @@ void holt__journal_free(struct holt_journal *j) {
     holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
   holt__damages_free(j);
   holt_dag_free(j->dag);
-  if (j->book != NULL) holt_book_close(j->book);
+  if (j->log != NULL) holt_logstore_close(j->log);
   holt_crypto_free(j->seal_crypto);
   holt_crypto_free(j->check_crypto);
   holt_crypto_free(j->loop_crypto);
@@ -347,17 +347,17 @@ void holt__journal_free(struct holt_journal *j) {
 }
 
 static int load(struct holt_journal *j, struct holt_err *err) {
-  struct holt_book_options options = {
+  struct holt_logstore_options options = {
       .kv = j->all->kv, .name = j->name, .hash = dag_hash, .arg = j->loop_crypto, .label = holt_dag_label};
   holt__keep_marks(j, &options);
-  int rc = holt_book_open(&options, &j->book, err);
+  int rc = holt_logstore_open(&options, &j->log, err);
   if (rc == 0) rc = holt__repair_look(j, &options, err);
   if (rc == 0) rc = load_dag(j, err);
-  if (j->is_repaired && j->book != NULL && (rc == 0 || rc == HOLT_ECORRUPT))
+  if (j->is_repaired && j->log != NULL && (rc == 0 || rc == HOLT_ECORRUPT))
     rc = holt__repair(j, &options, rc, err);
   if (rc != 0) return rc;
   struct holt_err why;
-  if (holt_book_index_keys(j->book, &why) != 0)
+  if (holt_logstore_index_keys(j->log, &why) != 0)
     holt_log(HOLT_LOG_WARN, "journal '%s': reading by key is slow until its index is written: %s", j->name,
              why.message);
   holt_list_push(&j->all->journals, &j->node);
@@ -374,7 +374,7 @@ static int load(struct holt_journal *j, struct holt_err *err) {
 static int look_obstacle(struct holt_journals *all, const char *name, struct holt_err *err) {
   const struct holt_err *stall = &all->checkup.stall;
   int rc = stall->code != 0 ? stall->code : holt_kv_obstacle(all->kv);
-  if (rc == 0 || holt_book_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE) return 0;
+  if (rc == 0 || holt_logstore_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE) return 0;
   if (rc == HOLT_ESTALLED) return holt_err_set(err, HOLT_EBUSY, "%s", stall->message);
   if (rc == HOLT_EBUSY) return holt_err_set(err, rc, "the store in '%s' is being compacted", all->directory);
   return holt_err_set(err, HOLT_EAGAIN,
@@ -418,9 +418,9 @@ int holt_journal_open(struct holt_journals *all, const struct holt_journal_confi
                       struct holt_journal **out, struct holt_err *err) {
   size_t len = strlen(config->name);
   if (all->is_closing) return holt_err_set(err, HOLT_ECLOSED, "the node is closed");
-  if (len == 0 || len > HOLT_BOOK_NAME_MAX)
+  if (len == 0 || len > HOLT_LOGSTORE_NAME_MAX)
     return holt_err_set(err, HOLT_EINVAL, "the name of a journal has 1 to %d bytes, not %zu",
-                        HOLT_BOOK_NAME_MAX, len);
+                        HOLT_LOGSTORE_NAME_MAX, len);
   if (config->entry_bytes_max > HOLT_JOURNAL_ENTRY_MAX)
     return holt_err_set(err, HOLT_EINVAL, "max_entry_bytes may be %u at most", HOLT_JOURNAL_ENTRY_MAX);
   struct holt_journal *j = find(all, config->name);

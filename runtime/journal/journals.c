@@ -113,9 +113,9 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
   return rc;
 }
 
-/* Tables of books, and the key's. The authors' names have no checksum, and are put again. */
+/* Tables of log stores, and the key's. The authors' names have no checksum, and are put again. */
 static bool is_whole(const char *table, struct holt_buf key, struct holt_buf value) {
-  if (strcmp(table, "node") != 0) return holt_book_is_whole(table, key, value);
+  if (strcmp(table, "node") != 0) return holt_logstore_is_whole(table, key, value);
   return value.len == HOLT_KEY_BYTES && key.len == 10 && memcmp(key.data, "secret key", 10) == 0;
 }
 
@@ -130,7 +130,7 @@ static int open_kv(struct holt_journals *all, const struct holt_kv_options *opti
 int holt__journals_open_store(struct holt_journals *all, struct holt_err *err) {
   if (all->kv != NULL) return 0;
   struct holt_kv_options options = {
-      .path = all->directory, .kind = "journal", .version = HOLT_BOOK_VERSION, .is_whole = is_whole};
+      .path = all->directory, .kind = "journal", .version = HOLT_LOGSTORE_VERSION, .is_whole = is_whole};
   int rc = open_kv(all, &options, err);
   if (rc != 0) return rc;
   rc = load_key(all, err);
@@ -163,7 +163,7 @@ struct names {
 /* A journal NAME has a table "NAME/log" (logstore.c). */
 static void on_table(void *arg, const char *table) {
   const struct names *names = arg;
-  char name[HOLT_BOOK_NAME_MAX + 1];
+  char name[HOLT_LOGSTORE_NAME_MAX + 1];
   size_t len = strlen(table);
   if (len <= 4 || len - 4 >= sizeof name || strcmp(table + len - 4, "/log") != 0) return;
   memcpy(name, table, len - 4);

@@ -9,13 +9,13 @@
 
 enum { LOOK_FOR_TIME = 16384 /* entries looked at one by one behind a mark; a mark is at most 4,096 away */ };
 
-int holt__journal_record(struct holt_journal *j, enum holt_book_kind kind, const char *key,
+int holt__journal_record(struct holt_journal *j, enum holt_logstore_kind kind, const char *key,
                          struct holt_writer *out) {
   struct holt_kv_txn *txn;
   struct holt_buf value;
   int rc = holt_kv_begin(j->all->kv, &txn);
   if (rc != 0) return rc;
-  rc = holt_book_record(j->book, txn, kind, holt_buf_text(key), &value);
+  rc = holt_logstore_record(j->log, txn, kind, holt_buf_text(key), &value);
   if (rc == 0) holt_write_bytes(out, value.data, value.len);
   holt_kv_end(txn);
   return rc;
@@ -24,10 +24,10 @@ int holt__journal_record(struct holt_journal *j, enum holt_book_kind kind, const
 int holt__journal_entry(struct holt_journal *j, uint32_t chain, uint64_t number, struct holt_writer *out,
                         uint64_t *position) {
   struct holt_kv_txn *txn;
-  struct holt_book_entry entry;
+  struct holt_logstore_entry entry;
   int rc = holt_kv_begin(j->all->kv, &txn);
   if (rc != 0) return rc;
-  rc = holt_book_get_number(j->book, txn, chain, number, &entry);
+  rc = holt_logstore_get_number(j->log, txn, chain, number, &entry);
   if (rc == 0 && out != NULL) holt_write_bytes(out, entry.bytes.data, entry.bytes.len);
   if (rc == 0 && position != NULL) *position = entry.arrival;
   holt_kv_end(txn);
@@ -35,14 +35,14 @@ int holt__journal_entry(struct holt_journal *j, uint32_t chain, uint64_t number,
 }
 
 uint64_t holt_journal_first(const struct holt_journal *j) {
-  return holt_book_first(j->book);
+  return holt_logstore_first(j->log);
 }
 
 uint64_t holt_journal_next(const struct holt_journal *j) {
-  return holt_book_next(j->book);
+  return holt_logstore_next(j->log);
 }
 
-static void fill(struct holt_journal *j, const struct holt_book_entry *found,
+static void fill(struct holt_journal *j, const struct holt_logstore_entry *found,
                  const struct holt_dag_entry *entry, struct holt_journal_entry *out) {
   struct holt_dag_author author;
   struct holt_dag_chain chain;
@@ -63,20 +63,21 @@ static void fill(struct holt_journal *j, const struct holt_book_entry *found,
 }
 
 /* Reading on from event to event never looks back. */
-static int read_key(struct holt_journal *j, struct holt_kv_txn *txn, const struct holt_book_entry *event) {
+static int read_key(struct holt_journal *j, struct holt_kv_txn *txn,
+                    const struct holt_logstore_entry *event) {
   j->key.len = 0;
-  int rc = event->arrival == j->behind_event ? 0 : holt_book_key(j->book, txn, event, &j->key);
+  int rc = event->arrival == j->behind_event ? 0 : holt_logstore_key(j->log, txn, event, &j->key);
   j->behind_event = event->arrival + 1;
   return rc;
 }
 
 int holt_journal_read(struct holt_journal *j, uint64_t *position, struct holt_journal_entry *out) {
-  struct holt_book_scan scan;
-  struct holt_book_entry found;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry found;
   struct holt_dag_entry entry;
   int rc;
-  holt_book_scan(&scan, j->book, *position);
-  while ((rc = holt_book_scan_next(&scan, &found)) == 0) {
+  holt_logstore_scan(&scan, j->log, *position);
+  while ((rc = holt_logstore_scan_next(&scan, &found)) == 0) {
     *position = found.arrival + 1;
     rc = holt_dag_entry_decode(found.bytes, &j->options.limits, &entry);
     if (rc != 0) rc = HOLT_ECORRUPT;
@@ -90,7 +91,7 @@ int holt_journal_read(struct holt_journal *j, uint64_t *position, struct holt_jo
     found.bytes = holt_buf(j->entry.data, j->entry.len);
     rc = holt_dag_entry_decode(found.bytes, &j->options.limits, &entry);
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   if (rc == HOLT_ENOTFOUND) return HOLT_EEOF;
   if (rc == HOLT_ECORRUPT) holt__journal_damaged(j, *position - 1);
   if (rc == 0) fill(j, &found, &entry, out);
@@ -124,7 +125,7 @@ int holt_journal_find(struct holt_journal *j, const uint8_t hash[32], uint64_t *
   struct holt_kv_txn *txn;
   int rc = holt_kv_begin(j->all->kv, &txn);
   if (rc != 0) return rc;
-  rc = holt_book_find(j->book, txn, hash, position);
+  rc = holt_logstore_find(j->log, txn, hash, position);
   holt_kv_end(txn);
   return rc;
 }
@@ -132,7 +133,7 @@ int holt_journal_find(struct holt_journal *j, const uint8_t hash[32], uint64_t *
 uint64_t holt_journal_find_key(struct holt_journal *j, struct holt_buf key, uint64_t position) {
   struct holt_kv_txn *txn;
   if (holt_kv_begin(j->all->kv, &txn) != 0) return position;
-  position = holt_book_find_key(j->book, txn, key, position);
+  position = holt_logstore_find_key(j->log, txn, key, position);
   holt_kv_end(txn);
   holt__journals_look_damage(j);
   return position;
@@ -184,7 +185,7 @@ uint64_t holt_journal_find_time(struct holt_journal *j, uint64_t time_ms) {
   struct holt_journal_entry entry;
   uint64_t at = holt_journal_first(j), next = holt_journal_next(j);
   if (holt_kv_begin(j->all->kv, &txn) == 0) {
-    holt_book_find_time(j->book, txn, time_ms, &at);
+    holt_logstore_find_time(j->log, txn, time_ms, &at);
     holt_kv_end(txn);
   }
   for (unsigned looked = 0; looked < LOOK_FOR_TIME; looked++) {
@@ -257,9 +258,9 @@ void holt_journal_status(struct holt_journal *j, struct holt_journal_status *out
   out->unshared = j->unshared.count;
   out->dropped_unshared = j->unshared.dropped;
   memcpy(out->id, holt_signer_public(j->all->directory_key), sizeof out->id);
-  out->first = holt_book_first(j->book);
-  out->next = holt_book_next(j->book);
-  out->entries = out->next - out->first - holt_book_labels(j->book);
+  out->first = holt_logstore_first(j->log);
+  out->next = holt_logstore_next(j->log);
+  out->entries = out->next - out->first - holt_logstore_labels(j->log);
   out->bytes = holt_kv_size_bytes(j->all->kv);
   out->bytes_free = holt_kv_free_bytes(j->all->kv);
   out->penned = dag.pen_runs;

@@ -22,7 +22,7 @@ static int compare(struct holt_buf a, struct holt_buf b) {
   return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
 }
 
-/* The result is never NULL, which stands for a damaged value with the book. */
+/* The result is never NULL, which stands for a damaged value with the log store. */
 static struct holt_buf copy(struct holt_writer *into, struct holt_buf bytes) {
   into->len = 0;
   holt_write_bytes(into, bytes.data, bytes.len);

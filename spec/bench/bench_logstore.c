@@ -1,5 +1,6 @@
-/* What the book of a journal costs: entries of 160 bytes, as an event with 64 bytes of payload has, appended
- * by one caller who waits for each commit to be on the disk; then opening, reading in order, looking up.
+/* What the log store of a journal costs: entries of 160 bytes, as an event with 64 bytes of payload has,
+ * appended by one caller who waits for each commit to be on the disk; then opening, reading in order, looking
+ * up.
  *
  *   bench_logstore FOLDER [ENTRIES]      FOLDER is made, and must be empty; ENTRIES: 10,000,000 at most are
  * sensible */
@@ -19,7 +20,7 @@ enum { ENTRY_BYTES = 160, BATCH_MAX = 1024, LOOKUPS = 20000 };
 
 static struct holt_env *env;
 static struct holt_kv *kv;
-static struct holt_book *book;
+static struct holt_logstore *ls;
 static char data_file[300];
 
 static void die(const char *what, int rc, const struct holt_err *err) {
@@ -32,9 +33,9 @@ static double now_s(void) {
 }
 
 /* Stands for SHA-256, which the journal's caller pays: uniform is all that matters here. */
-static void hash_of(void *arg, struct holt_buf bytes, uint8_t out[HOLT_BOOK_HASH]) {
+static void hash_of(void *arg, struct holt_buf bytes, uint8_t out[HOLT_LOGSTORE_HASH]) {
   (void)arg;
-  memcpy(out, bytes.data + 32, HOLT_BOOK_HASH);
+  memcpy(out, bytes.data + 32, HOLT_LOGSTORE_HASH);
 }
 
 static void fill(uint8_t bytes[ENTRY_BYTES], uint64_t number) {
@@ -45,11 +46,11 @@ static void fill(uint8_t bytes[ENTRY_BYTES], uint64_t number) {
 
 static void open_all(const char *path) {
   struct holt_err err = {0};
-  struct holt_kv_options options = {.path = path, .kind = "journal", .version = HOLT_BOOK_VERSION};
+  struct holt_kv_options options = {.path = path, .kind = "journal", .version = HOLT_LOGSTORE_VERSION};
   int rc = holt_kv_open(env, &options, &kv, &err);
   if (rc != 0) die("open", rc, &err);
-  struct holt_book_options how = {.kv = kv, .name = "bench", .hash = hash_of};
-  rc = holt_book_open(&how, &book, &err);
+  struct holt_logstore_options how = {.kv = kv, .name = "bench", .hash = hash_of};
+  rc = holt_logstore_open(&how, &ls, &err);
   if (rc != 0) die("open", rc, &err);
 }
 
@@ -59,7 +60,7 @@ static void on_closed(void *arg) {
 
 static void close_all(void) {
   bool is_closed = false;
-  holt_book_close(book);
+  holt_logstore_close(ls);
   holt_kv_close(kv, on_closed, &is_closed);
   while (!is_closed) holt_env_turn(env, true);
 }
@@ -75,32 +76,34 @@ struct commit {
 
 static int write_commit(void *arg, struct holt_kv_txn *txn) {
   static uint8_t bytes[BATCH_MAX][ENTRY_BYTES];
-  static uint8_t signature[HOLT_BOOK_SIGNATURE];
-  static struct holt_book_entry entries[BATCH_MAX];
+  static uint8_t signature[HOLT_LOGSTORE_SIGNATURE];
+  static struct holt_logstore_entry entries[BATCH_MAX];
   const struct commit *c = arg;
   uint8_t key[4];
   for (size_t i = 0; i < c->count; i++) {
     fill(bytes[i], c->next + i);
-    entries[i] = (struct holt_book_entry){.number = c->next + i, .bytes = holt_buf(bytes[i], ENTRY_BYTES)};
+    entries[i] =
+        (struct holt_logstore_entry){.number = c->next + i, .bytes = holt_buf(bytes[i], ENTRY_BYTES)};
     entries[i].hash = bytes[i] + 32;
   }
   entries[c->count - 1].signature = signature; /* one a commit, and the author's record */
-  holt_book_begin(book, txn);
-  int rc = holt_book_append(book, entries, c->count, 1000, NULL);
+  holt_logstore_begin(ls, txn);
+  int rc = holt_logstore_append(ls, entries, c->count, 1000, NULL);
   if (rc == 0)
-    rc = holt_book_put(book, HOLT_BOOK_AUTHOR, holt_book_author_key(0, key), holt_buf(bytes[0], 120));
-  return rc == 0 ? holt_book_end(book) : rc;
+    rc = holt_logstore_put(ls, HOLT_LOGSTORE_AUTHOR, holt_logstore_author_key(0, key),
+                           holt_buf(bytes[0], 120));
+  return rc == 0 ? holt_logstore_end(ls) : rc;
 }
 
 static void on_done(void *arg, int status, const struct holt_err *err) {
   struct commit *c = arg;
   if (status != 0) die("commit", status, err);
-  holt_book_settle(book, status);
+  holt_logstore_settle(ls, status);
   c->is_done = true;
 }
 
 static double commit(size_t count) {
-  struct commit c = {.count = count, .next = holt_book_next(book)};
+  struct commit c = {.count = count, .next = holt_logstore_next(ls)};
   double began = now_s();
   c.job = (struct holt_kv_job){.write = write_commit, .done = on_done, .arg = &c};
   holt_kv_submit(kv, &c.job);
@@ -124,9 +127,9 @@ static void append(size_t batch, double seconds) {
   static double samples[SAMPLES];
   size_t count = 0;
   double began = now_s(), bytes = on_disk();
-  uint64_t first = holt_book_next(book);
+  uint64_t first = holt_logstore_next(ls);
   while (now_s() < began + seconds && count < SAMPLES) samples[count++] = commit(batch);
-  double took = now_s() - began, entries = (double)(holt_book_next(book) - first);
+  double took = now_s() - began, entries = (double)(holt_logstore_next(ls) - first);
   qsort(samples, count, sizeof *samples, by_size);
   printf("%4zu a commit: %9.0f entries/s, commit p50 %6.0f us p99 %6.0f us max %6.0f us, %4.0f bytes on the "
          "disk an entry\n",
@@ -137,33 +140,33 @@ static void append(size_t batch, double seconds) {
 
 static void grow(uint64_t entries) {
   double began = now_s(), longest = 0, bytes = on_disk();
-  uint64_t first = holt_book_next(book);
-  while (holt_book_next(book) <= entries) {
+  uint64_t first = holt_logstore_next(ls);
+  while (holt_logstore_next(ls) <= entries) {
     double took = commit(BATCH_MAX);
     if (took > longest) longest = took;
   }
-  double took = now_s() - began, count = (double)(holt_book_next(book) - first);
+  double took = now_s() - began, count = (double)(holt_logstore_next(ls) - first);
   if (count == 0) return;
   printf("grown to %" PRIu64 ": %.0f entries/s, longest commit %.0f ms, %.0f bytes on the disk an entry\n",
-         holt_book_next(book) - 1, count / took, longest * 1e3, (on_disk() - bytes) / count);
+         holt_logstore_next(ls) - 1, count / took, longest * 1e3, (on_disk() - bytes) / count);
 }
 
 /* --- Asking --------------------------------------------------------------------------------------- */
 
 static void read_all(void) {
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   double began = now_s();
   uint64_t count = 0, sum = 0, next = 1;
   int rc = 0;
   while (rc == 0) { /* a bounded slice for each transaction, as the journal does */
-    holt_book_scan(&scan, book, next);
-    for (int i = 0; i < 4096 && (rc = holt_book_scan_next(&scan, &entry)) == 0; i++) {
+    holt_logstore_scan(&scan, ls, next);
+    for (int i = 0; i < 4096 && (rc = holt_logstore_scan_next(&scan, &entry)) == 0; i++) {
       sum += entry.bytes.data[0] + entry.number;
       count++;
     }
     next = scan.next;
-    holt_book_scan_close(&scan);
+    holt_logstore_scan_close(&scan);
   }
   if (rc != HOLT_ENOTFOUND || sum == 0) die("read", rc, NULL);
   printf("read in order: %.2f million entries/s, checksums verified\n",
@@ -172,22 +175,22 @@ static void read_all(void) {
 
 static void look_up(void) {
   struct holt_kv_txn *txn;
-  struct holt_book_entry entry;
+  struct holt_logstore_entry entry;
   uint8_t bytes[ENTRY_BYTES];
-  uint64_t arrival, top = holt_book_next(book) - 1;
+  uint64_t arrival, top = holt_logstore_next(ls) - 1;
   struct holt_rand rand;
   holt_rand_seed(&rand, 1);
   double began = now_s();
   for (int i = 0; i < LOOKUPS; i++) {
     fill(bytes, 1 + holt_rand_below(&rand, top));
-    if (holt_kv_begin(kv, &txn) != 0 || holt_book_find(book, txn, bytes + 32, &arrival) != 0) exit(1);
+    if (holt_kv_begin(kv, &txn) != 0 || holt_logstore_find(ls, txn, bytes + 32, &arrival) != 0) exit(1);
     holt_kv_end(txn);
   }
   double by_hash = (now_s() - began) / LOOKUPS;
   began = now_s();
   for (int i = 0; i < LOOKUPS; i++) {
     if (holt_kv_begin(kv, &txn) != 0) exit(1);
-    if (holt_book_get_number(book, txn, 0, 1 + holt_rand_below(&rand, top), &entry) != 0) exit(1);
+    if (holt_logstore_get_number(ls, txn, 0, 1 + holt_rand_below(&rand, top), &entry) != 0) exit(1);
     holt_kv_end(txn);
   }
   printf("one of them by hash: %.1f us; by number: %.1f us\n", by_hash * 1e6,
@@ -213,7 +216,7 @@ int main(int argc, char **argv) {
   close(fd);
   double began = now_s();
   open_all(argv[1]);
-  printf("opened with %" PRIu64 " entries in %.1f ms\n", holt_book_next(book) - 1, (now_s() - began) * 1e3);
+  printf("opened with %" PRIu64 " entries in %.1f ms\n", holt_logstore_next(ls) - 1, (now_s() - began) * 1e3);
   read_all();
   look_up();
   close_all();

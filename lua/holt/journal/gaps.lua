@@ -1,6 +1,6 @@
 --- Reports of entries that retention dropped before a cursor, a group or this holder had them.
 --
--- With each cut runtime/journal/retention/retention.c notes the last user's entry that it drops: its position under "dropped", and for each author
+-- With each cut runtime/journal/retention/ notes the last user's entry that it drops: its position under "dropped", and for each author
 -- its sequence under "dropped/AUTHOR". So the loss of holt's own entries is no gap.
 -- "truncated/AUTHOR" has the last sequence that never came here because a neighbour had dropped it, and how often that has happened.
 -- "absent/AUTHOR" has that sequence if no later entry of the author has come either, and "absent" counts the changes of those notes.

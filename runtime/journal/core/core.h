@@ -12,9 +12,9 @@
 #include "cluster/health.h"
 #include "dag/dag.h"
 #include "dag/exchange.h"
-#include "journal/logstore/logstore.h"
 #include "journal/core/crypto.h"
 #include "journal/journal.h"
+#include "journal/logstore/logstore.h"
 #include "store/kv.h"
 
 enum {
@@ -165,7 +165,7 @@ struct holt__commit {
   struct holt_writer authors; /* records: author number, length, bytes */
   struct holt_writer cursors; /* name and position of each that changed */
   struct holt_writer notes;
-  struct holt_book_entry *entries; /* scratch of the worker */
+  struct holt_logstore_entry *entries; /* scratch of the worker */
   uint32_t entry_cap;
   uint64_t now_ms; /* of holt__age_stamp */
   uint64_t cut_to; /* positions below it go; 0: none */
@@ -226,7 +226,7 @@ struct holt_journal {
   bool is_keep_suspended;
   struct holt_dag *dag;
   unsigned reloads; /* how often the index was made anew */
-  struct holt_book *book;
+  struct holt_logstore *log;
   struct holt_crypto *seal_crypto, *check_crypto, *loop_crypto;
   struct holt_signer *chain; /* of this start */
   uint32_t self;             /* author number, UINT32_MAX before the opening */
@@ -276,8 +276,8 @@ struct holt__creation {
   struct holt_work probe;
   struct holt_kv_job job;
   bool is_probing, is_writing;
-  char name[HOLT_BOOK_NAME_MAX + 1];
-  struct holt_book *book;
+  char name[HOLT_LOGSTORE_NAME_MAX + 1];
+  struct holt_logstore *log;
   struct holt_writer view;
   uint64_t trusted_until_ms; /* Until then one opening may write on the loop: the disk has just answered. */
 };
@@ -409,7 +409,7 @@ void holt__exchange_horizons(struct holt_journal *journal);
 bool holt__exchange_wants_quiet(const struct holt_journal *journal);
 
 /* read.c. Of a record beside the entries: appended to `out`. */
-int holt__journal_record(struct holt_journal *journal, enum holt_book_kind kind, const char *key,
+int holt__journal_record(struct holt_journal *journal, enum holt_logstore_kind kind, const char *key,
                          struct holt_writer *out);
 /* An entry's bytes, appended to `out`; its position (0: it is only kept by number). Both may be NULL. */
 int holt__journal_entry(struct holt_journal *journal, uint32_t chain, uint64_t number,
@@ -427,8 +427,8 @@ void holt__exchange_warn_of_lists(const struct holt_journal *journal);
 /* retention.c */
 /* Retention: true when the next commit drops entries. */
 bool holt__keep_look(struct holt_journal *journal);
-/* How fine the book's marks must be; and look in a while, also if nothing is written until then. */
-void holt__keep_marks(const struct holt_journal *journal, struct holt_book_options *options);
+/* How fine the log store's marks must be; and look in a while, also if nothing is written until then. */
+void holt__keep_marks(const struct holt_journal *journal, struct holt_logstore_options *options);
 void holt__keep_changed(struct holt_journal *journal);
 void holt__keep_soon(struct holt_journal *journal);
 /* A message with these horizons, at most HOLT_DAG_HORIZON_REFS; sorts them. False: nothing was written. */
@@ -456,12 +456,12 @@ void holt__damages_settle(struct holt_journal *journal, int status);
 void holt__damages_ask_again(void *journal); /* the timer's callback */
 void holt__damages_free(struct holt_journal *journal);
 
-/* rebuild.c. At the opening, with the book open: look whether the store was made anew since the last time
- * (j->is_repaired), and if so have the book's indexes made again. */
-int holt__repair_look(struct holt_journal *journal, const struct holt_book_options *options,
+/* rebuild.c. At the opening, with the log store open: look whether the store was made anew since the last
+ * time (j->is_repaired), and if so have the log store's indexes made again. */
+int holt__repair_look(struct holt_journal *journal, const struct holt_logstore_options *options,
                       struct holt_err *err);
 /* Of a journal that is_repaired; `loaded`: the outcome of loading its authors. */
-int holt__repair(struct holt_journal *journal, const struct holt_book_options *options, int loaded,
+int holt__repair(struct holt_journal *journal, const struct holt_logstore_options *options, int loaded,
                  struct holt_err *err);
 
 /* compact.c */

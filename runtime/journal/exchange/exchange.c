@@ -320,7 +320,7 @@ static uint64_t place_of(struct holt_journal *j, uint32_t chain_number, uint64_t
   if (number <= author.horizon) number = author.horizon + 1;
   int rc =
       number > chain.tip ? HOLT_ENOTFOUND : holt__journal_entry(j, chain_number, number, NULL, &position);
-  return rc == 0 && position > 0 ? position : holt_book_next(j->book);
+  return rc == 0 && position > 0 ? position : holt_logstore_next(j->log);
 }
 
 /* Whether entries of the chain's author are gone: its opening is kept, but lies apart, or before them in the
@@ -336,12 +336,12 @@ static bool is_cut(const struct holt_journal *j, uint32_t chain_number) {
 /* What who knows nothing of the author needs first. */
 static void send_opening(struct holt_journal *j, struct holt__exchange *x, uint32_t chain) {
   struct holt_kv_txn *txn;
-  struct holt_book_entry entry;
+  struct holt_logstore_entry entry;
   struct holt_dag_pack pack = {0};
   if (holt_kv_begin(j->all->kv, &txn) != 0) return;
   begin_message(j, 0);
   holt_dag_pack_begin(&pack, &j->out);
-  int rc = holt_book_get_number(j->book, txn, chain, 1, &entry);
+  int rc = holt_logstore_get_number(j->log, txn, chain, 1, &entry);
   if (rc == 0) holt_dag_pack_add(&pack, entry.bytes, entry.signature, &j->options.limits);
   holt_kv_end(txn);
   if (holt_dag_pack_end(&pack) == 0) return;
@@ -351,7 +351,7 @@ static void send_opening(struct holt_journal *j, struct holt__exchange *x, uint3
 
 static void put_cursor(struct holt_journal *j, struct holt__exchange *x) {
   uint32_t chains = holt_dag_chain_count(j->dag);
-  x->cursor = holt_book_next(j->book);
+  x->cursor = holt_logstore_next(j->log);
   for (uint32_t chain = 0; chain < chains; chain++) {
     uint64_t from = holt_dag_link_lacks_from(x->link, chain);
     if (from == 1 && is_cut(j, chain)) send_opening(j, x, chain);
@@ -394,9 +394,9 @@ static void introduce(struct holt_journal *j, struct holt__exchange *x, uint32_t
 static void pack_on(struct holt_journal *j, struct holt__exchange *x, struct holt_dag_pack *pack,
                     uint32_t chain, uint64_t number, struct holt_writer *horizons) {
   struct holt_kv_txn *txn;
-  struct holt_book_entry entry;
+  struct holt_logstore_entry entry;
   if (holt_kv_begin(j->all->kv, &txn) != 0) return;
-  while (pack->cut_count == 0 && holt_book_get_number(j->book, txn, chain, number, &entry) == 0 &&
+  while (pack->cut_count == 0 && holt_logstore_get_number(j->log, txn, chain, number, &entry) == 0 &&
          holt_dag_pack_add(pack, entry.bytes, entry.signature, &j->options.limits) == 0) {
     note_parents(j, x, entry.bytes, horizons);
     number++;
@@ -411,15 +411,15 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
                          unsigned *looks) {
   struct holt_dag_pack pack = {0};
   struct holt_writer horizons = {0};
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   uint64_t at = *position, began = at, first = 0;
   uint32_t chain = HOLT_DAG_NO_CHAIN;
   begin_message(j, 0);
   holt_dag_pack_begin(&pack, &j->out);
-  holt_book_scan(&scan, j->book, at);
+  holt_logstore_scan(&scan, j->log, at);
   while (*looks > 0) {
-    int rc = holt_book_scan_next(&scan, &entry);
+    int rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) {
       if (rc != HOLT_ENOTFOUND) *looks = 0; /* again on a later turn */
       break;
@@ -446,7 +446,7 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
     *position = at + 1;
     if (pack.count > 0 && *looks == 0 && pack.cut_count < pack.count) ++*looks; /* up to its signature */
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   uint32_t beside = pack.count;
   if (pack.count > 0 && pack.cut_count == 0) pack_on(j, x, &pack, chain, first + pack.count, &horizons);
   uint32_t count = holt_dag_pack_end(&pack);
@@ -485,7 +485,7 @@ static bool pump(struct holt_journal *j, struct holt__exchange *x) {
   while (link != NULL && holt_link_is_up(link) && holt_dag_link_is_ready(x->link)) {
     if (holt_link_room(link, HOLT_LANE_JOURNAL, HOLT__SEND_BYTES) != 0) return false; /* on_room follows */
     if (send_range(j, x)) continue;
-    if (x->interest == HOLT_DAG_NAMED || x->cursor >= holt_book_next(j->book)) return false;
+    if (x->interest == HOLT_DAG_NAMED || x->cursor >= holt_logstore_next(j->log)) return false;
     if (looks == 0) return true;
     send_run(j, x, &x->cursor, 0, &looks);
   }

@@ -1,8 +1,8 @@
 /* logstore.c - the log, its runs and its records: asking and appending.
  *
- * - holt_book_begin copies the state; appending and dropping change the copy and put keys and values.
- * - holt_book_end puts the copy into the table, and does its slice of the hash index.
- * - holt_book_settle, the transaction being durable: the copy becomes the state, hashes go into memory.
+ * - holt_logstore_begin copies the state; appending and dropping change the copy and put keys and values.
+ * - holt_logstore_end puts the copy into the table, and does its slice of the hash index.
+ * - holt_logstore_settle, the transaction being durable: the copy becomes the state, hashes go into memory.
  * - The transaction failed: the copy is forgotten, and with it all that was put. */
 #include "journal/logstore/logstore.h"
 
@@ -20,31 +20,31 @@ enum { STATE_BYTES = 93, STATE_BYTES_WITHOUT_KEYS = 77, STATE_BYTES_BEFORE = 69,
 
 /* --- Keys and values ---------------------------------------------------------------------------------- */
 
-struct holt_buf holt__book_log_key(uint8_t key[8], uint64_t arrival) {
-  holt__book_put_big(key, arrival, 8);
+struct holt_buf holt__logstore_log_key(uint8_t key[8], uint64_t arrival) {
+  holt__logstore_put_big(key, arrival, 8);
   return holt_buf(key, 8);
 }
 
-struct holt_buf holt__book_run_key(uint8_t key[12], uint32_t chain, uint64_t number) {
-  holt__book_put_big(key, chain, 4);
-  holt__book_put_big(key + 4, number, 8);
+struct holt_buf holt__logstore_run_key(uint8_t key[12], uint32_t chain, uint64_t number) {
+  holt__logstore_put_big(key, chain, 4);
+  holt__logstore_put_big(key + 4, number, 8);
   return holt_buf(key, 12);
 }
 
 static struct holt_buf kept_key(uint8_t key[13], uint32_t chain, uint64_t number) {
   key[0] = 'k';
-  holt__book_run_key(key + 1, chain, number);
+  holt__logstore_run_key(key + 1, chain, number);
   return holt_buf(key, 13);
 }
 
 static struct holt_buf mark_key(uint8_t key[9], uint64_t arrival) {
   key[0] = 't';
-  holt__book_put_big(key + 1, arrival, 8);
+  holt__logstore_put_big(key + 1, arrival, 8);
   return holt_buf(key, 9);
 }
 
-struct holt_buf holt_book_author_key(uint32_t author, uint8_t into[4]) {
-  holt__book_put_big(into, author, 4);
+struct holt_buf holt_logstore_author_key(uint32_t author, uint8_t into[4]) {
+  holt__logstore_put_big(into, author, 4);
   return holt_buf(into, 4);
 }
 
@@ -52,27 +52,27 @@ static uint32_t sum(struct holt_buf key, struct holt_buf value) {
   return holt_crc32c(holt_crc32c(0, key.data, key.len), value.data, value.len);
 }
 
-int holt__book_put(struct holt_book *book, uint32_t table, struct holt_buf key, bool is_last) {
-  struct holt_writer *w = &book->buffer;
+int holt__logstore_put(struct holt_logstore *ls, uint32_t table, struct holt_buf key, bool is_last) {
+  struct holt_writer *w = &ls->buffer;
   holt_write_u32(w, sum(key, holt_buf(w->data, w->len)));
   struct holt_buf value = holt_buf(w->data, w->len);
-  return is_last ? holt_kv_append(book->txn, table, key, value) : holt_kv_put(book->txn, table, key, value);
+  return is_last ? holt_kv_append(ls->txn, table, key, value) : holt_kv_put(ls->txn, table, key, value);
 }
 
-int holt__book_check(struct holt_buf key, struct holt_buf *value) {
+int holt__logstore_check(struct holt_buf key, struct holt_buf *value) {
   if (value->len < 4) return HOLT_ECORRUPT;
   value->len -= 4;
   return holt_get_u32(value->data + value->len) == sum(key, *value) ? 0 : HOLT_ECORRUPT;
 }
 
-bool holt_book_is_whole(const char *table, struct holt_buf key, struct holt_buf value) {
+bool holt_logstore_is_whole(const char *table, struct holt_buf key, struct holt_buf value) {
   (void)table;
-  return holt__book_check(key, &value) == 0;
+  return holt__logstore_check(key, &value) == 0;
 }
 
-int holt__book_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf *value) {
+int holt__logstore_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf *value) {
   int rc = holt_kv_get(txn, table, key, value);
-  return rc == 0 ? holt__book_check(key, value) : rc;
+  return rc == 0 ? holt__logstore_check(key, value) : rc;
 }
 
 static void write_varint(struct holt_writer *w, uint64_t v) {
@@ -91,21 +91,22 @@ static uint64_t read_varint(struct holt_reader *r) {
   return 0;
 }
 
-static void encode(struct holt_writer *w, const struct holt_book_entry *entry) {
+static void encode(struct holt_writer *w, const struct holt_logstore_entry *entry) {
   w->len = 0;
   holt_write_u8(w, (uint8_t)((entry->signature != NULL ? IS_SIGNED : 0) | (entry->is_kept ? IS_KEPT : 0)));
   write_varint(w, entry->chain);
   write_varint(w, entry->number);
-  if (entry->signature != NULL) holt_write_bytes(w, entry->signature, HOLT_BOOK_SIGNATURE);
+  if (entry->signature != NULL) holt_write_bytes(w, entry->signature, HOLT_LOGSTORE_SIGNATURE);
   holt_write_bytes(w, entry->bytes.data, entry->bytes.len);
 }
 
-int holt__book_decode(uint64_t arrival, struct holt_buf value, struct holt_book_entry *out) {
+int holt__logstore_decode(uint64_t arrival, struct holt_buf value, struct holt_logstore_entry *out) {
   struct holt_reader r = holt_reader(value);
   uint8_t flags = holt_read_u8(&r);
   uint64_t chain = read_varint(&r);
-  *out = (struct holt_book_entry){.arrival = arrival, .chain = (uint32_t)chain, .number = read_varint(&r)};
-  if ((flags & IS_SIGNED) != 0) out->signature = holt_read_bytes(&r, HOLT_BOOK_SIGNATURE).data;
+  *out =
+      (struct holt_logstore_entry){.arrival = arrival, .chain = (uint32_t)chain, .number = read_varint(&r)};
+  if ((flags & IS_SIGNED) != 0) out->signature = holt_read_bytes(&r, HOLT_LOGSTORE_SIGNATURE).data;
   out->is_kept = (flags & IS_KEPT) != 0;
   out->bytes = holt_read_bytes(&r, holt_reader_left(&r));
   return r.failed || chain > UINT32_MAX ? HOLT_ECORRUPT : 0;
@@ -113,100 +114,100 @@ int holt__book_decode(uint64_t arrival, struct holt_buf value, struct holt_book_
 
 /* --- Asking ------------------------------------------------------------------------------------------- */
 
-uint64_t holt_book_first(const struct holt_book *book) {
-  return book->now.first;
+uint64_t holt_logstore_first(const struct holt_logstore *ls) {
+  return ls->now.first;
 }
-uint64_t holt_book_next(const struct holt_book *book) {
-  return book->now.next;
+uint64_t holt_logstore_next(const struct holt_logstore *ls) {
+  return ls->now.next;
 }
-uint64_t holt_book_marked_ms(const struct holt_book *book) {
-  return book->now.time_ms;
+uint64_t holt_logstore_marked_ms(const struct holt_logstore *ls) {
+  return ls->now.time_ms;
 }
-uint64_t holt_book_bytes(const struct holt_book *book) {
-  return book->now.bytes - book->now.dropped;
+uint64_t holt_logstore_bytes(const struct holt_logstore *ls) {
+  return ls->now.bytes - ls->now.dropped;
 }
 
-static int get_value(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
+static int get_value(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t arrival,
                      struct holt_buf *value) {
   uint8_t key[8];
-  if (arrival < book->now.first || arrival >= book->now.next) return HOLT_ENOTFOUND;
-  int rc = holt__book_get(txn, book->log, holt__book_log_key(key, arrival), value);
-  return rc == HOLT_ENOTFOUND && arrival >= book->dropping ? HOLT_ECORRUPT : rc;
+  if (arrival < ls->now.first || arrival >= ls->now.next) return HOLT_ENOTFOUND;
+  int rc = holt__logstore_get(txn, ls->log, holt__logstore_log_key(key, arrival), value);
+  return rc == HOLT_ENOTFOUND && arrival >= ls->dropping ? HOLT_ECORRUPT : rc;
 }
 
-int holt_book_get(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
-                  struct holt_book_entry *out) {
+int holt_logstore_get(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t arrival,
+                      struct holt_logstore_entry *out) {
   struct holt_buf value;
-  *out = (struct holt_book_entry){.arrival = arrival};
-  int rc = get_value(book, txn, arrival, &value);
-  return rc == 0 ? holt__book_decode(arrival, value, out) : rc;
+  *out = (struct holt_logstore_entry){.arrival = arrival};
+  int rc = get_value(ls, txn, arrival, &value);
+  return rc == 0 ? holt__logstore_decode(arrival, value, out) : rc;
 }
 
-void holt_book_will_drop(struct holt_book *book, uint64_t up_to) {
-  book->dropping = up_to;
+void holt_logstore_will_drop(struct holt_logstore *ls, uint64_t up_to) {
+  ls->dropping = up_to;
 }
 
-bool holt_book_is_missing(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival) {
+bool holt_logstore_is_missing(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t arrival) {
   uint8_t key[8];
   struct holt_buf value;
-  return holt_kv_get(txn, book->log, holt__book_log_key(key, arrival), &value) == HOLT_ENOTFOUND;
+  return holt_kv_get(txn, ls->log, holt__logstore_log_key(key, arrival), &value) == HOLT_ENOTFOUND;
 }
 
-static int get_kept(const struct holt_book *book, struct holt_kv_txn *txn, uint32_t chain, uint64_t number,
-                    struct holt_book_entry *out) {
+static int get_kept(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint32_t chain, uint64_t number,
+                    struct holt_logstore_entry *out) {
   uint8_t key[13];
   struct holt_buf value;
-  int rc = holt__book_get(txn, book->state, kept_key(key, chain, number), &value);
-  return rc == 0 ? holt__book_decode(0, value, out) : rc;
+  int rc = holt__logstore_get(txn, ls->state, kept_key(key, chain, number), &value);
+  return rc == 0 ? holt__logstore_decode(0, value, out) : rc;
 }
 
 /* The last record of the runs that is not above (chain, number); 0 and its key and arrival. */
-static int run_below(const struct holt_book *book, struct holt_kv_txn *txn, uint32_t chain, uint64_t number,
+static int run_below(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint32_t chain, uint64_t number,
                      uint64_t *first, uint64_t *arrival) {
   uint8_t key[12];
   struct holt_kv_cursor *cursor;
   struct holt_buf found, value;
-  int rc = holt_kv_cursor_open(txn, book->runs, &cursor);
+  int rc = holt_kv_cursor_open(txn, ls->runs, &cursor);
   if (rc != 0) return rc;
-  rc = holt_kv_seek_back(cursor, holt__book_run_key(key, chain, number), &found, &value);
-  if (rc == 0 && (found.len != 12 || holt__book_check(found, &value) != 0 || value.len != 8))
+  rc = holt_kv_seek_back(cursor, holt__logstore_run_key(key, chain, number), &found, &value);
+  if (rc == 0 && (found.len != 12 || holt__logstore_check(found, &value) != 0 || value.len != 8))
     rc = HOLT_ECORRUPT;
-  if (rc == 0 && holt__book_get_big(found.data, 4) != chain) rc = HOLT_ENOTFOUND;
+  if (rc == 0 && holt__logstore_get_big(found.data, 4) != chain) rc = HOLT_ENOTFOUND;
   if (rc == 0) {
-    *first = holt__book_get_big(found.data + 4, 8);
+    *first = holt__logstore_get_big(found.data + 4, 8);
     *arrival = holt_get_u64(value.data);
   }
   holt_kv_cursor_close(cursor);
   return rc;
 }
 
-int holt_book_get_number(const struct holt_book *book, struct holt_kv_txn *txn, uint32_t chain,
-                         uint64_t number, struct holt_book_entry *out) {
+int holt_logstore_get_number(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint32_t chain,
+                             uint64_t number, struct holt_logstore_entry *out) {
   uint64_t first = 0, arrival = 0;
-  int rc = run_below(book, txn, chain, number, &first, &arrival);
+  int rc = run_below(ls, txn, chain, number, &first, &arrival);
   if (rc == 0) {
     arrival += number - first;
-    rc = holt_book_get(book, txn, arrival, out);
+    rc = holt_logstore_get(ls, txn, arrival, out);
     if (rc == 0 && (out->chain != chain || out->number != number)) rc = HOLT_ENOTFOUND; /* behind the run */
   }
-  return rc == HOLT_ENOTFOUND ? get_kept(book, txn, chain, number, out) : rc;
+  return rc == HOLT_ENOTFOUND ? get_kept(ls, txn, chain, number, out) : rc;
 }
 
-int holt_book_identify(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
-                       uint32_t *chain, uint64_t *number) {
+int holt_logstore_identify(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t arrival,
+                           uint32_t *chain, uint64_t *number) {
   struct holt_kv_cursor *cursor;
   struct holt_buf key, value;
   uint64_t best = 0;
-  int rc = holt_kv_cursor_open(txn, book->runs, &cursor);
+  int rc = holt_kv_cursor_open(txn, ls->runs, &cursor);
   if (rc != 0) return rc;
   for (rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value); rc == 0;
        rc = holt_kv_next(cursor, &key, &value)) {
-    if (key.len != 12 || holt__book_check(key, &value) != 0 || value.len != 8) continue;
+    if (key.len != 12 || holt__logstore_check(key, &value) != 0 || value.len != 8) continue;
     uint64_t at = holt_get_u64(value.data);
     if (at > arrival || at < best) continue;
     best = at;
-    *chain = (uint32_t)holt__book_get_big(key.data, 4);
-    *number = holt__book_get_big(key.data + 4, 8) + (arrival - at);
+    *chain = (uint32_t)holt__logstore_get_big(key.data, 4);
+    *number = holt__logstore_get_big(key.data + 4, 8) + (arrival - at);
   }
   holt_kv_cursor_close(cursor);
   if (rc != HOLT_ENOTFOUND) return rc;
@@ -215,63 +216,64 @@ int holt_book_identify(const struct holt_book *book, struct holt_kv_txn *txn, ui
 
 /* --- Reading on --------------------------------------------------------------------------------------- */
 
-void holt_book_scan(struct holt_book_scan *scan, const struct holt_book *book, uint64_t arrival) {
-  *scan = (struct holt_book_scan){.book = book};
-  scan->next = arrival < book->now.first ? book->now.first : arrival;
+void holt_logstore_scan(struct holt_logstore_scan *scan, const struct holt_logstore *ls, uint64_t arrival) {
+  *scan = (struct holt_logstore_scan){.ls = ls};
+  scan->next = arrival < ls->now.first ? ls->now.first : arrival;
 }
 
-void holt_book_scan_close(struct holt_book_scan *scan) {
+void holt_logstore_scan_close(struct holt_logstore_scan *scan) {
   holt_writer_free(&scan->value);
   if (scan->txn != NULL) holt_kv_end(scan->txn);
   scan->txn = NULL;
 }
 
-static int scan_next(struct holt_book_scan *scan, struct holt_book_entry *out) {
+static int scan_next(struct holt_logstore_scan *scan, struct holt_logstore_entry *out) {
   struct holt_buf value;
-  *out = (struct holt_book_entry){.arrival = scan->next};
-  if (scan->next >= scan->book->now.next) return HOLT_ENOTFOUND;
-  int rc = scan->txn == NULL ? holt_kv_begin(scan->book->kv, &scan->txn) : 0;
-  if (rc == 0) rc = get_value(scan->book, scan->txn, scan->next, &value);
+  *out = (struct holt_logstore_entry){.arrival = scan->next};
+  if (scan->next >= scan->ls->now.next) return HOLT_ENOTFOUND;
+  int rc = scan->txn == NULL ? holt_kv_begin(scan->ls->kv, &scan->txn) : 0;
+  if (rc == 0) rc = get_value(scan->ls, scan->txn, scan->next, &value);
   if (rc != 0 && rc != HOLT_ENOTFOUND && rc != HOLT_ECORRUPT) return rc;
   scan->next++;
   if (rc != 0) return HOLT_ECORRUPT;
   scan->value.len = 0; /* a copy: the caller may ask for other entries meanwhile */
   holt_write_bytes(&scan->value, value.data, value.len);
-  return holt__book_decode(out->arrival, holt_buf(scan->value.data, value.len), out);
+  return holt__logstore_decode(out->arrival, holt_buf(scan->value.data, value.len), out);
 }
 
-int holt_book_scan_next(struct holt_book_scan *scan, struct holt_book_entry *out) {
+int holt_logstore_scan_next(struct holt_logstore_scan *scan, struct holt_logstore_entry *out) {
   int rc = scan_next(scan, out);
-  while (rc == HOLT_ECORRUPT && out->arrival < scan->book->dropping) rc = scan_next(scan, out);
+  while (rc == HOLT_ECORRUPT && out->arrival < scan->ls->dropping) rc = scan_next(scan, out);
   return rc;
 }
 
 /* --- Records ------------------------------------------------------------------------------------------ */
 
-static struct holt_buf record_key(uint8_t into[HOLT_KV_KEY_MAX], enum holt_book_kind kind,
+static struct holt_buf record_key(uint8_t into[HOLT_KV_KEY_MAX], enum holt_logstore_kind kind,
                                   struct holt_buf key) {
-  HOLT_ASSERT(key.len <= HOLT_BOOK_KEY_MAX);
+  HOLT_ASSERT(key.len <= HOLT_LOGSTORE_KEY_MAX);
   into[0] = (uint8_t)kind;
   if (key.len > 0) memcpy(into + 1, key.data, key.len);
   return holt_buf(into, key.len + 1);
 }
 
-int holt_book_record(const struct holt_book *book, struct holt_kv_txn *txn, enum holt_book_kind kind,
-                     struct holt_buf key, struct holt_buf *value) {
+int holt_logstore_record(const struct holt_logstore *ls, struct holt_kv_txn *txn,
+                         enum holt_logstore_kind kind, struct holt_buf key, struct holt_buf *value) {
   uint8_t full[HOLT_KV_KEY_MAX];
-  return holt__book_get(txn, book->state, record_key(full, kind, key), value);
+  return holt__logstore_get(txn, ls->state, record_key(full, kind, key), value);
 }
 
-int holt_book_records(const struct holt_book *book, struct holt_kv_txn *txn, enum holt_book_kind kind,
-                      int (*each)(void *arg, struct holt_buf key, struct holt_buf value), void *arg) {
+int holt_logstore_records(const struct holt_logstore *ls, struct holt_kv_txn *txn,
+                          enum holt_logstore_kind kind,
+                          int (*each)(void *arg, struct holt_buf key, struct holt_buf value), void *arg) {
   uint8_t first[HOLT_KV_KEY_MAX];
   struct holt_kv_cursor *cursor;
   struct holt_buf key, value;
-  int rc = holt_kv_cursor_open(txn, book->state, &cursor);
+  int rc = holt_kv_cursor_open(txn, ls->state, &cursor);
   if (rc != 0) return rc;
   rc = holt_kv_seek(cursor, record_key(first, kind, holt_buf(NULL, 0)), &key, &value);
   while (rc == 0 && key.data[0] == (uint8_t)kind) {
-    if (holt__book_check(key, &value) != 0) value = holt_buf(NULL, 0);
+    if (holt__logstore_check(key, &value) != 0) value = holt_buf(NULL, 0);
     rc = each(arg, holt_buf(key.data + 1, key.len - 1), value);
     if (rc == 0) rc = holt_kv_next(cursor, &key, &value);
   }
@@ -279,76 +281,76 @@ int holt_book_records(const struct holt_book *book, struct holt_kv_txn *txn, enu
   return rc == HOLT_ENOTFOUND ? 0 : rc;
 }
 
-int holt_book_put(struct holt_book *book, enum holt_book_kind kind, struct holt_buf key,
-                  struct holt_buf value) {
+int holt_logstore_put(struct holt_logstore *ls, enum holt_logstore_kind kind, struct holt_buf key,
+                      struct holt_buf value) {
   uint8_t into[HOLT_KV_KEY_MAX];
   struct holt_buf full = record_key(into, kind, key);
-  HOLT_ASSERT(book->txn != NULL);
+  HOLT_ASSERT(ls->txn != NULL);
   if (value.len == 0) {
-    int rc = holt_kv_delete(book->txn, book->state, full);
+    int rc = holt_kv_delete(ls->txn, ls->state, full);
     return rc == HOLT_ENOTFOUND ? 0 : rc;
   }
-  book->buffer.len = 0;
-  holt_write_bytes(&book->buffer, value.data, value.len);
-  return holt__book_put(book, book->state, full, false);
+  ls->buffer.len = 0;
+  holt_write_bytes(&ls->buffer, value.data, value.len);
+  return holt__logstore_put(ls, ls->state, full, false);
 }
 
 /* --- Appending ---------------------------------------------------------------------------------------- */
 
-void holt_book_begin(struct holt_book *book, struct holt_kv_txn *txn) {
-  book->txn = txn;
-  book->draft = book->now;
-  book->fresh_count = 0;
-  book->work = 0;
-  book->is_flushed = book->is_manifest_changed = false;
+void holt_logstore_begin(struct holt_logstore *ls, struct holt_kv_txn *txn) {
+  ls->txn = txn;
+  ls->draft = ls->now;
+  ls->fresh_count = 0;
+  ls->work = 0;
+  ls->is_flushed = ls->is_manifest_changed = false;
 }
 
-int holt__book_put_run(struct holt_book *book, uint32_t chain, uint64_t number, uint64_t arrival) {
+int holt__logstore_put_run(struct holt_logstore *ls, uint32_t chain, uint64_t number, uint64_t arrival) {
   uint8_t key[12];
-  book->buffer.len = 0;
-  holt_write_u64(&book->buffer, arrival);
-  return holt__book_put(book, book->runs, holt__book_run_key(key, chain, number), false);
+  ls->buffer.len = 0;
+  holt_write_u64(&ls->buffer, arrival);
+  return holt__logstore_put(ls, ls->runs, holt__logstore_run_key(key, chain, number), false);
 }
 
-static int put_mark(struct holt_book *book, uint64_t time_ms) {
-  struct holt_book_state *d = &book->draft;
+static int put_mark(struct holt_logstore *ls, uint64_t time_ms) {
+  struct holt_logstore_state *d = &ls->draft;
   uint8_t key[9];
   uint64_t passed = time_ms > d->time_ms ? time_ms - d->time_ms : d->time_ms - time_ms;
   bool is_due = d->mark == 0 || d->next - d->mark >= MARK_ENTRIES || d->bytes - d->mark_bytes >= MARK_BYTES ||
-                passed >= book->mark_ms;
+                passed >= ls->mark_ms;
   if (!is_due) return 0;
   d->time_ms = time_ms;
   d->mark = d->next;
   d->mark_bytes = d->bytes;
-  book->buffer.len = 0;
-  holt_write_u64(&book->buffer, d->time_ms);
-  holt_write_u64(&book->buffer, d->bytes);
-  holt_write_u64(&book->buffer, d->highest_ms);
-  return holt__book_put(book, book->state, mark_key(key, d->next), false);
+  ls->buffer.len = 0;
+  holt_write_u64(&ls->buffer, d->time_ms);
+  holt_write_u64(&ls->buffer, d->bytes);
+  holt_write_u64(&ls->buffer, d->highest_ms);
+  return holt__logstore_put(ls, ls->state, mark_key(key, d->next), false);
 }
 
-static void add_fresh(struct holt_book *book, const uint8_t *hash, uint64_t arrival) {
-  if (book->fresh_count == book->fresh_cap) {
-    book->fresh_cap = book->fresh_cap == 0 ? 64 : book->fresh_cap * 2;
-    book->fresh = holt_realloc(book->fresh, book->fresh_cap * sizeof *book->fresh);
+static void add_fresh(struct holt_logstore *ls, const uint8_t *hash, uint64_t arrival) {
+  if (ls->fresh_count == ls->fresh_cap) {
+    ls->fresh_cap = ls->fresh_cap == 0 ? 64 : ls->fresh_cap * 2;
+    ls->fresh = holt_realloc(ls->fresh, ls->fresh_cap * sizeof *ls->fresh);
   }
-  book->fresh[book->fresh_count++] =
-      (struct holt_book_item){.prefix = holt__book_prefix(hash), .arrival = arrival};
+  ls->fresh[ls->fresh_count++] =
+      (struct holt_logstore_item){.prefix = holt__logstore_prefix(hash), .arrival = arrival};
 }
 
-static int append_one(struct holt_book *book, const struct holt_book_entry *entry) {
-  struct holt_book_state *d = &book->draft;
+static int append_one(struct holt_logstore *ls, const struct holt_logstore_entry *entry) {
+  struct holt_logstore_state *d = &ls->draft;
   uint8_t key[8];
   HOLT_ASSERT(entry->hash != NULL);
   bool goes_on = d->has_last && d->last_chain == entry->chain && d->last_number + 1 == entry->number;
-  int rc = goes_on ? 0 : holt__book_put_run(book, entry->chain, entry->number, d->next);
-  if (rc == 0 && d->keyed == d->next) rc = holt__book_keys_add(book, *entry);
+  int rc = goes_on ? 0 : holt__logstore_put_run(ls, entry->chain, entry->number, d->next);
+  if (rc == 0 && d->keyed == d->next) rc = holt__logstore_keys_add(ls, *entry);
   if (rc != 0) return rc;
-  encode(&book->buffer, entry);
-  rc = holt__book_put(book, book->log, holt__book_log_key(key, d->next), true);
+  encode(&ls->buffer, entry);
+  rc = holt__logstore_put(ls, ls->log, holt__logstore_log_key(key, d->next), true);
   if (rc != 0) return rc;
-  add_fresh(book, entry->hash, d->next);
-  d->bytes += book->buffer.len;
+  add_fresh(ls, entry->hash, d->next);
+  d->bytes += ls->buffer.len;
   if (entry->time_ms > d->highest_ms) d->highest_ms = entry->time_ms;
   d->has_last = true;
   d->last_chain = entry->chain;
@@ -357,40 +359,40 @@ static int append_one(struct holt_book *book, const struct holt_book_entry *entr
   return 0;
 }
 
-int holt_book_append(struct holt_book *book, const struct holt_book_entry *entries, size_t count,
-                     uint64_t time_ms, uint64_t *first) {
-  HOLT_ASSERT(book->txn != NULL);
-  if (first != NULL) *first = book->draft.next;
+int holt_logstore_append(struct holt_logstore *ls, const struct holt_logstore_entry *entries, size_t count,
+                         uint64_t time_ms, uint64_t *first) {
+  HOLT_ASSERT(ls->txn != NULL);
+  if (first != NULL) *first = ls->draft.next;
   int rc = 0;
   for (size_t i = 0; i < count && rc == 0; i++) {
-    rc = put_mark(book, time_ms);
-    if (rc == 0) rc = append_one(book, &entries[i]);
+    rc = put_mark(ls, time_ms);
+    if (rc == 0) rc = append_one(ls, &entries[i]);
   }
-  book->work += count;
+  ls->work += count;
   /* A key above what we know to be the last: the table is not what it was. */
   return rc == HOLT_EEXISTS ? HOLT_ECORRUPT : rc;
 }
 
-int holt_book_mend(struct holt_book *book, const struct holt_book_entry *entry) {
+int holt_logstore_mend(struct holt_logstore *ls, const struct holt_logstore_entry *entry) {
   uint8_t key[8];
-  HOLT_ASSERT(book->txn != NULL);
-  HOLT_ASSERT(entry->arrival >= book->draft.first);
-  HOLT_ASSERT(entry->arrival < book->draft.next);
-  encode(&book->buffer, entry);
-  int rc = holt__book_put(book, book->log, holt__book_log_key(key, entry->arrival), false);
-  return rc == 0 ? holt__book_keys_mend(book, entry->arrival) : rc;
+  HOLT_ASSERT(ls->txn != NULL);
+  HOLT_ASSERT(entry->arrival >= ls->draft.first);
+  HOLT_ASSERT(entry->arrival < ls->draft.next);
+  encode(&ls->buffer, entry);
+  int rc = holt__logstore_put(ls, ls->log, holt__logstore_log_key(key, entry->arrival), false);
+  return rc == 0 ? holt__logstore_keys_mend(ls, entry->arrival) : rc;
 }
 
 /* The last mark at or before `arrival`: 0 and HOLT_ENOTFOUND when there is none. */
-static int mark_before(const struct holt_book *book, struct holt_kv_cursor *cursor, uint64_t arrival,
+static int mark_before(const struct holt_logstore *ls, struct holt_kv_cursor *cursor, uint64_t arrival,
                        uint64_t *mark, uint64_t *highest_ms) {
   uint8_t into[9];
   struct holt_buf key, value;
-  (void)book;
+  (void)ls;
   int rc = holt_kv_seek_back(cursor, mark_key(into, arrival), &key, &value);
   while (rc == 0 && key.len == 9 && key.data[0] == 't') {
-    *mark = holt__book_get_big(key.data + 1, 8);
-    if (holt__book_check(key, &value) == 0 && value.len == MARK_VALUE) {
+    *mark = holt__logstore_get_big(key.data + 1, 8);
+    if (holt__logstore_check(key, &value) == 0 && value.len == MARK_VALUE) {
       *highest_ms = holt_get_u64(value.data + 16);
       return 0;
     }
@@ -399,16 +401,16 @@ static int mark_before(const struct holt_book *book, struct holt_kv_cursor *curs
   return rc == 0 ? HOLT_ENOTFOUND : rc;
 }
 
-int holt_book_find_time(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t time_ms,
-                        uint64_t *from) {
+int holt_logstore_find_time(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t time_ms,
+                            uint64_t *from) {
   struct holt_kv_cursor *cursor;
-  uint64_t low = book->now.first, high = book->now.next;
+  uint64_t low = ls->now.first, high = ls->now.next;
   *from = low;
-  int rc = holt_kv_cursor_open(txn, book->state, &cursor);
+  int rc = holt_kv_cursor_open(txn, ls->state, &cursor);
   if (rc != 0) return rc;
   while (rc == 0 && high - low > 1) { /* marks up to *from are too early, those from high on are not */
     uint64_t middle = low + (high - low) / 2, mark, highest_ms;
-    rc = mark_before(book, cursor, middle, &mark, &highest_ms);
+    rc = mark_before(ls, cursor, middle, &mark, &highest_ms);
     if (rc == HOLT_ENOTFOUND) rc = mark = 0;
     if (rc != 0) break;
     if (mark <= *from) {
@@ -424,9 +426,9 @@ int holt_book_find_time(const struct holt_book *book, struct holt_kv_txn *txn, u
   return rc == HOLT_ECORRUPT ? 0 : rc;
 }
 
-int holt__book_put_state(struct holt_book *book) {
-  const struct holt_book_state *d = &book->draft;
-  struct holt_writer *w = &book->buffer;
+int holt__logstore_put_state(struct holt_logstore *ls) {
+  const struct holt_logstore_state *d = &ls->draft;
+  struct holt_writer *w = &ls->buffer;
   w->len = 0;
   holt_write_u64(w, d->first);
   holt_write_u64(w, d->next);
@@ -442,57 +444,57 @@ int holt__book_put_state(struct holt_book *book) {
   holt_write_u64(w, d->keyed);
   holt_write_u64(w, d->labels);
   HOLT_ASSERT(w->len == STATE_BYTES);
-  return holt__book_put(book, book->state, holt_buf_text("s"), false);
+  return holt__logstore_put(ls, ls->state, holt_buf_text("s"), false);
 }
 
-static bool is_state_changed(const struct holt_book *book) {
-  const struct holt_book_state *d = &book->draft, *now = &book->now;
+static bool is_state_changed(const struct holt_logstore *ls) {
+  const struct holt_logstore_state *d = &ls->draft, *now = &ls->now;
   return d->next != now->next || d->first != now->first || d->labels != now->labels;
 }
 
-int holt_book_end(struct holt_book *book) {
-  HOLT_ASSERT(book->txn != NULL);
-  int rc = holt__book_keys_work(book);
-  if (rc == 0 && is_state_changed(book)) rc = holt__book_put_state(book);
-  if (rc == 0) rc = holt__book_hash_work(book);
-  book->txn = NULL;
+int holt_logstore_end(struct holt_logstore *ls) {
+  HOLT_ASSERT(ls->txn != NULL);
+  int rc = holt__logstore_keys_work(ls);
+  if (rc == 0 && is_state_changed(ls)) rc = holt__logstore_put_state(ls);
+  if (rc == 0) rc = holt__logstore_hash_work(ls);
+  ls->txn = NULL;
   return rc;
 }
 
-void holt_book_settle(struct holt_book *book, int status) {
-  book->txn = NULL;
-  book->dropping = 0;
+void holt_logstore_settle(struct holt_logstore *ls, int status) {
+  ls->txn = NULL;
+  ls->dropping = 0;
   if (status != 0) return;
-  book->now = book->draft;
-  holt__book_hash_settle(book);
+  ls->now = ls->draft;
+  holt__logstore_hash_settle(ls);
 }
 
 /* --- Opening ------------------------------------------------------------------------------------------ */
 
 /* The state is lost: what the log itself tells. Sizes and age begin anew. */
-static int guess_state(struct holt_book *book, struct holt_kv_txn *txn) {
-  struct holt_book_state *now = &book->now;
+static int guess_state(struct holt_logstore *ls, struct holt_kv_txn *txn) {
+  struct holt_logstore_state *now = &ls->now;
   struct holt_kv_cursor *cursor;
   struct holt_buf key, value;
-  int rc = holt_kv_cursor_open(txn, book->log, &cursor);
+  int rc = holt_kv_cursor_open(txn, ls->log, &cursor);
   if (rc != 0) return rc;
   rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value);
-  if (rc == 0 && key.len == 8) now->first = holt__book_get_big(key.data, 8);
+  if (rc == 0 && key.len == 8) now->first = holt__logstore_get_big(key.data, 8);
   if (rc == 0) rc = holt_kv_seek_back(cursor, holt_buf(NULL, 0), &key, &value);
-  if (rc == 0 && key.len == 8) now->next = holt__book_get_big(key.data, 8) + 1;
+  if (rc == 0 && key.len == 8) now->next = holt__logstore_get_big(key.data, 8) + 1;
   holt_kv_cursor_close(cursor);
   return rc == HOLT_ENOTFOUND ? 0 : rc;
 }
 
-static int read_state(struct holt_book *book, struct holt_kv_txn *txn) {
-  struct holt_book_state *now = &book->now;
+static int read_state(struct holt_logstore *ls, struct holt_kv_txn *txn) {
+  struct holt_logstore_state *now = &ls->now;
   struct holt_buf value;
-  *now = (struct holt_book_state){.first = 1, .next = 1, .indexed = 1, .next_run = 1};
-  int rc = holt__book_get(txn, book->state, holt_buf_text("s"), &value);
+  *now = (struct holt_logstore_state){.first = 1, .next = 1, .indexed = 1, .next_run = 1};
+  int rc = holt__logstore_get(txn, ls->state, holt_buf_text("s"), &value);
   if (rc == HOLT_ECORRUPT || rc == HOLT_ENOTFOUND ||
       (rc == 0 && value.len != STATE_BYTES && value.len != STATE_BYTES_WITHOUT_KEYS &&
        value.len != STATE_BYTES_BEFORE))
-    return guess_state(book, txn);
+    return guess_state(ls, txn);
   if (rc != 0) return rc;
   struct holt_reader r = holt_reader(value);
   now->first = holt_read_u64(&r);
@@ -511,100 +513,101 @@ static int read_state(struct holt_book *book, struct holt_kv_txn *txn) {
   return now->first == 0 || now->first > now->next ? HOLT_ECORRUPT : 0;
 }
 
-static void name_tables(struct holt_book *book, const char *name, char full[4][HOLT_BOOK_NAME_MAX + 8],
+static void name_tables(struct holt_logstore *ls, const char *name, char full[4][HOLT_LOGSTORE_NAME_MAX + 8],
                         struct holt_kv_table_spec specs[4]) {
   static const char *const suffixes[] = {"log", "runs", "hash", "state"};
-  uint32_t *const tables[] = {&book->log, &book->runs, &book->hash, &book->state};
-  HOLT_ASSERT(strlen(name) <= HOLT_BOOK_NAME_MAX);
+  uint32_t *const tables[] = {&ls->log, &ls->runs, &ls->hash, &ls->state};
+  HOLT_ASSERT(strlen(name) <= HOLT_LOGSTORE_NAME_MAX);
   for (int i = 0; i < 4; i++) {
     snprintf(full[i], sizeof full[i], "%s/%s", name, suffixes[i]);
-    bool is_list = tables[i] == &book->log || tables[i] == &book->hash;
+    bool is_list = tables[i] == &ls->log || tables[i] == &ls->hash;
     specs[i] = (struct holt_kv_table_spec){.name = full[i], .is_list = is_list, .table = tables[i]};
   }
 }
 
-int holt__book_open_tables(struct holt_book *book, const char *name, struct holt_err *err) {
-  char full[4][HOLT_BOOK_NAME_MAX + 8];
+int holt__logstore_open_tables(struct holt_logstore *ls, const char *name, struct holt_err *err) {
+  char full[4][HOLT_LOGSTORE_NAME_MAX + 8];
   struct holt_kv_table_spec specs[4];
-  name_tables(book, name, full, specs);
-  return holt_kv_tables(book->kv, specs, 4, err);
+  name_tables(ls, name, full, specs);
+  return holt_kv_tables(ls->kv, specs, 4, err);
 }
 
-struct holt_book *holt_book_plan(struct holt_kv *kv, const char *name) {
-  char full[4][HOLT_BOOK_NAME_MAX + 8];
+struct holt_logstore *holt_logstore_plan(struct holt_kv *kv, const char *name) {
+  char full[4][HOLT_LOGSTORE_NAME_MAX + 8];
   struct holt_kv_table_spec specs[4];
   struct holt_kv_txn *txn;
   if (holt_kv_begin(kv, &txn) != 0) return NULL;
-  struct holt_book *book = holt_alloc(sizeof *book);
-  book->kv = kv;
-  book->now = (struct holt_book_state){.first = 1, .next = 1, .keyed = 1};
-  name_tables(book, name, full, specs);
+  struct holt_logstore *ls = holt_alloc(sizeof *ls);
+  ls->kv = kv;
+  ls->now = (struct holt_logstore_state){.first = 1, .next = 1, .keyed = 1};
+  name_tables(ls, name, full, specs);
   bool is_new = true;
   for (int i = 0; i < 4 && is_new; i++)
     is_new = holt_kv_find_table(txn, full[i]) == HOLT_ENOTFOUND && holt_kv_number_table(kv, &specs[i]) == 0;
   holt_kv_end(txn);
-  if (is_new) return book;
-  holt_book_close(book);
+  if (is_new) return ls;
+  holt_logstore_close(ls);
   return NULL;
 }
 
-int holt_book_create(struct holt_book *book, struct holt_kv_txn *txn) {
-  int rc = holt_kv_create_table(txn, book->log);
+int holt_logstore_create(struct holt_logstore *ls, struct holt_kv_txn *txn) {
+  int rc = holt_kv_create_table(txn, ls->log);
   if (rc == HOLT_EEXISTS) return 0;
-  if (rc == 0) rc = holt_kv_create_table(txn, book->runs);
-  if (rc == 0) rc = holt_kv_create_table(txn, book->hash);
-  if (rc == 0) rc = holt_kv_create_table(txn, book->state);
-  if (rc == 0) rc = holt_kv_keys_reset(txn, book->log, book->now.first);
-  holt_book_begin(book, txn);
-  return rc == 0 ? holt__book_put_state(book) : rc;
+  if (rc == 0) rc = holt_kv_create_table(txn, ls->runs);
+  if (rc == 0) rc = holt_kv_create_table(txn, ls->hash);
+  if (rc == 0) rc = holt_kv_create_table(txn, ls->state);
+  if (rc == 0) rc = holt_kv_keys_reset(txn, ls->log, ls->now.first);
+  holt_logstore_begin(ls, txn);
+  return rc == 0 ? holt__logstore_put_state(ls) : rc;
 }
 
-enum holt_kv_keys_state holt_book_keys_state(struct holt_kv *kv, const char *name) {
-  char log[HOLT_BOOK_NAME_MAX + 8];
+enum holt_kv_keys_state holt_logstore_keys_state(struct holt_kv *kv, const char *name) {
+  char log[HOLT_LOGSTORE_NAME_MAX + 8];
   snprintf(log, sizeof log, "%s/log", name);
   return holt_kv_keys_state(kv, log);
 }
 
-bool holt_book_set_marks(struct holt_book *book, uint64_t mark_ms) {
-  uint64_t before_ms = book->mark_ms;
-  book->mark_ms = mark_ms == 0 || mark_ms > MARK_MS ? MARK_MS : mark_ms;
-  return book->mark_ms < before_ms;
+bool holt_logstore_set_marks(struct holt_logstore *ls, uint64_t mark_ms) {
+  uint64_t before_ms = ls->mark_ms;
+  ls->mark_ms = mark_ms == 0 || mark_ms > MARK_MS ? MARK_MS : mark_ms;
+  return ls->mark_ms < before_ms;
 }
 
-int holt_book_open(const struct holt_book_options *options, struct holt_book **out, struct holt_err *err) {
+int holt_logstore_open(const struct holt_logstore_options *options, struct holt_logstore **out,
+                       struct holt_err *err) {
   struct holt_kv_txn *txn;
-  struct holt_book *book = holt_alloc(sizeof *book);
-  book->kv = options->kv;
-  book->hash_of = options->hash;
-  book->arg = options->arg;
-  book->label = options->label;
-  holt_book_set_marks(book, options->mark_ms);
-  book->flush = options->flush == 0 ? HOLT_BOOK_FLUSH : options->flush;
-  int rc = holt__book_open_tables(book, options->name, err);
+  struct holt_logstore *ls = holt_alloc(sizeof *ls);
+  ls->kv = options->kv;
+  ls->hash_of = options->hash;
+  ls->arg = options->arg;
+  ls->label = options->label;
+  holt_logstore_set_marks(ls, options->mark_ms);
+  ls->flush = options->flush == 0 ? HOLT_LOGSTORE_FLUSH : options->flush;
+  int rc = holt__logstore_open_tables(ls, options->name, err);
   if (rc == 0) {
-    rc = holt_kv_begin(book->kv, &txn);
+    rc = holt_kv_begin(ls->kv, &txn);
     if (rc == 0) {
-      rc = read_state(book, txn);
-      if (holt_book_keys_state(book->kv, options->name) == HOLT_KV_KEYS_MISSING)
-        book->now.keyed = book->now.labels = 0;
-      if (rc == 0) rc = holt__book_hash_open(book, txn);
+      rc = read_state(ls, txn);
+      if (holt_logstore_keys_state(ls->kv, options->name) == HOLT_KV_KEYS_MISSING)
+        ls->now.keyed = ls->now.labels = 0;
+      if (rc == 0) rc = holt__logstore_hash_open(ls, txn);
       holt_kv_end(txn);
     }
     if (rc != 0)
-      holt_err_set(err, rc, "cannot open the journal '%s' in '%s': %s", options->name, holt_kv_path(book->kv),
+      holt_err_set(err, rc, "cannot open the journal '%s' in '%s': %s", options->name, holt_kv_path(ls->kv),
                    holt_err_text(rc));
   }
   if (rc == 0)
-    *out = book;
+    *out = ls;
   else
-    holt_book_close(book);
+    holt_logstore_close(ls);
   return rc;
 }
 
-void holt_book_close(struct holt_book *book) {
-  holt__book_memory_free(&book->newest);
-  holt__book_memory_free(&book->frozen);
-  holt_writer_free(&book->buffer);
-  free(book->fresh);
-  free(book);
+void holt_logstore_close(struct holt_logstore *ls) {
+  holt__logstore_memory_free(&ls->newest);
+  holt__logstore_memory_free(&ls->frozen);
+  holt_writer_free(&ls->buffer);
+  free(ls->fresh);
+  free(ls);
 }

@@ -55,7 +55,7 @@ static int identify(struct holt_journal *j, struct holt__damage *damage) {
   struct holt_dag_author author;
   int rc = holt_kv_begin(j->all->kv, &txn);
   if (rc != 0) return rc;
-  rc = holt_book_identify(j->book, txn, damage->position, &damage->chain, &damage->number);
+  rc = holt_logstore_identify(j->log, txn, damage->position, &damage->chain, &damage->number);
   holt_kv_end(txn);
   if (rc != 0) return rc;
   if (damage->chain >= holt_dag_chain_count(j->dag)) return HOLT_ECORRUPT;
@@ -109,7 +109,7 @@ static void forget(struct holt_journal *j, struct holt__damage *damage) {
 
 /* Retention has dropped some. */
 static void forget_dropped(struct holt_journal *j) {
-  uint64_t first = holt_book_first(j->book);
+  uint64_t first = holt_logstore_first(j->log);
   HOLT_LIST_EACH(&j->damages, at, next) {
     struct holt__damage *damage = HOLT_CONTAINER(at, struct holt__damage, node);
     if (damage->position < first) forget(j, damage);
@@ -192,7 +192,7 @@ void holt__journals_look_damage(struct holt_journal *j) {
 static void look_missing(struct holt_journal *j, uint64_t position) {
   struct holt_kv_txn *txn;
   if (j->knows_missing || holt_kv_begin(j->all->kv, &txn) != 0) return;
-  if (holt_book_is_missing(j->book, txn, position)) holt_kv_suspect(j->all->kv);
+  if (holt_logstore_is_missing(j->log, txn, position)) holt_kv_suspect(j->all->kv);
   holt_kv_end(txn);
 }
 
@@ -236,7 +236,7 @@ void holt__damages_load(struct holt_journal *j) {
   j->knows_missing = true;
   for (size_t i = 0; i + 8 <= kept.len; i += 8) {
     uint64_t position = holt_get_u64(kept.data + i);
-    if (position >= holt_book_first(j->book)) holt_journal_verify(j, &position, 1, &err);
+    if (position >= holt_logstore_first(j->log)) holt_journal_verify(j, &position, 1, &err);
   }
   j->knows_missing = false;
   remember(j); /* some may be dropped by now */
@@ -308,14 +308,14 @@ int holt__damages_write(struct holt__commit *c) {
   int rc = 0;
   HOLT_LIST_EACH(&c->mends, at, next) {
     struct holt__damage *damage = HOLT_CONTAINER(at, struct holt__damage, node);
-    struct holt_book_entry entry = {.arrival = damage->position,
-                                    .chain = damage->chain,
-                                    .number = damage->number,
-                                    .bytes = holt_buf(damage->bytes.data, damage->bytes.len),
-                                    .hash = damage->ref.hash,
-                                    .is_kept = damage->number == 1,
-                                    .signature = damage->is_signed ? damage->signature : NULL};
-    if (rc == 0) rc = holt_book_mend(c->journal->book, &entry);
+    struct holt_logstore_entry entry = {.arrival = damage->position,
+                                        .chain = damage->chain,
+                                        .number = damage->number,
+                                        .bytes = holt_buf(damage->bytes.data, damage->bytes.len),
+                                        .hash = damage->ref.hash,
+                                        .is_kept = damage->number == 1,
+                                        .signature = damage->is_signed ? damage->signature : NULL};
+    if (rc == 0) rc = holt_logstore_mend(c->journal->log, &entry);
   }
   return rc;
 }

@@ -21,7 +21,7 @@ enum { HOLES_MAX = 4096 };
 
 static uint32_t seen_rebuilds(struct holt_journal *j) {
   struct holt_writer kept = {0};
-  uint32_t seen = holt__journal_record(j, HOLT_BOOK_NOTE, NOTE, &kept) == 0 && kept.len == 4
+  uint32_t seen = holt__journal_record(j, HOLT_LOGSTORE_NOTE, NOTE, &kept) == 0 && kept.len == 4
                       ? holt_get_u32(kept.data)
                       : 0;
   holt_writer_free(&kept);
@@ -51,7 +51,7 @@ static bool are_tips_there(struct holt_journal *j) {
 }
 
 /* Whether an entry of the log is one that the index has. */
-static bool knows(const struct holt_journal *j, const struct holt_book_entry *entry) {
+static bool knows(const struct holt_journal *j, const struct holt_logstore_entry *entry) {
   struct holt_dag_chain chain;
   if (entry->chain >= holt_dag_chain_count(j->dag)) return false;
   holt_dag_chain(j->dag, entry->chain, &chain);
@@ -61,15 +61,15 @@ static bool knows(const struct holt_journal *j, const struct holt_book_entry *en
 /* The run that begins at *position, as it would be sent; *position is moved behind it. */
 static int next_run(struct holt_journal *j, uint64_t *position, uint32_t *chain, struct holt_writer *out) {
   struct holt_dag_pack pack = {0};
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   bool is_whole = false;
   int rc = 0;
   out->len = 0;
   holt_dag_pack_begin(&pack, out);
-  holt_book_scan(&scan, j->book, *position);
+  holt_logstore_scan(&scan, j->log, *position);
   while (rc == 0 && !is_whole) {
-    rc = holt_book_scan_next(&scan, &entry);
+    rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0) break;
     if (pack.count > 0 && entry.chain != *chain) rc = HOLT_ECORRUPT;
     *chain = entry.chain;
@@ -77,7 +77,7 @@ static int next_run(struct holt_journal *j, uint64_t *position, uint32_t *chain,
     is_whole = entry.signature != NULL;
     if (is_whole) *position = entry.arrival + 1;
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   holt_dag_pack_end(&pack);
   return rc;
 }
@@ -88,7 +88,7 @@ static uint64_t replay(struct holt_journal *j) {
   struct holt_dag_ops ops = holt__dag_ops(j->loop_crypto);
   struct holt_dag_run run = {0};
   struct holt_writer message = {0};
-  uint64_t good = holt_book_first(j->book), next = good;
+  uint64_t good = holt_logstore_first(j->log), next = good;
   uint32_t chain = 0;
   int rc;
   while ((rc = next_run(j, &next, &chain, &message)) == 0) {
@@ -107,11 +107,11 @@ static uint64_t replay(struct holt_journal *j) {
   return rc == HOLT_EIO || rc == HOLT_ENOMEM || rc == HOLT_ELOCKED ? 0 : good;
 }
 
-static int open_book_again(struct holt_journal *j, const struct holt_book_options *options,
-                           struct holt_err *err) {
-  holt_book_close(j->book);
-  j->book = NULL;
-  return holt_book_open(options, &j->book, err);
+static int reopen_log(struct holt_journal *j, const struct holt_logstore_options *options,
+                      struct holt_err *err) {
+  holt_logstore_close(j->log);
+  j->log = NULL;
+  return holt_logstore_open(options, &j->log, err);
 }
 
 static int fail_to_read(const struct holt_journal *j, struct holt_err *err) {
@@ -120,14 +120,15 @@ static int fail_to_read(const struct holt_journal *j, struct holt_err *err) {
 }
 
 /* The beginning that can be understood, and no more. */
-static int begin_anew(struct holt_journal *j, const struct holt_book_options *options, struct holt_err *err) {
+static int begin_anew(struct holt_journal *j, const struct holt_logstore_options *options,
+                      struct holt_err *err) {
   if (j->dag != NULL) holt_dag_free(j->dag);
   j->dag = holt_dag_new(&j->options);
   uint64_t good = replay(j);
   if (good == 0) return fail_to_read(j, err);
-  if (good == holt_book_next(j->book)) return 0;
-  int rc = holt_book_shorten(j->book, good, err);
-  if (rc == 0) rc = open_book_again(j, options, err);
+  if (good == holt_logstore_next(j->log)) return 0;
+  int rc = holt_logstore_shorten(j->log, good, err);
+  if (rc == 0) rc = reopen_log(j, options, err);
   if (rc != 0) return rc;
   holt_dag_free(j->dag); /* it may have taken more than there is */
   j->dag = holt_dag_new(&j->options);
@@ -140,55 +141,56 @@ static int begin_anew(struct holt_journal *j, const struct holt_book_options *op
 /* How many entries are missing in the midst, and where the first ones were. HOLT_ECORRUPT: the index, which
  * never is behind the log, does not know one that is there. */
 static int find_holes(struct holt_journal *j, uint64_t *holes, size_t *count) {
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   bool is_known = true;
   int rc = 0;
   *count = 0;
-  holt_book_scan(&scan, j->book, holt_book_first(j->book));
+  holt_logstore_scan(&scan, j->log, holt_logstore_first(j->log));
   while ((rc == 0 || rc == HOLT_ECORRUPT) && is_known && *count <= HOLES_MAX) {
-    rc = holt_book_scan_next(&scan, &entry);
+    rc = holt_logstore_scan_next(&scan, &entry);
     if (rc == 0) is_known = knows(j, &entry);
     if (rc == HOLT_ECORRUPT && (*count)++ < HOLES_MAX) holes[*count - 1] = entry.arrival;
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   return is_known ? 0 : HOLT_ECORRUPT;
 }
 
-int holt__repair_look(struct holt_journal *j, const struct holt_book_options *options, struct holt_err *err) {
+int holt__repair_look(struct holt_journal *j, const struct holt_logstore_options *options,
+                      struct holt_err *err) {
   uint32_t rebuilds = holt_kv_rebuilds(j->all->kv);
   if (rebuilds == 0 || seen_rebuilds(j) == rebuilds) return 0;
   j->is_repaired = true;
-  holt_book_close(j->book);
-  j->book = NULL;
-  int rc = holt_book_repair(options, err);
-  return rc == 0 ? holt_book_open(options, &j->book, err) : rc;
+  holt_logstore_close(j->log);
+  j->log = NULL;
+  int rc = holt_logstore_repair(options, err);
+  return rc == 0 ? holt_logstore_open(options, &j->log, err) : rc;
 }
 
-int holt__repair(struct holt_journal *j, const struct holt_book_options *options, int loaded,
+int holt__repair(struct holt_journal *j, const struct holt_logstore_options *options, int loaded,
                  struct holt_err *err) {
   uint64_t *holes = holt_alloc(HOLES_MAX * sizeof *holes);
-  uint64_t next = holt_book_next(j->book);
+  uint64_t next = holt_logstore_next(j->log);
   size_t count = 0;
   const char *aside = holt_kv_aside(j->all->kv);
   int rc = 0;
   if (loaded == 0) loaded = find_holes(j, holes, &count);
-  if (loaded != 0 || count > HOLES_MAX || count > (next - holt_book_first(j->book)) / 4 ||
+  if (loaded != 0 || count > HOLES_MAX || count > (next - holt_logstore_first(j->log)) / 4 ||
       !are_tips_there(j)) {
     count = 0;
     rc = begin_anew(j, options, err);
   }
   if (rc == 0) {
-    uint64_t dropped = next - holt_book_next(j->book), missing = count + dropped;
+    uint64_t dropped = next - holt_logstore_next(j->log), missing = count + dropped;
     char lost[64] = "entries may be missing here";
     if (missing > 0)
       snprintf(lost, sizeof lost, "%llu entries are missing here", (unsigned long long)missing);
-    if (holt_book_next(j->book) == 1) snprintf(lost, sizeof lost, "nothing of it could be read");
+    if (holt_logstore_next(j->log) == 1) snprintf(lost, sizeof lost, "nothing of it could be read");
     holt_err_set(&j->report, HOLT_ECORRUPT,
                  "journal '%s': its store was damaged and rebuilt; %s; missing entries are fetched from "
                  "linked holders; the old file is in '%s'",
                  j->name, lost, aside == NULL ? holt_kv_path(j->all->kv) : aside);
-    j->counts.damaged += dropped > 0 ? dropped : holt_book_next(j->book) == 1;
+    j->counts.damaged += dropped > 0 ? dropped : holt_logstore_next(j->log) == 1;
     j->knows_missing = true;
     for (size_t i = 0; i < count; i++) holt__journal_damaged(j, holes[i]);
     j->knows_missing = false;

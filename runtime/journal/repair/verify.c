@@ -40,7 +40,7 @@ static int verify_parents(struct holt_journal *j, const struct holt_dag_entry *e
   return 0;
 }
 
-static int verify_one(struct holt_journal *j, const struct holt_book_entry *found, struct holt_err *err) {
+static int verify_one(struct holt_journal *j, const struct holt_logstore_entry *found, struct holt_err *err) {
   struct holt_dag_entry entry;
   struct holt_dag_chain chain;
   struct holt_dag_author author;
@@ -62,29 +62,30 @@ static int verify_one(struct holt_journal *j, const struct holt_book_entry *foun
 
 /* The index of keys has no checksums. If it misses an event, the next start makes the store anew. */
 static void verify_index(struct holt_journal *j, struct holt_kv_txn *txn,
-                         const struct holt_book_entry *found) {
+                         const struct holt_logstore_entry *found) {
   struct holt_kv_key key;
-  if (holt_dag_label(found->bytes).len > 0 || holt_book_key(j->book, txn, found, &key) != 0 || key.len == 0)
+  if (holt_dag_label(found->bytes).len > 0 || holt_logstore_key(j->log, txn, found, &key) != 0 ||
+      key.len == 0)
     return;
-  if (holt_book_find_key(j->book, txn, holt_buf(key.bytes, key.len), found->arrival) == found->arrival)
+  if (holt_logstore_find_key(j->log, txn, holt_buf(key.bytes, key.len), found->arrival) == found->arrival)
     return;
   holt_kv_suspect(j->all->kv);
   holt__journals_look_damage(j);
 }
 
 int holt_journal_verify(struct holt_journal *j, uint64_t *position, size_t max, struct holt_err *err) {
-  struct holt_book_scan scan;
-  struct holt_book_entry found;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry found;
   int rc = 0;
-  holt_book_scan(&scan, j->book, *position);
+  holt_logstore_scan(&scan, j->log, *position);
   for (; rc == 0 && max > 0; max--) {
-    rc = holt_book_scan_next(&scan, &found);
+    rc = holt_logstore_scan_next(&scan, &found);
     if (rc == 0 || rc == HOLT_ECORRUPT) *position = found.arrival + 1;
     if (rc == HOLT_ECORRUPT) holt_err_set(err, rc, "its bytes changed on the disk");
     if (rc == 0) rc = verify_one(j, &found, err);
-    if (rc == 0 && holt_book_labels(j->book) > 0) verify_index(j, scan.txn, &found);
+    if (rc == 0 && holt_logstore_labels(j->log) > 0) verify_index(j, scan.txn, &found);
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   if (rc == HOLT_ENOTFOUND) return HOLT_EEOF;
   if (rc != HOLT_ECORRUPT) return rc;
   holt__journal_damaged(j, *position - 1);

@@ -1,7 +1,7 @@
 /* age.c - the clock by which entries age.
  *
- * It counts elapsed time, and continues after a restart where it was saved. The book stamps its marks with
- * it.
+ * It counts elapsed time, and continues after a restart where it was saved. The log store stamps its marks
+ * with it.
  *
  * Only the wall clock can tell how long the node was down. A downtime of up to keep.time counts if the wall
  * clock has made no step for keep.time. The latest such downtime stays in doubt, since the clock may have
@@ -46,7 +46,7 @@ void holt__age_load(struct holt_journal *j) {
                           .doubt_since_ms = fields[4],
                           .owes_save = has_note};
   if (has_note) count_downtime(j, fields[1]);
-  uint64_t least_ms = holt_book_next(j->book) == 1 ? a->wall_ms : holt_book_marked_ms(j->book);
+  uint64_t least_ms = holt_logstore_next(j->log) == 1 ? a->wall_ms : holt_logstore_marked_ms(j->log);
   if (a->now_ms < least_ms) a->now_ms = least_ms;
   a->opened_ms = a->saved_ms = a->now_ms;
 }

@@ -47,7 +47,8 @@ static void plan_loss(struct plan *plan, uint64_t position) {
   plan->last_users = position;
 }
 
-static void plan_add(const struct holt_journal *j, struct plan *plan, const struct holt_book_entry *entry) {
+static void plan_add(const struct holt_journal *j, struct plan *plan,
+                     const struct holt_logstore_entry *entry) {
   struct cut *cut = cut_of(plan, entry->chain);
   cut->number = entry->number;
   plan->up_to = entry->arrival + 1;
@@ -136,7 +137,7 @@ static bool cut(struct holt_journal *j, const struct plan *plan) {
   return rc == 0;
 }
 
-void holt__keep_marks(const struct holt_journal *j, struct holt_book_options *options) {
+void holt__keep_marks(const struct holt_journal *j, struct holt_logstore_options *options) {
   options->mark_ms = j->keep_ms / PART + (j->keep_ms > 0);
 }
 
@@ -159,10 +160,10 @@ void holt__keep_soon(struct holt_journal *j) {
 }
 
 void holt__keep_changed(struct holt_journal *j) {
-  struct holt_book_options options = {0};
+  struct holt_logstore_options options = {0};
   holt__keep_marks(j, &options);
   /* Entries between the former, wider marks would seem older than they are. */
-  if (holt_book_set_marks(j->book, options.mark_ms))
+  if (holt_logstore_set_marks(j->log, options.mark_ms))
     j->keep_due_ms = holt_env_now_ms(j->all->env) + j->keep_ms;
   if (may_drop(j)) look_in(j, LOOK_MS);
 }
@@ -192,13 +193,14 @@ static bool is_far_over(const struct holt_journal *j) {
 
 /* Whether the cut is worth an entry that tells of it. */
 static bool is_worth(const struct holt_journal *j, const struct plan *plan, uint64_t old_to) {
-  uint64_t first = holt_book_first(j->book);
+  uint64_t first = holt_logstore_first(j->log);
   if (plan->last_users == 0) return false;
   if (!has_limit(j)) return plan->up_to - first >= CUT_LEAST;
   return plan->first_users < old_to || j->tally.entries - plan->left.entries >= CUT_LEAST || is_far_over(j);
 }
 
-static bool is_held_by(const struct holt_journal *j, const char *node, const struct holt_book_entry *entry) {
+static bool is_held_by(const struct holt_journal *j, const char *node,
+                       const struct holt_logstore_entry *entry) {
   HOLT_LIST_EACH(&j->exchanges, at, next) {
     const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     if (strcmp(x->station->name, node) == 0) return holt_dag_link_holds(x->link, entry->chain, entry->number);
@@ -206,7 +208,7 @@ static bool is_held_by(const struct holt_journal *j, const char *node, const str
   return false;
 }
 
-static bool is_confirmed(const struct holt_journal *j, const struct holt_book_entry *entry) {
+static bool is_confirmed(const struct holt_journal *j, const struct holt_logstore_entry *entry) {
   struct holt_dag_chain chain;
   struct holt_dag_author author;
   if (entry->chain >= holt_dag_chain_count(j->dag)) return false;
@@ -221,13 +223,13 @@ static bool is_confirmed(const struct holt_journal *j, const struct holt_book_en
 /* Takes entries from the front while they lie below `old_to` or exceed a limit. A label goes only with its
  * event. With confirmers, a damaged entry goes only with a confirmed one behind it. */
 static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan) {
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
-  uint64_t first = holt_book_first(j->book);
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
+  uint64_t first = holt_logstore_first(j->log);
   *plan = (struct plan){.up_to = first, .left = j->tally};
-  holt_book_scan(&scan, j->book, first);
+  holt_logstore_scan(&scan, j->log, first);
   while (plan->up_to - first < CUT_ENTRIES || plan->last_users == 0) {
-    int rc = holt_book_scan_next(&scan, &entry);
+    int rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) break;
     if (entry.arrival >= old_to && !is_over(j, &plan->left)) break;
     if (rc == HOLT_ECORRUPT) {
@@ -242,18 +244,18 @@ static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan
     if (j->confirmer_count > 0 && !is_confirmed(j, &entry)) break;
     if (holt_dag_label(entry.bytes).len == 0) plan_add(j, plan, &entry);
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
 }
 
 /* The position below which entries may go whatever their number and size. */
 static uint64_t behind_old(struct holt_journal *j) {
   struct holt_kv_txn *txn;
   uint64_t up_to = 0;
-  if (!has_limit(j)) return holt_book_next(j->book);
+  if (!has_limit(j)) return holt_logstore_next(j->log);
   if (j->keep_ms == 0) return 0;
   holt__age_look(j);
   if (holt_kv_begin(j->all->kv, &txn) != 0) return 0;
-  int rc = holt_book_cut(j->book, txn, j->keep_ms + j->age.doubt_ms, j->age.now_ms, &up_to);
+  int rc = holt_logstore_cut(j->log, txn, j->keep_ms + j->age.doubt_ms, j->age.now_ms, &up_to);
   holt_kv_end(txn);
   return rc == 0 ? up_to : 0;
 }

@@ -31,7 +31,7 @@ static bool is_own_chain(const struct holt_journal *j, uint32_t number) {
   return memcmp(author.directory, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY) == 0;
 }
 
-static bool is_counted(const struct holt_journal *j, const struct holt_book_entry *entry) {
+static bool is_counted(const struct holt_journal *j, const struct holt_logstore_entry *entry) {
   return is_own_chain(j, entry->chain) && holt__is_users(j, entry->bytes);
 }
 
@@ -50,28 +50,28 @@ static void extended(struct holt_journal *j) {
 
 static void count_up_to(struct holt_journal *j, uint64_t end) {
   struct holt__unshared *u = &j->unshared;
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
-  holt_book_scan(&scan, j->book, u->to);
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
+  holt_logstore_scan(&scan, j->log, u->to);
   while (u->to < end) {
-    int rc = holt_book_scan_next(&scan, &entry);
+    int rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) break;
     u->count += rc == 0 && is_counted(j, &entry);
     u->to = entry.arrival + 1;
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   extended(j);
 }
 
 /* Moves the start of the range toward `end`. An unconfirmed entry stops it, unless that is being dropped. */
 static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
   struct holt__unshared *u = &j->unshared;
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   uint64_t before = u->count;
-  holt_book_scan(&scan, j->book, u->from);
+  holt_logstore_scan(&scan, j->log, u->from);
   while (u->count > 0 && u->from < end && u->from < u->to) {
-    int rc = holt_book_scan_next(&scan, &entry);
+    int rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) break;
     if (rc == 0 && is_counted(j, &entry)) {
       bool is_shared = is_held(j, entry.chain, entry.number);
@@ -81,7 +81,7 @@ static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
     }
     u->from = entry.arrival + 1;
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   if (u->count == 0 || u->from == u->to) count_anew(u, u->to);
   if (u->count != before) save(j);
 }
@@ -90,9 +90,9 @@ void holt__unshared_look(struct holt_journal *j) {
   struct holt__unshared *u = &j->unshared;
   if (j->is_dead || j->is_broken) return;
   uint64_t count_end = u->to + SLICE, pass_end = u->from + SLICE;
-  if (u->to < holt_book_next(j->book)) count_up_to(j, count_end);
+  if (u->to < holt_logstore_next(j->log)) count_up_to(j, count_end);
   if (u->is_confirming) pass(j, pass_end, false);
-  u->is_confirming = u->is_confirming && (u->from >= pass_end || u->to < holt_book_next(j->book));
+  u->is_confirming = u->is_confirming && (u->from >= pass_end || u->to < holt_logstore_next(j->log));
   bool has_more = u->to >= count_end || (u->count > 0 && u->from >= pass_end);
   if (has_more && !j->is_closing) holt_timer_start(&u->timer, 1);
 }
@@ -104,15 +104,15 @@ static void on_timer(void *arg) {
 void holt__unshared_load(struct holt_journal *j) {
   struct holt__unshared *u = &j->unshared;
   uint64_t fields[NOTE_FIELDS] = {0};
-  uint64_t first = holt_book_first(j->book);
+  uint64_t first = holt_logstore_first(j->log);
   holt__numbers_load(j, NOTE, fields, NOTE_FIELDS);
-  u->earlier_to = holt_book_next(j->book);
+  u->earlier_to = holt_logstore_next(j->log);
   u->from = fields[0];
   u->to = u->saved_to = fields[1];
   u->count = fields[2];
   u->dropped = fields[3];
   u->has_met_holder = fields[4] != 0;
-  if (j->is_repaired || u->from < first || u->to > holt_book_next(j->book)) count_anew(u, first);
+  if (j->is_repaired || u->from < first || u->to > holt_logstore_next(j->log)) count_anew(u, first);
   if (j->is_repaired) save(j);
   holt_timer_init(&u->timer, j->all->env, on_timer, j);
   holt__unshared_look(j);
@@ -147,12 +147,12 @@ static void look_soon(struct holt__unshared *u) {
 void holt__unshared_confirm(struct holt_journal *j, const struct holt__exchange *x) {
   struct holt__unshared *u = &j->unshared;
   u->has_met_holder = true;
-  if (u->from == holt_book_next(j->book)) return;
+  if (u->from == holt_logstore_next(j->log)) return;
   if (!holds_our_newest(j, x) || !holds_our_earlier(j, x)) {
     look_soon(u);
     return;
   }
-  count_anew(u, holt_book_next(j->book));
+  count_anew(u, holt_logstore_next(j->log));
   u->has_warned = false;
   save(j);
 }
@@ -190,7 +190,7 @@ void holt__unshared_committed(struct holt_journal *j, int status) {
     const struct holt__chunk *chunk = HOLT_CONTAINER(at, struct holt__chunk, node);
     appended += chunk->count;
     if (!is_own_chain(j, chunk->chain)) continue;
-    if (chunk->first == 1) u->earlier_to = holt_book_next(j->book);
+    if (chunk->first == 1) u->earlier_to = holt_logstore_next(j->log);
     if (chunk->author != j->self) look_soon(u); /* A restored folder gets its entries back. */
     for (uint32_t i = 0; i < chunk->count; i++) {
       if (!holt__is_users(j, holt_dag_run_entry(&chunk->run, chunk->skip + i))) continue;
@@ -198,7 +198,7 @@ void holt__unshared_committed(struct holt_journal *j, int status) {
       if (chunk->author == j->self) u->newest = chunk->first + i;
     }
   }
-  if (u->to + appended != holt_book_next(j->book)) return; /* The count has yet to get here. */
+  if (u->to + appended != holt_logstore_next(j->log)) return; /* The count has yet to get here. */
   u->to += appended;
   u->count += own;
   extended(j);

@@ -35,22 +35,22 @@ void holt__tally_load(struct holt_journal *j) {
 
 bool holt__tally_count(struct holt_journal *j) {
   struct holt__tally *t = &j->tally;
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
-  uint64_t first = holt_book_first(j->book);
-  if (t->from != first || t->to < first || t->to > holt_book_next(j->book))
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
+  uint64_t first = holt_logstore_first(j->log);
+  if (t->from != first || t->to < first || t->to > holt_logstore_next(j->log))
     *t = (struct holt__tally){.from = first, .to = first, .saved_to = first};
   uint64_t end = t->to + SLICE, end_bytes = t->bytes + SLICE_BYTES;
-  holt_book_scan(&scan, j->book, t->to);
+  holt_logstore_scan(&scan, j->log, t->to);
   while (t->to < end && t->bytes < end_bytes) {
-    int rc = holt_book_scan_next(&scan, &entry);
+    int rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) break;
     t->to = entry.arrival + 1;
     if (rc != 0 || !holt__is_users(j, entry.bytes)) continue;
     t->entries++;
     t->bytes += entry.bytes.len;
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   if (t->to - t->saved_to >= SLICE) holt__tally_save(j);
   return t->to >= end || t->bytes >= end_bytes;
 }

@@ -48,16 +48,16 @@ int holt__creation_probe(struct holt_journals *all, struct holt_err *err) {
 }
 
 void holt__creation_clear(struct holt__creation *c) {
-  if (c->book != NULL) holt_book_close(c->book);
+  if (c->log != NULL) holt_logstore_close(c->log);
   holt_writer_free(&c->view);
-  c->book = NULL;
+  c->log = NULL;
   c->view = (struct holt_writer){0};
   c->is_writing = false;
 }
 
 static int write_step(void *arg, struct holt_kv_txn *txn) {
   const struct holt_journals *all = arg;
-  if (all->creation.book != NULL) return holt_book_create(all->creation.book, txn);
+  if (all->creation.log != NULL) return holt_logstore_create(all->creation.log, txn);
   return holt_kv_put_view(txn, HOLT__VIEW, (const char *)all->creation.view.data);
 }
 
@@ -95,13 +95,14 @@ static void on_written(void *arg, int status, const struct holt_err *err) {
 int holt__creation_write(struct holt_journals *all, const char *name, struct holt_err *err) {
   struct holt__creation *c = &all->creation;
   if (c->is_writing) {
-    bool is_whole = strcmp(c->name, name) != 0 && holt_book_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE;
+    bool is_whole =
+        strcmp(c->name, name) != 0 && holt_logstore_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE;
     return is_whole ? 0 : busy(all, err);
   }
   if (take_trust(all)) return 0;
   holt__creation_clear(c);
-  c->book = holt_book_plan(all->kv, name);
-  if (c->book == NULL) return 0;
+  c->log = holt_logstore_plan(all->kv, name);
+  if (c->log == NULL) return 0;
   snprintf(c->name, sizeof c->name, "%s", name);
   submit(all);
   return busy(all, err);

@@ -34,7 +34,7 @@ int holt_journal_cursor(struct holt_journal *j, const char *name, uint64_t *posi
   struct holt__cursor *cursor = find_cursor(j, name);
   if (cursor == NULL) {
     struct holt_writer kept = {0};
-    int rc = holt__journal_record(j, HOLT_BOOK_CURSOR, name, &kept);
+    int rc = holt__journal_record(j, HOLT_LOGSTORE_CURSOR, name, &kept);
     if (rc == 0 && kept.len != 8) rc = HOLT_ECORRUPT;
     if (rc == 0) cursor = add_cursor(j, name, holt_get_u64(kept.data));
     holt_writer_free(&kept);
@@ -63,7 +63,7 @@ int holt_journal_note(struct holt_journal *j, const char *key, struct holt_write
     holt_write_bytes(out, note->value.data, note->value.len);
     return 0;
   }
-  return holt__journal_record(j, HOLT_BOOK_NOTE, key, out);
+  return holt__journal_record(j, HOLT_LOGSTORE_NOTE, key, out);
 }
 
 void holt_journal_set_note(struct holt_journal *j, const char *key, struct holt_buf value) {
@@ -130,17 +130,18 @@ void holt__kept_collect(struct holt_journal *j) {
 
 int holt__kept_write(struct holt__commit *c) {
   char key[256];
-  struct holt_book *book = c->journal->book;
+  struct holt_logstore *log = c->journal->log;
   struct holt_reader in = holt_reader(holt_buf(c->cursors.data, c->cursors.len));
   int rc = 0;
   while (rc == 0 && holt_reader_left(&in) > 0) {
     holt_read_text8(&in, key);
-    rc = holt_book_put(book, HOLT_BOOK_CURSOR, holt_buf_text(key), holt_read_bytes(&in, 8));
+    rc = holt_logstore_put(log, HOLT_LOGSTORE_CURSOR, holt_buf_text(key), holt_read_bytes(&in, 8));
   }
   in = holt_reader(holt_buf(c->notes.data, c->notes.len));
   while (rc == 0 && holt_reader_left(&in) > 0) {
     holt_read_text8(&in, key);
-    rc = holt_book_put(book, HOLT_BOOK_NOTE, holt_buf_text(key), holt_read_bytes(&in, holt_read_u32(&in)));
+    rc = holt_logstore_put(log, HOLT_LOGSTORE_NOTE, holt_buf_text(key),
+                           holt_read_bytes(&in, holt_read_u32(&in)));
   }
   return rc;
 }

@@ -79,16 +79,16 @@ struct logs {
 static bool has_index(const struct holt_journals *all, const char *name) {
   HOLT_LIST_EACH(&all->journals, at, next) {
     const struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
-    if (strcmp(j->name, name) == 0) return holt_book_has_keys(j->book);
+    if (strcmp(j->name, name) == 0) return holt_logstore_has_keys(j->log);
   }
-  return holt_book_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE;
+  return holt_logstore_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE;
 }
 
 static void write_log(void *arg, const char *journal) {
   struct logs *logs = arg;
   struct holt_writer *w = logs->sql;
   if (++logs->count % UNION_MAX == 0) write_text(w, ") UNION ALL SELECT * FROM (");
-  char table[HOLT_BOOK_NAME_MAX + 8], name[HOLT_KV_SQL_NAME];
+  char table[HOLT_LOGSTORE_NAME_MAX + 8], name[HOLT_KV_SQL_NAME];
   snprintf(table, sizeof table, "%s/log", journal);
   holt_kv_sql_name(table, name);
   if (w->data[w->len - 1] != '(') write_text(w, "\n  UNION ALL ");

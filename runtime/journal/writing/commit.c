@@ -489,7 +489,7 @@ static int append_chunk(struct holt__commit *c, struct holt_kv_txn *txn, const s
   }
   for (uint32_t i = 0; i < chunk->count; i++) {
     uint32_t place = chunk->skip + i;
-    c->entries[i] = (struct holt_book_entry){
+    c->entries[i] = (struct holt_logstore_entry){
         .chain = chunk->chain,
         .number = chunk->first + i,
         .time_ms = holt_dag_entry_time(holt_dag_run_entry(&chunk->run, place)),
@@ -500,14 +500,14 @@ static int append_chunk(struct holt__commit *c, struct holt_kv_txn *txn, const s
   }
   const struct holt_dag_certificate *opening = chunk->run.certificate;
   int rc = opening == NULL ? 0 : holt__view_name(c->journal->all, txn, chunk->run.author, opening->node);
-  return rc != 0 ? rc : holt_book_append(c->journal->book, c->entries, chunk->count, c->now_ms, NULL);
+  return rc != 0 ? rc : holt_logstore_append(c->journal->log, c->entries, chunk->count, c->now_ms, NULL);
 }
 
 static int commit_write(void *arg, struct holt_kv_txn *txn) {
   struct holt__commit *c = arg;
-  struct holt_book *book = c->journal->book;
+  struct holt_logstore *log = c->journal->log;
   int rc = 0;
-  holt_book_begin(book, txn);
+  holt_logstore_begin(log, txn);
   HOLT_LIST_EACH(&c->chunks, at, next)
     if (rc == 0) rc = append_chunk(c, txn, HOLT_CONTAINER(at, struct holt__chunk, node));
   struct holt_reader in = holt_reader(holt_buf(c->authors.data, c->authors.len));
@@ -515,13 +515,13 @@ static int commit_write(void *arg, struct holt_kv_txn *txn) {
     uint8_t key[4];
     uint32_t author = holt_read_u32(&in);
     struct holt_buf record = holt_read_bytes(&in, holt_read_u32(&in));
-    rc = holt_book_put(book, HOLT_BOOK_AUTHOR, holt_book_author_key(author, key), record);
+    rc = holt_logstore_put(log, HOLT_LOGSTORE_AUTHOR, holt_logstore_author_key(author, key), record);
   }
   if (rc == 0) rc = holt__kept_write(c);
   if (rc == 0) rc = holt__authors_write(c, txn);
   if (rc == 0) rc = holt__damages_write(c);
-  if (rc == 0 && c->cut_to > 0) rc = holt_book_drop(book, c->cut_to, SIZE_MAX);
-  return rc == 0 ? holt_book_end(book) : rc;
+  if (rc == 0 && c->cut_to > 0) rc = holt_logstore_drop(log, c->cut_to, SIZE_MAX);
+  return rc == 0 ? holt_logstore_end(log) : rc;
 }
 
 static void mark_durable(struct holt_journal *j, const struct holt__commit *c) {
@@ -608,7 +608,7 @@ static void committed(void *arg, int status, const struct holt_err *err) {
     holt__journal_bury(j);
     return;
   }
-  holt_book_settle(j->book, status);
+  holt_logstore_settle(j->log, status);
   holt__damages_settle(j, status);
   holt__unshared_committed(j, status);
   c->cut_to = 0;
@@ -623,7 +623,7 @@ static void committed(void *arg, int status, const struct holt_err *err) {
     tell_news(j, c);
     drop_chunks(j, &c->chunks);
     if (is_news) holt__keep_soon(j);
-    if (is_news) holt__journal_tell(j, HOLT_JOURNAL_ENTRIES, "", holt_book_next(j->book) - 1, NULL);
+    if (is_news) holt__journal_tell(j, HOLT_JOURNAL_ENTRIES, "", holt_logstore_next(j->log) - 1, NULL);
   } else {
     holt__kept_unwritten(j);
     commit_failed(j, status, err);
@@ -667,7 +667,7 @@ static void begin_commit(struct holt_journal *j) {
   save_authors(j, &c->authors);
   holt__kept_collect(j);
   holt__damages_collect(j);
-  holt_book_will_drop(j->book, c->cut_to);
+  holt_logstore_will_drop(j->log, c->cut_to);
   c->is_busy = true;
   c->journal = j;
   c->job = (struct holt_kv_job){.write = commit_write, .done = committed, .arg = c};

@@ -1,4 +1,4 @@
-/* The book of a journal: entries by arrival, by chain and number, by hash; crashes, damage, a full disk,
+/* The log store of a journal: entries by arrival, by chain and number, by hash; crashes, damage, a full disk,
  * retention. In a folder, in memory, and on a simulated host. */
 #include <fcntl.h>
 #include <limits.h>
@@ -25,14 +25,14 @@ struct machine {
   struct holt_sim *sim;
   char path[200];
   struct holt_kv *kv;
-  struct holt_book *book;
+  struct holt_logstore *log;
   uint32_t flush;
   unsigned closed;
   struct holt_err err;
 };
 
 /* Not a hash for anything but tests: uniform is all it needs to be. */
-static void hash_of(void *arg, struct holt_buf bytes, uint8_t out[HOLT_BOOK_HASH]) {
+static void hash_of(void *arg, struct holt_buf bytes, uint8_t out[HOLT_LOGSTORE_HASH]) {
   (void)arg;
   for (uint64_t i = 0; i < 4; i++) holt_put_u64(out + 8 * i, holt_hash_bytes(i + 1, bytes.data, bytes.len));
 }
@@ -44,11 +44,11 @@ static void new_env(struct machine *m) {
 
 static void open_book(struct machine *m) {
   struct holt_kv_options options = {
-      .path = m->kind == IN_MEMORY ? NULL : m->path, .kind = "journal", .version = HOLT_BOOK_VERSION};
-  struct holt_book_options how = {.name = "shop", .hash = hash_of, .flush = m->flush};
+      .path = m->kind == IN_MEMORY ? NULL : m->path, .kind = "journal", .version = HOLT_LOGSTORE_VERSION};
+  struct holt_logstore_options how = {.name = "shop", .hash = hash_of, .flush = m->flush};
   if (m->kv == NULL && holt_kv_open(m->env, &options, &m->kv, &m->err) != 0) fail_msg("%s", m->err.message);
   how.kv = m->kv;
-  if (holt_book_open(&how, &m->book, &m->err) != 0) fail_msg("%s", m->err.message);
+  if (holt_logstore_open(&how, &m->log, &m->err) != 0) fail_msg("%s", m->err.message);
 }
 
 static void begin_as(struct machine *m, enum kind kind, uint32_t flush) {
@@ -69,7 +69,7 @@ static void on_closed(void *arg) {
 }
 
 static void close_store(struct machine *m) {
-  holt_book_close(m->book);
+  holt_logstore_close(m->log);
   m->closed = 0;
   holt_kv_close(m->kv, on_closed, m);
   for (int i = 0; i < 100000 && m->closed == 0; i++) holt_env_turn(m->env, true);
@@ -79,7 +79,7 @@ static void close_store(struct machine *m) {
 
 static void reopen(struct machine *m) {
   if (m->kind == IN_MEMORY)
-    holt_book_close(m->book);
+    holt_logstore_close(m->log);
   else
     close_store(m);
   open_book(m);
@@ -100,8 +100,8 @@ enum { ENTRY_BYTES = 48 };
 
 /* What entry `number` of `chain` looks like. */
 struct made {
-  uint8_t bytes[ENTRY_BYTES], hash[HOLT_BOOK_HASH], signature[HOLT_BOOK_SIGNATURE];
-  struct holt_book_entry entry;
+  uint8_t bytes[ENTRY_BYTES], hash[HOLT_LOGSTORE_HASH], signature[HOLT_LOGSTORE_SIGNATURE];
+  struct holt_logstore_entry entry;
 };
 
 static void make(struct made *made, uint32_t chain, uint64_t number) {
@@ -109,7 +109,7 @@ static void make(struct made *made, uint32_t chain, uint64_t number) {
   holt_put_u32(made->bytes, chain);
   holt_put_u64(made->bytes + 4, number);
   memset(made->signature, (int)(chain + number), sizeof made->signature);
-  made->entry = (struct holt_book_entry){
+  made->entry = (struct holt_logstore_entry){
       .chain = chain, .number = number, .bytes = holt_buf(made->bytes, ENTRY_BYTES - number % 7)};
   hash_of(NULL, made->entry.bytes, made->hash);
   made->entry.hash = made->hash;
@@ -117,7 +117,7 @@ static void make(struct made *made, uint32_t chain, uint64_t number) {
   if (number % 5 == 0) made->entry.signature = made->signature;
 }
 
-static void assert_is(const struct holt_book_entry *found, uint32_t chain, uint64_t number) {
+static void assert_is(const struct holt_logstore_entry *found, uint32_t chain, uint64_t number) {
   static struct made made;
   make(&made, chain, number);
   assert_int_equal(found->chain, chain);
@@ -126,7 +126,8 @@ static void assert_is(const struct holt_book_entry *found, uint32_t chain, uint6
   assert_memory_equal(found->bytes.data, made.bytes, found->bytes.len);
   assert_int_equal(found->is_kept, made.entry.is_kept);
   assert_int_equal(found->signature != NULL, made.entry.signature != NULL);
-  if (found->signature != NULL) assert_memory_equal(found->signature, made.signature, HOLT_BOOK_SIGNATURE);
+  if (found->signature != NULL)
+    assert_memory_equal(found->signature, made.signature, HOLT_LOGSTORE_SIGNATURE);
 }
 
 /* --- Transactions --------------------------------------------------------------------------------- */
@@ -141,32 +142,32 @@ struct batch {
   size_t drop_max;
   int refuse; /* the code it ends with though all went well */
   const char *key, *value;
-  enum holt_book_kind kind;
-  struct holt_book_entry mend;
+  enum holt_logstore_kind kind;
+  struct holt_logstore_entry mend;
   int dropped;
 };
 
 static int write_batch(void *arg, struct holt_kv_txn *txn) {
   struct batch *b = arg;
-  struct holt_book *book = b->m->book;
-  struct holt_book_entry entries[BATCH_MAX];
+  struct holt_logstore *log = b->m->log;
+  struct holt_logstore_entry entries[BATCH_MAX];
   for (size_t i = 0; i < b->count; i++) entries[i] = b->made[i].entry;
-  holt_book_begin(book, txn);
-  int rc = holt_book_append(book, entries, b->count, b->time_ms, &b->first);
+  holt_logstore_begin(log, txn);
+  int rc = holt_logstore_append(log, entries, b->count, b->time_ms, &b->first);
   if (rc == 0 && b->key != NULL)
-    rc = holt_book_put(book, b->kind, holt_buf_text(b->key), holt_buf_text(b->value));
-  if (rc == 0 && b->mend.arrival != 0) rc = holt_book_mend(book, &b->mend);
+    rc = holt_logstore_put(log, b->kind, holt_buf_text(b->key), holt_buf_text(b->value));
+  if (rc == 0 && b->mend.arrival != 0) rc = holt_logstore_mend(log, &b->mend);
   if (rc == 0 && b->up_to != 0) {
-    b->dropped = rc = holt_book_drop(book, b->up_to, b->drop_max == 0 ? SIZE_MAX : b->drop_max);
+    b->dropped = rc = holt_logstore_drop(log, b->up_to, b->drop_max == 0 ? SIZE_MAX : b->drop_max);
     if (rc == HOLT_EAGAIN) rc = 0;
   }
-  if (rc == 0) rc = holt_book_end(book);
+  if (rc == 0) rc = holt_logstore_end(log);
   return rc == 0 ? b->refuse : rc;
 }
 
 static int commit(struct batch *b) {
   int rc = holt_kv_run(b->m->kv, write_batch, b, &b->m->err);
-  holt_book_settle(b->m->book, rc);
+  holt_logstore_settle(b->m->log, rc);
   return rc;
 }
 
@@ -194,7 +195,7 @@ static uint64_t find(struct machine *m, uint32_t chain, uint64_t number) {
   uint64_t arrival = 0;
   make(&made, chain, number);
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  int rc = holt_book_find(m->book, txn, made.hash, &arrival);
+  int rc = holt_logstore_find(m->log, txn, made.hash, &arrival);
   holt_kv_end(txn);
   assert_int_equal(rc, arrival == 0 ? HOLT_ENOTFOUND : 0);
   return arrival;
@@ -203,9 +204,9 @@ static uint64_t find(struct machine *m, uint32_t chain, uint64_t number) {
 /* Checks the entry, and gives its arrival; 0: not there; UINT64_MAX: beside the log. */
 static uint64_t by_number(struct machine *m, uint32_t chain, uint64_t number) {
   struct holt_kv_txn *txn;
-  struct holt_book_entry entry;
+  struct holt_logstore_entry entry;
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  int rc = holt_book_get_number(m->book, txn, chain, number, &entry);
+  int rc = holt_logstore_get_number(m->log, txn, chain, number, &entry);
   if (rc == 0) assert_is(&entry, chain, number);
   holt_kv_end(txn);
   assert_true(rc == 0 || rc == HOLT_ENOTFOUND);
@@ -215,27 +216,27 @@ static uint64_t by_number(struct machine *m, uint32_t chain, uint64_t number) {
 /* --- Stories told everywhere ---------------------------------------------------------------------- */
 
 static void finds_entries_in_every_way(struct machine *m) {
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   struct holt_kv_txn *txn;
-  assert_int_equal(holt_book_first(m->book), 1);
-  assert_int_equal(holt_book_next(m->book), 1);
+  assert_int_equal(holt_logstore_first(m->log), 1);
+  assert_int_equal(holt_logstore_next(m->log), 1);
   append(m, 0, 1, 10);
   append(m, 7, 1, 5);
   append(m, 0, 11, 20);
   append(m, 7, 6, 6);
   for (int round = 0; round < 2; round++) {
-    assert_int_equal(holt_book_next(m->book), 27);
-    holt_book_scan(&scan, m->book, 9);
+    assert_int_equal(holt_logstore_next(m->log), 27);
+    holt_logstore_scan(&scan, m->log, 9);
     for (uint64_t arrival = 9; arrival < 27; arrival++) {
-      assert_int_equal(holt_book_scan_next(&scan, &entry), 0);
+      assert_int_equal(holt_logstore_scan_next(&scan, &entry), 0);
       assert_int_equal(entry.arrival, arrival);
       if (arrival <= 10) assert_is(&entry, 0, arrival);
       if (arrival > 10 && arrival <= 15) assert_is(&entry, 7, arrival - 10);
       if (arrival > 15 && arrival < 26) assert_is(&entry, 0, arrival - 5);
     }
-    assert_int_equal(holt_book_scan_next(&scan, &entry), HOLT_ENOTFOUND);
-    holt_book_scan_close(&scan);
+    assert_int_equal(holt_logstore_scan_next(&scan, &entry), HOLT_ENOTFOUND);
+    holt_logstore_scan_close(&scan);
     assert_int_equal(by_number(m, 0, 1), 1);
     assert_int_equal(by_number(m, 0, 15), 20);
     assert_int_equal(by_number(m, 7, 5), 15);
@@ -245,10 +246,10 @@ static void finds_entries_in_every_way(struct machine *m) {
     assert_int_equal(find(m, 7, 3), 13);
     assert_int_equal(find(m, 7, 9), 0);
     assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-    assert_int_equal(holt_book_get(m->book, txn, 13, &entry), 0);
+    assert_int_equal(holt_logstore_get(m->log, txn, 13, &entry), 0);
     assert_is(&entry, 7, 3);
-    assert_int_equal(holt_book_get(m->book, txn, 0, &entry), HOLT_ENOTFOUND);
-    assert_int_equal(holt_book_get(m->book, txn, 27, &entry), HOLT_ENOTFOUND);
+    assert_int_equal(holt_logstore_get(m->log, txn, 0, &entry), HOLT_ENOTFOUND);
+    assert_int_equal(holt_logstore_get(m->log, txn, 27, &entry), HOLT_ENOTFOUND);
     holt_kv_end(txn);
     reopen(m);
   }
@@ -258,12 +259,12 @@ static void a_refused_transaction_leaves_nothing(struct machine *m) {
   static struct batch b;
   append(m, 0, 1, 3);
   b = (struct batch){
-      .m = m, .refuse = HOLT_EREFUSED, .key = "k", .value = "v", .kind = HOLT_BOOK_NOTE, .up_to = 3};
+      .m = m, .refuse = HOLT_EREFUSED, .key = "k", .value = "v", .kind = HOLT_LOGSTORE_NOTE, .up_to = 3};
   make(&b.made[b.count++], 0, 4);
   assert_int_equal(commit(&b), HOLT_EREFUSED);
   assert_int_equal(b.first, 4);
-  assert_int_equal(holt_book_first(m->book), 1);
-  assert_int_equal(holt_book_next(m->book), 4);
+  assert_int_equal(holt_logstore_first(m->log), 1);
+  assert_int_equal(holt_logstore_next(m->log), 4);
   assert_int_equal(find(m, 0, 4), 0);
   assert_int_equal(by_number(m, 0, 4), 0);
   append(m, 0, 4, 6);
@@ -279,7 +280,7 @@ static int collect(void *arg, struct holt_buf key, struct holt_buf value) {
   return 0;
 }
 
-static void put_record(struct machine *m, enum holt_book_kind kind, const char *key, const char *value) {
+static void put_record(struct machine *m, enum holt_logstore_kind kind, const char *key, const char *value) {
   static struct batch b;
   b = (struct batch){.m = m, .kind = kind, .key = key, .value = value};
   assert_int_equal(commit(&b), 0);
@@ -290,53 +291,53 @@ static void keeps_records(struct machine *m) {
   struct holt_buf value;
   char text[200] = "";
   append(m, 0, 1, 2); /* marks and state lie in the same table */
-  put_record(m, HOLT_BOOK_CURSOR, "audit", "17");
-  put_record(m, HOLT_BOOK_CURSOR, "mail", "3");
-  put_record(m, HOLT_BOOK_CURSOR, "gone", "3");
-  put_record(m, HOLT_BOOK_CURSOR, "audit", "18");
-  put_record(m, HOLT_BOOK_NOTE, "schema", "message A {}");
-  put_record(m, HOLT_BOOK_CURSOR, "gone", "");
-  put_record(m, HOLT_BOOK_CURSOR, "gone", "");
+  put_record(m, HOLT_LOGSTORE_CURSOR, "audit", "17");
+  put_record(m, HOLT_LOGSTORE_CURSOR, "mail", "3");
+  put_record(m, HOLT_LOGSTORE_CURSOR, "gone", "3");
+  put_record(m, HOLT_LOGSTORE_CURSOR, "audit", "18");
+  put_record(m, HOLT_LOGSTORE_NOTE, "schema", "message A {}");
+  put_record(m, HOLT_LOGSTORE_CURSOR, "gone", "");
+  put_record(m, HOLT_LOGSTORE_CURSOR, "gone", "");
   reopen(m);
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  assert_int_equal(holt_book_record(m->book, txn, HOLT_BOOK_NOTE, holt_buf_text("schema"), &value), 0);
+  assert_int_equal(holt_logstore_record(m->log, txn, HOLT_LOGSTORE_NOTE, holt_buf_text("schema"), &value), 0);
   assert_int_equal(value.len, 12);
-  assert_int_equal(holt_book_record(m->book, txn, HOLT_BOOK_NOTE, holt_buf_text("audit"), &value),
+  assert_int_equal(holt_logstore_record(m->log, txn, HOLT_LOGSTORE_NOTE, holt_buf_text("audit"), &value),
                    HOLT_ENOTFOUND);
-  assert_int_equal(holt_book_records(m->book, txn, HOLT_BOOK_CURSOR, collect, text), 0);
+  assert_int_equal(holt_logstore_records(m->log, txn, HOLT_LOGSTORE_CURSOR, collect, text), 0);
   holt_kv_end(txn);
   assert_string_equal(text, "audit=18 mail=3 ");
 }
 
 static void drops_the_oldest(struct machine *m) {
-  struct holt_book_entry entry;
-  struct holt_book_scan scan;
+  struct holt_logstore_entry entry;
+  struct holt_logstore_scan scan;
   append(m, 0, 1, 10);
   append(m, 1, 1, 10);
   append(m, 0, 11, 20);
-  uint64_t all = holt_book_bytes(m->book);
+  uint64_t all = holt_logstore_bytes(m->log);
   assert_int_equal(drop(m, 16, 4), HOLT_EAGAIN);
-  assert_int_equal(holt_book_first(m->book), 5);
+  assert_int_equal(holt_logstore_first(m->log), 5);
   assert_int_equal(by_number(m, 0, 1), UINT64_MAX); /* an opening is kept */
   assert_int_equal(by_number(m, 0, 4), 0);
   assert_int_equal(by_number(m, 0, 5), 5);
   assert_int_equal(drop(m, 16, 100), 0);
-  assert_int_equal(holt_book_first(m->book), 16);
-  assert_true(holt_book_bytes(m->book) < all * 6 / 10);
+  assert_int_equal(holt_logstore_first(m->log), 16);
+  assert_true(holt_logstore_bytes(m->log) < all * 6 / 10);
   reopen(m);
-  assert_int_equal(holt_book_first(m->book), 16);
-  holt_book_scan(&scan, m->book, 1);
-  assert_int_equal(holt_book_scan_next(&scan, &entry), 0);
+  assert_int_equal(holt_logstore_first(m->log), 16);
+  holt_logstore_scan(&scan, m->log, 1);
+  assert_int_equal(holt_logstore_scan_next(&scan, &entry), 0);
   assert_is(&entry, 1, 6);
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   assert_int_equal(by_number(m, 1, 1), UINT64_MAX);
   assert_int_equal(by_number(m, 1, 5), 0);
   assert_int_equal(by_number(m, 1, 6), 16);
   assert_int_equal(find(m, 1, 5), 0);
   assert_int_equal(find(m, 1, 6), 16);
   assert_int_equal(drop(m, 1000, 100), 0); /* everything */
-  assert_int_equal(holt_book_first(m->book), 31);
-  assert_int_equal(holt_book_bytes(m->book), 0);
+  assert_int_equal(holt_logstore_first(m->log), 31);
+  assert_int_equal(holt_logstore_bytes(m->log), 0);
   append(m, 0, 21, 22);
   assert_int_equal(by_number(m, 0, 21), 31);
   assert_int_equal(by_number(m, 0, 20), 0);
@@ -346,7 +347,7 @@ static uint64_t cut(struct machine *m, uint64_t keep_ms, uint64_t now_ms) {
   struct holt_kv_txn *txn;
   uint64_t up_to = 0;
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  assert_int_equal(holt_book_cut(m->book, txn, keep_ms, now_ms, &up_to), 0);
+  assert_int_equal(holt_logstore_cut(m->log, txn, keep_ms, now_ms, &up_to), 0);
   holt_kv_end(txn);
   return up_to;
 }
@@ -420,7 +421,7 @@ static void finds_times_whatever_clocks_do(struct machine *m) {
       if (i == 1) time_ms = UINT64_MAX;
       while (first <= COUNT && times[first] < time_ms) first++;
       assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-      assert_int_equal(holt_book_find_time(m->book, txn, time_ms, &from), 0);
+      assert_int_equal(holt_logstore_find_time(m->log, txn, time_ms, &from), 0);
       holt_kv_end(txn);
       assert_true(from <= first);
       assert_true(first - from <= MARK);
@@ -492,17 +493,17 @@ struct model {
 
 static void check_model(struct machine *m, const struct model *model, struct holt_rand *rand,
                         unsigned count) {
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
-  assert_int_equal(holt_book_first(m->book), model->first);
-  assert_int_equal(holt_book_next(m->book), model->next);
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
+  assert_int_equal(holt_logstore_first(m->log), model->first);
+  assert_int_equal(holt_logstore_next(m->log), model->next);
   uint64_t from = model->first + holt_rand_below(rand, model->next - model->first + 1);
-  holt_book_scan(&scan, m->book, from);
+  holt_logstore_scan(&scan, m->log, from);
   for (uint64_t i = from; i < model->next && i < from + 100; i++) {
-    assert_int_equal(holt_book_scan_next(&scan, &entry), 0);
+    assert_int_equal(holt_logstore_scan_next(&scan, &entry), 0);
     assert_is(&entry, model->chain[i], model->number[i]);
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   for (unsigned i = 0; i < count && model->next > 1; i++) {
     uint64_t arrival = 1 + holt_rand_below(rand, model->next - 1);
     uint32_t chain = model->chain[arrival];
@@ -589,7 +590,7 @@ static int write_job(void *arg, struct holt_kv_txn *txn) {
 static void on_written(void *arg, int status, const struct holt_err *err) {
   struct job *job = arg;
   (void)err;
-  holt_book_settle(job->batch.m->book, status);
+  holt_logstore_settle(job->batch.m->log, status);
   job->told++;
   job->status = status;
 }
@@ -603,14 +604,14 @@ static void submit(struct machine *m, struct job *job, uint32_t chain, uint64_t 
 
 /* All of a chain that is there is there without a gap, and found in every way; returns its tip. */
 static uint64_t check_chain(struct machine *m, uint32_t chain) {
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   uint64_t tip = 0;
   int rc;
-  holt_book_scan(&scan, m->book, 1);
-  while ((rc = holt_book_scan_next(&scan, &entry)) == 0) assert_is(&entry, chain, ++tip);
+  holt_logstore_scan(&scan, m->log, 1);
+  while ((rc = holt_logstore_scan_next(&scan, &entry)) == 0) assert_is(&entry, chain, ++tip);
   assert_int_equal(rc, HOLT_ENOTFOUND);
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   for (uint64_t i = 1; i <= tip; i += 1 + tip / 200) {
     assert_int_equal(by_number(m, chain, i), i);
     assert_int_equal(find(m, chain, i), i);
@@ -634,7 +635,7 @@ static void test_a_dying_host_keeps_whole_transactions(void **state) {
       append(&m, 0, tip + 1, tip + 5);
       submit(&m, &job, 0, tip + 6, tip + 25);
       holt_env_free(m.env);
-      holt_book_close(m.book);
+      holt_logstore_close(m.log);
       holt_kv_forget(m.kv);
       m.kv = NULL;
       assert_int_equal(job.told, 0);
@@ -661,10 +662,10 @@ static void write_for_ever(struct machine *m, int out) {
   new_env(m);
   open_book(m);
   for (;;) {
-    uint64_t tip = holt_book_next(m->book) - 1;
+    uint64_t tip = holt_logstore_next(m->log) - 1;
     submit(m, &job, 3, tip + 1, tip + 1 + tip % 40);
     while (job.told == 0) holt_env_turn(m->env, true);
-    tip = holt_book_next(m->book) - 1;
+    tip = holt_logstore_next(m->log) - 1;
     if (job.status != 0 || write(out, &tip, sizeof tip) != sizeof tip) _exit(1);
   }
 }
@@ -734,16 +735,16 @@ static void test_a_full_disk_refuses_and_goes_on(void **state) {
 static void break_and_mend(struct machine *m, struct holt_sim_disk *disk, uint64_t arrival, bool is_lost) {
   static struct batch b;
   static struct made made;
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   struct holt_kv_txn *txn;
   unsigned damaged = 0, good = 0;
   uint32_t chain = 99;
   uint64_t number = 0;
   int rc = rot_record(m->sim, disk, "shop/log", arrival - 1, is_lost ? ROT_LOSE : arrival * 3);
   assert_int_equal(rc, 0);
-  holt_book_scan(&scan, m->book, 1);
-  while ((rc = holt_book_scan_next(&scan, &entry)) != HOLT_ENOTFOUND) {
+  holt_logstore_scan(&scan, m->log, 1);
+  while ((rc = holt_logstore_scan_next(&scan, &entry)) != HOLT_ENOTFOUND) {
     if (rc == 0)
       good++;
     else {
@@ -752,13 +753,13 @@ static void break_and_mend(struct machine *m, struct holt_sim_disk *disk, uint64
       damaged++;
     }
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   assert_int_equal(damaged, 1);
   assert_int_equal(good, 69);
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  assert_int_equal(holt_book_get(m->book, txn, arrival, &entry), HOLT_ECORRUPT);
-  assert_int_equal(holt_book_identify(m->book, txn, arrival, &chain, &number), 0);
-  assert_int_equal(holt_book_get_number(m->book, txn, chain, number, &entry), HOLT_ECORRUPT);
+  assert_int_equal(holt_logstore_get(m->log, txn, arrival, &entry), HOLT_ECORRUPT);
+  assert_int_equal(holt_logstore_identify(m->log, txn, arrival, &chain, &number), 0);
+  assert_int_equal(holt_logstore_get_number(m->log, txn, chain, number, &entry), HOLT_ECORRUPT);
   holt_kv_end(txn);
   make(&made, chain, number);
   b = (struct batch){.m = m, .mend = made.entry};
@@ -807,17 +808,17 @@ static void test_no_flipped_bit_makes_a_wrong_answer(void **state) {
     for (uint32_t chain = 0; chain < 2; chain++)
       for (uint64_t number = 1; number <= 61; number++) {
         struct holt_kv_txn *txn;
-        struct holt_book_entry entry;
+        struct holt_logstore_entry entry;
         struct made made;
         uint64_t arrival = 0;
         make(&made, chain, number);
         assert_int_equal(holt_kv_begin(m.kv, &txn), 0);
-        int rc = holt_book_get_number(m.book, txn, chain, number, &entry);
+        int rc = holt_logstore_get_number(m.log, txn, chain, number, &entry);
         if (rc == 0) assert_is(&entry, chain, number);
         if (rc == HOLT_ECORRUPT) was_noticed = true;
         if (number == 61) assert_int_not_equal(rc, 0);
         assert_true(rc == 0 || rc == HOLT_ECORRUPT || number == 61);
-        rc = holt_book_find(m.book, txn, made.hash, &arrival);
+        rc = holt_logstore_find(m.log, txn, made.hash, &arrival);
         if (rc == 0) assert_int_equal(arrival, number + 60 * chain);
         if (rc == HOLT_ECORRUPT) was_noticed = true;
         holt_kv_end(txn);
@@ -834,7 +835,7 @@ static void test_no_flipped_bit_makes_a_wrong_answer(void **state) {
 
 enum { FILE_ENTRIES = 4000, SAID_RIGHT = 0, SAID_DAMAGED = 3, SAID_WRONG = 9 };
 
-static bool is_right(const struct holt_book_entry *entry, uint64_t number) {
+static bool is_right(const struct holt_logstore_entry *entry, uint64_t number) {
   static struct made made;
   make(&made, 0, number);
   return entry->chain == 0 && entry->number == number && entry->bytes.len == made.entry.bytes.len &&
@@ -845,10 +846,10 @@ static bool is_right(const struct holt_book_entry *entry, uint64_t number) {
  * as it was, or as damaged, and its arrival is named. Ends with one of SAID_*. */
 static int read_damaged(const char *path) {
   struct machine m = {.kind = IN_FOLDER};
-  struct holt_kv_options options = {.kind = "journal", .version = HOLT_BOOK_VERSION};
-  struct holt_book_options how = {.name = "shop", .hash = hash_of};
-  struct holt_book_scan scan;
-  struct holt_book_entry entry;
+  struct holt_kv_options options = {.kind = "journal", .version = HOLT_LOGSTORE_VERSION};
+  struct holt_logstore_options how = {.name = "shop", .hash = hash_of};
+  struct holt_logstore_scan scan;
+  struct holt_logstore_entry entry;
   struct holt_kv_txn *txn;
   unsigned damaged = 0;
   uint64_t arrival = 1;
@@ -859,19 +860,19 @@ static int read_damaged(const char *path) {
   options.path = path;
   if (holt_kv_open(m.env, &options, &m.kv, &m.err) != 0) return SAID_DAMAGED;
   how.kv = m.kv;
-  if (holt_book_open(&how, &m.book, &m.err) != 0) return SAID_DAMAGED;
-  if (holt_book_next(m.book) != FILE_ENTRIES + 1) return SAID_WRONG;
-  holt_book_scan(&scan, m.book, 1);
-  for (; (rc = holt_book_scan_next(&scan, &entry)) != HOLT_ENOTFOUND; arrival++) {
+  if (holt_logstore_open(&how, &m.log, &m.err) != 0) return SAID_DAMAGED;
+  if (holt_logstore_next(m.log) != FILE_ENTRIES + 1) return SAID_WRONG;
+  holt_logstore_scan(&scan, m.log, 1);
+  for (; (rc = holt_logstore_scan_next(&scan, &entry)) != HOLT_ENOTFOUND; arrival++) {
     if (entry.arrival != arrival || (rc != 0 && rc != HOLT_ECORRUPT)) return SAID_WRONG;
     if (rc == 0 && !is_right(&entry, arrival)) return SAID_WRONG;
     damaged += rc != 0;
   }
-  holt_book_scan_close(&scan);
+  holt_logstore_scan_close(&scan);
   if (arrival != FILE_ENTRIES + 1) return SAID_WRONG;
   for (uint64_t number = 1; number <= FILE_ENTRIES; number += 13) {
     if (holt_kv_begin(m.kv, &txn) != 0) return SAID_WRONG;
-    rc = holt_book_get_number(m.book, txn, 0, number, &entry);
+    rc = holt_logstore_get_number(m.log, txn, 0, number, &entry);
     if (rc == 0 && !is_right(&entry, number)) return SAID_WRONG;
     damaged += rc != 0;
     holt_kv_end(txn);
@@ -938,7 +939,7 @@ static void test_a_damaged_file_never_says_anything_wrong(void **state) {
 /* --- Many ----------------------------------------------------------------------------------------- */
 
 static void test_many_entries_open_and_are_found(void **state) {
-  const char *wanted = getenv("HOLT_BOOK_ENTRIES");
+  const char *wanted = getenv("HOLT_LOGSTORE_ENTRIES");
   uint64_t count = wanted != NULL ? strtoull(wanted, NULL, 10) : 300000;
   struct machine m;
   struct holt_rand rand;
@@ -947,7 +948,7 @@ static void test_many_entries_open_and_are_found(void **state) {
   begin_as(&m, IN_FOLDER, 0);
   append(&m, 0, 1, count);
   for (int round = 0; round < 2; round++) {
-    assert_int_equal(holt_book_next(m.book), count + 1);
+    assert_int_equal(holt_logstore_next(m.log), count + 1);
     for (int i = 0; i < 1000; i++) {
       uint64_t number = 1 + holt_rand_below(&rand, count);
       assert_int_equal(find(&m, 0, number), number);
@@ -984,5 +985,5 @@ int main(int argc, char **argv) {
       cmocka_unit_test(test_a_damaged_file_never_says_anything_wrong),
       cmocka_unit_test(test_many_entries_open_and_are_found),
   };
-  return cmocka_run_group_tests_name("book", tests, NULL, NULL);
+  return cmocka_run_group_tests_name("logstore", tests, NULL, NULL);
 }

@@ -20,8 +20,8 @@ static inline int count_keys(struct holt_kv_txn *txn, uint32_t table, uint64_t *
 
 #define ROT_LOSE UINT64_MAX
 
-/* Turn a bit of the value of record number `record` of a book's table over, or lose it, through a connection
- * of its own to the store on that disk. HOLT_ENOTFOUND. */
+/* Turn a bit of the value of record number `record` of a log store's table over, or lose it, through a
+ * connection of its own to the store on that disk. HOLT_ENOTFOUND. */
 static inline int rot_record(struct holt_sim *sim, struct holt_sim_disk *disk, const char *name,
                              uint64_t record, uint64_t bit) {
   struct holt_kv *kv = holt_alloc(sizeof *kv);
