@@ -1,66 +1,42 @@
 /* admission.c - whose entries a holder takes, and to whom it shows them.
  *
- * - An author whose proof shows a certificate without the right to append is refused, whoever sends it.
+ * - An author whose proof shows a certificate without the right to append is refused from every sender.
  * - A neighbour that lacks one of the two rights passes on proven entries only. With the right to append it
  *   also sends unproven ones under its own name.
  * - Names in the option `authors` match proven entries only.
  * - Entries that arrive after their certificate was revoked are unproven. Stored ones stay as they are.
  *
  * Refused entries are not confirmed, so their sender keeps them and offers them on each new connection. */
+#include <stdlib.h>
+
 #include "base/log.h"
-#include "journal/authors/authors.h"
+#include "base/mem.h"
+#include "journal/authors/authors_impl.h"
+#include "journal/peers/replicas.h"
 
-bool holt__has_right(const struct holt_journal *j, const struct holt_identity *identity,
-                     enum holt_right right) {
-  return identity == NULL || holt_rules_allow(identity->rules, right, j->name, strlen(j->name));
-}
-
-bool holt__is_limited(const struct holt_journal *j, const struct holt_identity *identity) {
-  return !holt__has_right(j, identity, HOLT_MAY_FETCH) || !holt__has_right(j, identity, HOLT_MAY_APPEND);
-}
-
-bool holt__is_read_only(const struct holt_journal *j) {
-  const struct holt_identity *own = holt__own_identity(j);
-  return !holt__has_right(j, own, HOLT_MAY_APPEND) && holt__has_right(j, own, HOLT_MAY_FETCH);
-}
-
-bool holt__may_see(struct holt_journal *j, const struct holt__exchange *x, const uint8_t *key) {
-  uint32_t number;
-  if (x->may_fetch) return true;
-  if (holt_dag_author_find(j->dag, key, &number) != 0) return false;
-  return holt_identity_is(x->station->identity, holt__author(j, number)->node);
-}
-
-/* --- The option `authors` ------------------------------------------------------------------------- */
+/* --- The option `authors` ------------------------------------------------------------------------------- */
 
 static bool is_folder_listed(const struct holt_journal *j, const struct holt__author *author) {
-  for (size_t i = 0; i < j->author_count; i++)
-    if (memcmp(j->authors + i * HOLT_DAG_KEY, author->directory, HOLT_DAG_KEY) == 0) return true;
+  for (size_t i = 0; i < j->authors->folder_count; i++)
+    if (memcmp(j->authors->folders + i * HOLT_DAG_KEY, author->directory, HOLT_DAG_KEY) == 0) return true;
   return false;
 }
 
 static bool is_name_listed(const struct holt_journal *j, const struct holt__author *author) {
-  return holt_identity_is(j->author_names, author->node);
+  return holt_identity_is(j->authors->names, author->node);
 }
 
 static bool is_excluded(void *arg, uint32_t number) {
   struct holt_journal *j = arg;
-  if (j->author_names == NULL) return false;
+  if (j->authors->names == NULL) return false;
   const struct holt__author *author = holt__author(j, number);
   return !is_name_listed(j, author) && !is_folder_listed(j, author);
 }
 
-/* --- Runs ----------------------------------------------------------------------------------------- */
+/* --- Runs ----------------------------------------------------------------------------------------------- */
 
-/* NULL: the link has ended. It had both rights then, because the runs of other links end with them. */
-static const struct holt__station *sender_of(const struct holt_journal *j, uint64_t source) {
-  HOLT_LIST_EACH(&j->exchanges, at, next) {
-    const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
-    if (x->station->source == source) return x->station;
-  }
-  return NULL;
-}
-
+/* A run has no sender once its link has ended. The sender had both rights then, because the runs of other
+ * links end with them. */
 static bool is_sent_by_author(const struct holt__author *author, const struct holt_identity *sender) {
   return sender != NULL && holt_identity_is(sender, author->node);
 }
@@ -73,13 +49,13 @@ static const char *objection(struct holt_journal *j, struct holt__author *author
   bool is_sender_denied = is_direct && !holt__has_right(j, sender, HOLT_MAY_APPEND);
   if (judgment.is_denied || is_sender_denied) return "its certificate lacks the right 'append'";
   if (is_folder_listed(j, author)) return NULL;
-  if (j->author_names != NULL && !is_name_listed(j, author)) return "the option 'authors' does not list it";
+  if (j->authors->names != NULL && !is_name_listed(j, author)) return "the option 'authors' does not list it";
   if (judgment.verdict == HOLT__PROVEN) return NULL;
   bool is_sender_trusted = is_direct || !holt__is_limited(j, sender);
-  if (is_sender_trusted && j->author_names == NULL) return NULL;
+  if (is_sender_trusted && j->authors->names == NULL) return NULL;
   if (judgment.verdict == HOLT__REVOKED)
     return "its certificate was revoked; run that node with new keys and the same data folder";
-  if (j->author_names != NULL)
+  if (j->authors->names != NULL)
     return "no certificate proves that name; to take them, list its log.id in 'authors'";
   return "no certificate proves that name, and the sender lacks the right 'share'";
 }
@@ -148,7 +124,7 @@ static void conclude(struct holt_journal *j, struct holt__author *author, uint64
 static bool takes(void *arg, uint32_t number, const struct holt_dag_run *run, uint64_t source) {
   struct holt_journal *j = arg;
   struct holt__author *author = holt__author(j, number);
-  const struct holt__station *sender = sender_of(j, source);
+  const struct holt__journal_peer *sender = holt__replicas_peer(j, source);
   if (run->first == 2) holt__author_offer_entry(j, author, holt_dag_run_entry(run, 0));
   const char *why = objection(j, author, sender != NULL ? sender->identity : NULL);
   if (why != NULL) report(j, author, sender != NULL ? sender->name : "a neighbour", why);
@@ -158,7 +134,7 @@ static bool takes(void *arg, uint32_t number, const struct holt_dag_run *run, ui
 static void on_admitted(void *arg, const struct holt_dag_admitted *admitted) {
   struct holt_journal *j = arg;
   if (admitted->first > 1) {
-    const struct holt__station *sender = sender_of(j, admitted->source);
+    const struct holt__journal_peer *sender = holt__replicas_peer(j, admitted->source);
     conclude(j, holt__author(j, admitted->author), admitted->first, sender != NULL ? sender->identity : NULL);
     return;
   }
@@ -168,5 +144,52 @@ static void on_admitted(void *arg, const struct holt_dag_admitted *admitted) {
   if (admitted->chain == author.chain) holt__author_opened(j, admitted->author, admitted->run->certificate);
 }
 
-const struct holt_dag_gate holt__admission = {
+static const struct holt_dag_gate GATE = {
     .takes = takes, .is_excluded = is_excluded, .on_admitted = on_admitted};
+
+/* --- Settings ------------------------------------------------------------------------------------------- */
+
+static void take_authors(struct holt_journal *j, const struct holt_journal_config *config) {
+  holt_identity_release(j->authors->names);
+  free(j->authors->folders);
+  j->authors->names = NULL;
+  j->authors->folders = NULL;
+  j->options.authors = NULL;
+  j->authors->folder_count = j->options.author_count = 0;
+  j->options.is_one_way = config->is_one_way;
+  if (config->author_names != NULL && !config->is_one_way)
+    j->authors->names = holt_identity_new(config->author_names, NULL);
+  bool has_list = config->author_count > 0 || j->authors->names != NULL;
+  if (!has_list && !config->is_one_way) return;
+  /* A copy, since the index is made anew now and then; this node's own entries always count. */
+  size_t count = config->is_one_way ? 0 : config->author_count, bytes = count * sizeof *config->authors;
+  j->authors->folders = holt_alloc(bytes + HOLT_DAG_KEY);
+  if (count > 0) memcpy(j->authors->folders, config->authors, bytes);
+  memcpy(j->authors->folders + bytes, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY);
+  j->authors->folder_count = count + 1;
+  if (j->authors->names != NULL) return; /* The gate decides then: the index knows folders only. */
+  j->options.authors = (const uint8_t(*)[HOLT_DAG_KEY])j->authors->folders;
+  j->options.author_count = count + 1;
+}
+
+void holt__authors_init(struct holt_journal *j, const struct holt_journal_config *config) {
+  j->authors = holt_alloc(sizeof *j->authors);
+  j->options.gate = &GATE;
+  take_authors(j, config);
+}
+
+bool holt__authors_configure(struct holt_journal *j, const struct holt_journal_config *config) {
+  bool was_selective = j->authors->folder_count > 0;
+  take_authors(j, config);
+  if (!was_selective && j->authors->folder_count == 0) return false;
+  holt_dag_set_authors(j->dag, &j->options);
+  holt__authors_report_again(j);
+  return true;
+}
+
+void holt__authors_free(struct holt_journal *j) {
+  holt__authors_forget(j);
+  holt_identity_release(j->authors->names);
+  free(j->authors->folders);
+  free(j->authors);
+}

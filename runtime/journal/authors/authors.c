@@ -2,27 +2,29 @@
  *
  * A note is `proven_to` (8 bytes), a byte of flags, and the proof. It is written in the same commit as the
  * entries that it speaks of. */
-#include "journal/authors/authors.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "journal/authors/authors_impl.h"
+#include "journal/peers/replicas.h"
+#include "journal/storage/storage.h"
 
-#define PURPOSE "journal author"
+#define AUTHOR_NOTE "author " /* The chain's key follows, in hexadecimal digits. */
+#define PURPOSE     "journal author"
 
 enum { DISPUTED = 1, REISSUED = 2 };
-enum { PREFIX_BYTES = sizeof HOLT__AUTHOR_NOTE - 1, NOTE_KEY_BYTES = PREFIX_BYTES + 2 * HOLT_DAG_KEY + 1 };
+enum { PREFIX_BYTES = sizeof AUTHOR_NOTE - 1, NOTE_KEY_BYTES = PREFIX_BYTES + 2 * HOLT_DAG_KEY + 1 };
 enum { PROOF_BYTES_MAX = 64 << 10 };
 
 static struct holt_buf bytes_of(const struct holt_writer *w) {
   return holt_buf(w->data, w->len);
 }
 
-/* --- Records -------------------------------------------------------------------------------------- */
+/* --- Records -------------------------------------------------------------------------------------------- */
 
 static void note_key(const struct holt__author *author, char out[NOTE_KEY_BYTES]) {
-  memcpy(out, HOLT__AUTHOR_NOTE, sizeof HOLT__AUTHOR_NOTE);
+  memcpy(out, AUTHOR_NOTE, sizeof AUTHOR_NOTE);
   holt__hex(author->key, HOLT_DAG_KEY, out + PREFIX_BYTES);
 }
 
@@ -60,30 +62,29 @@ static void load_note(struct holt_journal *j, struct holt__author *author) {
   holt_writer_free(&note);
 }
 
-int holt__authors_write(const struct holt__commit *c, struct holt_kv_txn *txn) {
-  struct holt_reader notes = holt_reader(bytes_of(&c->notes));
+int holt__authors_write(const struct holt_journal *j, struct holt_kv_txn *txn) {
+  struct holt_reader notes = holt__notes_collected(j);
+  char key[256];
+  struct holt_buf value;
   int rc = 0;
-  while (rc == 0 && holt_reader_left(&notes) > 0) {
-    char key[256];
-    holt_read_text8(&notes, key);
-    struct holt_reader note = holt_reader(holt_read_bytes(&notes, holt_read_u32(&notes)));
-    if (strncmp(key, HOLT__AUTHOR_NOTE, PREFIX_BYTES) != 0) continue;
+  while (rc == 0 && holt__notes_next(&notes, key, &value)) {
+    if (strncmp(key, AUTHOR_NOTE, PREFIX_BYTES) != 0) continue;
+    struct holt_reader note = holt_reader(value);
     uint64_t proven_to = holt_read_u64(&note);
-    rc = holt__view_proven(c->journal->all, txn, key + PREFIX_BYTES, proven_to,
-                           holt_read_u8(&note) & DISPUTED);
+    rc = holt__view_proven(j->all, txn, key + PREFIX_BYTES, proven_to, holt_read_u8(&note) & DISPUTED);
   }
   return rc;
 }
 
 static struct holt__author *record_of(struct holt_journal *j, uint32_t number) {
-  struct holt__author *author = holt_map_get(&j->known_authors, (uint64_t)number + 1);
+  struct holt__author *author = holt_map_get(&j->authors->records, (uint64_t)number + 1);
   if (author != NULL) return author;
   struct holt_dag_author indexed;
   holt_dag_author(j->dag, number, &indexed);
   author = holt_alloc(sizeof *author);
   memcpy(author->key, indexed.key, sizeof author->key);
   load_note(j, author);
-  holt_map_set(&j->known_authors, (uint64_t)number + 1, author);
+  holt_map_set(&j->authors->records, (uint64_t)number + 1, author);
   return author;
 }
 
@@ -139,19 +140,19 @@ void holt__authors_forget(struct holt_journal *j) {
   size_t cursor = 0;
   uint64_t key;
   void *value;
-  while (holt_map_next(&j->known_authors, &cursor, &key, &value)) {
+  while (holt_map_next(&j->authors->records, &cursor, &key, &value)) {
     struct holt__author *author = value;
     holt_writer_free(&author->proof);
     free(author);
   }
-  holt_map_free(&j->known_authors);
+  holt_map_free(&j->authors->records);
 }
 
 void holt__authors_report_again(struct holt_journal *j) {
   size_t cursor = 0;
   uint64_t key;
   void *value;
-  while (holt_map_next(&j->known_authors, &cursor, &key, &value)) {
+  while (holt_map_next(&j->authors->records, &cursor, &key, &value)) {
     struct holt__author *author = value;
     author->was_refused = false;
   }
@@ -165,15 +166,28 @@ const char *holt__author_name(struct holt__author *author) {
   return author->disputed;
 }
 
+struct holt__author_info holt__author_info(struct holt_journal *j, uint32_t number) {
+  struct holt__author *author = holt__author(j, number);
+  return (struct holt__author_info){.key = author->key,
+                                    .name = holt__author_name(author),
+                                    .proof = bytes_of(&author->proof),
+                                    .proof_version = author->proof_version,
+                                    .proven_to = author->proven_to,
+                                    .is_disputed = author->is_disputed,
+                                    .is_reissued = author->is_reissued};
+}
+
+bool holt__author_claims(struct holt_journal *j, const uint8_t *key, const struct holt_identity *identity) {
+  uint32_t number;
+  if (holt_dag_author_find(j->dag, key, &number) != 0) return false;
+  return holt_identity_is(identity, holt__author(j, number)->node);
+}
+
 bool holt__author_is_own(const struct holt_journal *j, const struct holt__author *author) {
   return memcmp(author->directory, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY) == 0;
 }
 
-/* --- Proofs --------------------------------------------------------------------------------------- */
-
-const struct holt_identity *holt__own_identity(const struct holt_journal *j) {
-  return j->all->ops->identity == NULL ? NULL : j->all->ops->identity(j->all->arg);
-}
+/* --- Proofs --------------------------------------------------------------------------------------------- */
 
 static struct holt_writer statement_of(const struct holt_journal *j, const uint8_t *key,
                                        const uint8_t *directory, const char *node) {
@@ -241,8 +255,11 @@ static void replace(struct holt_journal *j, struct holt__author *author, struct 
     author->is_disputed = false;
   }
   holt__author_save(j, author);
-  if (author->is_reissued) holt__exchange_proofs(j);
-  if (author->was_refused) holt__exchange_restart(j); /* The refused entries come again. */
+  if (author->is_reissued) {
+    holt__replicas_owe(j, HOLT__OWE_PROOFS);
+    holt__journal_stir(j);
+  }
+  if (author->was_refused) holt__replicas_restart(j); /* The refused entries come again. */
   author->was_refused = false;
 }
 
@@ -263,7 +280,14 @@ void holt__author_offer_entry(struct holt_journal *j, struct holt__author *autho
     holt__author_offer(j, author, entry.payload);
 }
 
-void holt__author_renew(struct holt_journal *j, struct holt__author *author) {
+void holt__authors_self_opened(struct holt_journal *j, const struct holt_dag_certificate *opening,
+                               struct holt_buf proof) {
+  holt__author_opened(j, j->self, opening);
+  holt__author_offer(j, holt__author(j, j->self), proof);
+}
+
+void holt__author_renew(struct holt_journal *j, uint32_t number) {
+  struct holt__author *author = holt__author(j, number);
   if (author->signed_with == j->all->keys_version) return;
   author->signed_with = j->all->keys_version;
   const struct holt_identity *own = holt__own_identity(j);
@@ -287,7 +311,8 @@ void holt__proof_received(struct holt_journal *j, struct holt_buf message,
     author->is_disputed_elsewhere = true;
 }
 
-bool holt__author_find_proven(struct holt_journal *j, const struct holt__author *author, uint32_t *number) {
+bool holt__author_find_proven(struct holt_journal *j, uint32_t of, uint32_t *number) {
+  const struct holt__author *author = holt__author(j, of);
   for (*number = holt_dag_author_count(j->dag); (*number)-- > 0;) {
     struct holt_dag_author indexed;
     holt_dag_author(j->dag, *number, &indexed);
@@ -296,10 +321,4 @@ bool holt__author_find_proven(struct holt_journal *j, const struct holt__author 
     if (other->proven_to > 0 && strcmp(other->node, author->node) == 0) return true;
   }
   return false;
-}
-
-void holt_journals_keys_changed(struct holt_journals *all) {
-  all->keys_version++;
-  HOLT_LIST_EACH(&all->journals, at, next)
-    holt__exchange_proofs(HOLT_CONTAINER(at, struct holt_journal, node));
 }

@@ -78,3 +78,25 @@ void holt_signer_sign(const struct holt_signer *signer, struct holt_buf bytes,
                       uint8_t out[HOLT_SIGNATURE_BYTES]) {
   crypto_sign_detached(out, NULL, bytes.data, bytes.len, signer->secret);
 }
+
+/* --- For dag/ ------------------------------------------------------------------------------------------- */
+
+static void dag_hash(void *arg, struct holt_buf bytes, uint8_t out[HOLT_DAG_HASH]) {
+  holt_crypto_hash(arg, bytes, out);
+}
+
+static bool dag_verify(void *arg, const uint8_t key[HOLT_DAG_KEY], struct holt_buf text,
+                       const uint8_t signature[HOLT_DAG_SIGNATURE]) {
+  (void)arg;
+  return holt_crypto_verify(key, text, signature);
+}
+
+static int dag_sign(void *arg, const void *secret, struct holt_buf text, uint8_t out[HOLT_DAG_SIGNATURE]) {
+  (void)arg;
+  holt_signer_sign(secret, text, out);
+  return 0;
+}
+
+struct holt_dag_ops holt__dag_ops(struct holt_crypto *crypto) {
+  return (struct holt_dag_ops){.hash = dag_hash, .verify = dag_verify, .sign = dag_sign, .arg = crypto};
+}

@@ -2,10 +2,11 @@
  *
  * A context for hashing belongs to one thread at a time: the loop and the worker each have their own. Keys
  * are raw: 32 bytes of seed, 32 bytes public, 64 bytes of signature. */
-#ifndef HOLT_JOURNAL_CRYPTO_H
-#define HOLT_JOURNAL_CRYPTO_H
+#ifndef HOLT_JOURNAL_CORE_CRYPTO_H
+#define HOLT_JOURNAL_CORE_CRYPTO_H
 
 #include "base/buf.h"
+#include "dag/entry.h"
 
 enum { HOLT_HASH_BYTES = 32, HOLT_KEY_BYTES = 32, HOLT_SIGNATURE_BYTES = 64 };
 
@@ -30,4 +31,7 @@ const uint8_t *holt_signer_public(const struct holt_signer *signer); /* HOLT_KEY
 void holt_signer_sign(const struct holt_signer *signer, struct holt_buf bytes,
                       uint8_t out[HOLT_SIGNATURE_BYTES]);
 
-#endif /* HOLT_JOURNAL_CRYPTO_H */
+/* These functions as dag/ takes them. `crypto` is borrowed. */
+struct holt_dag_ops holt__dag_ops(struct holt_crypto *crypto);
+
+#endif /* HOLT_JOURNAL_CORE_CRYPTO_H */

@@ -1,5 +1,4 @@
-/* logstore.h - where a journal keeps its entries: the log of arrivals and the indexes over it, on ordered
- * keys.
+/* logstore.h - where a journal keeps its entries: the log of arrivals and the indexes over it.
  *
  * An entry is bytes that the log store does not understand. It gets an arrival number (1, 2, 3…, in the order
  * in which entries came, without a gap) and is found again by it, by (chain, number), where each chain's
@@ -10,8 +9,7 @@
  * Two threads meet here, each with its own functions. The loop reads, at any time, within a reading
  * transaction of the store. A worker writes, within a job of the store: holt_logstore_begin, changes,
  * holt_logstore_end; then the loop calls holt_logstore_settle with the outcome, before the next job begins:
- * one writing transaction of a log store at a time. Until it is settled nothing of it shows in what the loop
- * asks.
+ * one writing transaction of a log store at a time. Until it is settled the loop sees nothing of it.
  *
  * The hash index is a log-structured merge: the newest hashes in memory, older ones in sorted runs, eight of
  * one size merged to one of the next (O'Neil et al., "The log-structured merge-tree", 1996); hashes are

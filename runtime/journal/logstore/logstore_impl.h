@@ -1,4 +1,4 @@
-/* logstore_impl.h - shared by the files of the log store. Only for journal/ itself.
+/* logstore_impl.h - shared by the files of the log store. Only for logstore/ itself.
  *
  * Tables, each under the log store's name, numbers in keys big-endian, in values little-endian:
  *
@@ -26,6 +26,8 @@ enum {
   HOLT_LOGSTORE_ITEM = 12,       /* beginning of the hash (8, big-endian), arrival less the run's base (4) */
   HOLT_LOGSTORE_PAGE_ITEMS = 336 /* with its checksum one page of SQLite; converted stores have 339 too */
 };
+
+enum { HOLT_LOGSTORE_STATE_BYTES = 93 }; /* The length of the record 's'. */
 
 /* A sorted run of the hash index. */
 struct holt_logstore_run {
@@ -90,7 +92,7 @@ struct holt_logstore {
   struct holt_writer buffer;
 };
 
-/* Keys and values (logstore.c). */
+/* Keys and values (encoding.c). */
 static inline void holt__logstore_put_big(uint8_t *at, uint64_t v, unsigned len) {
   for (unsigned i = 0; i < len; i++) at[i] = (uint8_t)(v >> (8 * (len - 1 - i)));
 }
@@ -107,6 +109,8 @@ int holt__logstore_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf 
 int holt__logstore_decode(uint64_t arrival, struct holt_buf value, struct holt_logstore_entry *out);
 struct holt_buf holt__logstore_run_key(uint8_t key[12], uint32_t chain, uint64_t number);
 struct holt_buf holt__logstore_log_key(uint8_t key[8], uint64_t arrival);
+struct holt_buf holt__logstore_mark_key(uint8_t key[9], uint64_t arrival);
+void holt__logstore_encode(struct holt_writer *w, const struct holt_logstore_entry *entry);
 /* The tables of the log store of that name, made where they are missing. */
 int holt__logstore_open_tables(struct holt_logstore *ls, const char *name, struct holt_err *err);
 /* The draft. */

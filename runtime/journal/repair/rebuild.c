@@ -11,11 +11,11 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "journal/core/core.h"
+#include "journal/repair/repair.h"
+#include "journal/storage/storage.h"
 
-#define NOTE                                                                                                 \
-  "rebuilds" /* how often the store had been made anew when this journal was looked at, 4 bytes              \
-              */
+/* How often the store had been rebuilt when this journal was last open, in 4 bytes. */
+#define NOTE "rebuilds"
 
 enum { HOLES_MAX = 4096 };
 
@@ -34,8 +34,7 @@ static void note_rebuilds(struct holt_journal *j) {
   holt_journal_set_note(j, NOTE, holt_buf(bytes, sizeof bytes));
 }
 
-/* --- Authors ---------------------------------------------------------------------------------------------
- */
+/* --- Authors -------------------------------------------------------------------------------------------- */
 
 /* Whether the last entry of each chain stands in the log, or is missing at a place of it. */
 static bool are_tips_there(struct holt_journal *j) {
@@ -135,8 +134,7 @@ static int begin_anew(struct holt_journal *j, const struct holt_logstore_options
   return replay(j) == 0 ? fail_to_read(j, err) : 0;
 }
 
-/* --- Entries ---------------------------------------------------------------------------------------------
- */
+/* --- Entries -------------------------------------------------------------------------------------------- */
 
 /* How many entries are missing in the midst, and where the first ones were. HOLT_ECORRUPT: the index, which
  * never is behind the log, does not know one that is there. */
@@ -156,19 +154,9 @@ static int find_holes(struct holt_journal *j, uint64_t *holes, size_t *count) {
   return is_known ? 0 : HOLT_ECORRUPT;
 }
 
-int holt__repair_look(struct holt_journal *j, const struct holt_logstore_options *options,
-                      struct holt_err *err) {
-  uint32_t rebuilds = holt_kv_rebuilds(j->all->kv);
-  if (rebuilds == 0 || seen_rebuilds(j) == rebuilds) return 0;
-  j->is_repaired = true;
-  holt_logstore_close(j->log);
-  j->log = NULL;
-  int rc = holt_logstore_repair(options, err);
-  return rc == 0 ? holt_logstore_open(options, &j->log, err) : rc;
-}
-
-int holt__repair(struct holt_journal *j, const struct holt_logstore_options *options, int loaded,
-                 struct holt_err *err) {
+/* Make the index fit the log, and report what is missing. `loaded` is the outcome of loading the index. */
+static int reconcile(struct holt_journal *j, const struct holt_logstore_options *options, int loaded,
+                     struct holt_err *err) {
   uint64_t *holes = holt_alloc(HOLES_MAX * sizeof *holes);
   uint64_t next = holt_logstore_next(j->log);
   size_t count = 0;
@@ -191,13 +179,26 @@ int holt__repair(struct holt_journal *j, const struct holt_logstore_options *opt
                  "linked holders; the old file is in '%s'",
                  j->name, lost, aside == NULL ? holt_kv_path(j->all->kv) : aside);
     j->counts.damaged += dropped > 0 ? dropped : holt_logstore_next(j->log) == 1;
-    j->knows_missing = true;
-    for (size_t i = 0; i < count; i++) holt__journal_damaged(j, holes[i]);
-    j->knows_missing = false;
+    for (size_t i = 0; i < count; i++) holt__damage_found(j, holes[i], true);
     note_rebuilds(j);
-    j->is_save_due = true;
+    holt__writeback_now(j);
     holt__journal_stir(j);
   }
   free(holes);
   return rc;
+}
+
+bool holt__rebuild_is_due(struct holt_journal *j) {
+  uint32_t rebuilds = holt_kv_rebuilds(j->all->kv);
+  return rebuilds != 0 && seen_rebuilds(j) != rebuilds;
+}
+
+int holt__rebuild(struct holt_journal *j, const struct holt_logstore_options *options, struct holt_err *err) {
+  holt_logstore_close(j->log);
+  j->log = NULL;
+  int rc = holt_logstore_repair(options, err);
+  if (rc == 0) rc = holt_logstore_open(options, &j->log, err);
+  if (rc != 0) return rc;
+  rc = holt__journal_index_load(j, err);
+  return rc == 0 || rc == HOLT_ECORRUPT ? reconcile(j, options, rc, err) : rc;
 }

@@ -1,6 +1,7 @@
 /* verify.c - looking at entries of a journal, one after the other: bytes, place, hash, signature, parents.
  * What is wrong is taken up as damaged (damage.c). */
-#include "journal/core/core.h"
+#include "journal/repair/repair.h"
+#include "journal/storage/storage.h"
 
 /* Whether an entry has the hash by which its successor, or the index, names it; true when that is not known.
  */
@@ -70,10 +71,11 @@ static void verify_index(struct holt_journal *j, struct holt_kv_txn *txn,
   if (holt_logstore_find_key(j->log, txn, holt_buf(key.bytes, key.len), found->arrival) == found->arrival)
     return;
   holt_kv_suspect(j->all->kv);
-  holt__journals_look_damage(j);
+  holt__journal_report_bad_pages(j);
 }
 
-int holt_journal_verify(struct holt_journal *j, uint64_t *position, size_t max, struct holt_err *err) {
+static int verify(struct holt_journal *j, uint64_t *position, size_t max, bool is_expected,
+                  struct holt_err *err) {
   struct holt_logstore_scan scan;
   struct holt_logstore_entry found;
   int rc = 0;
@@ -88,7 +90,23 @@ int holt_journal_verify(struct holt_journal *j, uint64_t *position, size_t max, 
   holt_logstore_scan_close(&scan);
   if (rc == HOLT_ENOTFOUND) return HOLT_EEOF;
   if (rc != HOLT_ECORRUPT) return rc;
-  holt__journal_damaged(j, *position - 1);
+  holt__damage_found(j, *position - 1, is_expected);
   return holt_err_prefix(err, "journal '%s', entry at position %llu", j->name,
                          (unsigned long long)(*position - 1));
+}
+
+int holt_journal_verify(struct holt_journal *j, uint64_t *position, size_t max, struct holt_err *err) {
+  return verify(j, position, max, false, err);
+}
+
+void holt__damages_load(struct holt_journal *j) {
+  struct holt_writer note = {0};
+  struct holt_err err;
+  if (holt_journal_note(j, HOLT__DAMAGED_NOTE, &note) != 0) return;
+  for (size_t i = 0; i + 8 <= note.len; i += 8) {
+    uint64_t position = holt_get_u64(note.data + i);
+    if (position >= holt_logstore_first(j->log)) verify(j, &position, 1, true, &err);
+  }
+  holt__damages_save(j); /* some may be dropped by now */
+  holt_writer_free(&note);
 }

@@ -6,13 +6,14 @@
  * Only the wall clock can tell how long the node was down. A downtime of up to keep.time counts if the wall
  * clock has made no step for keep.time. The latest such downtime stays in doubt, since the clock may have
  * gone wrong at this very boot: retention waits that much longer. */
-#include "journal/core/core.h"
+#include "journal/retention/retention_impl.h"
+#include "journal/storage/storage.h"
 
 #define NOTE "age"
 enum { NOTE_FIELDS = 5, STEP_MS = 2000, SAVE_LATEST_MS = 600000 };
 
 static void save(struct holt_journal *j) {
-  struct holt__age *a = &j->age;
+  struct holt__age *a = &j->retention->age;
   const uint64_t fields[NOTE_FIELDS] = {a->now_ms, a->wall_ms, a->steady_ms, a->doubt_ms, a->doubt_since_ms};
   holt__numbers_save(j, NOTE, fields, NOTE_FIELDS);
   a->saved_ms = a->now_ms;
@@ -20,13 +21,13 @@ static void save(struct holt_journal *j) {
 }
 
 static void count_downtime(struct holt_journal *j, uint64_t wall_before_ms) {
-  struct holt__age *a = &j->age;
-  if (a->wall_ms < wall_before_ms || a->wall_ms - wall_before_ms > j->keep_ms) {
+  struct holt__age *a = &j->retention->age;
+  if (a->wall_ms < wall_before_ms || a->wall_ms - wall_before_ms > j->retention->keep_ms) {
     a->steady_ms = 0;
     return;
   }
   uint64_t down_ms = a->wall_ms - wall_before_ms;
-  if (a->steady_ms >= j->keep_ms) {
+  if (a->steady_ms >= j->retention->keep_ms) {
     a->now_ms += down_ms;
     a->doubt_ms = down_ms;
     a->doubt_since_ms = a->now_ms;
@@ -35,7 +36,7 @@ static void count_downtime(struct holt_journal *j, uint64_t wall_before_ms) {
 }
 
 void holt__age_load(struct holt_journal *j) {
-  struct holt__age *a = &j->age;
+  struct holt__age *a = &j->retention->age;
   uint64_t fields[NOTE_FIELDS] = {0};
   bool has_note = holt__numbers_load(j, NOTE, fields, NOTE_FIELDS);
   *a = (struct holt__age){.now_ms = fields[0],
@@ -52,7 +53,7 @@ void holt__age_load(struct holt_journal *j) {
 }
 
 static void advance(struct holt_journal *j) {
-  struct holt__age *a = &j->age;
+  struct holt__age *a = &j->retention->age;
   uint64_t elapsed_ms = holt_env_now_ms(j->all->env) - a->loop_ms;
   uint64_t expected_ms = a->wall_ms + elapsed_ms;
   a->loop_ms += elapsed_ms;
@@ -61,28 +62,29 @@ static void advance(struct holt_journal *j) {
   a->wall_ms = holt__journal_wall_ms(j);
   if (a->wall_ms > expected_ms + STEP_MS || a->wall_ms + STEP_MS < expected_ms) {
     a->steady_ms = 0;
-    if (j->keep_ms > 0) a->owes_save = true;
+    if (j->retention->keep_ms > 0) a->owes_save = true;
   }
-  if (j->keep_ms > 0 && a->now_ms - a->doubt_since_ms > j->keep_ms) a->doubt_ms = 0;
+  if (j->retention->keep_ms > 0 && a->now_ms - a->doubt_since_ms > j->retention->keep_ms) a->doubt_ms = 0;
 }
 
 uint64_t holt__age_stamp(struct holt_journal *j) {
   advance(j);
-  if (j->age.owes_save) save(j);
-  return j->age.now_ms;
+  if (j->retention->age.owes_save) save(j);
+  return j->retention->age.now_ms;
 }
 
 /* Saves are frequent at first, so that a node that always loses power early makes progress too. */
 void holt__age_look(struct holt_journal *j) {
-  const struct holt__age *a = &j->age;
+  const struct holt__age *a = &j->retention->age;
   advance(j);
   uint64_t unsaved_ms = a->now_ms - a->saved_ms;
-  bool is_due = unsaved_ms >= SAVE_LATEST_MS || unsaved_ms > HOLT__SAVE_MS + (a->now_ms - a->opened_ms) / 4;
-  if (!j->is_closing && (is_due || a->owes_save)) save(j);
+  bool is_due =
+      unsaved_ms >= SAVE_LATEST_MS || unsaved_ms > HOLT__WRITEBACK_MS + (a->now_ms - a->opened_ms) / 4;
+  if (holt__journal_is_running(j) && (is_due || a->owes_save)) save(j);
 }
 
 void holt__age_close(struct holt_journal *j) {
-  if (j->keep_ms == 0) return;
+  if (j->retention->keep_ms == 0) return;
   advance(j);
   save(j);
 }

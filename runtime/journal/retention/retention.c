@@ -12,12 +12,13 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "journal/core/core.h"
+#include "journal/retention/retention_impl.h"
+#include "journal/storage/storage.h"
 
 enum { CUT_ENTRIES = 8192, CUT_LEAST = 64, LOOK_MS = 1000, LOOK_LATEST_MS = 60000 };
 enum { PART = 8 }; /* what is kept may be this part of it too much: marks, and what a cut is worth */
 /* Of a horizon besides its authors: directory, count, signature. */
-enum { STONE_BYTES = HOLT_DAG_KEY + 2 + HOLT_DAG_SIGNATURE + 16 };
+enum { HORIZON_BYTES = HOLT_DAG_KEY + 2 + HOLT_DAG_SIGNATURE + 16 };
 
 /* What a cut drops of one chain. */
 struct cut {
@@ -30,7 +31,7 @@ struct plan {
   size_t count;
   uint64_t up_to;                   /* positions below it go */
   uint64_t first_users, last_users; /* positions of users' entries that go; 0: none */
-  struct holt__tally left;
+  struct holt__usage left;
   bool has_damage;
 };
 
@@ -59,36 +60,24 @@ static void plan_add(const struct holt_journal *j, struct plan *plan,
   plan->left.bytes -= entry->bytes.len < plan->left.bytes ? entry->bytes.len : plan->left.bytes;
 }
 
-static int by_author(const void *a, const void *b) {
-  return memcmp(a, b, HOLT_DAG_KEY);
-}
-
-/* Signs what `refs` says and appends it to `out`. */
-static bool make_horizon(struct holt_journal *j, uint8_t *refs, uint32_t count, struct holt_writer *out) {
-  struct holt_dag_horizon horizon = {.refs = refs, .ref_count = count};
-  struct holt_dag_ops ops = holt__dag_ops(j->loop_crypto);
-  if (count == 0) return false;
-  memcpy(horizon.directory, holt_signer_public(j->all->directory_key), sizeof horizon.directory);
-  qsort(refs, count, HOLT_DAG_REF, by_author);
-  return holt_dag_horizon_make(out, &horizon, j->name, &ops, j->all->directory_key) == 0;
-}
-
 /* So many authors fit into one entry of ours. */
-static uint32_t stone_refs(const struct holt_journal *j) {
-  uint32_t room = j->emit_bytes_max - holt__entry_overhead();
-  uint32_t refs = room > STONE_BYTES ? (room - STONE_BYTES) / HOLT_DAG_REF : 0;
+static uint32_t refs_per_entry(const struct holt_journal *j) {
+  uint32_t room = j->emit_bytes_max - HOLT__ENTRY_OVERHEAD;
+  uint32_t refs = room > HORIZON_BYTES ? (room - HORIZON_BYTES) / HOLT_DAG_REF : 0;
   return refs < HOLT_DAG_HORIZON_REFS ? refs : HOLT_DAG_HORIZON_REFS;
 }
 
 /* Tell in our own chain what goes, in as many entries as it takes. */
-static void leave_stones(struct holt_journal *j, uint8_t *refs, uint32_t count) {
-  uint32_t most = stone_refs(j);
+static void encode_horizons(struct holt_journal *j, uint8_t *refs, uint32_t count, struct holt_writer *out) {
+  uint32_t most = refs_per_entry(j);
   for (uint32_t done = 0; most > 0 && done < count; done += most) {
-    struct holt_writer stone = {0};
+    struct holt_writer payload = {0};
     uint32_t here = count - done < most ? count - done : most;
-    if (make_horizon(j, refs + (size_t)done * HOLT_DAG_REF, here, &stone))
-      holt__write_own(j, HOLT_DAG_HORIZON, "horizon", holt_buf(stone.data, stone.len));
-    holt_writer_free(&stone);
+    if (holt__journal_sign_horizons(j, refs + (size_t)done * HOLT_DAG_REF, here, &payload)) {
+      holt_write_u32(out, (uint32_t)payload.len);
+      holt_write_bytes(out, payload.data, payload.len);
+    }
+    holt_writer_free(&payload);
   }
 }
 
@@ -101,23 +90,23 @@ static void note_dropped(struct holt_journal *j, const struct holt_dag_ref *ref,
 }
 
 static bool has_size_limit(const struct holt_journal *j) {
-  return j->keep_entries > 0 || j->keep_bytes > 0;
+  return j->retention->keep_entries > 0 || j->retention->keep_bytes > 0;
 }
 
-static void drop_with_next_commit(struct holt_journal *j, const struct plan *plan) {
-  j->commit.cut_to = plan->up_to;
+static void record_drop(struct holt_journal *j, const struct plan *plan) {
   holt__numbers_save(j, "dropped", &plan->last_users, 1);
-  holt__unshared_will_drop(j, plan->up_to);
-  /* Nobody knows what a damaged entry counted for, so the tally begins again. */
+  holt__unconfirmed_will_drop(j, plan->up_to);
+  /* The size of a damaged entry is unknown, so the count begins again. */
   if (!has_size_limit(j) || plan->has_damage) return;
-  j->tally = plan->left;
-  j->tally.from = plan->up_to;
-  holt__tally_save(j);
+  j->retention->usage = plan->left;
+  j->retention->usage.from = plan->up_to;
+  holt__usage_save(j);
 }
 
 /* The index is changed at once, for every chain of which something goes; the next commit drops the entries.
- * False: a chain could not be cut, so nothing is dropped now. */
-static bool cut(struct holt_journal *j, const struct plan *plan) {
+ * If a chain cannot be cut, nothing is dropped now. */
+static struct holt__cut cut(struct holt_journal *j, const struct plan *plan) {
+  struct holt__cut result = {0};
   const struct cut *cuts = plan->cuts;
   size_t count = plan->count;
   uint32_t done = 0;
@@ -130,65 +119,58 @@ static bool cut(struct holt_journal *j, const struct plan *plan) {
     if (rc == 0) note_dropped(j, &ref, cuts[i].users_number);
     if (rc == HOLT_EINVAL) rc = 0; /* its horizon is there, or above, already */
   }
-  leave_stones(j, refs, done);
+  encode_horizons(j, refs, done, &result.horizons);
   free(refs);
-  if (done > 0) holt__exchange_horizons(j);
-  if (rc == 0) drop_with_next_commit(j, plan);
-  return rc == 0;
-}
-
-void holt__keep_marks(const struct holt_journal *j, struct holt_logstore_options *options) {
-  options->mark_ms = j->keep_ms / PART + (j->keep_ms > 0);
+  if (done > 0) holt__replicas_owe(j, HOLT__OWE_HORIZONS);
+  if (rc != 0) return result;
+  record_drop(j, plan);
+  result.up_to = plan->up_to;
+  return result;
 }
 
 static bool has_limit(const struct holt_journal *j) {
-  return j->keep_ms > 0 || has_size_limit(j);
+  return j->retention->keep_ms > 0 || has_size_limit(j);
 }
 
 static bool may_drop(const struct holt_journal *j) {
-  if (j->is_keep_suspended) return false;
-  return has_limit(j) || j->confirmer_count > 0;
+  if (j->retention->is_suspended) return false;
+  return has_limit(j) || j->retention->confirmer_count > 0;
 }
 
 static void look_in(struct holt_journal *j, uint64_t wait_ms) {
-  j->keep.slack_ms = 0;
-  holt_timer_start(&j->keep, wait_ms);
+  j->retention->timer.slack_ms = 0;
+  holt_timer_start(&j->retention->timer, wait_ms);
 }
 
-void holt__keep_soon(struct holt_journal *j) {
-  if (may_drop(j) && !holt_timer_is_active(&j->keep)) look_in(j, LOOK_MS);
-}
-
-void holt__keep_changed(struct holt_journal *j) {
-  struct holt_logstore_options options = {0};
-  holt__keep_marks(j, &options);
-  /* Entries between the former, wider marks would seem older than they are. */
-  if (holt_logstore_set_marks(j->log, options.mark_ms))
-    j->keep_due_ms = holt_env_now_ms(j->all->env) + j->keep_ms;
-  if (may_drop(j)) look_in(j, LOOK_MS);
+void holt__retention_look_soon(struct holt_journal *j) {
+  if (may_drop(j) && !holt_timer_is_active(&j->retention->timer)) look_in(j, LOOK_MS);
 }
 
 /* Entries age while nothing is written. */
 static void look_again(struct holt_journal *j) {
-  uint64_t wait_ms = j->keep_ms / PART;
-  if (j->keep_ms == 0 || holt_timer_is_active(&j->keep)) return;
-  uint64_t open_ms = j->age.now_ms - j->age.opened_ms; /* A short run must save its age, too. */
+  uint64_t wait_ms = j->retention->keep_ms / PART;
+  if (j->retention->keep_ms == 0 || holt_timer_is_active(&j->retention->timer)) return;
+  uint64_t open_ms =
+      j->retention->age.now_ms - j->retention->age.opened_ms; /* A short run must save its age, too. */
   if (wait_ms > open_ms / 2) wait_ms = open_ms / 2;
-  j->keep.slack_ms = wait_ms;
-  holt_timer_start(&j->keep, wait_ms < LOOK_MS          ? LOOK_MS
-                             : wait_ms > LOOK_LATEST_MS ? LOOK_LATEST_MS
-                                                        : wait_ms);
+  j->retention->timer.slack_ms = wait_ms;
+  holt_timer_start(&j->retention->timer, wait_ms < LOOK_MS          ? LOOK_MS
+                                         : wait_ms > LOOK_LATEST_MS ? LOOK_LATEST_MS
+                                                                    : wait_ms);
 }
 
 /* The newest entry stays, even if it alone is larger than keep.bytes. */
-static bool is_over(const struct holt_journal *j, const struct holt__tally *tally) {
-  if (j->keep_entries > 0 && tally->entries > j->keep_entries) return true;
-  return j->keep_bytes > 0 && tally->bytes > j->keep_bytes && tally->entries > 1;
+static bool is_over(const struct holt_journal *j, const struct holt__usage *usage) {
+  if (j->retention->keep_entries > 0 && usage->entries > j->retention->keep_entries) return true;
+  return j->retention->keep_bytes > 0 && usage->bytes > j->retention->keep_bytes && usage->entries > 1;
 }
 
 static bool is_far_over(const struct holt_journal *j) {
-  if (j->keep_entries > 0 && j->tally.entries > j->keep_entries + j->keep_entries / PART) return true;
-  return j->keep_bytes > 0 && j->tally.bytes > j->keep_bytes + j->keep_bytes / PART;
+  if (j->retention->keep_entries > 0 &&
+      j->retention->usage.entries > j->retention->keep_entries + j->retention->keep_entries / PART)
+    return true;
+  return j->retention->keep_bytes > 0 &&
+         j->retention->usage.bytes > j->retention->keep_bytes + j->retention->keep_bytes / PART;
 }
 
 /* Whether the cut is worth an entry that tells of it. */
@@ -196,16 +178,8 @@ static bool is_worth(const struct holt_journal *j, const struct plan *plan, uint
   uint64_t first = holt_logstore_first(j->log);
   if (plan->last_users == 0) return false;
   if (!has_limit(j)) return plan->up_to - first >= CUT_LEAST;
-  return plan->first_users < old_to || j->tally.entries - plan->left.entries >= CUT_LEAST || is_far_over(j);
-}
-
-static bool is_held_by(const struct holt_journal *j, const char *node,
-                       const struct holt_logstore_entry *entry) {
-  HOLT_LIST_EACH(&j->exchanges, at, next) {
-    const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
-    if (strcmp(x->station->name, node) == 0) return holt_dag_link_holds(x->link, entry->chain, entry->number);
-  }
-  return false;
+  return plan->first_users < old_to || j->retention->usage.entries - plan->left.entries >= CUT_LEAST ||
+         is_far_over(j);
 }
 
 static bool is_confirmed(const struct holt_journal *j, const struct holt_logstore_entry *entry) {
@@ -215,8 +189,8 @@ static bool is_confirmed(const struct holt_journal *j, const struct holt_logstor
   holt_dag_chain(j->dag, entry->chain, &chain);
   holt_dag_author(j->dag, chain.author, &author);
   if (entry->number <= author.horizon) return true; /* it is never sent, so it would wait for ever */
-  for (size_t i = 0; i < j->confirmer_count; i++)
-    if (!is_held_by(j, j->confirmers[i], entry)) return false;
+  for (size_t i = 0; i < j->retention->confirmer_count; i++)
+    if (!holt__replicas_node_holds(j, j->retention->confirmers[i], entry->chain, entry->number)) return false;
   return true;
 }
 
@@ -226,7 +200,7 @@ static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan
   struct holt_logstore_scan scan;
   struct holt_logstore_entry entry;
   uint64_t first = holt_logstore_first(j->log);
-  *plan = (struct plan){.up_to = first, .left = j->tally};
+  *plan = (struct plan){.up_to = first, .left = j->retention->usage};
   holt_logstore_scan(&scan, j->log, first);
   while (plan->up_to - first < CUT_ENTRIES || plan->last_users == 0) {
     int rc = holt_logstore_scan_next(&scan, &entry);
@@ -234,14 +208,14 @@ static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan
     if (entry.arrival >= old_to && !is_over(j, &plan->left)) break;
     if (rc == HOLT_ECORRUPT) {
       plan->has_damage = true;
-      if (j->confirmer_count > 0) continue;
+      if (j->retention->confirmer_count > 0) continue;
       plan->left.entries -= plan->left.entries > 0;
       plan->left.bytes = 0; /* Its size is unknown, and in doubt the rest stays. */
       plan->up_to = entry.arrival + 1;
       plan_loss(plan, entry.arrival);
       continue;
     }
-    if (j->confirmer_count > 0 && !is_confirmed(j, &entry)) break;
+    if (j->retention->confirmer_count > 0 && !is_confirmed(j, &entry)) break;
     if (holt_dag_label(entry.bytes).len == 0) plan_add(j, plan, &entry);
   }
   holt_logstore_scan_close(&scan);
@@ -252,51 +226,99 @@ static uint64_t behind_old(struct holt_journal *j) {
   struct holt_kv_txn *txn;
   uint64_t up_to = 0;
   if (!has_limit(j)) return holt_logstore_next(j->log);
-  if (j->keep_ms == 0) return 0;
+  if (j->retention->keep_ms == 0) return 0;
   holt__age_look(j);
   if (holt_kv_begin(j->all->kv, &txn) != 0) return 0;
-  int rc = holt_logstore_cut(j->log, txn, j->keep_ms + j->age.doubt_ms, j->age.now_ms, &up_to);
+  int rc = holt_logstore_cut(j->log, txn, j->retention->keep_ms + j->retention->age.doubt_ms,
+                             j->retention->age.now_ms, &up_to);
   holt_kv_end(txn);
   return rc == 0 ? up_to : 0;
 }
 
-bool holt__keep_look(struct holt_journal *j) {
+struct holt__cut holt__retention_cut(struct holt_journal *j) {
   struct plan plan;
+  struct holt__cut result = {0};
   uint64_t now = holt_env_now_ms(j->all->env);
-  if (!may_drop(j)) return false;
+  if (!may_drop(j)) return result;
   look_again(j);
-  if (now < j->keep_due_ms) {
-    look_in(j, j->keep_due_ms - now);
-    return false;
+  if (now < j->retention->due_ms) {
+    look_in(j, j->retention->due_ms - now);
+    return result;
   }
-  if (has_size_limit(j) && holt__tally_count(j)) {
+  if (has_size_limit(j) && holt__usage_count(j)) {
     look_in(j, 1);
-    return false;
+    return result;
   }
   uint64_t old_to = behind_old(j);
   make_plan(j, old_to, &plan);
-  bool is_cut = is_worth(j, &plan, old_to) && cut(j, &plan);
+  if (is_worth(j, &plan, old_to)) result = cut(j, &plan);
   free(plan.cuts);
-  j->keep_due_ms = is_cut ? 0 : now + LOOK_MS; /* After a cut there may be more. */
-  return is_cut;
+  j->retention->due_ms = result.up_to > 0 ? 0 : now + LOOK_MS; /* After a cut there may be more. */
+  return result;
 }
 
-bool holt__keep_horizon(struct holt_journal *j, uint8_t *refs, uint32_t count, struct holt_writer *out) {
-  struct holt_writer payload = {0};
-  bool is_made = make_horizon(j, refs, count, &payload);
-  if (is_made) holt_dag_horizon_encode(holt_buf(payload.data, payload.len), out);
-  holt_writer_free(&payload);
-  return is_made;
+void holt__retention_confirm(struct holt_journal *j, const struct holt__replica *replica) {
+  if (j->retention->confirmer_count > 0) holt__retention_look_soon(j);
+  holt__unconfirmed_confirm(j, replica);
 }
 
-int holt__journal_horizon_told(struct holt_journal *j, const struct holt__station *station,
-                               const struct holt_dag_message *message) {
-  struct holt_dag_horizon horizon;
-  struct holt_dag_ops ops = holt__dag_ops(j->loop_crypto);
-  struct holt_dag_result result;
-  int rc = holt_dag_horizon_read(message->bytes, j->name, &ops, &horizon);
-  if (rc != 0) return rc;
-  rc = holt_dag_horizon_told(j->dag, &horizon, station->source, &result);
-  holt__journal_take(j, &result, NULL, NULL); /* what waited for entries that are not to be had */
-  return rc;
+/* --- Beginning and end ---------------------------------------------------------------------------------- */
+
+static void take_limits(struct holt_journal *j, const struct holt_journal_config *config) {
+  j->retention->keep_ms = config->keep_ms;
+  j->retention->keep_entries = config->keep_entries;
+  j->retention->keep_bytes = config->keep_bytes;
+  j->retention->is_suspended = config->is_keep_suspended;
+  free(j->retention->confirmers);
+  j->retention->confirmers = NULL;
+  j->retention->confirmer_count = config->confirmer_count;
+  if (j->retention->confirmer_count > 0) {
+    j->retention->confirmers = holt_alloc(j->retention->confirmer_count * sizeof *j->retention->confirmers);
+    memcpy(j->retention->confirmers, config->confirmers,
+           j->retention->confirmer_count * sizeof *j->retention->confirmers);
+  }
+}
+
+static void on_timer(void *arg) {
+  holt__journal_stir(arg);
+}
+
+void holt__retention_init(struct holt_journal *j, const struct holt_journal_config *config) {
+  j->retention = holt_alloc(sizeof *j->retention);
+  holt_timer_init(&j->retention->timer, j->all->env, on_timer, j);
+  take_limits(j, config);
+}
+
+uint64_t holt__retention_mark_ms(const struct holt_journal *j) {
+  return j->retention->keep_ms / PART + (j->retention->keep_ms > 0);
+}
+
+void holt__retention_load(struct holt_journal *j, bool is_rebuilt) {
+  holt__age_load(j);
+  holt__usage_load(j, is_rebuilt);
+  holt__unconfirmed_load(j, is_rebuilt);
+  holt__retention_look_soon(j);
+}
+
+void holt__retention_configure(struct holt_journal *j, const struct holt_journal_config *config) {
+  take_limits(j, config);
+  /* Entries between the former, wider marks would seem older than they are. */
+  if (holt_logstore_set_marks(j->log, holt__retention_mark_ms(j)))
+    j->retention->due_ms = holt_env_now_ms(j->all->env) + j->retention->keep_ms;
+  if (may_drop(j)) look_in(j, LOOK_MS);
+}
+
+void holt__retention_close(struct holt_journal *j) {
+  holt__age_close(j);
+  holt__unconfirmed_look(j);
+}
+
+void holt__retention_stop(struct holt_journal *j) {
+  holt_timer_stop(&j->retention->unconfirmed.timer);
+  holt_timer_stop(&j->retention->timer);
+}
+
+void holt__retention_free(struct holt_journal *j) {
+  free(j->retention->confirmers);
+  free(j->retention);
 }

@@ -5,19 +5,20 @@
  * retention move its start. A note saves it now and then, and an opening counts what lies behind the note.
  * An entry that all holders refuse keeps the later ones in the count. */
 #include "base/log.h"
-#include "journal/core/core.h"
+#include "journal/retention/retention_impl.h"
+#include "journal/storage/storage.h"
 
 #define NOTE "unshared"
 enum { NOTE_FIELDS = 5, SAVE_ENTRIES = 4096, SLICE = 8192, LOOK_MS = 1000 };
 
 static void save(struct holt_journal *j) {
-  struct holt__unshared *u = &j->unshared;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   const uint64_t fields[NOTE_FIELDS] = {u->from, u->to, u->count, u->dropped, u->has_met_holder};
   holt__numbers_save(j, NOTE, fields, NOTE_FIELDS);
   u->saved_to = u->to;
 }
 
-static void count_anew(struct holt__unshared *u, uint64_t from) {
+static void count_anew(struct holt__unconfirmed *u, uint64_t from) {
   u->from = u->to = u->saved_to = from;
   u->count = 0;
 }
@@ -35,21 +36,14 @@ static bool is_counted(const struct holt_journal *j, const struct holt_logstore_
   return is_own_chain(j, entry->chain) && holt__is_users(j, entry->bytes);
 }
 
-static bool is_held(const struct holt_journal *j, uint32_t chain, uint64_t number) {
-  HOLT_LIST_EACH(&j->exchanges, at, next)
-    if (holt_dag_link_holds(HOLT_CONTAINER(at, struct holt__exchange, node)->link, chain, number))
-      return true;
-  return false;
-}
-
 static void extended(struct holt_journal *j) {
-  struct holt__unshared *u = &j->unshared;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   if (u->count == 0) u->from = u->to;
   if (u->to - u->saved_to >= SAVE_ENTRIES) save(j);
 }
 
 static void count_up_to(struct holt_journal *j, uint64_t end) {
-  struct holt__unshared *u = &j->unshared;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   struct holt_logstore_scan scan;
   struct holt_logstore_entry entry;
   holt_logstore_scan(&scan, j->log, u->to);
@@ -65,7 +59,7 @@ static void count_up_to(struct holt_journal *j, uint64_t end) {
 
 /* Moves the start of the range toward `end`. An unconfirmed entry stops it, unless that is being dropped. */
 static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
-  struct holt__unshared *u = &j->unshared;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   struct holt_logstore_scan scan;
   struct holt_logstore_entry entry;
   uint64_t before = u->count;
@@ -74,7 +68,7 @@ static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
     int rc = holt_logstore_scan_next(&scan, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) break;
     if (rc == 0 && is_counted(j, &entry)) {
-      bool is_shared = is_held(j, entry.chain, entry.number);
+      bool is_shared = holt__replicas_any_holds(j, entry.chain, entry.number);
       if (!is_shared && !is_dropping) break;
       u->dropping += !is_shared;
       u->count--;
@@ -86,23 +80,23 @@ static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
   if (u->count != before) save(j);
 }
 
-void holt__unshared_look(struct holt_journal *j) {
-  struct holt__unshared *u = &j->unshared;
-  if (j->is_dead || j->is_broken) return;
+void holt__unconfirmed_look(struct holt_journal *j) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
+  if (holt__journal_has_ended(j) || j->state == HOLT__BROKEN) return;
   uint64_t count_end = u->to + SLICE, pass_end = u->from + SLICE;
   if (u->to < holt_logstore_next(j->log)) count_up_to(j, count_end);
   if (u->is_confirming) pass(j, pass_end, false);
   u->is_confirming = u->is_confirming && (u->from >= pass_end || u->to < holt_logstore_next(j->log));
   bool has_more = u->to >= count_end || (u->count > 0 && u->from >= pass_end);
-  if (has_more && !j->is_closing) holt_timer_start(&u->timer, 1);
+  if (has_more && holt__journal_is_running(j)) holt_timer_start(&u->timer, 1);
 }
 
 static void on_timer(void *arg) {
-  holt__unshared_look(arg);
+  holt__unconfirmed_look(arg);
 }
 
-void holt__unshared_load(struct holt_journal *j) {
-  struct holt__unshared *u = &j->unshared;
+void holt__unconfirmed_load(struct holt_journal *j, bool is_rebuilt) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   uint64_t fields[NOTE_FIELDS] = {0};
   uint64_t first = holt_logstore_first(j->log);
   holt__numbers_load(j, NOTE, fields, NOTE_FIELDS);
@@ -112,43 +106,44 @@ void holt__unshared_load(struct holt_journal *j) {
   u->count = fields[2];
   u->dropped = fields[3];
   u->has_met_holder = fields[4] != 0;
-  if (j->is_repaired || u->from < first || u->to > holt_logstore_next(j->log)) count_anew(u, first);
-  if (j->is_repaired) save(j);
+  if (is_rebuilt || u->from < first || u->to > holt_logstore_next(j->log)) count_anew(u, first);
+  if (is_rebuilt) save(j);
   holt_timer_init(&u->timer, j->all->env, on_timer, j);
-  holt__unshared_look(j);
+  holt__unconfirmed_look(j);
 }
 
-static bool holds_our_newest(const struct holt_journal *j, const struct holt__exchange *x) {
+static bool holds_our_newest(const struct holt_journal *j, const struct holt__replica *replica) {
   struct holt_dag_author author;
-  if (j->self == UINT32_MAX || j->unshared.newest == 0) return false;
+  if (j->self == UINT32_MAX || j->retention->unconfirmed.newest == 0) return false;
   holt_dag_author(j->dag, j->self, &author);
-  return holt_dag_link_holds(x->link, author.chain, j->unshared.newest);
+  return holt_dag_link_holds(holt__replica_link(replica), author.chain, j->retention->unconfirmed.newest);
 }
 
 /* A holder may take the chain of this start and refuse an earlier one, such as one without a proof. */
-static bool holds_our_earlier(const struct holt_journal *j, const struct holt__exchange *x) {
-  if (j->unshared.from >= j->unshared.earlier_to) return true;
+static bool holds_our_earlier(const struct holt_journal *j, const struct holt__replica *replica) {
+  if (j->retention->unconfirmed.from >= j->retention->unconfirmed.earlier_to) return true;
   for (uint32_t number = 0; number < holt_dag_chain_count(j->dag); number++) {
     struct holt_dag_chain chain;
     struct holt_dag_author author;
     holt_dag_chain(j->dag, number, &chain);
     if (chain.author == j->self || !is_own_chain(j, number)) continue;
     holt_dag_author(j->dag, chain.author, &author);
-    if (chain.tip > author.horizon && !holt_dag_link_holds(x->link, number, chain.tip)) return false;
+    if (chain.tip > author.horizon && !holt_dag_link_holds(holt__replica_link(replica), number, chain.tip))
+      return false;
   }
   return true;
 }
 
-static void look_soon(struct holt__unshared *u) {
+static void look_soon(struct holt__unconfirmed *u) {
   u->is_confirming = true;
   if (!holt_timer_is_active(&u->timer)) holt_timer_start(&u->timer, LOOK_MS);
 }
 
-void holt__unshared_confirm(struct holt_journal *j, const struct holt__exchange *x) {
-  struct holt__unshared *u = &j->unshared;
+void holt__unconfirmed_confirm(struct holt_journal *j, const struct holt__replica *replica) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   u->has_met_holder = true;
   if (u->from == holt_logstore_next(j->log)) return;
-  if (!holds_our_newest(j, x) || !holds_our_earlier(j, x)) {
+  if (!holds_our_newest(j, replica) || !holds_our_earlier(j, replica)) {
     look_soon(u);
     return;
   }
@@ -157,15 +152,15 @@ void holt__unshared_confirm(struct holt_journal *j, const struct holt__exchange 
   save(j);
 }
 
-void holt__unshared_will_drop(struct holt_journal *j, uint64_t up_to) {
-  struct holt__unshared *u = &j->unshared;
+void holt__unconfirmed_will_drop(struct holt_journal *j, uint64_t up_to) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   if (u->to < up_to) count_up_to(j, up_to);
   u->from_before_drop = u->from;
   pass(j, up_to, true);
 }
 
 static void settle_drop(struct holt_journal *j, int status) {
-  struct holt__unshared *u = &j->unshared;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   if (status == 0)
     u->dropped += u->dropping;
   else
@@ -181,12 +176,12 @@ static void settle_drop(struct holt_journal *j, int status) {
   save(j);
 }
 
-void holt__unshared_committed(struct holt_journal *j, int status) {
-  struct holt__unshared *u = &j->unshared;
+void holt__unconfirmed_committed(struct holt_journal *j, int status) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   uint64_t appended = 0, own = 0;
   if (u->dropping > 0) settle_drop(j, status);
   if (status != 0) return;
-  HOLT_LIST_EACH(&j->commit.chunks, at, next) {
+  HOLT_LIST_EACH(holt__chunks_collected(j), at, next) {
     const struct holt__chunk *chunk = HOLT_CONTAINER(at, struct holt__chunk, node);
     appended += chunk->count;
     if (!is_own_chain(j, chunk->chain)) continue;
@@ -202,4 +197,10 @@ void holt__unshared_committed(struct holt_journal *j, int status) {
   u->to += appended;
   u->count += own;
   extended(j);
+}
+
+void holt__unconfirmed_status(struct holt_journal *j, struct holt_journal_status *out) {
+  holt__unconfirmed_look(j);
+  out->unshared = j->retention->unconfirmed.count;
+  out->dropped_unshared = j->retention->unconfirmed.dropped;
 }

@@ -1,10 +1,11 @@
 /* usage.c - the number and the bytes of the users' entries, for keep.entries and keep.bytes.
  *
- * The tally names the range of positions that it covers, and a note saves it with each cut. If the range does
+ * The count names the range of positions that it covers, and a note saves it with each cut. If the range does
  * not fit the log, as after a failed commit or a repair, the log is counted again. */
-#include "journal/core/core.h"
+#include "journal/retention/retention_impl.h"
+#include "journal/storage/storage.h"
 
-#define NOTE         "tally"
+#define NOTE         "tally" /* The stored key. */
 #define ANNOUNCEMENT "EventPeer"
 enum { NOTE_FIELDS = 4, SLICE = 8192, SLICE_BYTES = 16 << 20 };
 
@@ -15,31 +16,31 @@ bool holt__is_users(const struct holt_journal *j, struct holt_buf bytes) {
   return entry.name.len != strlen(ANNOUNCEMENT) || memcmp(entry.name.data, ANNOUNCEMENT, entry.name.len) != 0;
 }
 
-void holt__tally_save(struct holt_journal *j) {
-  struct holt__tally *t = &j->tally;
+void holt__usage_save(struct holt_journal *j) {
+  struct holt__usage *t = &j->retention->usage;
   const uint64_t fields[NOTE_FIELDS] = {t->from, t->to, t->entries, t->bytes};
   holt__numbers_save(j, NOTE, fields, NOTE_FIELDS);
   t->saved_to = t->to;
 }
 
-void holt__tally_load(struct holt_journal *j) {
+void holt__usage_load(struct holt_journal *j, bool is_rebuilt) {
   uint64_t fields[NOTE_FIELDS];
   if (!holt__numbers_load(j, NOTE, fields, NOTE_FIELDS)) return;
-  if (j->is_repaired) {
-    holt__tally_save(j);
+  if (is_rebuilt) {
+    holt__usage_save(j);
     return;
   }
-  j->tally = (struct holt__tally){
+  j->retention->usage = (struct holt__usage){
       .from = fields[0], .to = fields[1], .entries = fields[2], .bytes = fields[3], .saved_to = fields[1]};
 }
 
-bool holt__tally_count(struct holt_journal *j) {
-  struct holt__tally *t = &j->tally;
+bool holt__usage_count(struct holt_journal *j) {
+  struct holt__usage *t = &j->retention->usage;
   struct holt_logstore_scan scan;
   struct holt_logstore_entry entry;
   uint64_t first = holt_logstore_first(j->log);
   if (t->from != first || t->to < first || t->to > holt_logstore_next(j->log))
-    *t = (struct holt__tally){.from = first, .to = first, .saved_to = first};
+    *t = (struct holt__usage){.from = first, .to = first, .saved_to = first};
   uint64_t end = t->to + SLICE, end_bytes = t->bytes + SLICE_BYTES;
   holt_logstore_scan(&scan, j->log, t->to);
   while (t->to < end && t->bytes < end_bytes) {
@@ -51,6 +52,6 @@ bool holt__tally_count(struct holt_journal *j) {
     t->bytes += entry.bytes.len;
   }
   holt_logstore_scan_close(&scan);
-  if (t->to - t->saved_to >= SLICE) holt__tally_save(j);
+  if (t->to - t->saved_to >= SLICE) holt__usage_save(j);
   return t->to >= end || t->bytes >= end_bytes;
 }

@@ -1,12 +1,10 @@
 /* view.c - the view `events`, for people who open the store with SQLite. holt itself never reads it.
  *
- * It takes the rows of the logs apart with SQLite's own functions, so it costs nothing while nobody asks.
+ * It takes the rows of the logs apart with SQLite's own functions, so it costs nothing until it is queried.
  * It finds positions and keys by the index of keys; the names of the authors' nodes are stored for it. */
 #include <stdio.h>
 
-#include "base/log.h"
-#include "journal/authors/authors.h"
-#include "journal/core/core.h"
+#include "journal/storage/storage.h"
 
 /* SQL has no function for the value of a byte, and no variables: instr() and json_each() of a number serve.
  * The layouts are in logstore_impl.h and dag/entry.h. */
@@ -116,8 +114,7 @@ int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct 
   return rc;
 }
 
-static int define(struct holt_journals *all, struct holt_err *err) {
-  if (all->creation.is_writing) return 0; /* The creation ends by bringing the view up to date. */
+int holt__view_define(struct holt_journals *all, struct holt_err *err) {
   struct holt_writer sql = {0};
   int rc = holt__view_query(all, &sql, err);
   if (rc == 0) rc = holt_kv_view(all->kv, HOLT__VIEW, (const char *)sql.data, err);
@@ -125,11 +122,12 @@ static int define(struct holt_journals *all, struct holt_err *err) {
   return rc;
 }
 
-/* --- Names of nodes ------------------------------------------------------------------------------- */
+/* --- Names of nodes ------------------------------------------------------------------------------------- */
 
 int holt__view_name(const struct holt_journals *all, struct holt_kv_txn *txn, const uint8_t *author,
                     const char *node) {
-  return holt_kv_put(txn, all->authors, holt_buf(author, HOLT_DAG_KEY), holt_buf_text(node));
+  return holt_kv_put(txn, holt__journals_names_table(all), holt_buf(author, HOLT_DAG_KEY),
+                     holt_buf_text(node));
 }
 
 /* Under the key in hexadecimal digits stands the number of the last proven entry, or -1 for a disputed name.
@@ -138,52 +136,5 @@ int holt__view_proven(const struct holt_journals *all, struct holt_kv_txn *txn, 
                       uint64_t proven_to, bool is_disputed) {
   char digits[24] = "-1";
   if (!is_disputed) snprintf(digits, sizeof digits, "%llu", (unsigned long long)(proven_to & INT64_MAX));
-  return holt_kv_put(txn, all->authors, holt_buf_text(author_hex), holt_buf_text(digits));
-}
-
-/* Those that a converted or rebuilt store lacks. */
-struct unnamed {
-  struct holt_journals *all;
-  struct holt_writer list; /* of key, name, 0 */
-};
-
-static void find_unnamed(struct holt_journal *j, struct holt_writer *list) {
-  struct holt_kv_txn *txn;
-  struct holt_dag_author author;
-  struct holt_buf name;
-  if (holt_kv_begin(j->all->kv, &txn) != 0) return;
-  for (uint32_t i = 0; i < holt_dag_author_count(j->dag); i++) {
-    holt_dag_author(j->dag, i, &author);
-    if (holt_kv_get(txn, j->all->authors, holt_buf(author.key, HOLT_DAG_KEY), &name) != HOLT_ENOTFOUND)
-      continue;
-    const struct holt__author *known = holt__author(j, i);
-    const char *node = known->node;
-    if (*node == '\0') continue; /* its opening may be mended later */
-    if (known->proven_to > 0 || known->is_disputed) holt__author_save(j, known);
-    holt_write_bytes(list, author.key, HOLT_DAG_KEY);
-    holt_write_bytes(list, node, strlen(node) + 1);
-  }
-  holt_kv_end(txn);
-}
-
-static int write_names(void *arg, struct holt_kv_txn *txn) {
-  const struct unnamed *u = arg;
-  int rc = 0;
-  for (size_t at = 0; at < u->list.len && rc == 0;) {
-    const char *node = (const char *)u->list.data + at + HOLT_DAG_KEY;
-    rc = holt__view_name(u->all, txn, u->list.data + at, node);
-    at += HOLT_DAG_KEY + strlen(node) + 1;
-  }
-  return rc;
-}
-
-void holt__view_update(struct holt_journal *j) {
-  struct unnamed u = {.all = j->all};
-  struct holt_err err;
-  if (j->all->directory == NULL) return;
-  find_unnamed(j, &u.list);
-  if (define(j->all, &err) != 0 || (u.list.len > 0 && holt_kv_run(j->all->kv, write_names, &u, &err) != 0))
-    holt_log(HOLT_LOG_WARN, "journal '%s': the view 'events' is incomplete until the next start: %s", j->name,
-             err.message);
-  holt_writer_free(&u.list);
+  return holt_kv_put(txn, holt__journals_names_table(all), holt_buf_text(author_hex), holt_buf_text(digits));
 }

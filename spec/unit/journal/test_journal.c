@@ -1,7 +1,7 @@
 /* Journals on simulated nodes: what is emitted is durable, everywhere, in causal order, through cuts and
  * deaths. */
 #include "env/sim.h"
-#include "journal/core/core.h" /* a forger speaks for itself */
+#include "journal/peers/peers.h" /* a forger speaks for itself */
 #include "node/node.h"
 #include "store/kv_rot.h"
 #include "unit.h"
@@ -779,7 +779,7 @@ static void send_forged(const struct holt_dag_run *run, size_t from_end) {
   struct holt_dag_pack pack = {0};
   struct holt_writer *w = &forger.message;
   struct holt_journals *all = holt_node_journals(h[4].node);
-  struct holt__station *station = HOLT_CONTAINER(all->stations.next, struct holt__station, node);
+  const struct holt__journal_peer *peer = holt__journal_peer_next(all, NULL);
   w->len = 0;
   holt_write_text8(w, "shop");
   holt_write_u8(w, 0);
@@ -793,7 +793,7 @@ static void send_forged(const struct holt_dag_run *run, size_t from_end) {
   struct holt_msg *msg = holt_msg_new(HOLT_WIRE_JOURNAL, w->len);
   memcpy(msg->data, w->data, w->len);
   msg->born_ms = holt_env_now_ms(h[4].env);
-  holt_link_send(station->link, HOLT_LANE_JOURNAL, msg);
+  holt_link_send(peer->link, HOLT_LANE_JOURNAL, msg);
   holt_msg_release(msg);
   holt_sim_run(room, 500);
 }

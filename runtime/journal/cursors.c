@@ -1,0 +1,101 @@
+/* cursors.c - named positions in a journal. A cursor stays in memory from its first use on. */
+#include "journal/cursors.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "journal/storage/storage.h"
+
+struct holt__cursors {
+  struct holt_list list;
+  struct holt_writer collected; /* A copy for the worker: name and position of each. */
+};
+
+struct cursor {
+  struct holt_list node;
+  uint64_t position;
+  enum holt__writeback_state state;
+  char name[];
+};
+
+void holt__cursors_init(struct holt_journal *j) {
+  j->cursors = holt_alloc(sizeof *j->cursors);
+  holt_list_init(&j->cursors->list);
+}
+
+void holt__cursors_free(struct holt_journal *j) {
+  HOLT_LIST_EACH(&j->cursors->list, at, next) free(HOLT_CONTAINER(at, struct cursor, node));
+  holt_writer_free(&j->cursors->collected);
+  free(j->cursors);
+}
+
+static struct cursor *find_cursor(struct holt_journal *j, const char *name) {
+  HOLT_LIST_EACH(&j->cursors->list, at, next) {
+    struct cursor *cursor = HOLT_CONTAINER(at, struct cursor, node);
+    if (strcmp(cursor->name, name) == 0) return cursor;
+  }
+  return NULL;
+}
+
+static struct cursor *add_cursor(struct holt_journal *j, const char *name, uint64_t position) {
+  struct cursor *cursor = holt_alloc(sizeof *cursor + strlen(name) + 1);
+  memcpy(cursor->name, name, strlen(name) + 1);
+  cursor->position = position;
+  holt_list_push(&j->cursors->list, &cursor->node);
+  return cursor;
+}
+
+int holt_journal_cursor(struct holt_journal *j, const char *name, uint64_t *position) {
+  struct cursor *cursor = find_cursor(j, name);
+  if (cursor == NULL) {
+    struct holt_writer stored = {0};
+    int rc = holt__journal_record(j, HOLT_LOGSTORE_CURSOR, name, &stored);
+    if (rc == 0 && stored.len != 8) rc = HOLT_ECORRUPT;
+    if (rc == 0) cursor = add_cursor(j, name, holt_get_u64(stored.data));
+    holt_writer_free(&stored);
+    if (rc != 0) return rc;
+  }
+  *position = cursor->position;
+  return 0;
+}
+
+void holt_journal_set_cursor(struct holt_journal *j, const char *name, uint64_t position) {
+  struct cursor *cursor = find_cursor(j, name);
+  if (cursor == NULL) cursor = add_cursor(j, name, position);
+  cursor->position = position;
+  holt__writeback_move(&cursor->state, HOLT__DIRTY);
+  holt__writeback_soon(j);
+}
+
+/* --- With a commit -------------------------------------------------------------------------------------- */
+
+void holt__cursors_collect(struct holt_journal *j) {
+  struct holt_writer *w = &j->cursors->collected;
+  w->len = 0;
+  HOLT_LIST_EACH(&j->cursors->list, at, next) {
+    struct cursor *cursor = HOLT_CONTAINER(at, struct cursor, node);
+    if (cursor->state != HOLT__DIRTY) continue;
+    holt__writeback_move(&cursor->state, HOLT__WRITING);
+    holt_write_text8(w, cursor->name);
+    holt_write_u64(w, cursor->position);
+  }
+}
+
+int holt__cursors_write(const struct holt_journal *j) {
+  struct holt_reader in = holt_reader(holt_buf(j->cursors->collected.data, j->cursors->collected.len));
+  char name[256];
+  int rc = 0;
+  while (rc == 0 && holt_reader_left(&in) > 0) {
+    holt_read_text8(&in, name);
+    rc = holt_logstore_put(j->log, HOLT_LOGSTORE_CURSOR, holt_buf_text(name), holt_read_bytes(&in, 8));
+  }
+  return rc;
+}
+
+void holt__cursors_settle(struct holt_journal *j, int status) {
+  HOLT_LIST_EACH(&j->cursors->list, at, next) {
+    struct cursor *cursor = HOLT_CONTAINER(at, struct cursor, node);
+    if (cursor->state != HOLT__WRITING) continue;
+    holt__writeback_move(&cursor->state, status == 0 ? HOLT__CLEAN : HOLT__DIRTY);
+  }
+}

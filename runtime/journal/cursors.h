@@ -1,0 +1,14 @@
+/* cursors.h - named positions in a journal. journal.h has the functions that read and move them. */
+#ifndef HOLT_JOURNAL_CURSORS_H
+#define HOLT_JOURNAL_CURSORS_H
+
+#include "journal/core/core.h"
+
+void holt__cursors_init(struct holt_journal *j);
+void holt__cursors_free(struct holt_journal *j);
+/* The steps of a commit. The second runs on the worker. */
+void holt__cursors_collect(struct holt_journal *j);
+int holt__cursors_write(const struct holt_journal *j);
+void holt__cursors_settle(struct holt_journal *j, int status);
+
+#endif /* HOLT_JOURNAL_CURSORS_H */

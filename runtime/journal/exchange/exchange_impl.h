@@ -1,0 +1,74 @@
+/* exchange_impl.h - the state of the exchanges of a journal. Only for exchange/ itself. */
+#ifndef HOLT_JOURNAL_EXCHANGE_EXCHANGE_IMPL_H
+#define HOLT_JOURNAL_EXCHANGE_EXCHANGE_IMPL_H
+
+#include "journal/exchange/exchange.h"
+
+/* Holders of 0.1.0 ignore all flags but the first. */
+enum {
+  ASKS = 1,          /* answer with all that you have */
+  SELECTS = 2,       /* the sender understands greetings and withheld authors */
+  ONE_WAY = 4,       /* the sender takes no entries */
+  WAITS = 8,         /* the last message of a full "have" that has no end yet */
+  TAKES_PROOFS = 16, /* the sender understands the next flag */
+  PROOF = 32,        /* the message is the key of a chain and its proof: see authors/authors.h */
+  TAKES_ALL = 64     /* a list of folders that the sender has sent earlier is void */
+};
+
+struct holt__exchanges {
+  struct holt_list list;
+  struct holt_writer out; /* The message that is being made. */
+};
+
+struct holt__exchange {
+  struct holt_list node;
+  struct holt__journal_peer *peer;
+  struct holt__replica *replica;   /* Owned. */
+  uint64_t cursor;                 /* The next position to look at. */
+  uint64_t range_next, range_to;   /* The numbers of `range_chain` that were asked for. */
+  uint32_t range_chain;            /* HOLT_DAG_NO_CHAIN: none. */
+  enum holt_dag_interest interest; /* By the flags of its last message. */
+  bool owes_greeting;
+  bool owes_end;      /* Our last full HAVE had none. */
+  bool was_caught_up; /* That is told once a connection. */
+  bool may_fetch, takes_proofs;
+  struct holt_writer proofs_sent; /* `proof_version` + 1 of each author, 4 bytes each. */
+};
+
+static inline struct holt_dag_link *link_of(const struct holt__exchange *x) {
+  return holt__replica_link(x->replica);
+}
+
+/* --- announce.c ----------------------------------------------------------------------------------------- */
+
+/* Begin a message in `out`, and send it. */
+void holt__exchange_begin(struct holt_journal *j, uint8_t flags);
+void holt__exchange_post(struct holt_journal *j, const struct holt__exchange *x);
+/* Whether the neighbour may get entries and tips of the chain with this key. */
+bool holt__exchange_may_see(struct holt_journal *j, const struct holt__exchange *x, const uint8_t *key);
+/* Append the author's horizon to `refs`, unless the neighbour has it. */
+void holt__exchange_note_horizon(struct holt__exchange *x, uint32_t author, struct holt_writer *refs);
+/* Frees `refs`. */
+void holt__exchange_post_horizons(struct holt_journal *j, struct holt__exchange *x, struct holt_writer *refs);
+void holt__exchange_tell_horizons(struct holt_journal *j, struct holt__exchange *x);
+/* News of these tips, as far as the neighbour wants them; with none at all, the greeting. */
+void holt__exchange_tell_tips(struct holt_journal *j, const struct holt__exchange *x,
+                              const struct holt_dag_ref *refs, size_t count);
+void holt__exchange_tell_all(struct holt_journal *j, struct holt__exchange *x);
+/* A neighbour that knows nothing of the author needs this first. */
+void holt__exchange_send_opening(struct holt_journal *j, struct holt__exchange *x, uint32_t chain);
+/* What is known of an author's name goes once a connection, and again with each new proof. */
+void holt__exchange_tell_proof(struct holt_journal *j, struct holt__exchange *x, uint32_t number);
+/* The successors of revoked proofs, for chains that the neighbour has already. */
+void holt__exchange_tell_reissued(struct holt_journal *j, struct holt__exchange *x);
+void holt__exchange_ask(struct holt_journal *j, const struct holt__exchange *x,
+                        const struct holt_dag_ref *ref);
+
+/* --- send.c --------------------------------------------------------------------------------------------- */
+
+/* Move the cursor to the first entry that the neighbour lacks. */
+void holt__exchange_put_cursor(struct holt_journal *j, struct holt__exchange *x);
+/* Send entries as far as there is credit. True: there is more to send than the loop should wait for. */
+bool holt__exchange_pump(struct holt_journal *j, struct holt__exchange *x);
+
+#endif /* HOLT_JOURNAL_EXCHANGE_EXCHANGE_IMPL_H */

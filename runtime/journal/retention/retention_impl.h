@@ -1,0 +1,71 @@
+/* retention_impl.h - the limits of a journal, and what they are compared with. Only for retention/ itself. */
+#ifndef HOLT_JOURNAL_RETENTION_RETENTION_IMPL_H
+#define HOLT_JOURNAL_RETENTION_RETENTION_IMPL_H
+
+#include "journal/retention/retention.h"
+
+/* The clock by which entries age. */
+struct holt__age {
+  uint64_t now_ms, opened_ms, saved_ms;
+  uint64_t wall_ms, loop_ms;         /* the other clocks at `now_ms` */
+  uint64_t steady_ms;                /* for how long the wall clock has made no step */
+  uint64_t doubt_ms, doubt_since_ms; /* the latest downtime that was counted, and its end */
+  bool owes_save;
+};
+
+/* The users' entries at the positions from `from` to before `to`. */
+struct holt__usage {
+  uint64_t from, to, entries, bytes;
+  uint64_t saved_to;
+};
+
+/* Those among them that this folder wrote and no other holder has confirmed. */
+struct holt__unconfirmed {
+  uint64_t from, to, count;
+  uint64_t saved_to;
+  uint64_t newest;            /* number of the last durable one in the chain of this start */
+  uint64_t dropped, dropping; /* by retention: so far, and in the commit under way */
+  uint64_t earlier_to;        /* our earlier chains lie below this position */
+  uint64_t from_before_drop;
+  bool is_confirming; /* a confirmation has yet to be counted */
+  bool has_met_holder, has_warned;
+  struct holt_timer timer;
+};
+
+struct holt__retention {
+  /* As in struct holt_journal_config. */
+  uint64_t keep_ms, keep_entries, keep_bytes;
+  char (*confirmers)[HOLT_NAME_MAX + 1];
+  size_t confirmer_count;
+  bool is_suspended;
+
+  struct holt_timer timer;
+  uint64_t due_ms; /* No cut is planned before this time. */
+  struct holt__age age;
+  struct holt__usage usage;
+  struct holt__unconfirmed unconfirmed;
+};
+
+/* --- age.c ---------------------------------------------------------------------------------------------- */
+
+void holt__age_load(struct holt_journal *j);
+/* Brings the clock up to date, and saves it now and then. */
+void holt__age_look(struct holt_journal *j);
+void holt__age_close(struct holt_journal *j);
+
+/* --- usage.c -------------------------------------------------------------------------------------------- */
+
+/* Whether a user emitted this entry, and not holt itself. */
+bool holt__is_users(const struct holt_journal *j, struct holt_buf bytes);
+void holt__usage_load(struct holt_journal *j, bool is_rebuilt);
+void holt__usage_save(struct holt_journal *j);
+/* Counts a slice of the new entries. True: there may be more. */
+bool holt__usage_count(struct holt_journal *j);
+
+/* --- unconfirmed.c -------------------------------------------------------------------------------------- */
+
+void holt__unconfirmed_load(struct holt_journal *j, bool is_rebuilt);
+void holt__unconfirmed_confirm(struct holt_journal *j, const struct holt__replica *replica);
+void holt__unconfirmed_will_drop(struct holt_journal *j, uint64_t up_to);
+
+#endif /* HOLT_JOURNAL_RETENTION_RETENTION_IMPL_H */
