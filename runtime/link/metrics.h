@@ -1,5 +1,4 @@
-/* metrics.h - what is measured of a link: its window, how far its remote is behind, and when that was heard.
- */
+/* metrics.h - a link's window, how far its remote is behind, and when that was last heard. */
 #ifndef HOLT_LINK_METRICS_H
 #define HOLT_LINK_METRICS_H
 

@@ -4,7 +4,7 @@
 
 local ONE_WAY = {
   graph = true, events = true, calls = true, cluster = true, clients = true, server = true,
-  collections = true, jobs = true, runs = true, journal = true,
+  collections = true, jobs = true, runs = true, journal = true, link = true,
 }
 local MODULE = "^runtime/[^/]+/[^/]+" -- a file or a subfolder of a folder
 

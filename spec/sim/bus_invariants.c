@@ -2,7 +2,9 @@
 #include "sim/bus_invariants.h"
 
 #include "events/events_impl.h"
-#include "link/link_impl.h"
+#include "link/handshake/handshake.h"
+#include "link/remote/remote_impl.h"
+#include "link/resend/resend_impl.h"
 
 enum { WALK_EVERY = 64 };
 
@@ -46,11 +48,11 @@ static const char *check_link(const struct holt_link *link, bool walks) {
   if (holt__link_is_ending(link)) return NULL; /* its lanes may have been emptied */
   REQUIRE((link->state == HOLT_LINK_UP) == holt_link_is_up(link));
   REQUIRE(link->state == HOLT_LINK_AWAY || link->connects > 0);
-  REQUIRE(link->conn == NULL || link->conn->link == link);
+  REQUIRE(link->conn == NULL || holt__handshake_link_of(link->conn) == link);
   for (int lane = 0; lane < HOLT_LANE_COUNT; lane++) {
     if (!holt_lane_is_numbered((enum holt_lane)lane)) continue;
-    const struct holt_lane_out *out = &link->out[lane];
-    const struct holt_lane_in *in = &link->in[lane];
+    const struct holt_lane_out *out = &link->resend->out[lane];
+    const struct holt_lane_in *in = &link->resend->in[lane];
     REQUIRE(out->written <= out->unacked.count);
     REQUIRE(in->acked <= in->done && in->done <= in->received);
     REQUIRE((in->done == in->received) == (in->open_cost == 0));
@@ -61,14 +63,14 @@ static const char *check_link(const struct holt_link *link, bool walks) {
 
 static const char *check_links(const struct holt_links *links, bool walks) {
   uint32_t connected = 0;
-  HOLT_LIST_EACH(&links->links, node, next)
+  HOLT_LIST_EACH(&links->remotes->links, node, next)
     CHECK(check_link(HOLT_CONTAINER(node, struct holt_link, node), walks));
-  HOLT_LIST_EACH(&links->clients, node, next) {
+  HOLT_LIST_EACH(&links->remotes->clients, node, next) {
     const struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
     CHECK(check_link(link, walks));
     connected += link->conn != NULL;
   }
-  REQUIRE(connected == links->client_count);
+  REQUIRE(connected == links->remotes->client_count);
   return NULL;
 }
 

@@ -8,11 +8,9 @@
  * steps then shows the remote that the sender is still there.
  * - The connection ends: posts are lost, and a numbered message is sent again from its beginning. */
 #include "base/assert.h"
-#include "link/link_impl.h"
+#include "link/connection/connection_impl.h"
 
 enum { WHOLE_STEP = 64 << 10 }; /* where frames go whole */
-
-static const enum holt_lane sending_order[] = {HOLT_LANE_CALL, HOLT_LANE_BUS, HOLT_LANE_JOURNAL};
 
 void holt__bulk_free(struct holt_bulk *bulk) {
   holt__ring_free(&bulk->posts);
@@ -20,15 +18,6 @@ void holt__bulk_free(struct holt_bulk *bulk) {
     holt_msg_release(bulk->cuts[side].msg);
     holt_writer_free(&bulk->joined[side]);
   }
-}
-
-static uint64_t backlog(const struct holt_bulk *bulk) {
-  const struct holt_msg *cut = bulk->cuts[HOLT_BULK_RAFT].msg;
-  return bulk->posts.bytes + (cut != NULL ? cut->len : 0);
-}
-
-uint64_t holt__bulk_bytes(const struct holt_bulk *bulk) {
-  return backlog(bulk) + bulk->joined[HOLT_BULK_RAFT].len + bulk->joined[HOLT_BULK_NUMBERED].len;
 }
 
 static size_t step_of(const struct holt_bulk *bulk) {
@@ -117,9 +106,9 @@ static bool put_posts(struct holt_bulk *bulk, struct holt_writer *out, size_t li
 static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t limit) {
   if (conn->is_held) return false;
   uint64_t now = holt_env_now_ms(conn->links->env);
-  for (size_t i = 0; i < sizeof sending_order / sizeof sending_order[0]; i++) {
-    for (struct holt_msg *msg; (msg = holt__link_next_msg(conn->link, sending_order[i])) != NULL;) {
-      put_message(&conn->bulk, sending_order[i], msg, now - msg->born_ms, out);
+  for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
+    for (struct holt_msg *msg; (msg = holt__resend_next(conn->resend, HOLT_NUMBERED[i])) != NULL;) {
+      put_message(&conn->bulk, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
       if (out->len >= limit) return true;
     }
   }
@@ -145,7 +134,8 @@ void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out) {
   if (bulk->is_echo_due) put_mark(out, HOLT_WIRE_ECHO, &bulk->echo);
   bulk->is_echo_due = false;
   if (!has_room(bulk)) count_sent(conn, out, 0); /* a window that has shrunk may be full without a mark */
-  bool has_more[HOLT_BULK_SIDES] = {[HOLT_BULK_RAFT] = backlog(bulk) > 0, [HOLT_BULK_NUMBERED] = true};
+  bool has_more[HOLT_BULK_SIDES] = {
+      [HOLT_BULK_RAFT] = holt__bulk_backlog(bulk) > 0, [HOLT_BULK_NUMBERED] = true};
   while ((has_more[0] || has_more[1]) && out->len < HOLT_OUT_BATCH && has_room(bulk)) {
     enum holt_bulk_side other = bulk->turn == HOLT_BULK_RAFT ? HOLT_BULK_NUMBERED : HOLT_BULK_RAFT;
     if (has_more[other]) bulk->turn = other;
@@ -153,31 +143,31 @@ void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out) {
   }
 }
 
-/* --- Posts --------------------------------------------------------------------------------------------- */
-
-static int check_post(const struct holt_conn *conn, size_t len) {
-  if (conn == NULL || conn->state != HOLT_CONN_UP) return HOLT_EUNREACHABLE;
-  if (len > conn->links->config.frame_max || len > conn->hello.frame_max) return HOLT_ETOOLARGE;
-  return conn->control.len + backlog(&conn->bulk) + len > HOLT_POST_MAX ? HOLT_EFULL : 0;
+void holt__conn_hold(struct holt_conn *conn, bool is_held) {
+  if (conn->is_held == is_held) return;
+  conn->is_held = is_held;
+  holt__conn_wake(conn);
 }
 
-size_t holt_link_post_max(const struct holt_link *link) {
-  if (!holt_link_is_up(link)) return 0;
-  uint32_t ours = link->links->config.frame_max, theirs = link->conn->hello.frame_max;
+/* --- Posts --------------------------------------------------------------------------------------------- */
+
+size_t holt__conn_post_max(const struct holt_conn *conn) {
+  uint32_t ours = conn->links->config.frame_max, theirs = conn->greeting.hello.frame_max;
   return ours < theirs ? ours : theirs;
 }
 
-size_t holt_link_posted(const struct holt_link *link) {
-  return holt_link_is_up(link) ? link->conn->control.len : 0;
+static int check_post(const struct holt_conn *conn, size_t len) {
+  HOLT_ASSERT(conn->state == HOLT_CONN_UP);
+  if (len > holt__conn_post_max(conn)) return HOLT_ETOOLARGE;
+  return conn->control.len + holt__bulk_backlog(&conn->bulk) + len > HOLT_POST_MAX ? HOLT_EFULL : 0;
 }
 
-int holt_link_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
-  struct holt_conn *conn = link->conn;
+int holt__conn_post(struct holt_conn *conn, enum holt_wire_type type, struct holt_buf body) {
   int rc = check_post(conn, body.len);
   if (rc != 0) return rc;
   holt__put_frame(&conn->control, type, HOLT_LANE_RAFT, 0, body.data, body.len);
   holt__conn_weigh(conn);
-  holt__conn_dirty(conn);
+  holt__conn_wake(conn);
   return 0;
 }
 
@@ -186,7 +176,7 @@ static int queue_post(struct holt_conn *conn, struct holt_buf body) {
   int rc = check_post(conn, body.len);
   if (rc != 0) return rc;
   struct holt_bulk *bulk = &conn->bulk;
-  if (backlog(bulk) == 0 && body.len <= step_of(bulk) && has_room(bulk) && !conn->is_blocked) {
+  if (holt__bulk_backlog(bulk) == 0 && body.len <= step_of(bulk) && has_room(bulk) && !conn->is_blocked) {
     holt__put_frame(&conn->control, HOLT_WIRE_RAFT, HOLT_LANE_RAFT, 0, body.data, body.len);
     count_sent(conn, &conn->control, holt__cost(body.len));
   } else {
@@ -194,15 +184,15 @@ static int queue_post(struct holt_conn *conn, struct holt_buf body) {
     if (msg == NULL) return HOLT_ENOMEM;
     memcpy(msg->data, body.data, body.len);
     holt__ring_push(&bulk->posts, msg);
-    holt__conn_dirty(conn);
+    holt__conn_wake(conn);
   }
   holt__conn_weigh(conn);
   return 0;
 }
 
-int holt_link_post_in_turn(struct holt_link *link, struct holt_buf body) {
-  int rc = queue_post(link->conn, body);
-  if (rc == 0) holt__conn_dirty(link->conn);
+int holt__conn_post_in_turn(struct holt_conn *conn, struct holt_buf body) {
+  int rc = queue_post(conn, body);
+  if (rc == 0) holt__conn_wake(conn);
   return rc;
 }
 
@@ -213,31 +203,30 @@ void holt__bulk_linger(void *arg) {
   if (conn->has_lingered)
     holt_env_post(conn->links->env, &conn->linger);
   else if (conn->control.len > 0)
-    holt__conn_dirty(conn);
+    holt__conn_wake(conn);
 }
 
-int holt_link_post_with_next(struct holt_link *link, struct holt_buf body) {
-  int rc = queue_post(link->conn, body);
-  if (rc == 0) holt_env_post(link->links->env, &link->conn->linger);
+int holt__conn_post_with_next(struct holt_conn *conn, struct holt_buf body) {
+  int rc = queue_post(conn, body);
+  if (rc == 0) holt_env_post(conn->links->env, &conn->linger);
   return rc;
 }
 
-bool holt_link_has_backlog(const struct holt_link *link) {
-  return holt_link_is_up(link) && backlog(&link->conn->bulk) > 0;
+bool holt__conn_has_backlog(const struct holt_conn *conn) {
+  return holt__bulk_backlog(&conn->bulk) > 0;
 }
 
-void holt_link_pulse(struct holt_link *link, struct holt_buf body, uint64_t valid_ms) {
+void holt__conn_pulse(struct holt_conn *conn, struct holt_buf body, uint64_t valid_ms) {
   HOLT_ASSERT(body.len <= HOLT_PULSE_MAX);
-  if (!holt_link_is_up(link)) return;
-  struct holt_bulk *bulk = &link->conn->bulk;
+  struct holt_bulk *bulk = &conn->bulk;
   memcpy(bulk->pulse, body.data, body.len);
   bulk->pulse_len = (uint8_t)body.len;
-  bulk->pulse_until_ms = holt_env_now_ms(link->links->env) + valid_ms;
+  bulk->pulse_until_ms = holt_env_now_ms(conn->links->env) + valid_ms;
   bulk->since_pulse = 0;
 }
 
-void holt_link_use_pieces(struct holt_link *link, uint32_t target_ms) {
-  if (!holt_link_is_up(link) || link->conn->bulk.is_cutting) return;
-  link->conn->bulk.is_cutting = true;
-  holt__flight_init(&link->conn->bulk.flight, target_ms);
+void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms) {
+  if (conn->bulk.is_cutting) return;
+  conn->bulk.is_cutting = true;
+  holt__flight_init(&conn->bulk.flight, target_ms);
 }

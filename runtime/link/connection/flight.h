@@ -4,8 +4,8 @@
  * that took longer than the fastest one has waited in a queue for the difference (compare LEDBAT, RFC 6817).
  * The window follows the bytes that the path delivers in a round trip plus `target_ms`.
  * Pure: no connection, no clock. */
-#ifndef HOLT_LINK_FLIGHT_H
-#define HOLT_LINK_FLIGHT_H
+#ifndef HOLT_LINK_CONNECTION_FLIGHT_H
+#define HOLT_LINK_CONNECTION_FLIGHT_H
 
 #include "wire/wire.h"
 
@@ -37,4 +37,4 @@ struct holt_mark holt__flight_mark(struct holt_flight *flight, uint64_t now_ms);
 /* HOLT_EPROTOCOL: no such mark is under way, and nothing has changed. */
 int holt__flight_echo(struct holt_flight *flight, const struct holt_mark *echo, uint64_t now_ms);
 
-#endif /* HOLT_LINK_FLIGHT_H */
+#endif /* HOLT_LINK_CONNECTION_FLIGHT_H */

@@ -1,10 +1,17 @@
-/* pieces.c - the receiving side of bulk.c: pieces are joined to frames, marks are echoed.
+/* reassembly.c - the receiving side of bulk.c: pieces are joined to frames, marks are echoed.
  *
  * - The raft lane has one frame under way in pieces, and the numbered lanes have one together. Whole frames
  *   come between the pieces.
  * - Of the marks that come before the next write, only the last is echoed.
  * - Pieces that make no frame, or an echo of no mark: the caller ends the connection. */
-#include "link/link_impl.h"
+#include "base/mem.h"
+#include "link/connection/connection_impl.h"
+
+void holt__reserve_frame(struct holt_writer *in, size_t whole) {
+  if (in->cap >= whole || in->len < whole / 8) return;
+  in->data = holt_realloc(in->data, whole);
+  in->cap = whole;
+}
 
 int holt__pieces_on_mark(struct holt_conn *conn, uint8_t type, struct holt_buf body, struct holt_err *err) {
   struct holt_bulk *bulk = &conn->bulk;
@@ -19,9 +26,10 @@ int holt__pieces_on_mark(struct holt_conn *conn, uint8_t type, struct holt_buf b
   } else if (holt__flight_echo(&bulk->flight, &mark, now) == 0) {
     holt__throttle_answered(conn, 1);
   } else {
-    return holt_err_set(err, HOLT_EPROTOCOL, "%s echoed a mark that is not under way", conn->link->name);
+    return holt_err_set(err, HOLT_EPROTOCOL, "%s echoed a mark that is not under way",
+                        conn->greeting.hello.name);
   }
-  holt__conn_dirty(conn);
+  holt__conn_wake(conn);
   return 0;
 }
 
@@ -44,9 +52,14 @@ int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct h
   return 0;
 }
 
-bool holt_link_is_post_arriving(const struct holt_link *link, uint64_t since_ms) {
-  if (!holt_link_is_up(link) || link->conn->heard_ms <= since_ms) return false;
-  const struct holt_writer *in = &link->conn->in;
+bool holt__conn_is_in_frame(const struct holt_conn *conn) {
+  const struct holt_writer *joined = conn->bulk.joined;
+  return conn->in.len + joined[HOLT_BULK_RAFT].len + joined[HOLT_BULK_NUMBERED].len > 0;
+}
+
+bool holt__conn_is_post_arriving(const struct holt_conn *conn, uint64_t since_ms) {
+  if (conn->heard_ms <= since_ms) return false;
+  const struct holt_writer *in = &conn->in;
   struct holt_frame frame;
   struct holt_err err;
   if (in->len < HOLT_WIRE_HEADER || holt_frame_read(in->data, UINT32_MAX, &frame, &err) != 0) return false;

@@ -1,5 +1,5 @@
-/* stranger.c - tells a holt node from other programs that may listen at an address. */
-#include "link/link_impl.h"
+/* sniff.c - tells a holt node from other programs that may listen at an address. */
+#include "link/connection/connection_impl.h"
 
 static const struct {
   const char *begins;
@@ -20,7 +20,7 @@ static bool can_be_frame(const uint8_t *head, size_t len) {
   return true;
 }
 
-int holt__stranger_check(struct holt_buf begun, struct holt_buf more, struct holt_err *err) {
+int holt__sniff_answer(struct holt_buf begun, struct holt_buf more, struct holt_err *err) {
   uint8_t head[8];
   size_t len = 0;
   for (size_t i = 0; i < begun.len && len < sizeof head; i++) head[len++] = begun.data[i];

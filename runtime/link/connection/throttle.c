@@ -7,7 +7,7 @@
  * - It sends what carries nothing: pings, acknowledgements of nothing, a frame in pieces of a few bytes. Two
  *   of these are free for each message in either direction.
  * Such frames are read at flood_rate a second, but the connection gets one read in PAUSE_MAX_MS at least. */
-#include "link/link_impl.h"
+#include "link/connection/connection_impl.h"
 
 enum {
   PERIOD_MS = 100, /* over which frames are counted */
@@ -37,10 +37,10 @@ void holt__throttle_received(struct holt_conn *conn, enum holt_lane lane, size_t
   struct holt_throttle *throttle = &conn->throttle;
   throttle->messages++;
   throttle->bytes[lane] += holt__cost(len);
-  if (throttle->bytes[lane] < conn->link->window || throttle->bytes[lane] < WINDOW_MIN) return;
+  if (throttle->bytes[lane] < holt__resend_window(conn->resend) || throttle->bytes[lane] < WINDOW_MIN) return;
   throttle->bytes[lane] = 0;
   throttle->windows[lane]++;
-  if (conn->control.len < HOLT_CONTROL_MAX / 8) holt__conn_ping(conn);
+  holt__conn_offer(conn, HOLT_WIRE_PING);
 }
 
 static bool ignores_flow_control(const struct holt_throttle *throttle) {
@@ -68,5 +68,5 @@ void holt__throttle_judge(struct holt_conn *conn, size_t read_bytes) {
   if (most_ms > PAUSE_MAX_MS) most_ms = PAUSE_MAX_MS;
   holt_stream_hold(conn->stream, true);
   holt_timer_start(&throttle->pause, pause_ms < most_ms ? pause_ms : most_ms);
-  holt__links_limited(conn->links, HOLT_LIMIT_FLOOD, 1, conn->link->name);
+  holt__links_limited(conn->links, HOLT_LIMIT_FLOOD, 1, conn->greeting.hello.name);
 }

@@ -9,7 +9,7 @@
 
 #define TOKEN 1000 /* a bucket fills by `rate` of these a millisecond */
 
-uint64_t holt__door_key(const char *place) {
+uint64_t holt__ingress_key(const char *place) {
   char host[64];
   const char *colon = strrchr(place, ':');
   bool is_bracketed = place[0] == '[';
@@ -35,90 +35,91 @@ static void fill(struct holt_bucket *bucket, uint32_t rate, uint64_t now_ms) {
                        : bucket->tokens + elapsed_ms * rate;
 }
 
-void holt__door_init(struct holt_door *door, const struct holt_door_config *config, uint64_t now_ms) {
-  *door = (struct holt_door){.config = *config};
-  door->bucket = (struct holt_bucket){.tokens = (uint64_t)config->rate * TOKEN, .filled_ms = now_ms};
-  holt_list_init(&door->idle);
+void holt__ingress_init(struct holt_ingress *ingress, const struct holt_ingress_config *config,
+                        uint64_t now_ms) {
+  *ingress = (struct holt_ingress){.config = *config};
+  ingress->bucket = (struct holt_bucket){.tokens = (uint64_t)config->rate * TOKEN, .filled_ms = now_ms};
+  holt_list_init(&ingress->idle);
 }
 
-void holt__door_free(struct holt_door *door) {
+void holt__ingress_free(struct holt_ingress *ingress) {
   size_t cursor = 0;
   uint64_t key;
   void *host;
-  while (holt_map_next(&door->hosts, &cursor, &key, &host)) free(host);
-  holt_map_free(&door->hosts);
+  while (holt_map_next(&ingress->hosts, &cursor, &key, &host)) free(host);
+  holt_map_free(&ingress->hosts);
 }
 
 /* NULL when every address in the table has a connection. */
-static struct holt_door_host *find_host(struct holt_door *door, uint64_t key, uint64_t now_ms) {
-  struct holt_door_host *host = holt_map_get(&door->hosts, key);
+static struct holt_ingress_host *find_host(struct holt_ingress *ingress, uint64_t key, uint64_t now_ms) {
+  struct holt_ingress_host *host = holt_map_get(&ingress->hosts, key);
   if (host != NULL) return host;
-  if (door->hosts.count >= HOLT_DOOR_HOSTS) {
-    struct holt_list *oldest = holt_list_shift(&door->idle);
+  if (ingress->hosts.count >= HOLT_INGRESS_HOSTS) {
+    struct holt_list *oldest = holt_list_shift(&ingress->idle);
     if (oldest == NULL) return NULL;
-    host = HOLT_CONTAINER(oldest, struct holt_door_host, idle);
-    holt_map_remove(&door->hosts, host->key);
+    host = HOLT_CONTAINER(oldest, struct holt_ingress_host, idle);
+    holt_map_remove(&ingress->hosts, host->key);
   } else {
     host = holt_alloc(sizeof *host);
     holt_list_init(&host->idle);
   }
   host->key = key;
   host->bucket =
-      (struct holt_bucket){.tokens = (uint64_t)door->config.host_rate * TOKEN, .filled_ms = now_ms};
-  holt_list_push(&door->idle, &host->idle);
-  holt_map_set(&door->hosts, key, host);
+      (struct holt_bucket){.tokens = (uint64_t)ingress->config.host_rate * TOKEN, .filled_ms = now_ms};
+  holt_list_push(&ingress->idle, &host->idle);
+  holt_map_set(&ingress->hosts, key, host);
   return host;
 }
 
-static void touch(struct holt_door *door, struct holt_door_host *host) {
+static void touch(struct holt_ingress *ingress, struct holt_ingress_host *host) {
   if (host->connections > 0) return;
   holt_list_remove(&host->idle);
-  holt_list_push(&door->idle, &host->idle);
+  holt_list_push(&ingress->idle, &host->idle);
 }
 
-enum holt_link_limit holt__door_enter(struct holt_door *door, const char *place, uint64_t now_ms,
-                                      struct holt_door_pass *pass) {
-  const struct holt_door_config *config = &door->config;
-  struct holt_door_host *host = find_host(door, holt__door_key(place), now_ms);
-  if (host != NULL) touch(door, host);
+enum holt_link_limit holt__ingress_enter(struct holt_ingress *ingress, const char *place, uint64_t now_ms,
+                                         struct holt_ingress_ticket *ticket) {
+  const struct holt_ingress_config *config = &ingress->config;
+  struct holt_ingress_host *host = find_host(ingress, holt__ingress_key(place), now_ms);
+  if (host != NULL) touch(ingress, host);
   if (host != NULL) fill(&host->bucket, config->host_rate, now_ms);
-  fill(&door->bucket, config->rate, now_ms);
-  if (host != NULL && host->shaking >= config->handshakes_host_max) return HOLT_LIMIT_HOST_HANDSHAKES;
+  fill(&ingress->bucket, config->rate, now_ms);
+  if (host != NULL && host->handshakes >= config->handshakes_host_max) return HOLT_LIMIT_HOST_HANDSHAKES;
   if (host != NULL && host->bucket.tokens < TOKEN) return HOLT_LIMIT_HOST_RATE;
-  if (door->connections >= config->connections_max) return HOLT_LIMIT_CONNECTIONS;
+  if (ingress->connections >= config->connections_max) return HOLT_LIMIT_CONNECTIONS;
   if (host != NULL && host->connections >= config->connections_host_max) return HOLT_LIMIT_HOST_CONNECTIONS;
-  if (door->shaking >= config->handshakes_max) return HOLT_LIMIT_HANDSHAKES;
-  if (door->bucket.tokens < TOKEN) return HOLT_LIMIT_RATE;
-  door->bucket.tokens -= TOKEN;
-  door->connections++;
-  door->shaking++;
+  if (ingress->handshakes >= config->handshakes_max) return HOLT_LIMIT_HANDSHAKES;
+  if (ingress->bucket.tokens < TOKEN) return HOLT_LIMIT_RATE;
+  ingress->bucket.tokens -= TOKEN;
+  ingress->connections++;
+  ingress->handshakes++;
   if (host != NULL) {
     host->bucket.tokens -= TOKEN;
-    host->shaking++;
+    host->handshakes++;
     if (host->connections++ == 0) holt_list_remove(&host->idle);
   }
-  *pass = (struct holt_door_pass){.host = host, .is_in = true, .is_shaking = true};
+  *ticket = (struct holt_ingress_ticket){.host = host, .is_in = true, .is_handshaking = true};
   return HOLT_LIMIT_COUNT;
 }
 
-void holt__door_greeted(struct holt_door *door, struct holt_door_pass *pass) {
-  if (!pass->is_shaking) return;
-  pass->is_shaking = false;
-  HOLT_ASSERT(door->shaking > 0);
-  door->shaking--;
-  if (pass->host == NULL) return;
-  HOLT_ASSERT(pass->host->shaking > 0);
-  pass->host->shaking--;
+void holt__ingress_established(struct holt_ingress *ingress, struct holt_ingress_ticket *ticket) {
+  if (!ticket->is_handshaking) return;
+  ticket->is_handshaking = false;
+  HOLT_ASSERT(ingress->handshakes > 0);
+  ingress->handshakes--;
+  if (ticket->host == NULL) return;
+  HOLT_ASSERT(ticket->host->handshakes > 0);
+  ticket->host->handshakes--;
 }
 
-void holt__door_leave(struct holt_door *door, struct holt_door_pass *pass) {
-  if (!pass->is_in) return;
-  holt__door_greeted(door, pass);
-  pass->is_in = false;
-  HOLT_ASSERT(door->connections > 0);
-  door->connections--;
-  if (pass->host == NULL) return;
-  HOLT_ASSERT(pass->host->connections > 0);
-  if (--pass->host->connections == 0) holt_list_push(&door->idle, &pass->host->idle);
-  pass->host = NULL;
+void holt__ingress_leave(struct holt_ingress *ingress, struct holt_ingress_ticket *ticket) {
+  if (!ticket->is_in) return;
+  holt__ingress_established(ingress, ticket);
+  ticket->is_in = false;
+  HOLT_ASSERT(ingress->connections > 0);
+  ingress->connections--;
+  if (ticket->host == NULL) return;
+  HOLT_ASSERT(ticket->host->connections > 0);
+  if (--ticket->host->connections == 0) holt_list_push(&ingress->idle, &ticket->host->idle);
+  ticket->host = NULL;
 }

@@ -1,19 +1,41 @@
-/* limit.c - who is turned away, how often, and how that is told.
+/* limits.c - counts how often each limit is reached, and reports that and refusals without flooding the log.
  *
- * - a connection that would go beyond a limit gets a refusal, when the stream takes that at once, and is
- * closed.
- * - each limit has a counter. It is told when it is first reached, and then once a minute at most, with how
- * many it was and where the last of them came from.
- * - other refusals are told one by one, the same one of an address once a minute, up to a hundred a minute,
- * and then by their number: a flood of them does not fill the log. */
+ * - A limit is reported when it is first reached, and then once a minute at most, with the count and the last
+ *   address.
+ * - Other refusals are reported one by one, the same one of an address once a minute, up to a hundred a
+ *   minute. Beyond that only their number is reported. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/log.h"
+#include "base/mem.h"
 #include "base/rand.h"
-#include "link/link_impl.h"
+#include "link/core/core.h"
+#include "link/core/ingress.h"
 
 #define TELL_EVERY_MS 60000
 #define REFUSALS_MAX  100 /* told one by one in that time */
+#define REFUSALS_KEPT 32
+
+/* How often a limit was reached, and what has not been told of that. */
+struct counter {
+  uint64_t count, untold;
+  uint64_t told_ms; /* 0: never */
+  char where[64];   /* the last one */
+};
+
+/* Refused connections that were told and those that were not, since a time. */
+struct refusals {
+  uint64_t since_ms, untold;
+  uint64_t keys[REFUSALS_KEPT]; /* of address and sentence: the same one is told once */
+  unsigned told;
+};
+
+struct holt__limits {
+  struct counter counters[HOLT_LIMIT_COUNT];
+  struct refusals refusals;
+  struct holt_timer timer; /* tells what has not been told */
+};
 
 const char *holt_link_limit_option(enum holt_link_limit limit) {
   static const char *const options[] = {
@@ -43,31 +65,13 @@ static uint64_t value_of(const struct holt_links_config *config, enum holt_link_
   return values[limit];
 }
 
-bool holt_links_limit(const struct holt_links *links, enum holt_link_limit limit, struct holt_limit *out) {
-  *out = (struct holt_limit){.max = value_of(&links->config, limit), .reached = links->limited[limit].count};
-  switch (limit) {
-  case HOLT_LIMIT_CONNECTIONS:
-    out->used = links->door.connections;
-    return true;
-  case HOLT_LIMIT_HANDSHAKES:
-    out->used = links->door.shaking;
-    return true;
-  case HOLT_LIMIT_PEERS:
-    out->used = holt__links_live(links);
-    return true;
-  case HOLT_LIMIT_CLIENTS:
-    out->used = links->client_count;
-    return true;
-  case HOLT_LIMIT_MEMORY:
-    out->used = holt_links_memory(links);
-    return true;
-  default:
-    return false;
-  }
+struct holt_limit holt__limit_get(const struct holt_links *links, enum holt_link_limit limit) {
+  return (struct holt_limit){.max = value_of(&links->config, limit),
+                             .reached = links->limits->counters[limit].count};
 }
 
-/* What is not let in, with the limit's value. */
-static void describe(const struct holt_links_config *config, enum holt_link_limit limit, char text[128]) {
+void holt__limit_describe(const struct holt_links_config *config, enum holt_link_limit limit,
+                          char text[128]) {
   static const char *const formats[HOLT_LIMIT_COUNT] = {
       [HOLT_LIMIT_CONNECTIONS] = "more than %llu open connections",
       [HOLT_LIMIT_HOST_CONNECTIONS] = "more than %llu open connections from one address",
@@ -86,13 +90,13 @@ static void describe(const struct holt_links_config *config, enum holt_link_limi
   if (len > 0 && len < 128) snprintf(text + len, 128 - (size_t)len, " (%s)", holt_link_limit_option(limit));
 }
 
-/* --- Telling -------------------------------------------------------------------------------------- */
+/* --- Reporting ----------------------------------------------------------------------------------------- */
 
 static void tell(struct holt_links *links, enum holt_link_limit limit) {
-  struct holt_limited *limited = &links->limited[limit];
+  struct counter *limited = &links->limits->counters[limit];
   struct holt_err err;
   char what[128];
-  describe(&links->config, limit, what);
+  holt__limit_describe(&links->config, limit, what);
   holt_err_set(&err, HOLT_ELIMIT, "this node does not take %s: reached %llu time%s, the last time by %s",
                what, (unsigned long long)limited->untold, limited->untold == 1 ? "" : "s", limited->where);
   limited->untold = 0;
@@ -101,126 +105,93 @@ static void tell(struct holt_links *links, enum holt_link_limit limit) {
 }
 
 /* Whether the same was told of that address since refusals->since_ms; from now on it was. */
-static bool was_told(struct holt_refusals *refusals, const char *where, const struct holt_err *err) {
-  uint64_t key = holt_hash_bytes(holt__door_key(where), err->message, strlen(err->message)) | 1;
-  for (size_t i = 0; i < HOLT_REFUSALS_KEPT; i++)
+static bool was_told(struct refusals *refusals, const char *where, const struct holt_err *err) {
+  uint64_t key = holt_hash_bytes(holt__ingress_key(where), err->message, strlen(err->message)) | 1;
+  for (size_t i = 0; i < REFUSALS_KEPT; i++)
     if (refusals->keys[i] == key) return true;
-  refusals->keys[refusals->told % HOLT_REFUSALS_KEPT] = key;
+  refusals->keys[refusals->told % REFUSALS_KEPT] = key;
   return false;
 }
 
 void holt__links_refused(struct holt_links *links, const char *where, const struct holt_err *err) {
-  struct holt_refusals *refusals = &links->refusals;
+  struct refusals *refusals = &links->limits->refusals;
   uint64_t now = holt_env_now_ms(links->env);
   if (links->is_closed || links->ops->on_refused == NULL) return;
   if (now >= refusals->since_ms + TELL_EVERY_MS && refusals->untold == 0)
-    *refusals = (struct holt_refusals){.since_ms = now};
+    *refusals = (struct refusals){.since_ms = now};
   if (!was_told(refusals, where, err) && refusals->told < REFUSALS_MAX) {
     refusals->told++;
     links->ops->on_refused(links->arg, where, err);
     return;
   }
   refusals->untold++;
-  if (!holt_timer_is_active(&links->limit_timer)) holt_timer_start(&links->limit_timer, TELL_EVERY_MS);
+  if (!holt_timer_is_active(&links->limits->timer)) holt_timer_start(&links->limits->timer, TELL_EVERY_MS);
 }
 
 static void tell_refusals(struct holt_links *links) {
   struct holt_err err;
   holt_err_set(&err, HOLT_EREFUSED, "%llu more connections were refused",
-               (unsigned long long)links->refusals.untold);
-  links->refusals = (struct holt_refusals){.since_ms = holt_env_now_ms(links->env)};
+               (unsigned long long)links->limits->refusals.untold);
+  links->limits->refusals = (struct refusals){.since_ms = holt_env_now_ms(links->env)};
   links->ops->on_refused(links->arg, "", &err);
 }
 
 static void on_timer(void *arg) {
   struct holt_links *links = arg;
-  if (links->refusals.untold > 0) tell_refusals(links);
+  if (links->limits->refusals.untold > 0) tell_refusals(links);
   for (int limit = 0; limit < HOLT_LIMIT_COUNT; limit++)
-    if (limit != HOLT_LIMIT_BUFFER && links->limited[limit].untold > 0)
+    if (limit != HOLT_LIMIT_BUFFER && links->limits->counters[limit].untold > 0)
       tell(links, (enum holt_link_limit)limit);
 }
 
 void holt__links_limited(struct holt_links *links, enum holt_link_limit limit, uint64_t count,
                          const char *where) {
-  struct holt_limited *limited = &links->limited[limit];
+  struct counter *limited = &links->limits->counters[limit];
   if (count == 0 || links->is_closed) return;
   limited->count += count;
   limited->untold += count;
   snprintf(limited->where, sizeof limited->where, "%.63s", where);
   if (limited->told_ms == 0)
     tell(links, limit);
-  else if (!holt_timer_is_active(&links->limit_timer))
-    holt_timer_start(&links->limit_timer, TELL_EVERY_MS);
+  else if (!holt_timer_is_active(&links->limits->timer))
+    holt_timer_start(&links->limits->timer, TELL_EVERY_MS);
 }
 
-void holt_links_note_too_large(struct holt_links *links) {
-  links->limited[HOLT_LIMIT_FRAME].count++;
-}
-
-void holt__link_overflowed(struct holt_link *link) {
-  struct holt_limited *limited = &link->links->limited[HOLT_LIMIT_BUFFER];
-  uint64_t now = holt_env_now_ms(link->links->env);
+void holt__links_overflowed(struct holt_links *links, const char *label) {
+  struct counter *limited = &links->limits->counters[HOLT_LIMIT_BUFFER];
+  uint64_t now = holt_env_now_ms(links->env);
   limited->count++;
   limited->untold++;
   if (limited->told_ms != 0 && now < limited->told_ms + TELL_EVERY_MS) return;
-  holt_log(HOLT_LOG_WARN,
-           "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
-           "the last such "
-           "line; more may follow, and the event 'dropped' counts all (buffer_max, buffer_bytes)",
-           link->links->config.name, holt_link_label(link), (unsigned long long)limited->untold);
+  holt_log(
+      HOLT_LOG_WARN,
+      "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
+      "the last such line; more may follow, and the event 'dropped' counts all (buffer_max, buffer_bytes)",
+      links->config.name, label, (unsigned long long)limited->untold);
   limited->untold = 0;
   limited->told_ms = now | 1;
 }
 
-/* --- The door ------------------------------------------------------------------------------------- */
-
-void holt__links_open_door(struct holt_links *links) {
-  struct holt_links_config *config = &links->config;
-  uint64_t least = config->frame_max;
-  /* Who has set large buffers, and no limit for all, means to use them. */
-  if (config->max_link_memory == HOLT_LINK_MEMORY && config->buffer_bytes > least)
-    least = config->buffer_bytes;
-  if (config->max_link_memory / 4 < least)
-    config->max_link_memory = least < UINT64_MAX / 4 ? 4 * least : UINT64_MAX;
-  uint64_t connections = (uint64_t)config->max_peers + config->max_handshakes;
-  if (config->takes_clients) connections += config->max_clients;
-  if (config->max_connections == 0)
-    config->max_connections = connections < UINT32_MAX ? (uint32_t)connections : UINT32_MAX;
-  if (config->max_connections_per_host == 0) config->max_connections_per_host = config->max_connections;
-  struct holt_door_config door = {.connections_max = config->max_connections,
-                                  .connections_host_max = config->max_connections_per_host,
-                                  .handshakes_max = config->max_handshakes,
-                                  .handshakes_host_max = config->max_handshakes_per_host,
-                                  .rate = config->handshake_rate,
-                                  .host_rate = config->handshake_rate_per_host};
-  holt__door_init(&links->door, &door, holt_env_now_ms(links->env));
-  holt_timer_init(&links->limit_timer, links->env, on_timer, links);
+void holt__limit_count(struct holt_links *links, enum holt_link_limit limit) {
+  links->limits->counters[limit].count++;
 }
 
-static void turn_away(struct holt_links *links, struct holt_stream *stream, enum holt_link_limit limit) {
-  struct holt_reason reason = {0};
-  struct holt_writer body = {0}, out = {0};
-  char what[128];
-  describe(&links->config, limit, what);
-  snprintf(reason.word, sizeof reason.word, "%s", holt_err_word(HOLT_ELIMIT));
-  snprintf(reason.text, sizeof reason.text, "node '%s' does not take %s", links->config.name, what);
-  holt_reason_write(&body, &reason);
-  struct holt_frame frame = {.len = (uint32_t)body.len, .type = HOLT_WIRE_REFUSE, .lane = HOLT_LANE_CONTROL};
-  holt_frame_write(holt_writer_grow(&out, HOLT_WIRE_HEADER), &frame);
-  holt_write_bytes(&out, body.data, body.len);
-  bool is_told = holt_stream_write(stream, out.data, out.len) == 0;
-  holt_stream_close(stream, !is_told);
-  holt_writer_free(&out);
-  holt_writer_free(&body);
+void holt_links_note_too_large(struct holt_links *links) {
+  holt__limit_count(links, HOLT_LIMIT_FRAME);
 }
 
-bool holt__links_admit(struct holt_links *links, struct holt_stream *stream, struct holt_door_pass *pass) {
-  enum holt_link_limit limit =
-      holt__door_enter(&links->door, stream->peer, holt_env_now_ms(links->env), pass);
-  if (limit == HOLT_LIMIT_COUNT) return true;
-  char where[sizeof stream->peer];
-  memcpy(where, stream->peer, sizeof where);
-  turn_away(links, stream, limit);
-  holt__links_limited(links, limit, 1, where);
-  return false;
+/* --- Life ---------------------------------------------------------------------------------------------- */
+
+void holt__limits_init(struct holt_links *links) {
+  links->limits = holt_alloc(sizeof *links->limits);
+  holt_timer_init(&links->limits->timer, links->env, on_timer, links);
+}
+
+void holt__limits_stop(struct holt_links *links) {
+  holt_timer_stop(&links->limits->timer);
+}
+
+void holt__limits_free(struct holt_links *links) {
+  holt__limits_stop(links);
+  free(links->limits);
 }

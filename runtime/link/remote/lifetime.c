@@ -1,57 +1,53 @@
-/* away.c - disconnected nodes: how long their links are kept, and how long a closing node waits for them.
+/* lifetime.c - how a link is made, how long it is kept without a connection, and how it is freed.
  *
  * - A node is away: its link is kept with the buffered events, for buffer_timeout unless this node dials it.
- * Beyond max_away, links whose handshake never finished are forgotten first, then the one that has been away
- * longest.
+ *   Beyond max_away, links whose handshake never finished are forgotten first, then the one that has been
+ *   away longest.
  * - It said goodbye and that no events need to be kept: it is forgotten at once, unless this node dials it.
- * - This node closes: it waits for nodes that may reconnect soon, then reports the events that are still
- *   unacknowledged.
+ * - An address turns out to lead to a known node: the link of the address is merged into that of the node.
  *
  * The links of clients have rules of their own: clients.c. */
-#include <stdio.h>
+#include <stdlib.h>
 
-#include "link/link_impl.h"
-#include "link/outage.h"
+#include "base/mem.h"
+#include "link/remote/remote_impl.h"
 
-#define HURRY_MS 200 /* a closing node dials at least this often */
+/* --- The end ------------------------------------------------------------------------------------------- */
 
-bool holt__link_is_dialled(const struct holt_link *link) {
-  HOLT_LIST_EACH(&link->peers, node, next)
-    if (*HOLT_CONTAINER(node, struct holt_peer, link_node)->address != '\0') return true;
-  return false;
-}
-
-uint32_t holt__links_live(const struct holt_links *links) {
-  uint32_t count = 0;
-  HOLT_LIST_EACH(&links->links, node, next) {
-    const struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    count += link->conn != NULL && !holt__link_is_ending(link);
+static void free_link(struct holt_link *link) {
+  struct holt_links *links = link->links;
+  if (link->conn != NULL) {
+    struct holt_conn *conn = link->conn;
+    holt__link_lose_connection(link);
+    holt__conn_close(conn, NULL, true);
   }
-  return count;
+  if (links->ops->on_link_gone != NULL) links->ops->on_link_gone(links->arg, link);
+  for (struct holt_peer *peer; (peer = holt__link_next_peer(link, NULL)) != NULL;) holt__peer_end(peer);
+  holt_timer_stop(&link->ack_timer);
+  holt_timer_stop(&link->age_timer);
+  holt_timer_stop(&link->stall_timer);
+  holt__resend_free(link->resend);
+  holt_list_remove(&link->node);
+  holt_list_remove(&link->of_doomed);
+  holt_list_remove(&link->of_dropping);
+  holt__link_set_name(link, "");
+  if (link->waiting != 0 && !links->is_closed) holt_env_post(links->env, &links->room);
+  holt_identity_release(link->identity);
+  holt__rights_free(link->rights);
+  free(link);
+  if (!links->is_closed) holt__budget_check(links); /* emitters may wait for the memory */
 }
 
-/* --- Forgetting ----------------------------------------------------------------------------------- */
-
-void holt__link_forget(struct holt_link *link, int why) {
-  holt__link_drop_all(link, why);
-  holt__link_tell_drops(link); /* while there are peers to report it to */
-  holt__link_free(link);
-}
-
-/* Requests that its node cannot answer go back to their callers. */
-static void return_calls(struct holt_link *link) {
-  const struct holt_links *links = link->links;
-  struct holt_lane_out *out = &link->out[HOLT_LANE_CALL];
-  for (struct holt_msg *msg; (msg = holt__ring_shift(&out->unacked)) != NULL; holt_msg_release(msg))
-    if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, true);
-  for (struct holt_msg *msg; (msg = holt__lane_out_shift(out)) != NULL; holt_msg_release(msg))
-    if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, false);
+static void forget(struct holt_link *link, int why) {
+  holt__link_drop_all(link, why); /* while there are peers to report it to */
+  free_link(link);
 }
 
 static void end(struct holt_link *link, enum holt_link_state state) {
-  holt__link_enter(link, state);
-  holt_list_push(&link->links->doomed, &link->of_doomed);
-  holt_env_post(link->links->env, &link->links->doom);
+  struct holt__remotes *remotes = link->links->remotes;
+  holt_list_push(&remotes->doomed, &link->of_doomed);
+  holt__link_move(link, state);
+  holt_env_post(link->links->env, &remotes->doom);
 }
 
 void holt__link_doom(struct holt_link *link) {
@@ -61,8 +57,33 @@ void holt__link_doom(struct holt_link *link) {
 void holt__link_part(struct holt_link *link) {
   if (link->conn != NULL || holt__link_is_ending(link) || holt__link_is_dialled(link)) return;
   end(link, HOLT_LINK_LEFT);
-  return_calls(link);
+  holt__resend_return_calls(link->resend); /* Its node cannot answer them. */
 }
+
+static void merge(struct holt_link *to, struct holt_link *from) {
+  for (struct holt_peer *peer; (peer = holt__link_next_peer(from, NULL)) != NULL;) holt__peer_move(peer, to);
+  for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
+    for (struct holt_msg *msg; (msg = holt__resend_take(from->resend, HOLT_NUMBERED[i])) != NULL;) {
+      holt_link_send(to, HOLT_NUMBERED[i], msg);
+      holt_msg_release(msg);
+    }
+  }
+  to->waiting |= from->waiting;
+  free_link(from);
+  const struct holt_links *links = to->links;
+  if (holt_link_is_up(to) && links->ops->on_merged != NULL) links->ops->on_merged(links->arg, to);
+}
+
+void holt__link_adopt(struct holt_link *link, struct holt_peer *peer) {
+  struct holt_link *former = holt__peer_link(peer);
+  if (former == link) return;
+  if (former->name[0] == '\0')
+    merge(link, former); /* What was emitted before the name was known goes to the node that has answered. */
+  else
+    holt__peer_move(peer, link);
+}
+
+/* --- Expiry -------------------------------------------------------------------------------------------- */
 
 /* Prefer to forget a link that was never up; otherwise the one that has been away longer. */
 static bool goes_first(const struct holt_link *link, const struct holt_link *other) {
@@ -70,111 +91,130 @@ static bool goes_first(const struct holt_link *link, const struct holt_link *oth
   return link->absent_since_ms < other->absent_since_ms;
 }
 
-void holt__links_bound_away(void *arg) {
+static void bound_away(void *arg) {
   struct holt_links *links = arg;
   for (;;) {
     struct holt_link *first = NULL;
     uint32_t count = 0;
-    HOLT_LIST_EACH(&links->links, node, next) {
+    HOLT_LIST_EACH(&links->remotes->links, node, next) {
       struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
       if (link->conn != NULL || holt__link_is_ending(link) || holt__link_is_dialled(link)) continue;
       count++;
       if (first == NULL || goes_first(link, first)) first = link;
     }
     if (count <= links->config.max_away) return;
-    holt__link_forget(first, HOLT_EMAXPEERS);
+    forget(first, HOLT_EMAXPEERS);
   }
 }
 
-/* --- Closing with something left to send ---------------------------------------------------------- */
-
-static uint64_t count_events(const struct holt_ring *ring, uint64_t max) {
-  uint64_t count = 0;
-  for (size_t i = 0; i < ring->count && count < max; i++)
-    count += holt__ring_at(ring, i)->type == HOLT_WIRE_EVENT;
-  return count;
-}
-
-/* Events for the node of this link that it has not acknowledged; stops counting at `max`. */
-static uint64_t events_left(const struct holt_link *link, uint64_t max) {
-  const struct holt_lane_out *out = &link->out[HOLT_LANE_BUS];
-  uint64_t count = count_events(&out->unacked, max);
-  return count < max ? count + count_events(&out->pending, max - count) : count;
-}
-
-bool holt_link_has_events(const struct holt_link *link) {
-  return events_left(link, 1) > 0;
-}
-
-bool holt_link_is_for_us(const struct holt_link *link) {
-  if (link->name[0] != '\0') return true;
-  if (link->refused_why == HOLT_ESELF || link->refused_why == HOLT_ECHANNEL ||
-      link->refused_why == HOLT_EVERSION || link->refused_why == HOLT_ESECRET)
-    return false;
-  HOLT_LIST_EACH(&link->peers, node, next)
-    if (!HOLT_CONTAINER(node, struct holt_peer, link_node)->is_met) return true;
-  return false;
-}
-
-static bool is_awaited(const struct holt_link *link, uint64_t patience_ms) {
-  if (link->state != HOLT_LINK_AWAY || !holt_link_is_for_us(link)) return false;
-  uint64_t absent_ms = holt_env_now_ms(link->links->env) - link->absent_since_ms;
-  return absent_ms < patience_ms && events_left(link, 1) > 0;
-}
-
-bool holt_links_await(struct holt_links *links, uint64_t patience_ms) {
-  HOLT_LIST_EACH(&links->links, node, next)
-    if (is_awaited(HOLT_CONTAINER(node, struct holt_link, node), patience_ms)) return true;
-  return false;
-}
-
-void holt_links_hurry(struct holt_links *links) {
-  if (links->hurried_ms == 0) links->hurried_ms = holt_env_now_ms(links->env) | 1;
-  HOLT_LIST_EACH(&links->conns, node, next) {
-    struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, node);
-    if (conn->state == HOLT_CONN_UP && (!conn->is_client || holt__clients_owed(conn->link) > 0))
-      holt__conn_ping(conn);
+static void on_age(void *arg) {
+  struct holt_link *link = arg;
+  struct holt_links *links = link->links;
+  if (link->is_client) {
+    holt__link_part(link);
+    return;
   }
-  HOLT_LIST_EACH(&links->peers, node, next) {
-    struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
-    if (peer->state != HOLT_PEER_WAITING || peer->delay_ms <= HURRY_MS) continue;
-    if (!is_awaited(peer->link, UINT64_MAX)) continue;
-    peer->delay_ms = HURRY_MS;
-    holt_timer_start(&peer->timer, HURRY_MS);
+  uint64_t now = holt_env_now_ms(links->env), timeout_ms = links->config.buffer_timeout_ms;
+  if (now > timeout_ms) holt__resend_drop_before(link->resend, now - timeout_ms, HOLT_ETIMEOUT);
+  holt__budget_check(links);
+  holt__link_room_changed(link);
+  uint64_t absent_ms = holt_env_now_ms(links->env) - link->absent_since_ms;
+  if (!holt__link_is_dialled(link) && absent_ms >= links->config.buffer_timeout_ms) {
+    forget(link, HOLT_ETIMEOUT);
+    return;
   }
+  uint64_t wait_ms = links->config.buffer_timeout_ms / 8;
+  holt_timer_start(&link->age_timer, wait_ms < 50 ? 50 : wait_ms > 10000 ? 10000 : wait_ms);
 }
 
-uint64_t holt_links_give_up(struct holt_links *links, char whom[HOLT_WHOM_MAX]) {
-  uint64_t total = 0;
-  unsigned others = 0;
-  const char *first = NULL;
-  HOLT_LIST_EACH(&links->links, node, next) {
+uint64_t holt__links_expiry_ms(const struct holt_links *links) {
+  uint64_t now = holt_env_now_ms(links->env), oldest_ms = UINT64_MAX;
+  HOLT_LIST_EACH(&links->remotes->links, node, next) {
     struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    uint64_t count =
-        holt__link_is_ending(link) || !holt_link_is_for_us(link) ? 0 : events_left(link, UINT64_MAX);
-    if (count == 0) continue;
-    if (first == NULL)
-      first = holt_link_label(link);
-    else
-      others++;
-    total += count;
-    link->dropped += count;
-    link->dropped_untold += count;
-    link->dropped_why = HOLT_ECLOSED;
-    holt__link_tell_drops(link);
+    if (!holt_timer_is_active(&link->age_timer)) continue;
+    uint64_t since_ms = holt__resend_oldest_ms(link->resend);
+    if (!holt__link_is_dialled(link) && link->absent_since_ms < since_ms) since_ms = link->absent_since_ms;
+    if (since_ms < oldest_ms) oldest_ms = since_ms;
   }
-  if (others > 0)
-    snprintf(whom, HOLT_WHOM_MAX, "'%.120s' and %u more", first, others);
-  else if (first != NULL)
-    snprintf(whom, HOLT_WHOM_MAX, "'%.120s'", first);
-  return total;
+  if (oldest_ms == UINT64_MAX) return UINT64_MAX;
+  uint64_t due_ms = oldest_ms + links->config.buffer_timeout_ms;
+  return due_ms > now ? due_ms - now : 0;
 }
 
-bool holt_links_is_alone(const struct holt_links *links) {
-  return !links->has_met;
+/* --- The beginning ------------------------------------------------------------------------------------- */
+
+static void on_return(void *arg, struct holt_msg *msg, bool was_sent) {
+  struct holt_link *link = arg;
+  const struct holt_links *links = link->links;
+  if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, was_sent);
 }
 
-bool holt_links_is_leaf(const struct holt_links *links) {
-  return !links->has_joined && holt_list_is_empty(&links->clients) && holt_list_is_empty(&links->listeners) &&
-         links->links.next->next == &links->links;
+static bool on_notice(void *arg, size_t len_max, struct holt_writer *out) {
+  struct holt_link *link = arg;
+  const struct holt_links *links = link->links;
+  return links->ops->on_notice != NULL && links->ops->on_notice(links->arg, link, len_max, out);
+}
+
+static const struct holt__resend_ops RESEND_OPS = {
+    .on_drop = holt__link_on_drop, .on_return = on_return, .on_notice = on_notice};
+
+struct holt_link *holt__link_new(struct holt_links *links, bool is_client) {
+  struct holt_link *link = holt_alloc(sizeof *link);
+  link->links = links;
+  link->is_client = is_client;
+  holt_list_init(&link->peers);
+  holt_list_init(&link->of_doomed);
+  holt_list_init(&link->of_dropping);
+  holt__flow_init(link);
+  holt_timer_init(&link->age_timer, links->env, on_age, link);
+  link->age_timer.slack_ms = is_client ? 0 : HOLT_ANY_SLACK;
+  link->absent_since_ms = holt_env_now_ms(links->env);
+  link->resend = holt__resend_new(links, &RESEND_OPS, link);
+  holt_list_push(is_client ? &links->remotes->clients : &links->remotes->links, &link->node);
+  if (!is_client) holt_timer_start(&link->age_timer, 50);
+  if (links->ops->on_link_new != NULL) links->ops->on_link_new(links->arg, link);
+  return link;
+}
+
+/* --- All links ----------------------------------------------------------------------------------------- */
+
+static void tell_drops(void *arg) {
+  struct holt_links *links = arg;
+  for (struct holt_list *node; (node = holt_list_shift(&links->remotes->dropping)) != NULL;)
+    holt__link_tell_drops(HOLT_CONTAINER(node, struct holt_link, of_dropping));
+}
+
+static void free_doomed(void *arg) {
+  struct holt_links *links = arg;
+  for (struct holt_list *node; (node = holt_list_shift(&links->remotes->doomed)) != NULL;)
+    free_link(HOLT_CONTAINER(node, struct holt_link, of_doomed));
+}
+
+void holt__remotes_init(struct holt_links *links) {
+  struct holt__remotes *remotes = links->remotes = holt_alloc(sizeof *remotes);
+  holt_list_init(&remotes->links);
+  holt_list_init(&remotes->clients);
+  holt_list_init(&remotes->doomed);
+  holt_list_init(&remotes->dropping);
+  holt_post_init(&remotes->doom, free_doomed, links);
+  holt_post_init(&remotes->drops, tell_drops, links);
+  holt_post_init(&remotes->away, bound_away, links);
+}
+
+static void free_all(struct holt_list *list) {
+  HOLT_LIST_EACH(list, node, next) free_link(HOLT_CONTAINER(node, struct holt_link, node));
+}
+
+void holt__remotes_close(struct holt_links *links) {
+  free_all(&links->remotes->links);
+  free_all(&links->remotes->clients);
+}
+
+void holt__remotes_free(struct holt_links *links) {
+  struct holt__remotes *remotes = links->remotes;
+  holt_post_cancel(&remotes->doom);
+  holt_post_cancel(&remotes->drops);
+  holt_post_cancel(&remotes->away);
+  holt_map_free(&remotes->by_name);
+  free(remotes);
 }

@@ -1,20 +1,52 @@
-/* lag.c - see lag.h. */
+/* metrics.c - the figures of a link. */
 #include "link/metrics.h"
 
-#include "link/link_impl.h"
+#include "link/failover.h"
+#include "link/outage.h"
+#include "link/remote/remote_impl.h"
 
 uint64_t holt_link_window(const struct holt_link *link) {
-  return link->window;
+  return holt__resend_window(link->resend);
 }
 
 uint64_t holt_link_lag_ms(struct holt_link *link) {
-  struct holt_ring *unacked = &link->out[HOLT_LANE_BUS].unacked;
-  size_t at = holt__ring_first(unacked);
-  if (at == unacked->count) return 0;
-  uint64_t now = holt_env_now_ms(link->links->env), born_ms = holt__ring_at(unacked, at)->born_ms;
-  return now > born_ms ? now - born_ms : 0;
+  return holt__resend_lag_ms(link->resend);
 }
 
 uint64_t holt_link_heard_ms(const struct holt_link *link) {
-  return link->conn != NULL ? link->conn->heard_ms : 0;
+  return link->conn != NULL ? holt__conn_activity(link->conn).heard_ms : 0;
+}
+
+uint64_t holt_link_traffic(const struct holt_link *link) {
+  return holt__resend_traffic(link->resend);
+}
+
+uint64_t holt__link_events(const struct holt_link *link, uint64_t max) {
+  return holt__resend_events(link->resend, max);
+}
+
+bool holt_link_has_events(const struct holt_link *link) {
+  return holt__link_events(link, 1) > 0;
+}
+
+void holt__link_status(const struct holt_link *link, struct holt_link_status *out) {
+  *out = (struct holt_link_status){.name = link->name,
+                                   .id = link->id,
+                                   .boot = link->boot,
+                                   .is_up = holt_link_is_up(link),
+                                   .dropped = link->dropped,
+                                   .connects = link->connects};
+  holt__resend_status(link->resend, out);
+  holt__link_count_extras(link, out);
+}
+
+uint64_t holt_links_unacknowledged(const struct holt_links *links) {
+  uint64_t count = 0;
+  HOLT_LIST_EACH(&links->remotes->links, node, next) {
+    const struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
+    if (holt_link_is_up(link)) count += holt__resend_count(link->resend);
+  }
+  HOLT_LIST_EACH(&links->remotes->clients, node, next)
+    count += holt__clients_owed(HOLT_CONTAINER(node, struct holt_link, node));
+  return count;
 }

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "link/link_impl.h"
+#include "link/remote/remote_impl.h"
 #include "wire/direct.h"
 #include "wire/subject.h"
 
@@ -145,30 +145,7 @@ void holt_link_on_denied(struct holt_link *link, const char *self, struct holt_b
   holt_log(HOLT_LOG_WARN, "%s", err.message);
 }
 
-/* --- What waits to be sent ------------------------------------------------------------------------ */
-
-static bool blank_pending(struct holt_ring *pending, size_t at) {
-  struct holt_msg *empty = holt_msg_new(HOLT_WIRE_EMPTY, 0);
-  if (empty == NULL) return false;
-  empty->is_quiet = true;
-  empty->born_ms = holt__ring_at(pending, at)->born_ms;
-  holt_msg_release(holt__ring_swap(pending, at, empty));
-  return true;
-}
-
 void holt_link_withhold(struct holt_link *link, bool (*is_withheld)(void *arg, const struct holt_msg *msg),
                         void *arg) {
-  struct holt_lane_out *out = &link->out[HOLT_LANE_BUS];
-  for (size_t i = 0; i < out->unacked.count; i++) {
-    struct holt_msg *msg = holt__ring_at(&out->unacked, i);
-    if (!is_withheld(arg, msg)) continue;
-    struct holt_msg *old = holt__lane_out_blank(out, i);
-    if (old == NULL) return;
-    holt_msg_release(old);
-    if (i >= out->written) holt__ring_at(&out->unacked, i)->tag[0] = 0; /* the remote has no part of it */
-  }
-  for (size_t i = 0; i < out->pending.count; i++) {
-    const struct holt_msg *msg = holt__ring_at(&out->pending, i);
-    if (is_withheld(arg, msg)) (void)blank_pending(&out->pending, i);
-  }
+  holt__resend_withhold(link->resend, is_withheld, arg);
 }

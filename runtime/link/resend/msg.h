@@ -1,6 +1,6 @@
 /* msg.h - rings of messages, and the two halves of a numbered lane. Pure: no connection, no clock. */
-#ifndef HOLT_LINK_MSG_H
-#define HOLT_LINK_MSG_H
+#ifndef HOLT_LINK_RESEND_MSG_H
+#define HOLT_LINK_RESEND_MSG_H
 
 #include "link/link.h"
 
@@ -113,4 +113,4 @@ void holt__lane_in_consume(struct holt_lane_in *lane, uint64_t number);
 /* `done` has been acknowledged. */
 void holt__lane_in_acked(struct holt_lane_in *lane);
 
-#endif /* HOLT_LINK_MSG_H */
+#endif /* HOLT_LINK_RESEND_MSG_H */

@@ -1,7 +1,7 @@
 /* What a node may do to a cluster whose certificate has rules. The others see the certificate of n4 only. */
 #include "base/log.h"
 #include "clusters.h"
-#include "link/link_impl.h"
+#include "link/connection/connection.h"
 
 static struct holt_identity *identity;
 static unsigned denials;
@@ -16,9 +16,9 @@ static void certify_n4(struct room *room) {
   for (int i = 0; i < 3; i++) {
     if (room->stations[i].node == NULL) continue;
     const struct holt_links *links = holt_node_links(room->stations[i].node);
-    HOLT_LIST_EACH(&links->conns, node, next) {
-      struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, node);
-      if (strncmp(conn->stream->peer, "n4", 2) == 0) conn->stream->identity = identity;
+    for (struct holt_conn *conn = NULL; (conn = holt__conns_next(links, conn)) != NULL;) {
+      struct holt_stream *stream = holt__conn_stream(conn);
+      if (strncmp(stream->peer, "n4", 2) == 0) stream->identity = identity;
     }
   }
 }

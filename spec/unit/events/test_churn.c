@@ -2,7 +2,7 @@
 #include <malloc.h>
 
 #include "graph/graph_impl.h"
-#include "link/link_impl.h"
+#include "link/core/core.h"
 #include "link/stations.h"
 
 enum { PACE_MS = 10, AT_ONCE = 8, SAMPLE = 100 };

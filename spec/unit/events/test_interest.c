@@ -5,7 +5,7 @@
 #include "env/sim.h"
 #include "events/events_impl.h"
 #include "graph/graph_impl.h"
-#include "link/link_impl.h"
+#include "link/remote/remote_impl.h"
 #include "node/node.h"
 #include "unit.h"
 
@@ -81,7 +81,7 @@ static uint64_t call_lane_messages(void) {
   for (unsigned i = 0; i < NODES; i++) {
     struct holt_links *links = holt_node_links(nodes[i]);
     for (struct holt_link *l = holt_links_first(links); l != NULL; l = holt_links_next(links, l))
-      count += l->in[HOLT_LANE_CALL].received;
+      count += holt__resend_position(l->resend).received[HOLT_LANE_CALL];
   }
   return count;
 }

@@ -1,6 +1,6 @@
 /* What the rules of a neighbour's certificate keep out, and what they keep from it. */
 #include "base/log.h"
-#include "link/link_impl.h"
+#include "link/remote/remote_impl.h"
 #include "link/rights.h"
 #include "stations.h"
 
@@ -204,9 +204,10 @@ static void a_node_behind_a_narrow_one_misses_events_unless_it_is_narrow_too(voi
 /* The connection that `at` makes gets the identity before its handshake. */
 static void certify_next(struct station *at, struct holt_identity *identity) {
   const struct holt_links *links = holt_node_links(at->node);
-  for (int i = 0; i < 20000 && holt_list_is_empty(&links->conns); i++) holt_sim_run(room, 1);
-  assert_false(holt_list_is_empty(&links->conns));
-  HOLT_CONTAINER(links->conns.next, struct holt_conn, node)->stream->identity = identity;
+  for (int i = 0; i < 20000 && holt__conns_next(links, NULL) == NULL; i++) holt_sim_run(room, 1);
+  struct holt_conn *conn = holt__conns_next(links, NULL);
+  assert_non_null(conn);
+  holt__conn_stream(conn)->identity = identity;
 }
 
 static void what_waited_for_an_unknown_node_is_looked_at_once_it_is_known(void **state) {

@@ -1,10 +1,11 @@
 /* Faults that a review of the links found, each with what must happen instead. */
-#include "link/link_impl.h"
+#include "link/remote/remote_impl.h"
 #include "stations.h"
 
 static size_t control_bytes(struct holt_links *links) {
   size_t len = 0;
-  HOLT_LIST_EACH(&links->conns, node, next) len += HOLT_CONTAINER(node, struct holt_conn, node)->control.len;
+  for (struct holt_conn *conn = NULL; (conn = holt__conns_next(links, conn)) != NULL;)
+    len += holt__conn_queued(conn);
   return len;
 }
 
@@ -443,7 +444,8 @@ static void of_two_crossed_dials_exactly_one_stays(void **state) {
     const struct holt_link *smaller = round % 2 == 0 ? here : there, *larger = round % 2 == 0 ? there : here;
     assert_int_equal(smaller->connects, 1);
     assert_in_range(larger->connects, 1, 2); /* it may have seen its own one stand for a moment */
-    assert_int_equal(here->conn->peer != NULL, there->conn->peer == NULL); /* one connection */
+    assert_int_equal(holt__conn_is_dialled(here->conn),
+                     !holt__conn_is_dialled(there->conn)); /* one connection */
     kill_station(&n0);
     kill_station(&n1);
     holt_sim_run(room, 100);

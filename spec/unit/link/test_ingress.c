@@ -2,135 +2,135 @@
 #include "link/core/ingress.h"
 #include "stations.h"
 
-static const struct holt_door_config plain = {.connections_max = 10,
-                                              .connections_host_max = 10,
-                                              .handshakes_max = 6,
-                                              .handshakes_host_max = 3,
-                                              .rate = 100,
-                                              .host_rate = 50};
+static const struct holt_ingress_config plain = {.connections_max = 10,
+                                                 .connections_host_max = 10,
+                                                 .handshakes_max = 6,
+                                                 .handshakes_host_max = 3,
+                                                 .rate = 100,
+                                                 .host_rate = 50};
 
-static enum holt_link_limit come(struct holt_door *door, const char *place, uint64_t now_ms) {
-  struct holt_door_pass pass = {0};
-  return holt__door_enter(door, place, now_ms, &pass);
+static enum holt_link_limit come(struct holt_ingress *ingress, const char *place, uint64_t now_ms) {
+  struct holt_ingress_ticket ticket = {0};
+  return holt__ingress_enter(ingress, place, now_ms, &ticket);
 }
 
 static void an_address_is_a_host_without_its_port(void **state) {
   (void)state;
-  assert_true(holt__door_key("10.0.0.1:5") == holt__door_key("10.0.0.1:60000"));
-  assert_true(holt__door_key("10.0.0.1:5") == holt__door_key("[::ffff:10.0.0.1]:5"));
-  assert_true(holt__door_key("10.0.0.1:5") != holt__door_key("10.0.0.2:5"));
-  assert_true(holt__door_key("[2001:db8:1:2::3]:5") == holt__door_key("[2001:db8:1:2:ffff::4]:6"));
-  assert_true(holt__door_key("[2001:db8:1:2::3]:5") != holt__door_key("[2001:db8:1:3::3]:5"));
-  assert_true(holt__door_key("unix") == holt__door_key("unix"));
-  assert_true(holt__door_key("") != holt__door_key("unix"));
-  holt__door_key("[");
-  holt__door_key(":");
+  assert_true(holt__ingress_key("10.0.0.1:5") == holt__ingress_key("10.0.0.1:60000"));
+  assert_true(holt__ingress_key("10.0.0.1:5") == holt__ingress_key("[::ffff:10.0.0.1]:5"));
+  assert_true(holt__ingress_key("10.0.0.1:5") != holt__ingress_key("10.0.0.2:5"));
+  assert_true(holt__ingress_key("[2001:db8:1:2::3]:5") == holt__ingress_key("[2001:db8:1:2:ffff::4]:6"));
+  assert_true(holt__ingress_key("[2001:db8:1:2::3]:5") != holt__ingress_key("[2001:db8:1:3::3]:5"));
+  assert_true(holt__ingress_key("unix") == holt__ingress_key("unix"));
+  assert_true(holt__ingress_key("") != holt__ingress_key("unix"));
+  holt__ingress_key("[");
+  holt__ingress_key(":");
 }
 
 static void unfinished_handshakes_are_bounded_by_address_and_in_all(void **state) {
   (void)state;
-  struct holt_door door;
-  struct holt_door_pass first = {0};
-  holt__door_init(&door, &plain, 5);
-  assert_int_equal(holt__door_enter(&door, "a:1", 5, &first), HOLT_LIMIT_COUNT);
-  assert_int_equal(come(&door, "a:2", 5), HOLT_LIMIT_COUNT);
-  assert_int_equal(come(&door, "a:3", 5), HOLT_LIMIT_COUNT);
-  assert_int_equal(come(&door, "a:4", 5), HOLT_LIMIT_HOST_HANDSHAKES);
-  assert_int_equal(come(&door, "b:1", 5), HOLT_LIMIT_COUNT); /* others are not hindered */
-  holt__door_greeted(&door, &first);
-  assert_int_equal(come(&door, "a:5", 5), HOLT_LIMIT_COUNT);
-  assert_int_equal(come(&door, "b:2", 5), HOLT_LIMIT_COUNT);
-  assert_int_equal(come(&door, "b:3", 5), HOLT_LIMIT_COUNT);
-  assert_int_equal(come(&door, "c:1", 5), HOLT_LIMIT_HANDSHAKES);
-  holt__door_leave(&door, &first);
-  holt__door_leave(&door, &first); /* harmless */
-  assert_int_equal(door.connections, 6);
-  holt__door_free(&door);
+  struct holt_ingress ingress;
+  struct holt_ingress_ticket first = {0};
+  holt__ingress_init(&ingress, &plain, 5);
+  assert_int_equal(holt__ingress_enter(&ingress, "a:1", 5, &first), HOLT_LIMIT_COUNT);
+  assert_int_equal(come(&ingress, "a:2", 5), HOLT_LIMIT_COUNT);
+  assert_int_equal(come(&ingress, "a:3", 5), HOLT_LIMIT_COUNT);
+  assert_int_equal(come(&ingress, "a:4", 5), HOLT_LIMIT_HOST_HANDSHAKES);
+  assert_int_equal(come(&ingress, "b:1", 5), HOLT_LIMIT_COUNT); /* others are not hindered */
+  holt__ingress_established(&ingress, &first);
+  assert_int_equal(come(&ingress, "a:5", 5), HOLT_LIMIT_COUNT);
+  assert_int_equal(come(&ingress, "b:2", 5), HOLT_LIMIT_COUNT);
+  assert_int_equal(come(&ingress, "b:3", 5), HOLT_LIMIT_COUNT);
+  assert_int_equal(come(&ingress, "c:1", 5), HOLT_LIMIT_HANDSHAKES);
+  holt__ingress_leave(&ingress, &first);
+  holt__ingress_leave(&ingress, &first); /* harmless */
+  assert_int_equal(ingress.connections, 6);
+  holt__ingress_free(&ingress);
 }
 
 static void open_connections_are_bounded(void **state) {
   (void)state;
-  struct holt_door door;
-  struct holt_door_pass passes[10] = {0}, late = {0};
-  holt__door_init(&door, &plain, 0);
+  struct holt_ingress ingress;
+  struct holt_ingress_ticket tickets[10] = {0}, late = {0};
+  holt__ingress_init(&ingress, &plain, 0);
   for (int i = 0; i < 10; i++) {
-    assert_int_equal(holt__door_enter(&door, "a:1", 0, &passes[i]), HOLT_LIMIT_COUNT);
-    holt__door_greeted(&door, &passes[i]);
+    assert_int_equal(holt__ingress_enter(&ingress, "a:1", 0, &tickets[i]), HOLT_LIMIT_COUNT);
+    holt__ingress_established(&ingress, &tickets[i]);
   }
-  assert_int_equal(holt__door_enter(&door, "a:1", 0, &late), HOLT_LIMIT_CONNECTIONS);
-  holt__door_leave(&door, &late); /* it never came in */
-  assert_int_equal(door.connections, 10);
-  holt__door_leave(&door, &passes[3]);
-  assert_int_equal(holt__door_enter(&door, "a:1", 0, &late), HOLT_LIMIT_COUNT);
-  holt__door_free(&door);
+  assert_int_equal(holt__ingress_enter(&ingress, "a:1", 0, &late), HOLT_LIMIT_CONNECTIONS);
+  holt__ingress_leave(&ingress, &late); /* it never came in */
+  assert_int_equal(ingress.connections, 10);
+  holt__ingress_leave(&ingress, &tickets[3]);
+  assert_int_equal(holt__ingress_enter(&ingress, "a:1", 0, &late), HOLT_LIMIT_COUNT);
+  holt__ingress_free(&ingress);
 }
 
 /* So many come and go at once, of those that try twice each millisecond. */
-static unsigned let_in(struct holt_door *door, const char *place, uint64_t from_ms, uint64_t to_ms) {
+static unsigned let_in(struct holt_ingress *ingress, const char *place, uint64_t from_ms, uint64_t to_ms) {
   unsigned count = 0;
   for (uint64_t now = from_ms; now < to_ms; now++)
     for (int twice = 0; twice < 2; twice++) {
-      struct holt_door_pass pass = {0};
-      count += holt__door_enter(door, place, now, &pass) == HOLT_LIMIT_COUNT;
-      holt__door_leave(door, &pass);
+      struct holt_ingress_ticket ticket = {0};
+      count += holt__ingress_enter(ingress, place, now, &ticket) == HOLT_LIMIT_COUNT;
+      holt__ingress_leave(ingress, &ticket);
     }
   return count;
 }
 
 static void open_connections_of_one_address_are_bounded(void **state) {
   (void)state;
-  struct holt_door_config config = plain;
-  struct holt_door door;
-  struct holt_door_pass pass[2] = {0}, other = {0};
+  struct holt_ingress_config config = plain;
+  struct holt_ingress ingress;
+  struct holt_ingress_ticket ticket[2] = {0}, other = {0};
   config.connections_host_max = 2;
-  holt__door_init(&door, &config, 0);
+  holt__ingress_init(&ingress, &config, 0);
   for (int i = 0; i < 2; i++) {
-    assert_int_equal(holt__door_enter(&door, "10.0.0.1:1", 0, &pass[i]), HOLT_LIMIT_COUNT);
-    holt__door_greeted(&door, &pass[i]);
+    assert_int_equal(holt__ingress_enter(&ingress, "10.0.0.1:1", 0, &ticket[i]), HOLT_LIMIT_COUNT);
+    holt__ingress_established(&ingress, &ticket[i]);
   }
-  assert_int_equal(holt__door_enter(&door, "10.0.0.1:2", 0, &other), HOLT_LIMIT_HOST_CONNECTIONS);
-  assert_int_equal(holt__door_enter(&door, "10.0.0.2:1", 0, &other), HOLT_LIMIT_COUNT);
-  holt__door_leave(&door, &pass[0]);
-  assert_int_equal(holt__door_enter(&door, "10.0.0.1:3", 0, &pass[0]), HOLT_LIMIT_COUNT);
-  holt__door_free(&door);
+  assert_int_equal(holt__ingress_enter(&ingress, "10.0.0.1:2", 0, &other), HOLT_LIMIT_HOST_CONNECTIONS);
+  assert_int_equal(holt__ingress_enter(&ingress, "10.0.0.2:1", 0, &other), HOLT_LIMIT_COUNT);
+  holt__ingress_leave(&ingress, &ticket[0]);
+  assert_int_equal(holt__ingress_enter(&ingress, "10.0.0.1:3", 0, &ticket[0]), HOLT_LIMIT_COUNT);
+  holt__ingress_free(&ingress);
 }
 
 static void a_flood_gets_a_burst_and_then_its_rate(void **state) {
   (void)state;
-  struct holt_door door;
-  holt__door_init(&door, &plain, 0);
-  assert_int_equal(let_in(&door, "a:1", 0, 1000), 50 + 49);
-  assert_int_equal(let_in(&door, "a:1", 1000, 3000), 100);
-  assert_int_equal(let_in(&door, "b:1", 3000, 3001), 2); /* another address has its own */
-  assert_int_equal(let_in(&door, "a:1", 10000, 10001), 2);
-  holt__door_free(&door);
+  struct holt_ingress ingress;
+  holt__ingress_init(&ingress, &plain, 0);
+  assert_int_equal(let_in(&ingress, "a:1", 0, 1000), 50 + 49);
+  assert_int_equal(let_in(&ingress, "a:1", 1000, 3000), 100);
+  assert_int_equal(let_in(&ingress, "b:1", 3000, 3001), 2); /* another address has its own */
+  assert_int_equal(let_in(&ingress, "a:1", 10000, 10001), 2);
+  holt__ingress_free(&ingress);
 }
 
 static void the_table_of_addresses_is_bounded(void **state) {
   (void)state;
-  struct holt_door door;
-  struct holt_door_config config = {.connections_max = 100000,
-                                    .connections_host_max = 100000,
-                                    .handshakes_max = 100000,
-                                    .handshakes_host_max = 2,
-                                    .rate = 1000000,
-                                    .host_rate = 5};
+  struct holt_ingress ingress;
+  struct holt_ingress_config config = {.connections_max = 100000,
+                                       .connections_host_max = 100000,
+                                       .handshakes_max = 100000,
+                                       .handshakes_host_max = 2,
+                                       .rate = 1000000,
+                                       .host_rate = 5};
   char place[32];
-  holt__door_init(&door, &config, 0);
-  for (unsigned i = 0; i < 3 * HOLT_DOOR_HOSTS; i++) { /* all stay in their handshake */
+  holt__ingress_init(&ingress, &config, 0);
+  for (unsigned i = 0; i < 3 * HOLT_INGRESS_HOSTS; i++) { /* all stay in their handshake */
     snprintf(place, sizeof place, "10.0.%u.%u:1", i / 256, i % 256);
-    assert_int_equal(come(&door, place, i), HOLT_LIMIT_COUNT);
-    assert_in_range(door.hosts.count, 1, HOLT_DOOR_HOSTS);
+    assert_int_equal(come(&ingress, place, i), HOLT_LIMIT_COUNT);
+    assert_in_range(ingress.hosts.count, 1, HOLT_INGRESS_HOSTS);
   }
-  assert_int_equal(door.shaking, 3 * HOLT_DOOR_HOSTS);
-  holt__door_free(&door);
-  holt__door_init(&door, &config, 0);
-  for (unsigned i = 0; i < 3 * HOLT_DOOR_HOSTS; i++) { /* all leave at once */
+  assert_int_equal(ingress.handshakes, 3 * HOLT_INGRESS_HOSTS);
+  holt__ingress_free(&ingress);
+  holt__ingress_init(&ingress, &config, 0);
+  for (unsigned i = 0; i < 3 * HOLT_INGRESS_HOSTS; i++) { /* all leave at once */
     snprintf(place, sizeof place, "10.0.%u.%u:1", i / 256, i % 256);
-    assert_int_equal(let_in(&door, place, i, i + 1), 2);
-    assert_in_range(door.hosts.count, 1, HOLT_DOOR_HOSTS);
+    assert_int_equal(let_in(&ingress, place, i, i + 1), 2);
+    assert_in_range(ingress.hosts.count, 1, HOLT_INGRESS_HOSTS);
   }
-  holt__door_free(&door);
+  holt__ingress_free(&ingress);
 }
 
 /* --- Whole nodes ---------------------------------------------------------------------------------- */

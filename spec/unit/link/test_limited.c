@@ -1,7 +1,7 @@
 /* Routing among three offices and three shops, whose certificates have rules. Each story runs with many
  * seeds. */
 #include "base/log.h"
-#include "link/link_impl.h"
+#include "link/connection/connection.h"
 #include "stations.h"
 
 enum { A, B, C, SHOP, OTHER, IDLE, NODES, SEEDS = 10 };
@@ -22,8 +22,9 @@ static void run(unsigned ms) {
   for (; ms > 0; ms--) {
     holt_sim_run(room, 1);
     for (int i = 0; i < NODES; i++) {
-      HOLT_LIST_EACH(&holt_node_links(nodes[i].node)->conns, at, next) {
-        struct holt_stream *stream = HOLT_CONTAINER(at, struct holt_conn, node)->stream;
+      const struct holt_links *links = holt_node_links(nodes[i].node);
+      for (struct holt_conn *conn = NULL; (conn = holt__conns_next(links, conn)) != NULL;) {
+        struct holt_stream *stream = holt__conn_stream(conn);
         if (stream != NULL) stream->identity = identities[stream->peer[0] - 'a'];
       }
     }

@@ -7,7 +7,7 @@
 #include "access/certificate.h"
 #include "access/pem.h"
 #include "env/env_impl.h"
-#include "link/link_impl.h"
+#include "link/connection/connection.h"
 #include "link/stations.h"
 #include "transport/tls_impl.h"
 
@@ -257,8 +257,8 @@ static void the_newest_goes_first_when_the_queue_is_stale(void **state) {
   holt_sim_run(room, 6000);
   dial(&n1, "n0:7000");
   holt_sim_run(room, 900);
-  const struct holt_peer *peer = holt__links_find_address(holt_node_links(n1.node), "n0:7000");
-  while (holt_transport_tls_is_queued(peer->conn->stream)) holt_sim_run(room, 1);
+  const struct holt_conn *conn = holt__conns_next(holt_node_links(n1.node), NULL);
+  while (holt_transport_tls_is_queued(holt__conn_stream(conn))) holt_sim_run(room, 1);
   assert_in_range(SSL_CTX_sess_accept(tls_of(&n0)->keys->context), 1, CROWD - 1);
   holt_sim_run(room, 100);
   holt_links_limit(holt_node_links(n0.node), HOLT_LIMIT_PEERS, &links);

@@ -1,11 +1,11 @@
 /* What is told from a node of holt by its first bytes, in whatever pieces they come. */
 #include "base/rand.h"
-#include "link/link_impl.h"
+#include "link/connection/connection_impl.h"
 #include "unit.h"
 
 static int check(const uint8_t *data, size_t begun, size_t more) {
   struct holt_err err;
-  int rc = holt__stranger_check(holt_buf(data, begun), holt_buf(data + begun, more), &err);
+  int rc = holt__sniff_answer(holt_buf(data, begun), holt_buf(data + begun, more), &err);
   assert_true(rc == 0 || (rc == HOLT_ENOTHOLT && err.code == rc && err.message[0] != '\0'));
   return rc;
 }

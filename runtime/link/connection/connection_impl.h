@@ -1,0 +1,159 @@
+/* connection_impl.h - the state of the connections. Only the files of connection/ include it. */
+#ifndef HOLT_LINK_CONNECTION_CONNECTION_IMPL_H
+#define HOLT_LINK_CONNECTION_CONNECTION_IMPL_H
+
+#include "link/connection/connection.h"
+#include "link/connection/flight.h"
+#include "link/core/ingress.h"
+#include "link/resend/msg.h"
+
+#define HOLT_CONTROL_MAX (64 * 1024)  /* control bytes kept for a peer that reads nothing */
+#define HOLT_OUT_BATCH   (128 * 1024) /* bytes gathered for one write */
+
+/* close.c has the table of moves.
+ *
+ *   OPENING ──handshake──> UP
+ *      └───────────────────┴──error, refusal, silence──> CLOSED
+ */
+enum holt_conn_state { HOLT_CONN_OPENING, HOLT_CONN_UP, HOLT_CONN_CLOSED };
+
+/* Bulk is the messages that wait their turn: see bulk.c. Its two sides take turns, and each has at most one
+ * frame under way in pieces. */
+enum holt_bulk_side { HOLT_BULK_RAFT, HOLT_BULK_NUMBERED, HOLT_BULK_SIDES };
+
+/* A frame that goes out in pieces. */
+struct holt_cut {
+  struct holt_msg *msg; /* one reference; NULL: none */
+  uint8_t lane;
+  uint32_t sent; /* bytes of its body */
+};
+
+/* Zero-initialised: frames go whole, and there is no window. */
+struct holt_bulk {
+  bool is_cutting; /* holt_link_use_pieces */
+  enum holt_bulk_side turn;
+  struct holt_ring posts; /* HOLT_POST_MAX bytes at most */
+  struct holt_cut cuts[HOLT_BULK_SIDES];
+  struct holt_flight flight;
+
+  uint8_t pulse[HOLT_PULSE_MAX]; /* holt_link_pulse */
+  uint8_t pulse_len;
+  uint64_t pulse_until_ms;
+  uint64_t since_pulse; /* bytes */
+
+  struct holt_writer joined[HOLT_BULK_SIDES]; /* the pieces of a frame that have come */
+  struct holt_mark echo;                      /* of the last mark that came */
+  bool is_echo_due;
+};
+
+/* Bytes of the posts that wait their turn. */
+static inline uint64_t holt__bulk_backlog(const struct holt_bulk *bulk) {
+  const struct holt_msg *cut = bulk->cuts[HOLT_BULK_RAFT].msg;
+  return bulk->posts.bytes + (cut != NULL ? cut->len : 0);
+}
+
+/* See throttle.c. */
+struct holt_throttle {
+  /* Received since the peer showed that it reads. */
+  uint64_t bytes[HOLT_LANE_COUNT], windows[HOLT_LANE_COUNT];
+  uint64_t since_ms;
+  uint64_t idle, messages; /* since then: frames and reads that carried nothing; messages in and out */
+  struct holt_timer pause; /* runs while the stream is held */
+};
+
+struct holt_conn {
+  struct holt_links *links;
+  struct holt_list node;  /* in `open` or `closed` */
+  struct holt_list dirty; /* in `dirty`, or alone */
+  struct holt_stream *stream;
+  enum holt_conn_state state; /* Only holt__conn_move changes it. */
+  const struct holt_conn_owner_ops *owner_ops;
+  void *owner;
+  const struct holt_conn_link_ops *link_ops; /* These three are set while it is up. */
+  struct holt_link *link;
+  struct holt__resend *resend;
+  struct holt_greeting greeting;
+  bool has_greeting, is_dialled;
+  struct holt_ingress_ticket ticket; /* of one that came in */
+
+  struct holt_writer in;      /* a frame that has come in part */
+  struct holt_writer control; /* control frames to be written first */
+  bool is_blocked;            /* a write waits for on_writable */
+  size_t unsent;              /* bytes that the stream has copied and not sent */
+  uint64_t memory;            /* its part of the memory of all connections */
+  struct holt_post linger;    /* holt_link_post_with_next */
+  bool has_lingered;
+  bool is_held; /* holt_link_hold */
+  struct holt_bulk bulk;
+  struct holt_throttle throttle;
+
+  /* See keepalive.c. */
+  struct holt_timer timer;
+  uint64_t watch_ms; /* when the timer is due */
+  uint64_t began_ms, heard_ms, said_ms;
+  uint64_t pinged_ms;  /* by the timer */
+  uint64_t silence_ms; /* holt_link_pace */
+  uint64_t grace_ms;   /* A client allows so much more silence until its first pong. */
+  uint64_t woken_ms;   /* When it ceased to be idle. Earlier silence does not count. */
+  bool is_idle;        /* holt_link_set_idle */
+  bool has_answered, has_answered_tls, is_probed;
+};
+
+struct holt__conns {
+  struct holt_list open, dirty, closed;
+  struct holt_post flush;   /* writes the dirty ones */
+  struct holt_post reclaim; /* frees the closed ones */
+  struct holt_writer out;   /* one batch */
+  struct holt_ingress ingress;
+  uint64_t memory;
+};
+
+/* output.c */
+void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum holt_lane lane, uint64_t age_ms,
+                     const void *body, size_t len);
+/* The buffers of the connection have changed: count their memory. */
+void holt__conn_weigh(struct holt_conn *conn);
+/* Queue a PING or a PONG, unless many control frames wait already. */
+void holt__conn_offer(struct holt_conn *conn, enum holt_wire_type type);
+
+/* close.c */
+/* Assert that the move is allowed, make it, and check the invariant. */
+void holt__conn_move(struct holt_conn *conn, enum holt_conn_state to);
+/* The other side has broken the protocol: say why, and close. */
+void holt__conn_fail(struct holt_conn *conn, const struct holt_err *err);
+
+/* bulk.c */
+void holt__bulk_free(struct holt_bulk *bulk);
+/* Add to `out` what may be sent now, up to about HOLT_OUT_BATCH. */
+void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out);
+/* Posts run before and after the script has its turn: see holt_link_post_with_next. */
+void holt__bulk_linger(void *conn);
+
+/* keepalive.c */
+void holt__keepalive_init(struct holt_conn *conn);
+void holt__keepalive_established(struct holt_conn *conn);
+
+/* throttle.c */
+void holt__throttle_init(struct holt_conn *conn);
+void holt__throttle_received(struct holt_conn *conn, enum holt_lane lane, size_t len);
+/* After each read of a connection that is up: pause it if its peer floods. */
+void holt__throttle_judge(struct holt_conn *conn, size_t read_bytes);
+
+/* reassembly.c */
+/* Memory for the whole frame, once an eighth of it is in `in`: a header alone claims none. */
+void holt__reserve_frame(struct holt_writer *in, size_t whole);
+/* These two return 0, or HOLT_EPROTOCOL with a sentence. */
+int holt__pieces_on_mark(struct holt_conn *conn, uint8_t type, struct holt_buf body, struct holt_err *err);
+/* With the last piece of a frame, `whole` (else untouched) becomes its bytes, which the caller frees, and
+ * `frame` its header. */
+int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct holt_buf piece,
+                      struct holt_writer *whole, struct holt_err *err);
+
+/* sniff.c: checks the first bytes of an answer. HOLT_ENOTHOLT, with a message that names the other program,
+ * if no holt node begins like that; else 0. */
+int holt__sniff_answer(struct holt_buf begun, struct holt_buf more, struct holt_err *err);
+
+/* input.c */
+void holt__conn_on_data(void *conn, const uint8_t *data, size_t len);
+
+#endif /* HOLT_LINK_CONNECTION_CONNECTION_IMPL_H */

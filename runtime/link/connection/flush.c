@@ -1,0 +1,51 @@
+/* flush.c - writes a connection's frames to its stream.
+ *
+ * Control frames go first, then acknowledgements, then the lanes (bulk.c), in batches of 128 KiB. While the
+ * stream is full, nothing is taken from the lanes. */
+#include "link/connection/connection_impl.h"
+
+static void put_acks(struct holt_conn *conn, struct holt_writer *out) {
+  for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
+    uint64_t number;
+    if (!holt__resend_take_ack(conn->resend, HOLT_NUMBERED[i], &number)) continue;
+    uint8_t body[9];
+    body[0] = (uint8_t)HOLT_NUMBERED[i];
+    holt_put_u64(body + 1, number);
+    holt__put_frame(out, HOLT_WIRE_ACK, HOLT_LANE_CONTROL, 0, body, sizeof body);
+  }
+}
+
+void holt__conn_flush(struct holt_conn *conn) {
+  struct holt_writer *out = &conn->links->conns->out;
+  while (!conn->is_blocked && conn->state != HOLT_CONN_CLOSED) {
+    out->len = 0;
+    holt_write_bytes(out, conn->control.data, conn->control.len);
+    conn->control.len = 0;
+    if (conn->control.cap > HOLT_CONTROL_MAX) holt_writer_free(&conn->control);
+    if (conn->state == HOLT_CONN_UP) {
+      put_acks(conn, out);
+      holt__bulk_put(conn, out);
+    }
+    if (out->len == 0) return;
+    conn->said_ms = holt_env_now_ms(conn->links->env);
+    int rc = holt_stream_write(conn->stream, out->data, out->len);
+    conn->is_blocked = rc != 0; /* below 0: on_end follows on a later turn */
+    conn->unsent = rc == 1 ? out->len : 0;
+    holt__conn_weigh(conn);
+    if (out->len < HOLT_OUT_BATCH) return; /* that was all: what came meanwhile has made it dirty again */
+  }
+}
+
+void holt_links_flush(struct holt_links *links) {
+  for (struct holt_list *node; (node = holt_list_shift(&links->conns->dirty)) != NULL;)
+    holt__conn_flush(HOLT_CONTAINER(node, struct holt_conn, dirty));
+}
+
+void holt__conn_say_bye(struct holt_conn *conn, const char *word, const char *why) {
+  if (conn->state == HOLT_CONN_UP) {
+    holt__resend_ack_all(conn->resend); /* or the remote would count it as lost */
+    holt__conn_wake(conn);
+  }
+  holt__conn_flush(conn);
+  if (conn->state == HOLT_CONN_UP) holt__conn_send_reason(conn, HOLT_WIRE_BYE, word, why);
+}

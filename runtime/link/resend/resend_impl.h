@@ -1,0 +1,55 @@
+/* resend_impl.h - the state of the resend buffers. Only the files of resend/ include it. */
+#ifndef HOLT_LINK_RESEND_RESEND_IMPL_H
+#define HOLT_LINK_RESEND_RESEND_IMPL_H
+
+#include "link/resend/msg.h"
+#include "link/resend/resend.h"
+
+struct holt__resend {
+  struct holt_links *links;
+  const struct holt__resend_ops *ops;
+  void *arg;
+  uint64_t window;
+  uint32_t frame_max;   /* The largest body that the remote takes; UINT32_MAX without a connection. */
+  bool takes_choices;   /* As its hello has said. */
+  uint64_t out_session; /* Of this side's numbers; 0 if there is none that the remote could know. */
+  uint64_t in_session;  /* Of the remote's numbers, as its START has said. */
+  struct holt_lane_out out[HOLT_LANE_COUNT];
+  struct holt_lane_in in[HOLT_LANE_COUNT];
+  /* Events from before the link fell. They have room beyond buffer_max and buffer_bytes. */
+  uint64_t earlier_count, earlier_bytes;
+  bool is_in_outage;
+  uint64_t outage_from; /* Its extras are among the events that were logged after so many. */
+};
+
+struct holt__budget {
+  uint64_t load; /* Bytes of the messages in all buffers, each counted once. */
+  bool is_short; /* A sender was refused for lack of memory. */
+  bool has_backlog;
+  struct holt_ring log; /* The latest events, while any buffer is in an outage. */
+  uint64_t logged;      /* Events so far. */
+  size_t outage_count;
+};
+
+static inline bool holt__msg_is_expired(const struct holt_links *links, const struct holt_msg *msg) {
+  uint64_t now = holt_env_now_ms(links->env);
+  return now > msg->born_ms && now - msg->born_ms > links->config.buffer_timeout_ms;
+}
+
+/* The most bytes of the log, or of the extras of a buffer with this window. */
+static inline uint64_t holt__outage_bytes_max(const struct holt_links *links, uint64_t window) {
+  return links->config.buffer_bytes < window / 2 ? links->config.buffer_bytes : window / 2;
+}
+
+/* discard.c */
+/* `msg` (taken) leaves the buffer. */
+void holt__resend_drop(struct holt__resend *resend, enum holt_lane lane, struct holt_msg *msg, int why,
+                       bool was_sent);
+/* Give the lane's messages that have a number to on_return. */
+void holt__resend_return_sent(struct holt__resend *resend, enum holt_lane lane);
+
+/* queue.c */
+/* Give numbers to the waiting messages that fit into the window. */
+void holt__resend_number_accepted(struct holt__resend *resend, enum holt_lane lane);
+
+#endif /* HOLT_LINK_RESEND_RESEND_IMPL_H */
