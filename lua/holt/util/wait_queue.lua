@@ -2,6 +2,9 @@
 --
 -- No wake-up is lost: a task that is woken gets its result, even if its deadline or a cancel comes in the same turn of the loop.
 -- That cancel is raised at the task's next wait.
+--
+-- A queue is also a condition variable: a task waits with `wait_until(check)`, and the code that changes what `check` reads calls
+-- `wake_all()`.
 -- @module holt.util.wait_queue
 local core = require("holt.core")
 
@@ -90,6 +93,26 @@ end
 function Queue:wait(deadline, fields)
   local waiter <close> = self:push(fields)
   return waiter:wait(deadline)
+end
+
+---Wait until `check` returns a true value. It is called at once, after each wake-up, and a last time at the deadline. It may wait
+---itself: the task is in the queue meanwhile, so it misses no change.
+---@generic T
+---@param check fun(): T
+---@param deadline? number
+---@return T value The last result of `check`.
+function Queue:wait_until(check, deadline)
+  local is_late = deadline and core.now() >= deadline
+  while not is_late do
+    local waiter <close> = self:push()
+    local value = check()
+    if value then
+      return value
+    end
+    waiter:wait(deadline)
+    is_late = waiter.queue ~= nil or (deadline and core.now() >= deadline)
+  end
+  return (check())
 end
 
 ---Returns what `wake` was given; nil at the deadline, and the waiter keeps its place then.
