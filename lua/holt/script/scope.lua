@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local reach = require("holt.script.reach")
 local tables = require("holt.util.tables")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -103,6 +104,9 @@ local function new(number, state)
   scope.run = scope
   return scope
 end
+
+---Woken when a scope changes its state, and when work ends that a successor may wait for: see `await_formers`.
+M.changed = wait_queue.new()
 
 ---The scope of the process.
 M.process = new(0, "active")
@@ -212,6 +216,7 @@ function M.move(scope, state)
   local was_preparing = scope.state == "preparing"
   scope.state = state
   scope.decided:open()
+  M.changed:wake_all()
   if was_preparing then
     scope.checks = {}
     settle_parts(scope)
