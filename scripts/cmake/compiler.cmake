@@ -37,7 +37,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_C_COMPILER_ID STREQUAL "
   # An event passes many small functions in several folders.
   foreach(folder wire graph link overlay calls events server script binding/events)
     file(GLOB_RECURSE hot CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
-    set_source_files_properties(${hot} runtime/binding/node/values.c
+    set_source_files_properties(${hot} runtime/binding/base/values.c
                                 PROPERTIES COMPILE_OPTIONS "--param=max-inline-insns-auto=120;--param=inline-unit-growth=200;--param=large-stack-frame=2048")
   endforeach()
   add_link_options($<IF:$<STREQUAL:$<TARGET_PROPERTY:NAME>,holt>,-flto=auto,-fno-lto>)

@@ -437,7 +437,7 @@ function Renewal:set_deadline(time) end
 ---@return holt.Renewal
 function core.renewal(box, gate, is_of_waiter) end
 
----The numbers of C by group and name, such as `condition.absent`: see runtime/binding/constants.c.
+---The numbers of C by group and name, such as `condition.absent`: see runtime/binding/objects/constants.c.
 ---@type table<string, table<string, integer>>
 core.constants = {}
 

@@ -11,7 +11,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 
 #define RAISED_MAX 400 /* bytes of what a handler raised, as serve.c sends it */
 

@@ -13,8 +13,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/binding.h"
-#include "binding/node/node_impl.h"
 #include "script/record.h"
 #include "wire/direct.h"
 

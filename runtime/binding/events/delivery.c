@@ -1,10 +1,10 @@
-/* delivery.c - what dispatch.c stands on: a ring of events for handlers, lanes of origins, references. */
+/* delivery.c - what handler.c stands on: a ring of events for handlers, lanes of origins, references. */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 #include "script/record.h"
 
 /* --- The ring ------------------------------------------------------------------------------------- */

@@ -9,8 +9,8 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/events/emit.h"
-#include "binding/node/node_impl.h"
 
 /* holt_events_emit, or holt_events_emit_to_all */
 typedef int (*send_cb)(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,

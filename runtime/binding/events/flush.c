@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 
 struct flush {
   struct holt_wait wait;

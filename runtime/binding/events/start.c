@@ -1,7 +1,7 @@
 /* start.c - the time in which events wait for the handlers of a script that starts: see events/start.c. */
 #include "binding/events/start.h"
 
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 
 /* begin_start(node, timeout, max_bytes, has_top_level) */
 int holt__l_begin_start(lua_State *L) {

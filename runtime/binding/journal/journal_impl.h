@@ -5,7 +5,7 @@
 #ifndef HOLT_BINDING_JOURNAL_IMPL_H
 #define HOLT_BINDING_JOURNAL_IMPL_H
 
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 #include "journal/journal.h"
 
 struct lua_journal {

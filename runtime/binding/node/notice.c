@@ -6,8 +6,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/journal/journal_impl.h"
-#include "binding/node/node_impl.h"
 
 struct notice {
   struct holt_list node;

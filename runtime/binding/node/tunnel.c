@@ -1,8 +1,8 @@
 /* tunnel.c - TLS sessions between any two nodes, for Lua. transport/tunnel.h says what they do. */
 #include "transport/tunnel.h"
 
+#include "binding/base/node.h"
 #include "binding/binding.h"
-#include "binding/node/node_impl.h"
 
 #define TUNNEL "holt.tunnel"
 

@@ -1,8 +1,8 @@
 /* work.c - the handlers that a node has under way, for the drain of a script.
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
+#include "binding/base/node.h"
 #include "binding/events/inbox.h"
-#include "binding/node/node_impl.h"
 #include "script/record.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {

@@ -6,7 +6,7 @@
 #ifndef HOLT_BINDING_OBJECT_IMPL_H
 #define HOLT_BINDING_OBJECT_IMPL_H
 
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 
 /* How one side of an entry becomes bytes: a codec we bring, or two functions of Lua's (registry references)
  * of the shape encode(value) -> bytes | nil, err and decode(bytes) -> true, value | nil, err. */

@@ -1,4 +1,4 @@
-/* dispatch.c - events from the bus to handlers in Lua.
+/* handler.c - events from the bus to handlers in Lua.
  *
  * - The bus calls on_event inside the loop: the event is queued, nothing more.
  * - Between turns holt__dispatch runs a handler for each, in a coroutine of the pool. Returned or raised: the
@@ -20,8 +20,8 @@
 #include "base/cold.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/binding.h"
-#include "binding/node/node_impl.h"
 #include "script/record.h"
 
 /* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read

@@ -1,4 +1,4 @@
-/* node.c - the life of a node as Lua sees it: made, listening, connected, closed; its figures.
+/* life.c - the life of a node as Lua sees it: made, listening, connected, closed; its figures.
  *
  * The Lua side (lua/holt/node/init.lua) keeps a node as a table with the userdata of this file at [1]. The
  * table is anchored while the node is open, so a script need not hold it. close() drains, then the node tells
@@ -8,11 +8,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/binding.h"
 #include "binding/events/emit.h"
 #include "binding/events/start.h"
 #include "binding/node/lua_transport.h"
-#include "binding/node/node_impl.h"
 #include "link/role.h"
 #include "link/seeds.h"
 

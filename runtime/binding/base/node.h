@@ -1,12 +1,12 @@
-/* node_impl.h - a node and its subscriptions as Lua sees them; for the files that make up its binding
+/* node.h - a node and its subscriptions as Lua sees them; for the files that make up its binding
  * only.
  *
  * What the node tells arrives in callbacks of the env and is queued here; the scheduler calls lua_node's
  * source between turns, which runs handlers. Memory: a lua_node is counted by its userdata, its
  * subscriptions, and by emits that wait; a lua_sub by the node's list, by deliveries in the queue and by
  * handlers that run. */
-#ifndef HOLT_BINDING_NODE_IMPL_H
-#define HOLT_BINDING_NODE_IMPL_H
+#ifndef HOLT_BINDING_BASE_NODE_H
+#define HOLT_BINDING_BASE_NODE_H
 
 #include "base/map.h"
 #include "node/node.h"
@@ -201,7 +201,7 @@ void holt__answers_drop(struct lua_node *node);
 int holt__l_flush(lua_State *L);
 void holt__calls_shut(struct lua_node *node);
 
-/* dispatch.c */
+/* handler.c */
 int holt__l_on(lua_State *L);
 int holt__l_once(lua_State *L);
 int holt__l_off(lua_State *L);
@@ -277,4 +277,4 @@ void holt__notice_gap(struct lua_node *node, bool is_repeated, const char *origi
 void holt__notices_run(struct lua_node *node);
 void holt__notices_drop(struct lua_node *node);
 
-#endif /* HOLT_BINDING_NODE_IMPL_H */
+#endif /* HOLT_BINDING_BASE_NODE_H */

@@ -1,7 +1,7 @@
 /* values.c - the values of an event, a request or a reply: to bytes and back, by the codec in its frame. */
 #include "base/cold.h"
 #include "base/mem.h"
-#include "binding/node/node_impl.h"
+#include "binding/base/node.h"
 
 uint8_t holt__codec_of(const struct lua_node *node, struct holt_buf subject) {
   for (size_t i = 0; i < node->rule_count; i++) {
