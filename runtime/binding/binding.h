@@ -17,6 +17,7 @@ void holt_binding_records(lua_State *L);
 /* The counters of a handler at `index`, borrowed; NULL for nil. */
 struct holt_record *holt__opt_record(lua_State *L, int index);
 void holt_binding_codecs(lua_State *L);
+void holt_binding_crypto(lua_State *L);
 void holt_binding_system(lua_State *L);
 void holt_binding_nodes(lua_State *L);
 void holt_binding_objects(lua_State *L);
@@ -27,7 +28,8 @@ void holt_binding_keys(lua_State *L);
 void holt_binding_rules(lua_State *L);
 void holt_binding_tunnels(lua_State *L);
 void holt_binding_probes(lua_State *L);
-void holt_binding_rooms(lua_State *L);
+/* `open_core` makes and pushes holt.core in the state of each simulated process. */
+void holt_binding_rooms(lua_State *L, void (*open_core)(lua_State *L));
 void holt_binding_views(lua_State *L);
 void holt_binding_defaults(lua_State *L);
 void holt_binding_determinism(lua_State *L);

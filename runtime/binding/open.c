@@ -4,6 +4,7 @@
 #include "binding/binding.h"
 #include "binding/events/inbox.h"
 #include "binding/outside/outside.h"
+#include "binding/script/encoding.h"
 #include "binding/script/task.h"
 #include "binding/sources.h"
 #include "env/memory.h"
@@ -23,6 +24,8 @@ void holt_binding_open(lua_State *L) {
   holt_binding_codecs(L);
   holt_binding_system(L);
   holt_binding_outside(L);
+  holt_binding_crypto(L);
+  holt__binding_encoding(L);
   holt_binding_nodes(L);
   holt_binding_objects(L);
   holt_binding_schemas(L);
@@ -33,7 +36,7 @@ void holt_binding_open(lua_State *L) {
   holt_binding_profile(L);
   holt_binding_tunnels(L);
   holt_binding_probes(L);
-  holt_binding_rooms(L);
+  holt_binding_rooms(L, holt_binding_open);
   holt_binding_views(L);
   holt_binding_defaults(L);
   holt_binding_determinism(L);

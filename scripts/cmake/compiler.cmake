@@ -35,7 +35,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_C_COMPILER_ID STREQUAL "
   set(HOLT_LTO ON)
   add_compile_options(-O3 -flto=auto -ffat-lto-objects -fno-semantic-interposition -fno-plt)
   # An event passes many small functions in several folders.
-  foreach(folder wire graph link overlay calls events server script binding/events)
+  foreach(folder wire graph link overlay calls events server script dispatch binding/events)
     file(GLOB_RECURSE hot CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
     set_source_files_properties(${hot} runtime/binding/base/values.c
                                 PROPERTIES COMPILE_OPTIONS "--param=max-inline-insns-auto=120;--param=inline-unit-growth=200;--param=large-stack-frame=2048")

@@ -47,7 +47,7 @@ local CONSTANTS = {
   { "changes of other objects that wait at a member for a slow client", "runtime/server/feeds.c", "HELD_BYTES" },
   { "changes that a member keeps for watches", "runtime/collections", "PAST_MAX" },
   { "changes that wait for the listeners of a handle", "runtime/binding", "CHANGES_MAX" },
-  { "listeners of a handle that run at once", "runtime/binding/events/inbox.c", "CALLS_MAX" },
+  { "listeners of a handle that run at once", "runtime/dispatch/inbox.c", "CALLS_MAX" },
   { "events of an emitter on their way to a member", "lua/holt/objects/emitter/outbox.lua", "BYTES_MAX" },
   { "operations that wait for the store of a remote map", "runtime/collections", "WAITING_MAX" },
   { "one entry", "runtime/dag/entry.c", "[.]entry_bytes" },

@@ -144,6 +144,8 @@ struct lua_node *holt__check_node(lua_State *L, int index);
 struct lua_node *holt__node_of(lua_State *L, int index); /* the same, from any function */
 struct lua_node *holt__node_retain(struct lua_node *node);
 void holt__node_release(struct lua_node *node);
+/* The cluster of an open node; NULL with a sentence (`err` may be NULL) when it is closed or in none. */
+struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err);
 
 /* probe.c */
 void holt__push_event_id(lua_State *L, uint64_t boot, uint64_t sequence);

@@ -1,20 +1,13 @@
-/* pending.c - one call of Lua that waits for the outside, with a time limit.
+/* pending.c - one call of Lua that waits in a list, with a time limit.
  *
  * - The record lies in its owner's list while the coroutine is parked.
  * - Woken by the owner, or by its timer: the coroutine goes on and looks again.
  * - Canceled: the record leaves the list, and the owner is told if it has asked for that. */
-#include <limits.h>
+#include "binding/base/pending.h"
+
 #include <stdlib.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/mem.h"
-#include "binding/outside/outside.h"
-#include "binding/script/encoding.h"
-#include "env/file.h"
-#include "env/watchdog.h"
-
-struct holt__handles holt__handles;
 
 struct pending {
   struct holt_wait wait;
@@ -91,145 +84,4 @@ void holt__pending_wake(struct holt_list *list) {
     struct pending *pending = HOLT_CONTAINER(node, struct pending, node);
     holt_wait_wake(&pending->wait);
   }
-}
-
-static int l_handles(lua_State *L) {
-  struct holt_script *script = holt_script_of(L);
-  lua_createtable(L, 0, 5);
-  lua_pushinteger(L, holt__handles.streams);
-  lua_setfield(L, -2, "streams");
-  lua_pushinteger(L, holt__handles.listeners);
-  lua_setfield(L, -2, "listeners");
-  lua_pushinteger(L, holt__handles.processes);
-  lua_setfield(L, -2, "processes");
-  lua_pushinteger(L, (lua_Integer)holt_env_timer_count(holt_script_env(script)));
-  lua_setfield(L, -2, "timers");
-  lua_pushinteger(L, (lua_Integer)holt_script_task_count(script));
-  lua_setfield(L, -2, "tasks");
-  return 1;
-}
-
-/* folders_opened() -> how many until now */
-static int l_folders_opened(lua_State *L) {
-  lua_pushinteger(L, (lua_Integer)holt_dirs_opened(holt_script_env(holt_script_of(L))));
-  return 1;
-}
-
-/* has_folder(path, up_to): one in it counts, too; of the first so many that were opened */
-static int l_has_folder(lua_State *L) {
-  struct holt_env *env = holt_script_env(holt_script_of(L));
-  uint64_t up_to = (uint64_t)luaL_checkinteger(L, 2);
-  lua_pushboolean(L, holt_dir_is_open_below(env, luaL_checkstring(L, 1), up_to));
-  return 1;
-}
-
-/* is_terminal(0, 1 or 2) */
-static int l_is_terminal(lua_State *L) {
-  lua_pushboolean(L, isatty((int)luaL_checkinteger(L, 1)));
-  return 1;
-}
-
-/* stdio_kind(0, 1 or 2) -> "terminal", "pipe" (or a socket), "file" (or a device, which never makes us wait),
- * "none" */
-static int l_stdio_kind(lua_State *L) {
-  struct stat status;
-  int number = (int)luaL_checkinteger(L, 1);
-  const char *kind = "file";
-  if (fstat(number, &status) != 0)
-    kind = "none";
-  else if (isatty(number))
-    kind = "terminal";
-  else if (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode))
-    kind = "pipe";
-  lua_pushstring(L, kind);
-  return 1;
-}
-
-static int l_pid(lua_State *L) {
-  lua_pushinteger(L, getpid());
-  return 1;
-}
-
-/* datagram(path, text) -> true | nil, err: sent to a Unix socket, without waiting; "@NAME" is an abstract one
- */
-static int l_datagram(lua_State *L) {
-  struct holt_err err = {0};
-  size_t len;
-  const char *path = luaL_checkstring(L, 1), *text = luaL_checklstring(L, 2, &len);
-  if (holt_env_datagram(holt_script_env(holt_script_of(L)), path, holt_buf(text, len), &err) != 0)
-    return holt_lua_fail(L, &err);
-  lua_pushboolean(L, 1);
-  return 1;
-}
-
-/* feed_watchdog(path, seconds): see holt_watchdog_feed */
-static int l_feed_watchdog(lua_State *L) {
-  const char *path = luaL_checkstring(L, 1);
-  holt_watchdog_feed(holt_script_env(holt_script_of(L)), path, holt_lua_check_seconds(L, 2));
-  return 0;
-}
-
-/* Where the program was when it started. The link of /proc follows a file that an upgrade renames or removes,
- * so it is read once. */
-static char executable_path[PATH_MAX];
-
-static void find_executable(void) {
-  if (executable_path[0] != '\0') return;
-  ssize_t len = readlink("/proc/self/exe", executable_path, sizeof executable_path - 1);
-  executable_path[len < 0 ? 0 : len] = '\0';
-}
-
-/* executable() -> the path that this program was started from; after an upgrade the new program is there */
-static int l_executable(lua_State *L) {
-  if (executable_path[0] == '\0') return holt_lua_fail_code(L, HOLT_ENOTFOUND);
-  lua_pushstring(L, executable_path);
-  return 1;
-}
-
-/* real_path(path) -> the absolute path of the file behind all links | nil, err */
-static int l_real_path(lua_State *L) {
-  char path[PATH_MAX];
-  if (realpath(luaL_checkstring(L, 1), path) == NULL) return holt_lua_fail_code(L, HOLT_ENOTFOUND);
-  lua_pushstring(L, path);
-  return 1;
-}
-
-/* error_list() -> { { code, text } ... } in the order of base/err.h */
-static int l_error_list(lua_State *L) {
-  static const struct {
-    const char *word, *text;
-  } list[] = {
-#define X(name, number, word, text) {word, text},
-      HOLT_ERRORS(X)
-#undef X
-  };
-  lua_newtable(L);
-  for (size_t i = 0; i < sizeof list / sizeof list[0]; i++) {
-    lua_createtable(L, 2, 0);
-    lua_pushstring(L, list[i].word);
-    lua_rawseti(L, -2, 1);
-    lua_pushstring(L, list[i].text);
-    lua_rawseti(L, -2, 2);
-    lua_rawseti(L, -2, (lua_Integer)i + 1);
-  }
-  return 1;
-}
-
-void holt_binding_outside(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"handles", l_handles},         {"folders_opened", l_folders_opened}, {"has_folder", l_has_folder},
-      {"is_terminal", l_is_terminal}, {"executable", l_executable},         {"pid", l_pid},
-      {"error_list", l_error_list},   {"stdio_kind", l_stdio_kind},         {"real_path", l_real_path},
-      {"datagram", l_datagram},       {"feed_watchdog", l_feed_watchdog},   {NULL, NULL}};
-  find_executable();
-  luaL_setfuncs(L, functions, 0);
-  holt__binding_fs(L);
-  holt__binding_poll(L);
-  holt__binding_resolve(L);
-  holt__binding_udp(L);
-  holt__binding_crypto(L);
-  holt__binding_encoding(L);
-  holt__binding_stream(L);
-  holt__binding_process(L);
-  holt__binding_control(L);
 }

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "binding/cluster/hand_over.h"
 #include "binding/cluster/quota.h"
-#include "binding/objects/object_impl.h"
 #include "binding/script/determinism.h"
 #include "clients/clients.h"
 #include "collections/catalog.h"
@@ -356,11 +356,8 @@ void holt__binding_cluster(lua_State *L) {
                                        {"unblockable", l_unblockable},
                                        {"cluster_wants_commits", l_wants_commits},
                                        {NULL, NULL}};
-  lua_pushvalue(L, -2);
-  lua_pushvalue(L, -2);
-  luaL_setfuncs(L, functions, 1);
-  lua_pop(L, 1);
-  holt__binding_limits(L);
+  luaL_setfuncs(L, functions, 0);
+  holt__binding_hand_over(L);
   holt__binding_quota(L);
   holt__binding_questions(L);
 }

@@ -1,6 +1,6 @@
 /* hand_over.c - a client holds no objects, so the readers hand over to the functions of the same names in the
  * table `readers` that its node was made with. Also what those and the member's side need of C. */
-#include "binding/objects/object_impl.h"
+#include "binding/cluster/hand_over.h"
 
 bool holt__has_readers(const struct lua_node *node) {
   return node->readers_ref != LUA_NOREF && holt__open_cluster(node, NULL) != NULL;
@@ -22,22 +22,6 @@ int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reade
   return lua_gettop(L);
 }
 
-/* object_about(box) -> node, kind, name, options, the id of the key codec or false for one in Lua, seconds
- * that a read may take */
-static int l_object_about(lua_State *L) {
-  const struct lua_object *object = holt__check_object(L, 1);
-  lua_rawgeti(L, LUA_REGISTRYINDEX, object->node->self_ref);
-  lua_pushstring(L, holt_kind_name(object->kind));
-  lua_pushstring(L, object->name);
-  lua_pushlstring(L, (const char *)object->options.data, object->options.len);
-  if (object->key.encode_ref == LUA_NOREF)
-    lua_pushinteger(L, object->key.id);
-  else
-    lua_pushboolean(L, 0);
-  lua_pushnumber(L, (lua_Number)object->patience_ms / 1000);
-  return 6;
-}
-
 /* cluster_revision(node) -> the revision of the objects of this member | nil, err */
 static int l_cluster_revision(lua_State *L) {
   struct holt_err err;
@@ -55,12 +39,7 @@ static int l_forbid_waits(lua_State *L) {
 }
 
 void holt__binding_hand_over(lua_State *L) {
-  static const luaL_Reg functions[] = {{"object_about", l_object_about},
-                                       {"cluster_revision", l_cluster_revision},
-                                       {"forbid_waits", l_forbid_waits},
-                                       {NULL, NULL}};
-  lua_pushvalue(L, -2);
-  lua_pushvalue(L, -2);
-  luaL_setfuncs(L, functions, 1);
-  lua_pop(L, 1);
+  static const luaL_Reg functions[] = {
+      {"cluster_revision", l_cluster_revision}, {"forbid_waits", l_forbid_waits}, {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

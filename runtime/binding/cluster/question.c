@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/objects/object_impl.h"
+#include "binding/base/node.h"
 #include "link/rights.h"
 #include "server/server.h"
 
@@ -175,8 +175,5 @@ void holt__binding_questions(lua_State *L) {
                                        {"client_pin", l_pin},
                                        {"client_cluster_name", l_client_cluster_name},
                                        {NULL, NULL}};
-  lua_pushvalue(L, -2);
-  lua_pushvalue(L, -2);
-  luaL_setfuncs(L, functions, 1);
-  lua_pop(L, 1);
+  luaL_setfuncs(L, functions, 0);
 }

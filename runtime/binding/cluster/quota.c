@@ -2,6 +2,7 @@
  */
 #include "binding/cluster/quota.h"
 
+#include "binding/base/types.h"
 #include "cluster/quota.h"
 
 static const char RESERVE_TASKS = 0; /* its address is the key in the registry of core.reserve_tasks */
@@ -19,26 +20,12 @@ bool holt__quota_admit(lua_State *L, struct lua_node *node, struct holt_cluster 
   return holt_cluster_admit(cluster, &node->command, may_use_reserve(L));
 }
 
-void holt__quota_refusal(struct lua_node *node, const struct lua_object *object, struct holt_err *err) {
-  struct holt_cluster *cluster = holt__open_cluster(node, NULL);
-  if (cluster != NULL)
-    holt_cluster_refusal(cluster, err);
-  else
-    holt_err_code(err, HOLT_EQUOTA);
-  if (object != NULL) holt_err_prefix(err, "%s '%.100s'", holt_kind_name(object->kind), object->name);
-}
-
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
 void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster) {
   struct holt_cluster_quota quota = holt_cluster_quota(cluster);
-  set_integer(L, "state_bytes", quota.state_bytes);
-  set_integer(L, "max_state_bytes", quota.max_bytes);
-  set_integer(L, "own_max_state_bytes", quota.own_bytes);
-  set_integer(L, "refused_writes", quota.refusals);
+  holt__set_integer(L, "state_bytes", quota.state_bytes);
+  holt__set_integer(L, "max_state_bytes", quota.max_bytes);
+  holt__set_integer(L, "own_max_state_bytes", quota.own_bytes);
+  holt__set_integer(L, "refused_writes", quota.refusals);
   lua_pushstring(L, quota.source);
   lua_setfield(L, -2, "quota_source");
 }
@@ -57,12 +44,9 @@ static int l_set_quota(lua_State *L) {
 
 void holt__binding_quota(lua_State *L) {
   static const luaL_Reg functions[] = {{"cluster_set_quota", l_set_quota}, {NULL, NULL}};
-  lua_pushvalue(L, -2);
-  lua_pushvalue(L, -2);
-  luaL_setfuncs(L, functions, 1);
+  luaL_setfuncs(L, functions, 0);
   lua_newtable(L);
   lua_pushvalue(L, -1);
   lua_rawsetp(L, LUA_REGISTRYINDEX, &RESERVE_TASKS);
   lua_setfield(L, -2, "reserve_tasks");
-  lua_pop(L, 1);
 }

@@ -2,12 +2,10 @@
 #ifndef HOLT_BINDING_QUOTA_H
 #define HOLT_BINDING_QUOTA_H
 
-#include "binding/objects/object_impl.h"
+#include "binding/base/node.h"
 
 /* holt_cluster_admit for the node's command, which the running task has written. */
 bool holt__quota_admit(lua_State *L, struct lua_node *node, struct holt_cluster *cluster);
-/* Count a refused write, and describe it. `object`: NULL if the write has several. */
-void holt__quota_refusal(struct lua_node *node, const struct lua_object *object, struct holt_err *err);
 /* Add the figures of the quota to the table on top. */
 void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster);
 void holt__binding_quota(lua_State *L);

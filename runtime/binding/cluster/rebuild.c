@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/binding.h"
-#include "binding/objects/object_impl.h"
 #include "binding/script/encoding.h"
 #include "env/file.h"
 

@@ -4,8 +4,6 @@
 
 #include "script/script.h"
 
-/* Whether the task is the call of a subscriber. */
-bool holt__calls_subscriber(const struct holt_task *task);
 /* Add the functions of inbox.c to the table on top. */
 void holt_binding_inboxes(lua_State *L);
 

@@ -9,72 +9,12 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/base/pending.h"
 #include "binding/binding.h"
 #include "binding/journal/journal_impl.h"
-#include "binding/outside/outside.h"
 #include "env/watchdog.h"
 
-#define JOURNAL "holt.journal"
-
-/* --- Hexadecimal text ---------------------------------------------------------------------------------- */
-
-void holt__write_hex(char out[HOLT__HEX], const uint8_t bytes[32]) {
-  static const char digits[] = "0123456789abcdef";
-  for (int i = 0; i < 32; i++) {
-    out[2 * i] = digits[bytes[i] >> 4];
-    out[2 * i + 1] = digits[bytes[i] & 15];
-  }
-  out[64] = '\0';
-}
-
-void holt__push_proof(lua_State *L, const uint8_t proof[2][32]) {
-  lua_createtable(L, 2, 1);
-  for (int i = 0; i < 2; i++) {
-    char text[HOLT__HEX];
-    holt__write_hex(text, proof[i]);
-    lua_pushlstring(L, text, 64);
-    lua_rawseti(L, -2, i + 1);
-  }
-}
-
-static int digit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
-bool holt__read_hex(uint8_t *out, const char *text, size_t len) {
-  if (len % 2 != 0) return false;
-  for (size_t i = 0; i < len; i += 2) {
-    int high = digit(text[i]), low = digit(text[i + 1]);
-    if (high < 0 || low < 0) return false;
-    out[i / 2] = (uint8_t)(high << 4 | low);
-  }
-  return true;
-}
-
 /* --- The box ------------------------------------------------------------------------------------------- */
-
-struct lua_journal *holt__check_journal(lua_State *L, int index) {
-  struct lua_journal **box = luaL_checkudata(L, index, JOURNAL);
-  luaL_argcheck(L, *box != NULL, index, "the journal has been collected");
-  return *box;
-}
-
-struct lua_journal *holt__open_journal(lua_State *L) {
-  struct lua_journal *journal = holt__check_journal(L, 1);
-  if (journal->journal != NULL) return journal;
-  struct holt_err err;
-  holt_err_set(&err, HOLT_ECLOSED, "the journal is closed");
-  holt_lua_fail(L, &err);
-  return NULL;
-}
-
-void holt__journal_release(struct lua_journal *journal) {
-  if (--journal->refs > 0) return;
-  holt__node_release(journal->node);
-  free(journal);
-}
 
 /* Whoever waits has the box on its stack, so only at the end of the state there may be some left: they are
  * canceled later, and must not find their way back here. */
@@ -93,7 +33,7 @@ static void let_go(struct lua_journal *journal) {
 }
 
 static int l_journal_gc(lua_State *L) {
-  struct lua_journal **box = luaL_checkudata(L, 1, JOURNAL);
+  struct lua_journal **box = luaL_checkudata(L, 1, HOLT__JOURNAL_TYPE);
   struct lua_journal *journal = *box;
   *box = NULL;
   if (journal == NULL) return 0;
@@ -204,7 +144,7 @@ static int l_journal_open(lua_State *L) {
   config.can_retry = holt_wait_is_possible(L);
   struct lua_journal **box = lua_newuserdatauv(L, sizeof *box, 0);
   *box = NULL;
-  luaL_setmetatable(L, JOURNAL);
+  luaL_setmetatable(L, HOLT__JOURNAL_TYPE);
   struct holt_err err;
   if (node->node == NULL || holt_node_is_closing(node->node)) {
     holt_err_set(&err, HOLT_ECLOSED, "the node is closed");
@@ -298,7 +238,7 @@ void holt_binding_journals(lua_State *L) {
       {"journal_open", l_journal_open},       {"journal_configure", l_journal_configure},
       {"journal_names", l_journal_names},     {"journal_close", l_journal_close},
       {"journal_emit", holt__l_journal_emit}, {NULL, NULL}};
-  luaL_newmetatable(L, JOURNAL);
+  luaL_newmetatable(L, HOLT__JOURNAL_TYPE);
   lua_pushcfunction(L, l_journal_gc);
   lua_setfield(L, -2, "__gc");
   lua_pop(L, 1);

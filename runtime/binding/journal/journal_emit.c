@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/base/pending.h"
 #include "binding/journal/journal_impl.h"
-#include "binding/outside/outside.h"
 
 struct journal_emit {
   struct holt_wait wait;

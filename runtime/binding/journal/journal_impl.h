@@ -8,6 +8,8 @@
 #include "binding/base/node.h"
 #include "journal/journal.h"
 
+#define HOLT__JOURNAL_TYPE "holt.journal"
+
 struct lua_journal {
   struct holt_list node_list;   /* in lua_node's list while it is open */
   struct lua_node *node;        /* counted */
@@ -24,13 +26,14 @@ struct lua_journal {
   uint64_t freed;
 };
 
-/* Text of 64 hexadecimal digits for 32 bytes, and back (false: it is none). */
+/* journal_hash.c. Text of 64 hexadecimal digits for 32 bytes, and back (false: it is none). */
 #define HOLT__HEX (64 + 1)
 void holt__write_hex(char out[HOLT__HEX], const uint8_t bytes[32]);
 /* Pushes a list of the two hashes that prove a fork. */
 void holt__push_proof(lua_State *L, const uint8_t proof[2][32]);
 bool holt__read_hex(uint8_t *out, const char *text, size_t len);
 
+/* journal_box.c */
 struct lua_journal *holt__check_journal(lua_State *L, int index);
 /* The same if it is open; NULL otherwise, then nil and an error table were pushed. */
 struct lua_journal *holt__open_journal(lua_State *L);

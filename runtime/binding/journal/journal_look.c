@@ -2,8 +2,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "binding/base/pending.h"
 #include "binding/journal/journal_impl.h"
-#include "binding/outside/outside.h"
 
 /* --- Cursors and notes --------------------------------------------------------------------------------- */
 

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "binding/base/pending.h"
 #include "binding/journal/journal_impl.h"
-#include "binding/outside/outside.h"
 
 #define READ_BYTES (1u << 20) /* of payloads in one answer */
 #define SCAN_MAX   8192       /* entries that one call looks at */

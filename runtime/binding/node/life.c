@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "binding/base/node.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/events/emit.h"
 #include "binding/events/start.h"
@@ -344,11 +345,6 @@ static int l_node_use_codec(lua_State *L) {
   return 0;
 }
 
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
 /* --- Life ----------------------------------------------------------------------------------------- */
 
 static struct holt_node *open_node(struct lua_node *node, struct holt_err *err) {
@@ -415,7 +411,7 @@ static int close_finish(lua_State *L, struct holt_wait *wait) {
     return 1;
   }
   holt_lua_fail(L, &err);
-  set_integer(L, "undelivered", count);
+  holt__set_integer(L, "undelivered", count);
   return 2;
 }
 
@@ -457,16 +453,9 @@ static struct holt_peer *find_peer(struct lua_node *node, lua_Integer number) {
   return peer != NULL && holt_peer_link(peer) != NULL ? peer : NULL; /* without a link it has ended */
 }
 
-static void set_hex(lua_State *L, const char *name, uint64_t value) {
-  char text[17];
-  snprintf(text, sizeof text, "%016llx", (unsigned long long)value);
-  lua_pushstring(L, text);
-  lua_setfield(L, -2, name);
-}
-
 static void push_peer(lua_State *L, struct holt_peer *peer) {
   lua_createtable(L, 0, 16);
-  set_integer(L, "number", holt_peer_number(peer));
+  holt__set_integer(L, "number", holt_peer_number(peer));
   lua_pushstring(L, holt_peer_address(peer));
   lua_setfield(L, -2, "address");
   struct holt_link *link = holt_peer_link(peer);
@@ -491,19 +480,19 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
     lua_pushboolean(L, 1);
     lua_setfield(L, -2, "probing");
   }
-  if (status.id != 0) set_hex(L, "id", status.id);
-  if (status.boot != 0) set_hex(L, "boot", status.boot);
-  set_integer(L, "buffered", status.buffered);
-  set_integer(L, "buffered_bytes", status.buffered_bytes);
-  set_integer(L, "acknowledged", status.acknowledged);
-  set_integer(L, "received", status.received);
-  set_integer(L, "dropped", status.dropped);
-  set_integer(L, "attempts", status.attempts);
-  set_integer(L, "connects", status.connects);
+  if (status.id != 0) holt__set_hex(L, "id", status.id);
+  if (status.boot != 0) holt__set_hex(L, "boot", status.boot);
+  holt__set_integer(L, "buffered", status.buffered);
+  holt__set_integer(L, "buffered_bytes", status.buffered_bytes);
+  holt__set_integer(L, "acknowledged", status.acknowledged);
+  holt__set_integer(L, "received", status.received);
+  holt__set_integer(L, "dropped", status.dropped);
+  holt__set_integer(L, "attempts", status.attempts);
+  holt__set_integer(L, "connects", status.connects);
   const struct holt_identity *identity = status.is_up ? holt_link_identity(link) : NULL;
   lua_pushboolean(L, identity != NULL); /* only TLS proves one */
   lua_setfield(L, -2, "encrypted");
-  if (identity != NULL) set_integer(L, "certificate_until", (uint64_t)identity->until_s);
+  if (identity != NULL) holt__set_integer(L, "certificate_until", (uint64_t)identity->until_s);
 }
 
 /* peers(node, without_clients) -> list of tables with their figures */
@@ -650,8 +639,8 @@ static int l_identity(lua_State *L) {
   lua_createtable(L, 0, 3);
   lua_pushstring(L, holt_node_name(node->node));
   lua_setfield(L, -2, "name");
-  set_hex(L, "id", holt_node_id(node->node));
-  set_hex(L, "boot", holt_node_boot(node->node));
+  holt__set_hex(L, "id", holt_node_id(node->node));
+  holt__set_hex(L, "boot", holt_node_boot(node->node));
   return 1;
 }
 
@@ -666,9 +655,9 @@ static int l_link_limits(lua_State *L) {
     struct holt_limit limit;
     bool has_used = holt_links_limit(holt_node_links(node->node), (enum holt_link_limit)i, &limit);
     lua_createtable(L, 0, 4);
-    if (has_used) set_integer(L, "used", limit.used);
-    set_integer(L, "max", limit.max);
-    set_integer(L, "reached", limit.reached);
+    if (has_used) holt__set_integer(L, "used", limit.used);
+    holt__set_integer(L, "max", limit.max);
+    holt__set_integer(L, "reached", limit.reached);
     lua_pushstring(L, option);
     lua_setfield(L, -2, "option");
     lua_setfield(L, -2, strncmp(option, "max_", 4) == 0 ? option + 4 : option);
@@ -682,17 +671,17 @@ static int l_stats(lua_State *L) {
   struct holt_events_stats stats;
   holt_events_stats(holt_node_events(node->node), &stats);
   lua_createtable(L, 0, 10);
-  set_integer(L, "emitted", stats.emitted);
-  set_integer(L, "received", stats.received);
-  set_integer(L, "delivered", stats.delivered);
-  set_integer(L, "forwarded", stats.forwarded);
-  set_integer(L, "duplicates", stats.duplicates);
-  set_integer(L, "lost", stats.lost);
-  set_integer(L, "denied", stats.denied);
-  set_integer(L, "expired", stats.expired);
-  set_integer(L, "no_peer", stats.no_peer);
-  set_integer(L, "queued", node->queue.count);
-  set_integer(L, "unacknowledged", holt_links_unacknowledged(holt_node_links(node->node)));
+  holt__set_integer(L, "emitted", stats.emitted);
+  holt__set_integer(L, "received", stats.received);
+  holt__set_integer(L, "delivered", stats.delivered);
+  holt__set_integer(L, "forwarded", stats.forwarded);
+  holt__set_integer(L, "duplicates", stats.duplicates);
+  holt__set_integer(L, "lost", stats.lost);
+  holt__set_integer(L, "denied", stats.denied);
+  holt__set_integer(L, "expired", stats.expired);
+  holt__set_integer(L, "no_peer", stats.no_peer);
+  holt__set_integer(L, "queued", node->queue.count);
+  holt__set_integer(L, "unacknowledged", holt_links_unacknowledged(holt_node_links(node->node)));
   return 1;
 }
 
@@ -820,6 +809,7 @@ void holt_binding_nodes(lua_State *L) {
   holt_lua_set_finalizer(L, l_box_gc);
   lua_pushvalue(L, -1);
   lua_rawsetp(L, LUA_REGISTRYINDEX, &box_key);
-  holt__binding_cluster(L);
   luaL_setfuncs(L, functions, 1);
+  holt__binding_cluster(L);
+  holt__binding_limits(L);
 }

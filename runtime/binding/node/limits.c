@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "binding/objects/object_impl.h"
+#include "binding/base/node.h"
 
 #define SUBSCRIPTIONS_MAX 100000
 #define SERVICES_MAX      HOLT_WIRE_SUBJECTS_MAX /* as many as a node can tell the others */
@@ -92,22 +92,6 @@ void holt__handler_ended(struct lua_node *node) {
   holt_source_ready(node->script, &node->source);
 }
 
-/* --- Objects ------------------------------------------------------------------------------------------- */
-
-int holt__object_room(struct lua_node *node, const struct lua_object *object, struct holt_err *err) {
-  struct holt_cluster *cluster = holt__open_cluster(node, NULL);
-  if (cluster == NULL || !holt_cluster_has_state(cluster)) return 0;
-  struct holt_collections *collections = holt_cluster_collections(cluster);
-  size_t count = holt_collections_count(collections);
-  if (count < node->objects_max || holt_collections_find(collections, object->name) != NULL) return 0;
-  node->objects_reached++;
-  return holt_err_set(err, HOLT_ELIMIT,
-                      "%s '%s' is not made: the cluster has %zu shared objects, which is the limit; "
-                      "destroy unneeded objects, use keys of one map in place of many objects, or raise the "
-                      "option max_objects",
-                      holt_kind_name(object->kind), object->name, count);
-}
-
 /* --- Figures ------------------------------------------------------------------------------------------- */
 
 static void set(lua_State *L, const char *name, uint64_t value) {
@@ -156,8 +140,5 @@ void holt__binding_limits(lua_State *L) {
                                        {"subscription_room", l_subscription_room},
                                        {"subscriptions_add", l_subscriptions_add},
                                        {NULL, NULL}};
-  lua_pushvalue(L, -2);
-  lua_pushvalue(L, -2);
-  luaL_setfuncs(L, functions, 1);
-  lua_pop(L, 1);
+  luaL_setfuncs(L, functions, 0);
 }

@@ -16,8 +16,8 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "binding/base/pending.h"
 #include "binding/node/lua_transport.h"
-#include "binding/outside/outside.h"
 
 #define QUEUE_BYTES (256 * 1024)
 #define TRANSPORT   "holt.transport"

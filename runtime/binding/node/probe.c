@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "binding/base/node.h"
 #include "binding/binding.h"
-#include "binding/objects/object_impl.h"
 #include "collections/catalog.h"
 #include "graph/graph.h"
 

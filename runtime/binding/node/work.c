@@ -2,7 +2,7 @@
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
 #include "binding/base/node.h"
-#include "binding/events/inbox.h"
+#include "dispatch/inbox.h"
 #include "script/record.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {
@@ -147,6 +147,6 @@ int holt__l_withdraw(lua_State *L) {
 int holt__l_is_handler(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
   lua_pushboolean(L, task != NULL && (holt__handles_event(task) || holt__handles_request(task) ||
-                                      holt__calls_subscriber(task)));
+                                      holt_inbox_is_call(task)));
   return 1;
 }

@@ -350,24 +350,3 @@ int holt__call_submit(lua_State *L, struct lua_node *node, struct lua_object *ob
   node->busy_caller = L;
   return holt_lua_fail(L, &err);
 }
-
-void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,
-                     const struct holt_op_args *args, uint64_t timeout_ms) {
-  struct holt_writer bytes = {0}; /* Lua may be in the middle of the node's command */
-  struct holt_command command;
-  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &bytes, false);
-  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
-  holt_command_op_args(&command, number, op, args);
-  holt_command_end(&command);
-  holt_cluster_submit(holt_node_cluster(object->node->node), request, holt_buf(bytes.data, bytes.len),
-                      timeout_ms);
-  holt_writer_free(&bytes);
-}
-
-bool holt__last_result(struct holt_buf bytes, struct holt_result *result) {
-  struct holt_answer answer;
-  bool has_any = false;
-  if (holt_answer_read(&answer, bytes) != 0 || answer.type != HOLT_ANSWER_DONE) return false;
-  for (struct holt_result next; holt_answer_next(&answer, &next) == 0; has_any = true) *result = next;
-  return has_any;
-}

@@ -5,8 +5,8 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/cluster/quota.h"
 #include "binding/objects/call.h"
+#include "cluster/quota.h"
 
 /* Append the sickest member to `out`. Among equals it is the one that has taken the call. */
 static void say_health(const struct holt_cluster_status *status, char *out, size_t cap) {
@@ -76,6 +76,15 @@ static bool is_led(struct holt_cluster *cluster) {
   bool has_quorum = status->has_quorum;
   free(status);
   return has_quorum && holt_cluster_has_state(cluster);
+}
+
+void holt__quota_refusal(struct lua_node *node, const struct lua_object *object, struct holt_err *err) {
+  struct holt_cluster *cluster = holt__open_cluster(node, NULL);
+  if (cluster != NULL)
+    holt_cluster_refusal(cluster, err);
+  else
+    holt_err_code(err, HOLT_EQUOTA);
+  if (object != NULL) holt_err_prefix(err, "%s '%.100s'", holt_kind_name(object->kind), object->name);
 }
 
 int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code) {

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "binding/base/types.h"
 #include "binding/objects/copy.h"
-#include "binding/outside/outside.h"
 #include "collections/key_range.h"
 
 #define ENTRIES "holt.entries"

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/objects/copy.h"
-#include "binding/outside/outside.h"
 #include "env/file.h"
 
 #define FOLDER "holt.folder"

@@ -1,9 +1,9 @@
 /* copy_tracker.c - clients/tracker.h for Lua. */
 #include <string.h>
 
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/objects/copy.h"
-#include "binding/outside/outside.h"
 #include "clients/tracker.h"
 
 #define TRACKER "holt.tracker"

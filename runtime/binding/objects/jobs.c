@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "binding/binding.h"
+#include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 #include "collections/catalog.h"
 #include "collections/quota.h"

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <string.h>
 
+#include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 #include "collections/range_read.h"
 
@@ -336,14 +337,6 @@ static void let_go(struct view *view) {
 static int l_view_close(lua_State *L) {
   let_go(luaL_checkudata(L, 1, LOOP));
   return 0;
-}
-
-void holt__subscription_push(lua_State *L, struct holt_buf key) {
-  size_t len = key.len - 9;
-  uint64_t id = 0;
-  for (size_t i = 0; i < 8; i++) id = id << 8 | key.data[len + 1 + i];
-  lua_pushlstring(L, (const char *)key.data, len);
-  lua_pushinteger(L, (lua_Integer)id);
 }
 
 /* NULL at the end. */

@@ -7,6 +7,7 @@
 #define HOLT_BINDING_OBJECT_IMPL_H
 
 #include "binding/base/node.h"
+#include "lease/lease.h"
 
 /* How one side of an entry becomes bytes: a codec we bring, or two functions of Lua's (registry references)
  * of the shape encode(value) -> bytes | nil, err and decode(bytes) -> true, value | nil, err. */
@@ -42,8 +43,9 @@ struct lua_object {
   char name[256];
 };
 
-/* The cluster of an open node; NULL with a sentence (`err` may be NULL) when it is closed or in none. */
-struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err);
+static inline struct holt_lease_source holt__lease_source(const struct lua_object *object) {
+  return (struct holt_lease_source){.kind = object->kind, .name = object->name, .options = object->options};
+}
 
 /* object.c */
 struct lua_object *holt__check_object(lua_State *L, int index);
@@ -52,11 +54,13 @@ void holt__object_release(struct lua_object *object);
  * sentence; HOLT_EAGAIN: this node does not have the state (holt_cluster_has_state) or is a client, so
  * the result is unknown. */
 int holt__object_find(struct lua_object *object, struct holt_object **out, struct holt_err *err);
-/* limits.c. 0; HOLT_ELIMIT with a sentence when the object does not exist and its cluster has all the objects
+/* 0; HOLT_ELIMIT with a sentence when the object does not exist and its cluster has all the objects
  * it may have. Calls under way are not counted, so many at once may go a little beyond. */
 int holt__object_room(struct lua_node *node, const struct lua_object *object, struct holt_err *err);
 /* Fill `err` with what stands against this object: code HOLT_EWRONGKIND or HOLT_EOPTIONS. */
 int holt__object_blame(const struct lua_object *object, int code, struct holt_err *err);
+/* codec.c. The codec at `index`: an id, or { id = , encode = , decode = }. May raise. */
+struct object_codec holt__read_codec(lua_State *L, int index);
 /* The bytes of the key or value at stack place `index`, valid until `scratch` or the stack changes. 0, or a
  * code with a sentence. */
 int holt__key_bytes(lua_State *L, const struct lua_object *object, int index, struct holt_writer *scratch,
@@ -71,7 +75,7 @@ int holt__value_push(lua_State *L, const struct lua_object *object, struct holt_
 /* change.c. Begin, or end, to queue the changes of its object for this handle. */
 void holt__changes_follow(struct lua_object *object);
 void holt__changes_unfollow(struct lua_object *object);
-/* look.c. The parts of an emitter's key: pushes the event's name, then the member's id. */
+/* records.c. The parts of an emitter's key: pushes the event's name, then the member's id. */
 void holt__subscription_push(lua_State *L, struct holt_buf key);
 
 /* Add functions to the table below the metatable of boxes, which is on top and stays. */
@@ -85,22 +89,11 @@ void holt__binding_txn(lua_State *L);
 void holt__binding_cluster_waits(lua_State *L);
 void holt__binding_jobs(lua_State *L);
 void holt__binding_renewals(lua_State *L);
-void holt__binding_hand_over(lua_State *L);
 void holt__binding_constants(lua_State *L);
 void holt__binding_records(lua_State *L);
 /* For a local read that holt__object_find refused with HOLT_EAGAIN: wait until this member has the state,
  * then `read(L)` again, with its `count` arguments; or nil, err. The last act of the function. */
 int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction read, int count);
-/* hand_over.c. Whether the node is open, and functions of Lua read for it. */
-bool holt__has_readers(const struct lua_node *node);
-/* Call the node's function for `reader` with the first `count` arguments. It may wait. The last act of the
- * function. */
-int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count);
-/* Submit one operation without Lua, also from a callback; the cluster is open. `request` may be NULL. */
-void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,
-                     const struct holt_op_args *args, uint64_t timeout_ms);
-/* The result of a command's last operation; it borrows from `bytes`. False: the answer has none. */
-bool holt__last_result(struct holt_buf bytes, struct holt_result *result);
 /* Calls under way about this object end with HOLT_ECLOSED. */
 void holt__object_calls_shut(struct lua_object *object);
 

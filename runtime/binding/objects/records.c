@@ -133,6 +133,14 @@ static int l_subscription_key(lua_State *L) {
   return 1;
 }
 
+void holt__subscription_push(lua_State *L, struct holt_buf key) {
+  size_t len = key.len - 9;
+  uint64_t id = 0;
+  for (size_t i = 0; i < 8; i++) id = id << 8 | key.data[len + 1 + i];
+  lua_pushlstring(L, (const char *)key.data, len);
+  lua_pushinteger(L, (lua_Integer)id);
+}
+
 /* subscription_of(key) -> event, id */
 static int l_subscription_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);

@@ -40,7 +40,8 @@ static void recall(struct cluster_call *call, struct holt_cluster *cluster,
                    const struct holt_raft_entry *entry) {
   if (holt_cluster_knows(cluster, RECALL_VERSION, &(struct holt_err){0}) != 0) return;
   struct holt_op_args args = {.numbers = {entry->index, entry->stamp_ms + call->lease_ms}};
-  holt__submit_op(call->object, NULL, HOLT_OP_UNRESERVE, &args, call->lease_ms);
+  struct holt_lease_source queue = holt__lease_source(call->object);
+  holt_lease_submit(cluster, &queue, NULL, HOLT_OP_UNRESERVE, &args, call->lease_ms);
   call->is_recalled = true;
   holt_cluster_cancel(cluster, &call->request); /* after a time-out err:outcome would give the job */
   holt_cluster_outcome(cluster, &call->request, call->request.number, FOR_EVER_MS);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "binding/binding.h"
+#include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 
 #define VIEW "holt.view"

@@ -19,6 +19,8 @@
 #define STREAM      "holt.stream"
 #define LISTENER    "holt.listener"
 
+struct holt__handles holt__handles;
+
 /* --- The stream itself ---------------------------------------------------------------------------- */
 
 static void let_go(struct holt__lua_stream *s, bool abort, int why) {
@@ -94,7 +96,7 @@ static void forget_all(struct holt_list *waiters) {
   }
 }
 
-void holt__stream_drop(struct holt__lua_stream *s) {
+static void stream_drop(struct holt__lua_stream *s) {
   let_go(s, false, HOLT_ECLOSED);
   forget_all(&s->readers);
   forget_all(&s->writers);
@@ -119,7 +121,7 @@ struct holt__lua_stream *holt__stream_check(lua_State *L) {
 
 static int l_stream_gc(lua_State *L) {
   struct holt__lua_stream **box = luaL_checkudata(L, 1, STREAM);
-  if (*box != NULL) holt__stream_drop(*box);
+  if (*box != NULL) stream_drop(*box);
   *box = NULL;
   return 0;
 }
@@ -268,7 +270,7 @@ static void on_dialed(void *arg, struct holt_stream *stream, const struct holt_e
 static void end_dial(void *arg) {
   struct dial *d = arg;
   if (d->dial != NULL) holt_dial_cancel(d->dial);
-  if (d->stream != NULL) holt__stream_drop(d->stream);
+  if (d->stream != NULL) stream_drop(d->stream);
   d->dial = NULL;
   d->stream = NULL;
 }
@@ -364,7 +366,7 @@ static int l_listener_close(lua_State *L) {
   struct lua_listener *l = check_listener(L);
   stop_listening(l);
   for (struct holt_list *node; (node = holt_list_shift(&l->accepted)) != NULL;)
-    holt__stream_drop(HOLT_CONTAINER(node, struct holt__lua_stream, node));
+    stream_drop(HOLT_CONTAINER(node, struct holt__lua_stream, node));
   l->count = 0;
   return 0;
 }
@@ -464,15 +466,6 @@ static int l_stdio(lua_State *L) {
   return 1;
 }
 
-void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction gc) {
-  luaL_newmetatable(L, name);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  holt_lua_set_finalizer(L, gc);
-  lua_pop(L, 1);
-}
-
 void holt__stream_add_methods(lua_State *L, const luaL_Reg *methods) {
   luaL_getmetatable(L, STREAM);
   lua_getfield(L, -1, "__index");
@@ -502,6 +495,4 @@ void holt__binding_stream(lua_State *L) {
   holt__make_type(L, LISTENER, listener, l_listener_gc);
   holt__make_type(L, "holt.dial", none, l_dial_gc);
   luaL_setfuncs(L, functions, 0);
-  holt__binding_stream_socket(L);
-  holt__binding_stream_tls(L);
 }

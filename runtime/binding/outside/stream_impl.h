@@ -3,6 +3,7 @@
  *   stream.c         its life, plain reads and writes; connecting and listening
  *   stream_socket.c  what holt.net adds: reads by count and delimiter, flush, half-close
  *   stream_tls.c     TLS that begins on an open stream
+ *   tls_context.c    the keys and authorities for that
  */
 #ifndef HOLT_BINDING_STREAM_IMPL_H
 #define HOLT_BINDING_STREAM_IMPL_H
@@ -11,7 +12,11 @@
 
 #define HOLT__UNREAD_MAX (256u << 20) /* bytes; more cut the stream */
 
-struct holt__tls_context; /* stream_tls.c */
+/* Counted, because Lua may finalise a context before a stream that is older. */
+struct holt__tls_context {
+  struct holt_transport *transport;
+  unsigned references;
+};
 
 struct holt__lua_stream {
   struct holt_list node;      /* among the accepted ones of a listener */
@@ -42,11 +47,14 @@ void holt__stream_take(lua_State *L, struct holt__lua_stream *s, size_t len, siz
 int holt__stream_fail(lua_State *L, struct holt__lua_stream *s, int status);
 void holt__stream_add_methods(lua_State *L, const luaL_Reg *methods);
 
+/* Borrowed; NULL once it has been collected. May raise. */
+struct holt__tls_context *holt__check_tls_context(lua_State *L, int index);
 /* Harmless for NULL. */
 void holt__tls_context_release(struct holt__tls_context *context);
 
 void holt__binding_stream_socket(lua_State *L);
-/* Also adds tls_context to the table on top of the stack. */
 void holt__binding_stream_tls(lua_State *L);
+/* Adds tls_context to the table on top of the stack. */
+void holt__binding_tls_contexts(lua_State *L);
 
 #endif /* HOLT_BINDING_STREAM_IMPL_H */

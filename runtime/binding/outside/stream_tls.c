@@ -1,58 +1,17 @@
-/* stream_tls.c - TLS that begins on an open stream, and the contexts that hold its keys and authorities.
+/* stream_tls.c - TLS that begins on an open stream.
  *
  * - start_tls puts a TLS stream between Lua and the socket. The stream is choked until the handshake is
  *   finished, so flush waits for that.
  * - Bytes that are unread at that moment go to TLS, never to the script: plain text that was slipped in
  *   behind STARTTLS fails the handshake. */
-#include <stdlib.h>
-
 #include "access/identity.h"
-#include "base/mem.h"
 #include "binding/outside/stream_impl.h"
 #include "transport/tls.h"
-
-#define CONTEXT "holt.tls_context"
-
-/* Counted, because Lua may finalise a context before a stream that is older. */
-struct holt__tls_context {
-  struct holt_transport *transport;
-  unsigned references;
-};
-
-void holt__tls_context_release(struct holt__tls_context *context) {
-  if (context == NULL || --context->references > 0) return;
-  holt_transport_free(context->transport);
-  free(context);
-}
-
-static int l_context_gc(lua_State *L) {
-  struct holt__tls_context **box = luaL_checkudata(L, 1, CONTEXT);
-  holt__tls_context_release(*box);
-  *box = NULL;
-  return 0;
-}
-
-/* tls_context(keys?, authority?, bundle?) -> context | nil, err: see struct holt_tls_socket_config */
-static int l_tls_context(lua_State *L) {
-  struct holt_tls_socket_config config = {.bundle = luaL_optstring(L, 3, NULL)};
-  config.keys.data = (const uint8_t *)luaL_optlstring(L, 1, NULL, &config.keys.len);
-  config.authority.data = (const uint8_t *)luaL_optlstring(L, 2, NULL, &config.authority.len);
-  struct holt__tls_context **box = lua_newuserdatauv(L, sizeof(struct holt__tls_context *), 0);
-  *box = NULL;
-  luaL_setmetatable(L, CONTEXT);
-  struct holt_transport *transport;
-  struct holt_err err;
-  if (holt_transport_tls_for_sockets(holt_script_env(holt_script_of(L)), &config, &transport, &err) != 0)
-    return holt_lua_fail(L, &err);
-  *box = holt_alloc(sizeof **box);
-  **box = (struct holt__tls_context){.transport = transport, .references = 1};
-  return 1;
-}
 
 /* stream:start_tls(context, name?) -> true | nil, err: as the client of `name`, or as the server */
 static int l_start_tls(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
-  struct holt__tls_context *context = *(struct holt__tls_context **)luaL_checkudata(L, 2, CONTEXT);
+  struct holt__tls_context *context = holt__check_tls_context(L, 2);
   size_t len;
   const char *name = luaL_optlstring(L, 3, NULL, &len);
   luaL_argcheck(L, context != NULL, 2, "context has been collected");
@@ -96,9 +55,5 @@ static int l_tls(lua_State *L) {
 
 void holt__binding_stream_tls(lua_State *L) {
   static const luaL_Reg methods[] = {{"start_tls", l_start_tls}, {"tls", l_tls}, {NULL, NULL}};
-  static const luaL_Reg none[] = {{NULL, NULL}};
   holt__stream_add_methods(L, methods);
-  holt__make_type(L, CONTEXT, none, l_context_gc);
-  lua_pushcfunction(L, l_tls_context);
-  lua_setfield(L, -2, "tls_context");
 }

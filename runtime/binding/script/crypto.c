@@ -5,7 +5,8 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "binding/outside/outside.h"
+#include "binding/base/types.h"
+#include "binding/binding.h"
 #include "binding/script/determinism.h"
 
 #define HASH             "holt.hash"
@@ -132,7 +133,7 @@ static int l_random_bytes(lua_State *L) {
   return 1;
 }
 
-void holt__binding_crypto(lua_State *L) {
+void holt_binding_crypto(lua_State *L) {
   static const luaL_Reg functions[] = {
       {"digest", l_digest}, {"sha256_hex", l_sha256_hex},         {"hmac", l_hmac},
       {"hash", l_hash},     {"is_same_secret", l_is_same_secret}, {"random_bytes", l_random_bytes},

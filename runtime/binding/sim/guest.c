@@ -6,7 +6,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/binding.h"
 #include "binding/sources.h"
 
 static void mail(struct holt_guest *guest, enum holt_mail_kind kind, struct holt_buf bytes) {
@@ -61,7 +60,7 @@ static void open_guest(lua_State *L, void *arg) {
                               "return require('holt.test.sim.guest')(host)\n";
   struct holt_guest *guest = arg;
   if (luaL_loadbuffer(L, start, sizeof start - 1, "=holt") != LUA_OK) lua_error(L);
-  holt_binding_open(L);
+  guest->guests->open_core(L);
   lua_newtable(L);
   lua_pushlightuserdata(L, guest);
   luaL_setfuncs(L, functions, 1);

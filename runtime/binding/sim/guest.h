@@ -11,6 +11,7 @@ enum holt_mail_kind { HOLT_MAIL_PARCEL, HOLT_MAIL_LOG, HOLT_MAIL_EXIT };
 /* What the guests of one room share. */
 struct holt_guests {
   struct holt_sim *sim;
+  void (*open_core)(lua_State *L); /* makes and pushes holt.core */
   struct holt_list all;
   struct holt_writer mail;    /* for the spec: kind u8, name text8, length u32, bytes */
   struct holt_writer answer;  /* of the last holt_guest_ask */

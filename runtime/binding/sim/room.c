@@ -16,6 +16,8 @@
 
 enum { TURN_US = 20 };
 
+typedef void (*open_cb)(lua_State *L); /* upvalue 1 of sim_room holds one */
+
 struct room {
   struct holt_guests guests;
   uint64_t began_us;
@@ -286,6 +288,7 @@ static int l_sim_room(lua_State *L) {
   struct holt_writer *chunks = compile_modules(L);
   struct room *room = lua_newuserdatauv(L, sizeof *room, 1);
   *room = (struct room){.guests.chunks = chunks, .is_traced = lua_toboolean(L, 4)};
+  room->guests.open_core = *(open_cb *)lua_touserdata(L, lua_upvalueindex(1));
   room->expected.data = (const uint8_t *)lua_tolstring(L, 4, &room->expected.len);
   lua_pushvalue(L, 4);
   lua_setiuservalue(L, -2, 1);
@@ -317,7 +320,8 @@ static int l_sim_judge(lua_State *L) {
   return 2;
 }
 
-void holt_binding_rooms(lua_State *L) {
+void holt_binding_rooms(lua_State *L, open_cb open_core) {
   static const luaL_Reg functions[] = {{"sim_room", l_sim_room}, {"sim_judge", l_sim_judge}, {NULL, NULL}};
-  luaL_setfuncs(L, functions, 0);
+  *(open_cb *)lua_newuserdatauv(L, sizeof open_core, 0) = open_core;
+  luaL_setfuncs(L, functions, 1);
 }

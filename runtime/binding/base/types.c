@@ -1,0 +1,25 @@
+/* types.c - see types.h. */
+#include "binding/base/types.h"
+
+#include <stdio.h>
+
+void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction gc) {
+  luaL_newmetatable(L, name);
+  lua_newtable(L);
+  luaL_setfuncs(L, methods, 0);
+  lua_setfield(L, -2, "__index");
+  holt_lua_set_finalizer(L, gc);
+  lua_pop(L, 1);
+}
+
+void holt__set_integer(lua_State *L, const char *name, uint64_t value) {
+  lua_pushinteger(L, (lua_Integer)value);
+  lua_setfield(L, -2, name);
+}
+
+void holt__set_hex(lua_State *L, const char *name, uint64_t value) {
+  char text[17];
+  snprintf(text, sizeof text, "%016llx", (unsigned long long)value);
+  lua_pushstring(L, text);
+  lua_setfield(L, -2, name);
+}

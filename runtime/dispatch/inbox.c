@@ -1,0 +1,244 @@
+/* inbox.c - the events of one shared emitter, from their arrival at a node to the end of its subscribers.
+ *
+ * - An event becomes a message for the subscribers that it has now. Between turns they are called in order,
+ *   in a coroutine of the pool. A call that parks holds up no other.
+ * - CALLS_MAX calls are parked: events of notify stay in the queue. Those of publish go ahead.
+ * - The sender waits until its messages have begun; for publish, until their calls have ended. That bounds
+ *   the queue. This node's own notify waits only beyond CALLS_MAX calls or BYTES_MAX bytes.
+ * - The sender's time is over, or it is canceled: its events of notify that have not begun are removed. */
+#include "dispatch/inbox.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/state.h"
+#include "script/ref.h"
+
+#define BATCH     256 /* calls begun between two turns of the loop */
+#define CALLS_MAX 1000
+#define BYTES_MAX (16u << 20)
+
+enum state { QUEUED, BEGUN, DROPPED };
+
+static const unsigned MOVES[] = {[QUEUED] = HOLT_TO(BEGUN) | HOLT_TO(DROPPED), [BEGUN] = 0, [DROPPED] = 0};
+
+struct holt_inbox_message {
+  struct holt_list node, of_sender;
+  struct holt_sender *sender; /* NULL: no task waits */
+  int64_t number;             /* among the events of its sender */
+  struct holt_buf payload;
+  enum state state;
+  bool is_publication;
+  size_t unfinished; /* calls, and one more while they are begun */
+  size_t count;
+  struct holt_subscriber *subscribers[]; /* The payload follows. */
+};
+
+static void subscriber_release(struct holt_subscriber *subscriber, struct holt_script *script) {
+  if (--subscriber->uses == 0) holt_script_unref(script, &subscriber->ref);
+}
+
+/* --- Messages ------------------------------------------------------------------------------------------- */
+
+static void leave_sender(struct holt_inbox_message *message) {
+  struct holt_sender *sender = message->sender;
+  if (sender == NULL) return;
+  message->sender = NULL;
+  holt_list_remove(&message->of_sender);
+  if (holt_list_is_empty(&sender->messages)) holt_wait_wake(&sender->wait);
+}
+
+static void leave_queue(struct holt_inbox *inbox, struct holt_inbox_message *message, enum state next) {
+  HOLT_MOVE(MOVES, message->state, next);
+  holt_list_remove(&message->node);
+  inbox->queued -= message->count;
+  inbox->bytes -= message->payload.len;
+  inbox->publications -= message->is_publication;
+  HOLT_ASSERT((inbox->queued == 0) == holt_list_is_empty(&inbox->messages));
+}
+
+static void message_release(struct holt_inbox_message *message) {
+  if (--message->unfinished > 0) return;
+  leave_sender(message);
+  free(message);
+}
+
+static void message_drop(struct holt_inbox *inbox, struct holt_inbox_message *message) {
+  leave_queue(inbox, message, DROPPED);
+  for (size_t i = 0; i < message->count; i++) {
+    message->subscribers[i]->begun++;
+    subscriber_release(message->subscribers[i], inbox->script);
+  }
+  free(message);
+}
+
+void holt_inbox_push(struct holt_inbox *inbox, struct holt_buf payload, size_t count, int64_t number,
+                     bool is_publication) {
+  struct holt_inbox_message *message =
+      holt_alloc(sizeof *message + count * sizeof(struct holt_subscriber *) + payload.len);
+  *message = (struct holt_inbox_message){.state = QUEUED, .number = number, .is_publication = is_publication};
+  message->payload = holt_buf(memcpy(&message->subscribers[count], payload.data, payload.len), payload.len);
+  holt_list_push(&inbox->messages, &message->node);
+  inbox->bytes += payload.len;
+  inbox->publications += is_publication;
+  holt_source_ready(inbox->script, &inbox->source);
+}
+
+void holt_inbox_address(struct holt_inbox *inbox, struct holt_subscriber *subscriber) {
+  struct holt_inbox_message *message = HOLT_CONTAINER(inbox->messages.prev, struct holt_inbox_message, node);
+  message->subscribers[message->count++] = subscriber;
+  subscriber->received++;
+  inbox->queued++;
+}
+
+bool holt_inbox_has_room(const struct holt_inbox *inbox) {
+  return inbox->queued + inbox->parked < CALLS_MAX && inbox->bytes < BYTES_MAX;
+}
+
+/* --- Calls ---------------------------------------------------------------------------------------------- */
+
+static int call_push(lua_State *L, void *arg) {
+  struct holt_inbox_call *call = arg;
+  holt_record_enter(call->inbox->script, call->subscriber->record);
+  int count = call->inbox->ops->push(L, call, call->message->payload);
+  call->is_decoded = true;
+  return count;
+}
+
+static void call_parked(void *arg, struct holt_task *task) {
+  struct holt_inbox_call *kept = holt_alloc(sizeof *kept);
+  *kept = *(const struct holt_inbox_call *)arg;
+  kept->task = task;
+  holt_list_push(&kept->subscriber->parked, &kept->node);
+  kept->inbox->parked++;
+  holt_task_set_arg(task, kept);
+}
+
+static void call_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
+  (void)task;
+  struct holt_inbox_call *call = arg;
+  struct holt_inbox *inbox = call->inbox;
+  inbox->ops->ended(call, co, ok, count);
+  message_release(call->message);
+  subscriber_release(call->subscriber, inbox->script);
+  if (call->task == NULL) return;
+  holt_list_remove(&call->node);
+  free(call);
+  inbox->parked--;
+  if (!holt_list_is_empty(&inbox->messages)) holt_source_ready(inbox->script, &inbox->source);
+}
+
+static const struct holt_job call_job = {.push = call_push, .parked = call_parked, .ended = call_ended};
+
+bool holt_inbox_is_call(const struct holt_task *task) {
+  return holt_task_job(task) == &call_job;
+}
+
+struct holt_sender *holt_inbox_call_sender(const struct holt_inbox_call *call) {
+  bool is_wanted = call->message->is_publication || !call->is_decoded;
+  return is_wanted ? call->message->sender : NULL;
+}
+
+int64_t holt_inbox_call_event(const struct holt_inbox_call *call) {
+  return call->message->number;
+}
+
+bool holt_inbox_call_is_last(const struct holt_inbox_call *call) {
+  return call->message->unfinished <= (call->task == NULL ? 2u : 1u);
+}
+
+static void begin(struct holt_inbox *inbox, struct holt_inbox_message *message) {
+  leave_queue(inbox, message, BEGUN);
+  message->unfinished = message->count + 1;
+  for (size_t i = 0; i < message->count; i++) {
+    struct holt_subscriber *subscriber = message->subscribers[i];
+    struct holt_inbox_call call = {
+        .inbox = inbox, .message = message, .subscriber = subscriber, .number = ++subscriber->begun};
+    if (holt_task_run(inbox->script, &call_job, &call, NULL) != HOLT_ENOMEM) continue;
+    holt_log(HOLT_LOG_ERROR, "no memory to run the %s", subscriber->place);
+    message->unfinished--;
+    subscriber_release(subscriber, inbox->script);
+  }
+  if (!message->is_publication) leave_sender(message);
+  message_release(message);
+}
+
+/* The message that may begin now, or NULL. */
+static struct holt_inbox_message *next_message(const struct holt_inbox *inbox) {
+  bool is_crowded = inbox->parked >= CALLS_MAX;
+  if (is_crowded && inbox->publications == 0) return NULL;
+  /* A message leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+  HOLT_LIST_EACH(&inbox->messages, at, next) {
+    struct holt_inbox_message *message = HOLT_CONTAINER(at, struct holt_inbox_message, node);
+    if (!is_crowded || message->is_publication) return message;
+  }
+  return NULL;
+}
+
+static bool run(struct holt_script *script, struct holt_script_source *source) {
+  struct holt_inbox *inbox = HOLT_CONTAINER(source, struct holt_inbox, source);
+  struct holt_inbox_message *message = next_message(inbox);
+  if (message == NULL) return false;
+  struct holt_subscriber *anchor = message->subscribers[0]; /* It keeps the inbox alive. */
+  anchor->uses++;
+  for (size_t begun = 0; message != NULL && begun < BATCH; message = next_message(inbox)) {
+    begun += message->count;
+    begin(inbox, message);
+  }
+  subscriber_release(anchor, script);
+  return message != NULL;
+}
+
+/* --- Senders -------------------------------------------------------------------------------------------- */
+
+static void sender_due(void *arg) {
+  holt_wait_wake(&((struct holt_sender *)arg)->wait);
+}
+
+void holt_sender_start(struct holt_sender *sender, struct holt_inbox *inbox, size_t count,
+                       uint64_t timeout_ms) {
+  sender->inbox = inbox;
+  sender->heard = count;
+  holt_list_init(&sender->messages);
+  for (struct holt_list *at = inbox->messages.prev; count > 0; at = at->prev, count--) {
+    struct holt_inbox_message *message = HOLT_CONTAINER(at, struct holt_inbox_message, node);
+    message->sender = sender;
+    holt_list_push(sender->messages.next, &message->of_sender);
+  }
+  holt_timer_init(&sender->timer, holt_script_env(inbox->script), sender_due, sender);
+  if (timeout_ms != UINT64_MAX) holt_timer_start(&sender->timer, timeout_ms);
+}
+
+int64_t holt_sender_stop(struct holt_sender *sender) {
+  int64_t first = 0;
+  for (struct holt_list *at; (at = holt_list_shift(&sender->messages)) != NULL;) {
+    struct holt_inbox_message *message = HOLT_CONTAINER(at, struct holt_inbox_message, of_sender);
+    message->sender = NULL;
+    if (message->is_publication || message->state == BEGUN) continue;
+    if (first == 0) first = message->number;
+    sender->heard--;
+    message_drop(sender->inbox, message);
+  }
+  holt_timer_stop(&sender->timer);
+  return first;
+}
+
+/* --- Life ----------------------------------------------------------------------------------------------- */
+
+void holt_inbox_init(struct holt_inbox *inbox, struct holt_script *script, const struct holt_inbox_ops *ops) {
+  *inbox = (struct holt_inbox){.script = script, .ops = ops};
+  holt_source_init(&inbox->source, run);
+  holt_list_init(&inbox->messages);
+}
+
+/* Messages are left only when the state closes. */
+void holt_inbox_close(struct holt_inbox *inbox) {
+  holt_source_remove(&inbox->source);
+  HOLT_LIST_EACH(&inbox->messages, at, next) {
+    struct holt_inbox_message *message = HOLT_CONTAINER(at, struct holt_inbox_message, node);
+    if (message->sender != NULL) holt_list_remove(&message->of_sender);
+    message_drop(inbox, message);
+  }
+}
