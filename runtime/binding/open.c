@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "binding/binding.h"
-#include "binding/events/inbox.h"
 #include "binding/outside/outside.h"
 #include "binding/script/encoding.h"
 #include "binding/script/task.h"
@@ -19,7 +18,6 @@ void holt_binding_open(lua_State *L) {
   lua_setfield(L, -2, "version");
   holt_binding_tasks(L);
   holt_binding_task_scan(L);
-  holt_binding_inboxes(L);
   holt_binding_records(L);
   holt_binding_codecs(L);
   holt_binding_system(L);

@@ -5,6 +5,7 @@
 local ONE_WAY = {
   graph = true, events = true, calls = true, cluster = true, clients = true, server = true,
   collections = true, jobs = true, runs = true, journal = true, link = true,
+  dispatch = true, lease = true, binding = true,
 }
 local MODULE = "^runtime/[^/]+/[^/]+" -- a file or a subfolder of a folder
 

@@ -11,7 +11,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/base/node.h"
+#include "binding/calls/calls.h"
 
 #define RAISED_MAX 400 /* bytes of what a handler raised, as serve.c sends it */
 
@@ -28,6 +28,17 @@ struct call {
   struct holt_writer payload;
   char subject[HOLT_SUBJECT_MAX + 1];
 };
+
+struct node_calls {
+  struct holt_list waiting;  /* for their answer */
+  struct holt_list answered; /* posted calls whose callback has yet to run */
+};
+
+void holt__calls_init(struct lua_node *node) {
+  node->calls = holt_alloc(sizeof *node->calls);
+  holt_list_init(&node->calls->waiting);
+  holt_list_init(&node->calls->answered);
+}
 
 static void call_free(struct call *call) {
   if (call->call != NULL) holt_call_cancel(call->call);
@@ -63,7 +74,7 @@ static int l_decode(lua_State *L) {
   const struct call *call = lua_touserdata(L, 1);
   struct holt__origin from = {.kind = "the reply to", .subject = call->subject, .node = call->responder};
   struct holt_buf bytes = holt_buf(call->payload.data, call->payload.len);
-  return holt__values_push(L, call->node, call->codec, bytes, &from);
+  return holt__values_push(L, call->node->codecs, call->codec, bytes, &from);
 }
 
 static int call_finish(lua_State *L, struct holt_wait *wait) {
@@ -105,7 +116,7 @@ static void call_end(struct call *call) {
     holt_wait_wake(&call->wait);
     return;
   }
-  holt_list_push(&call->node->answered, &call->node_list);
+  holt_list_push(&call->node->calls->answered, &call->node_list);
   holt_source_ready(call->node->script, &call->node->source);
 }
 
@@ -120,7 +131,7 @@ static void on_result(void *arg, const struct holt_call_result *result) {
 }
 
 void holt__calls_shut(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->calls, at, next) {
+  HOLT_LIST_EACH(&node->calls->waiting, at, next) {
     struct call *call = HOLT_CONTAINER(at, struct call, node_list);
     holt_call_cancel(call->call);
     call->may_have_run = true;
@@ -138,7 +149,7 @@ static void tell_callback(lua_State *L, void *arg) {
 }
 
 void holt__answers_run(struct lua_node *node) {
-  for (struct holt_list *at; (at = holt_list_shift(&node->answered)) != NULL;) {
+  for (struct holt_list *at; (at = holt_list_shift(&node->calls->answered)) != NULL;) {
     struct holt_err err;
     if (holt_lua_call(node->script, tell_callback, HOLT_CONTAINER(at, struct call, node_list), &err) != 0)
       holt_log(HOLT_LOG_ERROR, "taking the answer to a call failed: %s", err.message);
@@ -146,7 +157,7 @@ void holt__answers_run(struct lua_node *node) {
 }
 
 void holt__answers_drop(struct lua_node *node) {
-  for (struct holt_list *at; (at = holt_list_shift(&node->answered)) != NULL;)
+  for (struct holt_list *at; (at = holt_list_shift(&node->calls->answered)) != NULL;)
     call_free(HOLT_CONTAINER(at, struct call, node_list));
 }
 
@@ -167,10 +178,9 @@ static int call_by(lua_State *L, enum manner manner) {
     return push_failure(L, &err, false);
   }
   if (manner != POST) holt_wait_check(L);
-  uint8_t codec = is_ours                ? HOLT_CODEC_MSGPACK
-                  : node->rule_count > 0 ? holt__codec_of(node, subject)
-                                         : node->codec;
-  int rc = holt__values_encode(L, node, codec, manner == POST ? 5 : 4, "node:call", 3, &payload, &err);
+  uint8_t codec = is_ours ? HOLT_CODEC_MSGPACK : holt__codec_of(node->codecs, subject);
+  int rc =
+      holt__values_encode(L, node->codecs, codec, manner == POST ? 5 : 4, "node:call", 3, &payload, &err);
   if (rc > 0) { /* [4] is nil, [5] what the codec says */
     lua_settop(L, 5);
     return 2;
@@ -197,7 +207,7 @@ static int call_by(lua_State *L, enum manner manner) {
     call_free(call);
     return push_failure(L, &err, false);
   }
-  holt_list_push(&node->calls, &call->node_list);
+  holt_list_push(&node->calls->waiting, &call->node_list);
   if (manner == POST) {
     lua_pushboolean(L, 1);
     return 1;
@@ -207,27 +217,36 @@ static int call_by(lua_State *L, enum manner manner) {
 }
 
 /* call(node, subject, timeout, request?) -> what the handler returned | nil, err */
-int holt__l_call(lua_State *L) {
+static int l_call(lua_State *L) {
   return call_by(L, CALL);
 }
 
 /* call_patiently(node, subject, timeout, request?): the same, but waits for a responder with room. For holt's
  * own modules; always in MessagePack. */
-int holt__l_call_patiently(lua_State *L) {
+static int l_call_patiently(lua_State *L) {
   return call_by(L, CALL_PATIENTLY);
 }
 
 /* post(node, subject, timeout, callback, request) -> true | nil, err. As call_patiently, but it returns at
  * once. After true, `callback` gets the results of the call; it must not wait. */
-int holt__l_post(lua_State *L) {
+static int l_post(lua_State *L) {
   luaL_checktype(L, 4, LUA_TFUNCTION);
   return call_by(L, POST);
 }
 
 /* frame_max(node) -> bytes of the largest frame body | nil when closed */
-int holt__l_frame_max(lua_State *L) {
+static int l_frame_max(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   if (node->node == NULL) return 0;
   lua_pushinteger(L, holt_links_frame_max(holt_node_links(node->node)));
   return 1;
+}
+
+void holt__binding_calls(lua_State *L) {
+  static const luaL_Reg functions[] = {{"node_call", l_call},
+                                       {"node_call_patiently", l_call_patiently},
+                                       {"node_post", l_post},
+                                       {"node_frame_max", l_frame_max},
+                                       {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

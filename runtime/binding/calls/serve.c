@@ -13,8 +13,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/base/node.h"
 #include "binding/binding.h"
+#include "binding/calls/calls.h"
 #include "script/record.h"
 #include "wire/direct.h"
 
@@ -44,8 +44,24 @@ struct serving {
   struct lua_serve *serve;
   struct holt_request *request; /* NULL once answered */
   uint64_t began_ns;            /* 0: it is not measured */
-  struct lua_work work;
+  struct holt_handling work;
 };
+
+struct node_services {
+  struct holt_list serves;   /* struct lua_serve */
+  struct holt_list requests; /* struct serving whose handler may begin */
+  struct holt_limit limit;
+};
+
+void holt__services_init(struct lua_node *node) {
+  node->services = holt_alloc(sizeof *node->services);
+  holt_list_init(&node->services->serves);
+  holt_list_init(&node->services->requests);
+}
+
+struct holt_limit *holt__services_limit(struct lua_node *node) {
+  return &node->services->limit;
+}
 
 static void serve_release(struct lua_serve *serve) {
   if (--serve->refs > 0) return;
@@ -57,7 +73,7 @@ static void serve_release(struct lua_serve *serve) {
 
 static void serving_free(struct serving *serving) {
   holt_list_remove(&serving->node_list);
-  holt_list_remove(&serving->work.of_node);
+  holt_list_remove(&serving->work.node);
   serve_release(serving->serve);
   free(serving);
 }
@@ -90,9 +106,10 @@ static int reply(lua_State *L, int status, lua_KContext context) {
   bool has_caller = holt_request_left_ms(request) > 0;
   if (has_caller) {
     codec = request->codec;
-    if (!holt__codec_is_known(node, codec)) codec = holt__codec_of(node, holt_buf_text(request->subject));
+    if (!holt__codec_is_known(node->codecs, codec))
+      codec = holt__codec_of(node->codecs, holt_buf_text(request->subject));
     if (lua_istable(L, 3)) holt_lua_pass_error(L, 3);
-    int rc = holt__values_encode(L, node, codec, 2, "what the handler returned", 1, &payload, &err);
+    int rc = holt__values_encode(L, node->codecs, codec, 2, "what the handler returned", 1, &payload, &err);
     if (rc > 0) {
       lua_settop(L, 3);
       return lua_error(L);
@@ -119,7 +136,7 @@ static int run_push(lua_State *L, void *arg) {
   lua_pushcfunction(L, l_handle);
   lua_pushlightuserdata(L, serving);
   lua_rawgeti(L, LUA_REGISTRYINDEX, serving->serve->ref);
-  return 2 + holt__values_push(L, serving->serve->node, request->codec, request->payload, &from);
+  return 2 + holt__values_push(L, serving->serve->node->codecs, request->codec, request->payload, &from);
 }
 
 static void run_parked(void *arg, struct holt_task *task) {
@@ -155,7 +172,7 @@ static void reason_body(lua_State *L, void *arg) {
 static void call_next(struct lua_serve *serve) {
   struct holt_list *next = holt_list_shift(&serve->waiting);
   if (next == NULL) return;
-  holt_list_push(&serve->node->requests, next);
+  holt_list_push(&serve->node->services->requests, next);
   holt_source_ready(serve->node->script, &serve->node->source);
 }
 
@@ -222,16 +239,16 @@ static void start(struct serving *serving) {
 
 bool holt__requests_run(struct lua_node *node) {
   for (int i = 0; i < BATCH; i++) {
-    struct holt_list *at = holt_list_shift(&node->requests);
+    struct holt_list *at = holt_list_shift(&node->services->requests);
     if (at == NULL) return false;
     start(HOLT_CONTAINER(at, struct serving, node_list));
   }
-  return !holt_list_is_empty(&node->requests);
+  return !holt_list_is_empty(&node->services->requests);
 }
 
 void holt__requests_count(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->work, at, next) {
-    struct lua_work *work = HOLT_CONTAINER(at, struct lua_work, of_node);
+  HOLT_LIST_EACH(holt_dispatcher_work(node->dispatcher), at, next) {
+    struct holt_handling *work = HOLT_CONTAINER(at, struct holt_handling, node);
     if (!work->is_request) continue;
     const struct serving *serving = HOLT_CONTAINER(work, struct serving, work);
     bool is_queued = !holt_list_is_empty(&serving->node_list);
@@ -239,7 +256,6 @@ void holt__requests_count(struct lua_node *node) {
   }
 }
 
-/* A request is on the way in: for holt.event(). False when `task` handles none. */
 bool holt__request_event(lua_State *L, const struct holt_task *task) {
   if (holt_task_job(task) != &serve_job) return false;
   const struct serving *serving = holt_task_arg(task);
@@ -263,7 +279,7 @@ bool holt__request_event(lua_State *L, const struct holt_task *task) {
 
 /* cap_timeout(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of
  * a request at most so long that its caller still hears why it failed. */
-int holt__l_cap_timeout(lua_State *L) {
+static int l_cap_timeout(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
   lua_settop(L, 1);
   if (task == NULL || holt_task_job(task) != &serve_job) return 1;
@@ -284,17 +300,17 @@ static void on_request(void *arg, struct holt_request *request) {
   struct serving *serving = holt_alloc(sizeof *serving);
   serving->serve = serve;
   serving->request = request;
-  serving->work = (struct lua_work){.subject = serve->subject, .is_request = true};
-  holt_list_init(&serving->work.of_node);
-  holt_list_push(&serve->node->work, &serving->work.of_node);
+  serving->work = (struct holt_handling){.subject = serve->subject, .is_request = true};
+  holt_list_init(&serving->work.node);
+  holt_list_push(holt_dispatcher_work(serve->node->dispatcher), &serving->work.node);
   serve->refs++;
-  holt_list_push(&serve->node->requests, &serving->node_list);
+  holt_list_push(&serve->node->services->requests, &serving->node_list);
   holt_source_ready(serve->node->script, &serve->node->source);
 }
 
 static void serve_close(struct lua_serve *serve) {
   holt_calls_unserve(holt_node_calls(serve->node->node), serve->serve);
-  if (serve->is_offered) holt_limit_give(&serve->node->services);
+  if (serve->is_offered) holt_limit_give(&serve->node->services->limit);
   serve->serve = NULL;
   holt_list_remove(&serve->node_list);
   serve_release(serve);
@@ -304,7 +320,7 @@ static lua_Integer serves_made;
 
 /* serve(node, subject, handler, concurrency | nil, is_ours, run, counters) -> number | nil, err. With
  * `is_ours` holt's own modules serve it, which the limit does not keep from working. */
-int holt__l_serve(lua_State *L) {
+static int l_serve(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
   const char *subject = luaL_checklstring(L, 2, &len);
@@ -314,13 +330,13 @@ int holt__l_serve(lua_State *L) {
   struct holt_err err;
   if (holt_subject_check(subject, len, false, &err) != 0) return luaL_argerror(L, 2, err.message);
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
-  if (node->services.used >= node->services.max && !lua_toboolean(L, 5)) {
-    node->services.reached++;
+  if (node->services->limit.used >= node->services->limit.max && !lua_toboolean(L, 5)) {
+    node->services->limit.reached++;
     holt_err_set(&err, HOLT_ELIMIT,
                  "this node serves %llu subjects, which is the limit%s; serve one subject, and name the "
                  "operation in the request",
-                 (unsigned long long)node->services.used,
-                 node->services.max < HOLT_WIRE_SUBJECTS_MAX ? " (option max_services)" : "");
+                 (unsigned long long)node->services->limit.used,
+                 node->services->limit.max < HOLT_WIRE_SUBJECTS_MAX ? " (option max_services)" : "");
     return holt_lua_fail(L, &err);
   }
   lua_pushvalue(L, 3);
@@ -337,7 +353,7 @@ int holt__l_serve(lua_State *L) {
   }
   if (lua_toboolean(L, 5)) holt_serve_exempt(serve->serve);
   serve->is_offered = holt_direct_boot(holt_buf(subject, len)) == 0;
-  if (serve->is_offered) node->services.used++;
+  if (serve->is_offered) node->services->limit.used++;
   serve->node = holt__node_retain(node);
   serve->refs = 1;
   serve->ref = ref;
@@ -348,17 +364,17 @@ int holt__l_serve(lua_State *L) {
   serve->has_told = lua_toboolean(L, 5); /* holt's own handlers know what they do */
   memcpy(serve->subject, subject, len);
   holt_list_init(&serve->waiting);
-  holt_list_push(&node->serves, &serve->node_list);
+  holt_list_push(&node->services->serves, &serve->node_list);
   lua_pushinteger(L, serve->number);
   return 1;
 }
 
 /* unserve(node, number) -> whether it was served until now */
-int holt__l_unserve(lua_State *L) {
+static int l_unserve(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer number = luaL_checkinteger(L, 2);
   bool found = false;
-  HOLT_LIST_EACH(&node->serves, at, next) {
+  HOLT_LIST_EACH(&node->services->serves, at, next) {
     struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
     if (serve->number != number) continue;
     serve_close(serve);
@@ -369,68 +385,15 @@ int holt__l_unserve(lua_State *L) {
   return 1;
 }
 
-static void count_subject(void *arg, const char *subject) {
-  *(size_t *)arg += strlen(subject) + 1;
-}
-
-struct gathered {
-  char *at, *end;
-};
-
-static void gather_subject(void *arg, const char *subject) {
-  struct gathered *gathered = arg;
-  size_t size = strlen(subject) + 1;
-  if ((size_t)(gathered->end - gathered->at) < size) return;
-  memcpy(gathered->at, subject, size);
-  gathered->at += size;
-}
-
-static void each_subject(const struct lua_node *node, bool only_served,
-                         void (*cb)(void *arg, const char *subject), void *arg) {
-  HOLT_LIST_EACH(&node->subs, at, next) {
-    if (!only_served) cb(arg, HOLT_CONTAINER(at, struct lua_sub, node_list)->pattern);
-  }
-  HOLT_LIST_EACH(&node->serves, at, next) {
-    const struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
-    if (serve->is_offered) cb(arg, serve->subject);
-  }
-  for (int i = 0; i < HOLT_KNOWN_SUBJECTS && !only_served; i++) {
-    char text[sizeof node->known[i].text + 1];
-    snprintf(text, sizeof text, "%.*s", (int)node->known[i].len, node->known[i].text);
-    if (text[0] != '\0') cb(arg, text);
-  }
-  if (node->node != NULL) holt_graph_services(holt_node_overlay(node->node)->graph, cb, arg);
-}
-
-/* subjects(node, only_served) -> { pattern or subject … }, some more than once: what this node listens to and
- * serves, what it emitted lately, what others serve. It looks twice, so that no memory is held while Lua may
- * raise. */
-int holt__l_subjects(lua_State *L) {
-  const struct lua_node *node = holt__check_node(L, 1);
-  bool only_served = lua_toboolean(L, 2);
-  size_t room = 1;
-  each_subject(node, only_served, count_subject, &room);
-  char *texts = lua_newuserdatauv(L, room, 0);
-  struct gathered gathered = {.at = texts, .end = texts + room};
-  each_subject(node, only_served, gather_subject, &gathered);
-  lua_newtable(L);
-  lua_Integer count = 0;
-  for (const char *at = texts; at < gathered.at; at += strlen(at) + 1) {
-    lua_pushstring(L, at);
-    lua_rawseti(L, -2, ++count);
-  }
-  return 1;
-}
-
 /* reserve(node, number, handler, concurrency | nil, run, counters) -> new number | false. The subject is
  * served without a gap: requests that have not begun go to the new handler. */
-int holt__l_reserve(lua_State *L) {
+static int l_reserve(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer number = luaL_checkinteger(L, 2), concurrency = luaL_optinteger(L, 4, 0);
   lua_Integer run = luaL_optinteger(L, 5, 0);
   struct holt_record *record = holt__opt_record(L, 6);
   luaL_checktype(L, 3, LUA_TFUNCTION);
-  HOLT_LIST_EACH(&node->serves, at, next) {
+  HOLT_LIST_EACH(&node->services->serves, at, next) {
     struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
     if (serve->number != number) continue;
     lua_pushvalue(L, 3);
@@ -455,11 +418,27 @@ static void fail_all(struct holt_list *servings) {
   }
 }
 
-void holt__serves_close(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->serves, at, next) {
+void holt__services_close(struct lua_node *node) {
+  HOLT_LIST_EACH(&node->services->serves, at, next) {
     struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
     fail_all(&serve->waiting);
     serve_close(serve);
   }
-  fail_all(&node->requests);
+  fail_all(&node->services->requests);
+}
+
+void holt__services_each(const struct lua_node *node, void (*cb)(void *arg, const char *subject), void *arg) {
+  HOLT_LIST_EACH(&node->services->serves, at, next) {
+    const struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
+    if (serve->is_offered) cb(arg, serve->subject);
+  }
+}
+
+void holt__binding_services(lua_State *L) {
+  static const luaL_Reg functions[] = {{"node_serve", l_serve},
+                                       {"node_unserve", l_unserve},
+                                       {"node_reserve", l_reserve},
+                                       {"cap_timeout", l_cap_timeout},
+                                       {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

@@ -3,22 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "binding/cluster/cluster.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/cluster/quota.h"
 #include "binding/script/determinism.h"
 #include "clients/clients.h"
 #include "collections/catalog.h"
-
-struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err) {
-  if (node->node == NULL || holt_node_is_closing(node->node)) {
-    holt_err_set(err, HOLT_ECLOSED, "the node is closed");
-    return NULL;
-  }
-  struct holt_cluster *cluster = holt_node_cluster(node->node);
-  if (cluster == NULL)
-    holt_err_set(err, HOLT_EINVAL, "this node is in no cluster; give holt.node { cluster = … }");
-  return cluster;
-}
 
 /* --- Settings ------------------------------------------------------------------------------------------ */
 
@@ -336,26 +326,13 @@ static int l_unblockable(lua_State *L) {
   return status == LUA_OK ? lua_gettop(L) : lua_error(L);
 }
 
-/* cluster_wants_commits(node, boolean) */
-static int l_wants_commits(lua_State *L) {
-  holt__check_node(L, 1)->wants_commits = lua_toboolean(L, 2);
-  return 0;
-}
-
 void holt__binding_cluster(lua_State *L) {
-  static const luaL_Reg functions[] = {{"cluster_status", l_status},
-                                       {"cluster_time", l_time},
-                                       {"cluster_is_leader", l_is_leader},
-                                       {"cluster_is_unfit", l_is_unfit},
-                                       {"cluster_has_state", l_has_state},
-                                       {"cluster_member", l_member},
-                                       {"cluster_self", l_self},
-                                       {"cluster_objects", l_objects},
-                                       {"cluster_rejoin", l_rejoin},
-                                       {"cluster_lift_hold", l_lift_hold},
-                                       {"unblockable", l_unblockable},
-                                       {"cluster_wants_commits", l_wants_commits},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"cluster_status", l_status},       {"cluster_time", l_time},
+                                       {"cluster_is_leader", l_is_leader}, {"cluster_is_unfit", l_is_unfit},
+                                       {"cluster_has_state", l_has_state}, {"cluster_member", l_member},
+                                       {"cluster_self", l_self},           {"cluster_objects", l_objects},
+                                       {"cluster_rejoin", l_rejoin},       {"cluster_lift_hold", l_lift_hold},
+                                       {"unblockable", l_unblockable},     {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
   holt__binding_hand_over(L);
   holt__binding_quota(L);

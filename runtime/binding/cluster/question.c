@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/base/node.h"
+#include "binding/cluster/cluster.h"
 #include "link/rights.h"
 #include "server/server.h"
 
@@ -18,12 +18,21 @@ struct asked {
   char bytes[];
 };
 
+struct node_questions {
+  struct holt_list waiting; /* struct asked */
+};
+
+void holt__questions_init(struct lua_node *node) {
+  node->questions = holt_alloc(sizeof *node->questions);
+  holt_list_init(&node->questions->waiting);
+}
+
 static void queue(struct lua_node *node, const char *kind, uint64_t connection, uint64_t tag,
                   struct holt_buf bytes) {
   struct asked *asked = holt_alloc(sizeof *asked + bytes.len);
   *asked = (struct asked){.kind = kind, .connection = connection, .tag = tag, .len = bytes.len};
   if (bytes.len > 0) memcpy(asked->bytes, bytes.data, bytes.len);
-  holt_list_push(&node->questions, &asked->node);
+  holt_list_push(&node->questions->waiting, &asked->node);
   holt_source_ready(node->script, &node->source);
 }
 
@@ -39,13 +48,11 @@ static void on_gone(void *arg, uint64_t connection) {
   queue(arg, "gone", connection, 0, holt_buf(NULL, 0));
 }
 
-void holt__questions_attach(struct lua_node *node) {
+void holt__questions_attach(struct lua_node *node, uint64_t objects_max) {
   static const struct holt_server_ops ops = {
       .on_question = on_question, .on_withdrawn = on_withdrawn, .on_gone = on_gone};
   struct holt_server *server = holt_node_server(node->node);
-  struct holt_client *client = holt_node_client(node->node);
-  if (server != NULL) holt_server_attach(server, &ops, node, node->objects_max);
-  if (client != NULL) holt_client_attach(client, holt__on_missed, node);
+  if (server != NULL) holt_server_attach(server, &ops, node, objects_max);
 }
 
 struct telling {
@@ -68,20 +75,20 @@ static void tell(lua_State *L, void *arg) {
 }
 
 bool holt__questions_run(struct lua_node *node) {
-  for (int i = 0; i < BATCH && !holt_list_is_empty(&node->questions); i++) {
-    struct asked *asked = HOLT_CONTAINER(holt_list_shift(&node->questions), struct asked, node);
+  for (int i = 0; i < BATCH && !holt_list_is_empty(&node->questions->waiting); i++) {
+    struct asked *asked = HOLT_CONTAINER(holt_list_shift(&node->questions->waiting), struct asked, node);
     struct telling telling = {.node = node, .asked = asked};
     struct holt_err err = {0};
     if (node->self_ref != LUA_NOREF && holt_lua_call(node->script, tell, &telling, &err) != 0)
       holt_log(HOLT_LOG_ERROR, "the question of a client failed: %s", err.message);
     free(asked);
   }
-  return !holt_list_is_empty(&node->questions);
+  return !holt_list_is_empty(&node->questions->waiting);
 }
 
 void holt__questions_drop(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->questions, at, next) free(HOLT_CONTAINER(at, struct asked, node));
-  holt_list_init(&node->questions);
+  HOLT_LIST_EACH(&node->questions->waiting, at, next) free(HOLT_CONTAINER(at, struct asked, node));
+  holt_list_init(&node->questions->waiting);
 }
 
 /* --- For Lua ------------------------------------------------------------------------------------------- */

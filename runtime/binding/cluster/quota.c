@@ -17,7 +17,7 @@ static bool may_use_reserve(lua_State *L) {
 }
 
 bool holt__quota_admit(lua_State *L, struct lua_node *node, struct holt_cluster *cluster) {
-  return holt_cluster_admit(cluster, &node->command, may_use_reserve(L));
+  return holt_cluster_admit(cluster, &node->scratch.command, may_use_reserve(L));
 }
 
 void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster) {

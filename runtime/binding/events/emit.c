@@ -9,8 +9,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
-#include "binding/base/node.h"
-#include "binding/events/emit.h"
+#include "binding/events/events.h"
 
 /* holt_events_emit, or holt_events_emit_to_all */
 typedef int (*send_cb)(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
@@ -28,6 +27,17 @@ struct emit {
   size_t subject_len, payload_len;
   char bytes[]; /* subject, then payload */
 };
+
+struct node_emits {
+  struct holt_list waiting; /* struct emit: for room */
+  unsigned burst_events;    /* emitted since the loop last had its turn */
+  size_t burst_bytes;
+};
+
+void holt__emits_init(struct lua_node *node) {
+  node->emits = holt_alloc(sizeof *node->emits);
+  holt_list_init(&node->emits->waiting);
+}
 
 static void emit_free(struct emit *emit) {
   holt_list_remove(&emit->node_list);
@@ -81,7 +91,7 @@ static void on_turn(void *arg) {
 }
 
 void holt__emits_close(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->emits, at, next) {
+  HOLT_LIST_EACH(&node->emits->waiting, at, next) {
     struct emit *emit = HOLT_CONTAINER(at, struct emit, node_list);
     if (node->node != NULL) holt_events_wait_cancel(holt_node_events(node->node), &emit->waiter);
     holt_list_remove(&emit->node_list);
@@ -102,7 +112,7 @@ static int emit_wait(lua_State *L, struct lua_node *node, struct holt_buf subjec
   emit->codec = codec;
   emit->send = send;
   emit->node = holt__node_retain(node);
-  holt_list_push(&node->emits, &emit->node_list);
+  holt_list_push(&node->emits->waiting, &emit->node_list);
   holt_wait_init(&emit->wait, L, emit_finish, emit_cancel);
   holt_events_wait(holt_node_events(node->node), &emit->waiter, on_turn, emit);
   return holt_wait_park(L, &emit->wait);
@@ -149,11 +159,11 @@ static int take_breath(lua_State *L, int status, const struct holt_err *err) {
 
 /* Count an emit, however it ended: one that only fails must not keep the loop from its turn either. */
 static int end_emit(lua_State *L, struct lua_node *node, int status, size_t len, const struct holt_err *err) {
-  node->burst_bytes += len;
-  if (++node->burst_events < BURST_EVENTS && node->burst_bytes < BURST_BYTES)
+  node->emits->burst_bytes += len;
+  if (++node->emits->burst_events < BURST_EVENTS && node->emits->burst_bytes < BURST_BYTES)
     return push_result(L, status, err);
-  node->burst_events = 0;
-  node->burst_bytes = 0;
+  node->emits->burst_events = 0;
+  node->emits->burst_bytes = 0;
   return take_breath(L, status, err);
 }
 
@@ -171,7 +181,7 @@ static void report_send(lua_State *L, const char *call) {
 }
 
 /* on_unblockable_send(f): f(call) runs for each send while waits are forbidden */
-int holt__l_on_unblockable_send(lua_State *L) {
+static int l_on_unblockable_send(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   lua_settop(L, 1);
   lua_setfield(L, LUA_REGISTRYINDEX, ON_SEND);
@@ -179,7 +189,7 @@ int holt__l_on_unblockable_send(lua_State *L) {
 }
 
 /* note_send(call): for functions of Lua that send without waiting */
-int holt__l_note_send(lua_State *L) {
+static int l_note_send(lua_State *L) {
   if (holt_wait_is_forbidden(holt_script_of(L))) report_send(L, luaL_checkstring(L, 1));
   return 0;
 }
@@ -194,7 +204,7 @@ static inline int emit_with(lua_State *L, send_cb send) {
     return luaL_error(L, "node:emit: the subject must be a string, got %s", luaL_typename(L, 2));
   struct holt_err err;
   uint8_t codec;
-  if (holt__subject_codec(node, subject, &codec, &err) != 0)
+  if (holt__subject_codec(node->codecs, subject, &codec, &err) != 0)
     return luaL_error(L, "node:emit: %s", err.message);
   if (holt_wait_is_forbidden(node->script)) report_send(L, "node:emit");
   if (holt_wait_is_canceled(L)) holt_wait_check(L); /* else a task that only emits could never be canceled */
@@ -202,7 +212,7 @@ static inline int emit_with(lua_State *L, send_cb send) {
     holt_err_set(&err, HOLT_ECLOSED, "the node is closed; nothing was sent");
     return end_emit(L, node, HOLT_ECLOSED, 0, &err);
   }
-  int rc = holt__values_encode(L, node, codec, 3, "node:emit", 1, &payload, &err);
+  int rc = holt__values_encode(L, node->codecs, codec, 3, "node:emit", 1, &payload, &err);
   if (rc == 0 && node->node == NULL) /* closed by a codec written in Lua */
     rc = holt_err_set(&err, HOLT_ECLOSED, "the node was closed before the event could be sent");
   if (rc == 0)
@@ -212,12 +222,12 @@ static inline int emit_with(lua_State *L, send_cb send) {
 }
 
 /* emit(node, subject, ...) -> true | nil, err. Scripts call it as node:emit. */
-int holt__l_emit(lua_State *L) {
+static int l_emit(lua_State *L) {
   return emit_with(L, holt_events_emit);
 }
 
 /* import(node, subject, ...): the same, and the handlers of this node hear it too */
-int holt__l_import(lua_State *L) {
+static int l_import(lua_State *L) {
   return emit_with(L, holt_events_emit_to_all);
 }
 
@@ -234,16 +244,27 @@ static int send_retained(struct holt_events *events, const char *subject, size_t
 }
 
 /* import_value(node, subject, value, is_retained): the same for a codec that takes one value */
-int holt__l_import_value(lua_State *L) {
+static int l_import_value(lua_State *L) {
   bool is_retained = lua_toboolean(L, 4);
   lua_settop(L, 3);
   return emit_with(L, is_retained ? send_retained : send_imported);
 }
 
 /* backlog(node) -> bytes of imported events whose handlers have not begun */
-int holt__l_backlog(lua_State *L) {
+static int l_backlog(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);
   lua_pushinteger(L, node->node == NULL ? 0
                                         : (lua_Integer)holt_events_own_backlog(holt_node_events(node->node)));
   return 1;
+}
+
+void holt__binding_emits(lua_State *L) {
+  static const luaL_Reg functions[] = {{"node_emit", l_emit},
+                                       {"on_unblockable_send", l_on_unblockable_send},
+                                       {"note_send", l_note_send},
+                                       {"node_import", l_import},
+                                       {"node_import_value", l_import_value},
+                                       {"node_backlog", l_backlog},
+                                       {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "binding/base/node.h"
+#include "binding/events/events.h"
 
 struct flush {
   struct holt_wait wait;
@@ -50,7 +50,7 @@ static void on_timeout(void *arg) {
 }
 
 /* flush(node, timeout, asks_to_keep?) -> true | nil, err */
-int holt__l_flush(lua_State *L) {
+static int l_flush(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
@@ -68,4 +68,9 @@ int holt__l_flush(lua_State *L) {
   holt_timer_start(&flush->timer, timeout_ms);
   holt_wait_init(&flush->wait, L, flush_finish, flush_cancel);
   return holt_wait_park(L, &flush->wait);
+}
+
+void holt__binding_flush(lua_State *L) {
+  static const luaL_Reg functions[] = {{"node_flush", l_flush}, {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

@@ -6,12 +6,11 @@
  *   noted for the sender. A returned error that may reach no sender is logged.
  *
  * Upvalues 1 and 2 of each function are the metatables of inboxes and of subscribers. */
-#include "binding/events/inbox.h"
-
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "binding/binding.h"
+#include "binding/events/events.h"
 #include "dispatch/inbox.h"
 #include "script/codec.h"
 #include "script/record.h"
@@ -334,7 +333,7 @@ static int l_on_failure(lua_State *L) {
   return 0;
 }
 
-void holt_binding_inboxes(lua_State *L) {
+void holt__binding_inboxes(lua_State *L) {
   static const luaL_Reg functions[] = {{"inbox_new", l_inbox_new},
                                        {"inbox_take", l_take},
                                        {"inbox_notify", l_notify},

@@ -1,10 +1,8 @@
 /* start.c - the time in which events wait for the handlers of a script that starts: see events/start.c. */
-#include "binding/events/start.h"
-
-#include "binding/base/node.h"
+#include "binding/events/events.h"
 
 /* begin_start(node, timeout, max_bytes, has_top_level) */
-int holt__l_begin_start(lua_State *L) {
+static int l_begin_start(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   lua_Integer bytes_max = luaL_checkinteger(L, 3);
@@ -16,17 +14,14 @@ int holt__l_begin_start(lua_State *L) {
 }
 
 /* end_start(node) */
-int holt__l_end_start(lua_State *L) {
+static int l_end_start(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   if (node->node != NULL) holt_events_end_start(holt_node_events(node->node));
   return 0;
 }
 
-/* repeat_gap(node, origin, count): for a gap that came before its listener */
-int holt__l_repeat_gap(lua_State *L) {
-  struct lua_node *node = holt__check_node(L, 1);
-  const char *origin = luaL_checkstring(L, 2);
-  lua_Integer count = luaL_checkinteger(L, 3);
-  if (node->node != NULL) holt__notice_gap(node, true, origin, (uint64_t)count);
-  return 0;
+void holt__binding_start(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"node_begin_start", l_begin_start}, {"node_end_start", l_end_start}, {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

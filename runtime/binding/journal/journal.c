@@ -14,6 +14,15 @@
 #include "binding/journal/journal_impl.h"
 #include "env/watchdog.h"
 
+struct node_journals {
+  struct holt_list open; /* struct lua_journal */
+};
+
+void holt__journals_init(struct lua_node *node) {
+  node->journals = holt_alloc(sizeof *node->journals);
+  holt_list_init(&node->journals->open);
+}
+
 /* --- The box ------------------------------------------------------------------------------------------- */
 
 /* Whoever waits has the box on its stack, so only at the end of the state there may be some left: they are
@@ -166,7 +175,7 @@ static int l_journal_open(lua_State *L) {
   holt_list_init(&journal->rooms);
   holt_list_init(&journal->ends);
   holt_list_init(&journal->compacts);
-  holt_list_push(&node->journals, &journal->node_list);
+  holt_list_push(&node->journals->open, &journal->node_list);
   *box = journal;
   return 1;
 }
@@ -184,7 +193,7 @@ static int l_journal_names(lua_State *L) {
     holt_err_set(&err, HOLT_ECLOSED, "the node is closed");
     return holt_lua_fail(L, &err);
   }
-  struct holt_writer *names = &node->parts[0]; /* the node's scratch */
+  struct holt_writer *names = &node->scratch.parts[0]; /* the node's scratch */
   names->len = 0;
   if (holt_journals_each(holt_node_journals(node->node), on_name, names, &err) != 0)
     return holt_lua_fail(L, &err);
@@ -219,14 +228,14 @@ static int l_journal_close(lua_State *L) {
 /* --- For the node -------------------------------------------------------------------------------------- */
 
 void holt__journals_told(struct lua_node *node, const struct holt_journal *about) {
-  HOLT_LIST_EACH(&node->journals, at, next) {
+  HOLT_LIST_EACH(&node->journals->open, at, next) {
     struct lua_journal *journal = HOLT_CONTAINER(at, struct lua_journal, node_list);
     if (journal->journal == about) holt__pending_wake(&journal->waits);
   }
 }
 
 void holt__journals_shut(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->journals, at, next) {
+  HOLT_LIST_EACH(&node->journals->open, at, next) {
     struct lua_journal *journal = HOLT_CONTAINER(at, struct lua_journal, node_list);
     holt__journal_emits_shut(journal);
     let_go(journal);

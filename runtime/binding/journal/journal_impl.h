@@ -5,13 +5,13 @@
 #ifndef HOLT_BINDING_JOURNAL_IMPL_H
 #define HOLT_BINDING_JOURNAL_IMPL_H
 
-#include "binding/base/node.h"
+#include "binding/journal/journals.h"
 #include "journal/journal.h"
 
 #define HOLT__JOURNAL_TYPE "holt.journal"
 
 struct lua_journal {
-  struct holt_list node_list;   /* in lua_node's list while it is open */
+  struct holt_list node_list;   /* in the node's list while it is open */
   struct lua_node *node;        /* counted */
   struct holt_journal *journal; /* NULL once closed */
   unsigned refs;
@@ -29,8 +29,6 @@ struct lua_journal {
 /* journal_hash.c. Text of 64 hexadecimal digits for 32 bytes, and back (false: it is none). */
 #define HOLT__HEX (64 + 1)
 void holt__write_hex(char out[HOLT__HEX], const uint8_t bytes[32]);
-/* Pushes a list of the two hashes that prove a fork. */
-void holt__push_proof(lua_State *L, const uint8_t proof[2][32]);
 bool holt__read_hex(uint8_t *out, const char *text, size_t len);
 
 /* journal_box.c */

@@ -33,7 +33,8 @@ static int l_journal_note(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
   const char *key = luaL_checkstring(L, 2);
-  struct holt_writer *out = &journal->node->parts[0]; /* the node's scratch: nothing is lost if Lua raises */
+  struct holt_writer *out =
+      &journal->node->scratch.parts[0]; /* the node's scratch: nothing is lost if Lua raises */
   out->len = 0;
   if (holt_journal_note(journal->journal, key, out) != 0) return 0;
   lua_pushlstring(L, out->len > 0 ? (const char *)out->data : "", out->len);

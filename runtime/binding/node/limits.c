@@ -3,15 +3,16 @@
  *
  * A limit ends a loop that runs away in a message, before memory is out. What each costs is measured in
  * docs/run/performance.md. */
-#include <stdio.h>
+#include <string.h>
 
-#include "base/log.h"
-#include "binding/base/node.h"
+#include "binding/base/types.h"
+#include "binding/calls/calls.h"
+#include "binding/node/node_impl.h"
+#include "binding/objects/objects.h"
 
 #define SUBSCRIPTIONS_MAX 100000
 #define SERVICES_MAX      HOLT_WIRE_SUBJECTS_MAX /* as many as a node can tell the others */
 #define OBJECTS_MAX       1000000
-#define TELL_MS           60000 /* between two log lines about events that wait */
 
 /* --- Options ------------------------------------------------------------------------------------------- */
 
@@ -26,10 +27,11 @@ void holt__limits_read(lua_State *L, struct lua_node *node) {
   struct holt_calls_limits *limits = holt_calls_limits(holt_node_calls(node->node));
   limits->calls.max = option(L, "max_calls", limits->calls.max);
   limits->requests.max = option(L, "max_requests", limits->requests.max);
-  node->subscriptions.max = option(L, "max_subscriptions", SUBSCRIPTIONS_MAX);
-  node->services.max = option(L, "max_services", SERVICES_MAX);
-  node->handlers.max = option(L, "max_tasks", HOLT_TASKS_MAX);
-  node->objects_max = option(L, "max_objects", OBJECTS_MAX);
+  struct holt_dispatch_limits *events = holt_dispatcher_limits(node->dispatcher);
+  events->subscriptions.max = option(L, "max_subscriptions", SUBSCRIPTIONS_MAX);
+  holt__services_limit(node)->max = option(L, "max_services", SERVICES_MAX);
+  events->handlers.max = option(L, "max_tasks", HOLT_TASKS_MAX);
+  holt__objects_limit(node)->max = option(L, "max_objects", OBJECTS_MAX);
 }
 
 /* limit_tasks(most | nil): of the whole script; nil: the default */
@@ -40,22 +42,10 @@ static int l_limit_tasks(lua_State *L) {
 
 /* --- Subscriptions ------------------------------------------------------------------------------------- */
 
-bool holt__subscription_room(struct lua_node *node, struct holt_err *err) {
-  struct holt_limit *limit = &node->subscriptions;
-  if (limit->used >= limit->max) holt_script_run_chore(node->script); /* closes the watches of ended loops */
-  if (limit->used < limit->max) return true;
-  limit->reached++;
-  holt_err_set(err, HOLT_ELIMIT,
-               "this node has %llu subscriptions, which is the limit; end unneeded subscriptions (off, "
-               "close), or raise the option max_subscriptions",
-               (unsigned long long)limit->used);
-  return false;
-}
-
 /* subscription_room(node) -> true | nil, err */
 static int l_subscription_room(lua_State *L) {
   struct holt_err err;
-  if (!holt__subscription_room(holt__node_of(L, 1), &err)) return holt_lua_fail(L, &err);
+  if (holt_dispatcher_check_room(holt__node_of(L, 1)->dispatcher, &err) != 0) return holt_lua_fail(L, &err);
   lua_pushboolean(L, 1);
   return 1;
 }
@@ -64,47 +54,19 @@ static int l_subscription_room(lua_State *L) {
  * finaliser too, when the node may be gone. */
 static int l_subscriptions_add(lua_State *L) {
   struct lua_node *node = holt__find_node(L, 1);
-  if (node != NULL) node->subscriptions.used += (uint64_t)luaL_checkinteger(L, 2);
+  if (node == NULL) return 0;
+  holt_dispatcher_limits(node->dispatcher)->subscriptions.used += (uint64_t)luaL_checkinteger(L, 2);
   return 0;
-}
-
-/* --- Handlers ------------------------------------------------------------------------------------------ */
-
-bool holt__handler_has_room(struct lua_node *node) {
-  if (node->handlers.used < node->handlers.max) return true;
-  if (node->is_crowded) return false;
-  node->is_crowded = true;
-  node->handlers.reached++;
-  uint64_t now = holt_env_now_ms(holt_script_env(node->script));
-  if (node->crowded_told_ms != 0 && now < node->crowded_told_ms + TELL_MS) return false;
-  node->crowded_told_ms = now;
-  holt_log(HOLT_LOG_WARN,
-           "%s: events wait: %llu of their handlers have not ended, which is the limit; see what they wait "
-           "for, or raise the option max_tasks",
-           holt_node_name(node->node), (unsigned long long)node->handlers.used);
-  return false;
-}
-
-void holt__handler_ended(struct lua_node *node) {
-  holt_limit_give(&node->handlers);
-  if (!node->is_crowded || node->node == NULL) return;
-  node->is_crowded = false;
-  holt_source_ready(node->script, &node->source);
 }
 
 /* --- Figures ------------------------------------------------------------------------------------------- */
 
-static void set(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
 /* `option`: NULL where it is max_ and the name. */
 static void add(lua_State *L, const char *name, const struct holt_limit *limit, const char *option_name) {
   lua_createtable(L, 0, 4);
-  set(L, "used", limit->used);
-  set(L, "max", limit->max);
-  set(L, "reached", limit->reached);
+  holt__set_integer(L, "used", limit->used);
+  holt__set_integer(L, "max", limit->max);
+  holt__set_integer(L, "reached", limit->reached);
   if (option_name != NULL) {
     lua_pushstring(L, option_name);
     lua_setfield(L, -2, "option");
@@ -120,22 +82,44 @@ static int l_node_limits(lua_State *L) {
   add(L, "tasks", holt_script_tasks(node->script), NULL);
   if (node->node == NULL) return 1;
   const struct holt_calls_limits *limits = holt_calls_limits(holt_node_calls(node->node));
+  const struct holt_dispatch_limits *events = holt_dispatcher_limits(node->dispatcher);
   add(L, "calls", &limits->calls, NULL);
   add(L, "requests", &limits->requests, NULL);
-  add(L, "subscriptions", &node->subscriptions, NULL);
-  add(L, "services", &node->services, NULL);
-  add(L, "handlers", &node->handlers, "max_tasks");
+  add(L, "subscriptions", &events->subscriptions, NULL);
+  add(L, "services", holt__services_limit(node), NULL);
+  add(L, "handlers", &events->handlers, "max_tasks");
   struct holt_cluster *cluster = holt__open_cluster(node, NULL);
   if (cluster == NULL) return 1;
-  struct holt_limit objects = {.used = holt_collections_count(holt_cluster_collections(cluster)),
-                               .max = node->objects_max,
-                               .reached = node->objects_reached};
+  struct holt_limit objects = *holt__objects_limit(node);
+  objects.used = holt_collections_count(holt_cluster_collections(cluster));
   add(L, "objects", &objects, NULL);
+  return 1;
+}
+
+/* node_link_limits(node) -> { connections = { used, max, reached, option }, … }; without `used` where nothing
+ * is held */
+static int l_link_limits(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  lua_createtable(L, 0, HOLT_LIMIT_COUNT);
+  for (int i = 0; i < HOLT_LIMIT_COUNT; i++) {
+    const char *option = holt_link_limit_option((enum holt_link_limit)i);
+    struct holt_limit limit;
+    bool has_used = holt_links_limit(holt_node_links(node->node), (enum holt_link_limit)i, &limit);
+    lua_createtable(L, 0, 4);
+    if (has_used) holt__set_integer(L, "used", limit.used);
+    holt__set_integer(L, "max", limit.max);
+    holt__set_integer(L, "reached", limit.reached);
+    lua_pushstring(L, option);
+    lua_setfield(L, -2, "option");
+    lua_setfield(L, -2, strncmp(option, "max_", 4) == 0 ? option + 4 : option);
+  }
   return 1;
 }
 
 void holt__binding_limits(lua_State *L) {
   static const luaL_Reg functions[] = {{"node_limits", l_node_limits},
+                                       {"node_link_limits", l_link_limits},
                                        {"limit_tasks", l_limit_tasks},
                                        {"subscription_room", l_subscription_room},
                                        {"subscriptions_add", l_subscriptions_add},

@@ -6,8 +6,9 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/base/node.h"
-#include "binding/journal/journal_impl.h"
+#include "binding/journal/journals.h"
+#include "binding/node/node_impl.h"
+#include "binding/objects/objects.h"
 
 struct notice {
   struct holt_list node;
@@ -24,10 +25,21 @@ struct notice {
   struct holt_err err;
 };
 
+struct node_notices {
+  struct holt_list waiting; /* struct notice */
+  bool wants_acks;          /* The script listens to `acknowledge`. */
+  bool wants_commits;       /* The script listens to `commit`. */
+};
+
+void holt__notices_init(struct lua_node *node) {
+  node->notices = holt_alloc(sizeof *node->notices);
+  holt_list_init(&node->notices->waiting);
+}
+
 static struct notice *push_notice(struct lua_node *node, const char *kind) {
   struct notice *notice = holt_alloc(sizeof *notice);
   notice->kind = kind;
-  holt_list_push(&node->notices, &notice->node);
+  holt_list_push(&node->notices->waiting, &notice->node);
   holt_source_ready(node->script, &node->source);
   return notice;
 }
@@ -42,7 +54,7 @@ static const char *const peer_kinds[] = {
 
 static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_notice *told) {
   struct lua_node *node = arg;
-  if (told->event == HOLT_PEER_ACKNOWLEDGE && !node->wants_acks) return;
+  if (told->event == HOLT_PEER_ACKNOWLEDGE && !node->notices->wants_acks) return;
   struct notice *notice = push_notice(node, peer_kinds[told->event]);
   notice->peer = holt_peer_number(peer);
   snprintf(notice->address, sizeof notice->address, "%s", holt_peer_address(peer));
@@ -61,9 +73,9 @@ static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_no
   notice->err = told->err;
 }
 
-void holt__notice_gap(struct lua_node *node, bool is_repeated, const char *origin, uint64_t count) {
-  if (!node->has_gap) node->before_gap = node->queue.count;
-  node->has_gap = true;
+/* A gap is told ahead of the events that come later. */
+static void push_gap(struct lua_node *node, bool is_repeated, const char *origin, uint64_t count) {
+  holt_dispatcher_begin_gap(node->dispatcher);
   struct notice *notice = push_notice(node, is_repeated ? "repeated_gap" : "gap");
   snprintf(notice->name, sizeof notice->name, "%s", origin);
   notice->number = count;
@@ -71,7 +83,7 @@ void holt__notice_gap(struct lua_node *node, bool is_repeated, const char *origi
 
 static void on_gap(void *node, const char *origin, uint64_t boot, uint64_t count) {
   (void)boot;
-  holt__notice_gap(node, false, origin, count);
+  push_gap(node, false, origin, count);
 }
 
 static void on_no_peer(void *arg, uint64_t count) {
@@ -109,7 +121,7 @@ static const char *const cluster_kinds[] = {
 
 static void on_cluster(void *arg, const struct holt_cluster_notice *told) {
   struct lua_node *node = arg;
-  if (told->event == HOLT_CLUSTER_COMMIT && !node->wants_commits) return;
+  if (told->event == HOLT_CLUSTER_COMMIT && !node->notices->wants_commits) return;
   struct notice *notice = push_notice(node, cluster_kinds[told->event]);
   if (told->text != NULL) snprintf(notice->name, sizeof notice->name, "%s", told->text);
   if (told->old != NULL) snprintf(notice->address, sizeof notice->address, "%s", told->old);
@@ -141,10 +153,7 @@ static void on_journal(void *arg, const struct holt_journal_notice *told) {
 
 static void on_closed(void *arg) {
   struct lua_node *node = arg;
-  const char *whom;
-  node->is_closed = true;
-  node->undelivered = holt_node_undelivered(node->node, &whom);
-  snprintf(node->undelivered_to, sizeof node->undelivered_to, "%s", whom);
+  holt__node_move(node, NODE_CLOSED);
   push_notice(node, "closed");
 }
 
@@ -210,8 +219,8 @@ static void tell(lua_State *L, void *arg) {
 void holt__notices_run(struct lua_node *node) {
   struct holt_list batch;
   holt_list_init(&batch);
-  holt_list_move(&batch, &node->notices);
-  node->has_gap = false;
+  holt_list_move(&batch, &node->notices->waiting);
+  holt_dispatcher_end_gap(node->dispatcher);
   HOLT_LIST_EACH(&batch, at, next) {
     struct notice *notice = HOLT_CONTAINER(at, struct notice, node);
     struct telling telling = {.node = node, .notice = notice};
@@ -223,6 +232,37 @@ void holt__notices_run(struct lua_node *node) {
 }
 
 void holt__notices_drop(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->notices, at, next) free(HOLT_CONTAINER(at, struct notice, node));
-  holt_list_init(&node->notices);
+  HOLT_LIST_EACH(&node->notices->waiting, at, next) free(HOLT_CONTAINER(at, struct notice, node));
+  holt_list_init(&node->notices->waiting);
+}
+
+/* --- For Lua -------------------------------------------------------------------------------------------- */
+
+/* node_wants_acks(node, boolean) */
+static int l_wants_acks(lua_State *L) {
+  holt__check_node(L, 1)->notices->wants_acks = lua_toboolean(L, 2);
+  return 0;
+}
+
+/* cluster_wants_commits(node, boolean) */
+static int l_wants_commits(lua_State *L) {
+  holt__check_node(L, 1)->notices->wants_commits = lua_toboolean(L, 2);
+  return 0;
+}
+
+/* repeat_gap(node, origin, count): for a gap that came before its listener */
+static int l_repeat_gap(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  const char *origin = luaL_checkstring(L, 2);
+  lua_Integer count = luaL_checkinteger(L, 3);
+  if (node->node != NULL) push_gap(node, true, origin, (uint64_t)count);
+  return 0;
+}
+
+void holt__binding_notices(lua_State *L) {
+  static const luaL_Reg functions[] = {{"node_repeat_gap", l_repeat_gap},
+                                       {"node_wants_acks", l_wants_acks},
+                                       {"cluster_wants_commits", l_wants_commits},
+                                       {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
 }

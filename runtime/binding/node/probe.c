@@ -1,18 +1,17 @@
 /* probe.c - what a node measures of itself once Lua asks for it: durations, the steps of events, the graph.
  *
  * A node without a probe reads no clock for an event, and has no memory for any of this. */
-#include <stdio.h>
-
 #include "base/mem.h"
-#include "binding/base/node.h"
 #include "binding/binding.h"
+#include "binding/events/events.h"
 #include "collections/catalog.h"
 #include "graph/graph.h"
 
 /* probe_start(node, is_tracing) */
 static int l_start(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
-  if (node->probe == NULL) node->probe = holt_alloc(sizeof *node->probe);
+  node->probe = holt_dispatcher_measure(node->dispatcher);
+  if (node->commits == NULL) node->commits = holt_alloc(sizeof *node->commits);
   if (!lua_toboolean(L, 2) || node->probe->trace != NULL || node->node == NULL) return 0;
   node->probe->trace = holt_realloc(NULL, sizeof(struct holt_trace)); /* pages are paid for as it fills */
   node->probe->trace->count = 0;
@@ -47,7 +46,7 @@ static int l_histograms(lua_State *L) {
   lua_createtable(L, 0, 4);
   set_histogram(L, "event", &node->probe->events);
   set_histogram(L, "handler", &node->probe->handlers);
-  set_histogram(L, "commit", &node->probe->commits);
+  set_histogram(L, "commit", node->commits);
   set_histogram(L, "sync", holt_env_syncs(holt_script_env(node->script)));
   lua_createtable(L, HOLT_HISTOGRAM_BOUNDS, 0);
   for (int i = 0; i < HOLT_HISTOGRAM_BOUNDS; i++) {
@@ -88,12 +87,6 @@ static int l_objects(lua_State *L) {
   }
   lua_pushinteger(L, count);
   return 2;
-}
-
-void holt__push_event_id(lua_State *L, uint64_t boot, uint64_t sequence) {
-  char id[40];
-  snprintf(id, sizeof id, "%016llx-%llu", (unsigned long long)boot, (unsigned long long)sequence);
-  lua_pushstring(L, id);
 }
 
 static void push_step(lua_State *L, const struct holt_step *step) {

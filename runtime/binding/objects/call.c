@@ -37,14 +37,14 @@ static void on_answer(void *arg, int code, struct holt_buf answer, uint64_t numb
   call->code = code;
   call->number = number;
   if (code == 0 && call->began_ns != 0)
-    holt_histogram_add(&call->node->probe->commits, holt__probe_ns(call->node) - call->began_ns);
+    holt_histogram_add(call->node->commits, holt__probe_ns(call->node) - call->began_ns);
   if (answer.len > 0) holt_write_bytes(&call->answer, answer.data, answer.len);
   holt_list_remove(&call->node_list);
   holt_wait_wake(&call->wait);
 }
 
 void holt__cluster_calls_shut(struct lua_node *node) {
-  HOLT_LIST_EACH(&node->cluster_calls, at, next) {
+  HOLT_LIST_EACH(&node->objects->calls, at, next) {
     struct cluster_call *call = HOLT_CONTAINER(at, struct cluster_call, node_list);
     if (call->is_open) holt_cluster_cancel(holt_node_cluster(node->node), &call->request);
     on_answer(call, HOLT_ECLOSED, holt_buf(NULL, 0), 0);
@@ -53,7 +53,7 @@ void holt__cluster_calls_shut(struct lua_node *node) {
 
 void holt__object_calls_shut(struct lua_object *object) {
   struct lua_node *node = object->node;
-  HOLT_LIST_EACH(&node->cluster_calls, at, next) {
+  HOLT_LIST_EACH(&node->objects->calls, at, next) {
     struct cluster_call *call = HOLT_CONTAINER(at, struct cluster_call, node_list);
     if (call->object != object) continue;
     if (call->shape == SHAPE_REVISED) continue; /* The API writes through handles that a script may close. */
@@ -190,10 +190,10 @@ static struct holt_buf take_answer(lua_State *L, struct cluster_call *call) {
     size_t len = call->answer.len;
     return holt_buf(lua_pushlstring(L, len > 0 ? (const char *)call->answer.data : "", len), len);
   }
-  struct holt_writer before = node->answer;
-  node->answer = call->answer;
+  struct holt_writer before = node->scratch.answer;
+  node->scratch.answer = call->answer;
   call->answer = before;
-  return holt_buf(node->answer.data, node->answer.len);
+  return holt_buf(node->scratch.answer.data, node->scratch.answer.len);
 }
 
 /* The bytes of a reserve's answer are on top: add that its jobs were given back. */
@@ -266,7 +266,7 @@ struct cluster_call *holt__call_new(struct lua_node *node, struct lua_object *ob
   call->request.arg = call;
   call->is_open = true;
   holt_list_init(&call->node_list);
-  holt_list_push(&node->cluster_calls, &call->node_list);
+  holt_list_push(&node->objects->calls, &call->node_list);
   return call;
 }
 
@@ -332,7 +332,7 @@ struct cluster_call *holt__call_begin(lua_State *L, struct lua_node *node, struc
     holt__quota_refusal(node, object, err);
     return NULL;
   }
-  struct holt_buf command = holt_buf(node->command.data, node->command.len);
+  struct holt_buf command = holt_buf(node->scratch.command.data, node->scratch.command.len);
   if (holt_cluster_check_room(cluster, command, err) != 0) return NULL;
   struct cluster_call *call = holt__call_new(node, object, "this operation", shape);
   call->began_ns = holt__probe_ns(node);
@@ -346,7 +346,7 @@ int holt__call_submit(lua_State *L, struct lua_node *node, struct lua_object *ob
   struct cluster_call *call = holt__call_begin(L, node, object, timeout_ms, shape, is_claim, &err);
   if (call != NULL) return holt__call_park(L, call);
   /* A parked caller keeps its encoded values. So without room, only a caller that tries in a loop parks. */
-  if (err.code != HOLT_EBUSY || node->busy_caller == L) return holt__call_refuse(L, node, &err);
-  node->busy_caller = L;
+  if (err.code != HOLT_EBUSY || node->objects->busy_caller == L) return holt__call_refuse(L, node, &err);
+  node->objects->busy_caller = L;
   return holt_lua_fail(L, &err);
 }

@@ -32,6 +32,18 @@ struct change {
   bool is_last; /* of its operation, for this object */
 };
 
+struct node_changes {
+  struct holt_list waiting;  /* struct change */
+  struct holt_list watching; /* struct lua_object with listeners */
+  struct holt_map by_name;   /* the hash of a name -> the first of those */
+};
+
+void holt__changes_init(struct lua_node *node) {
+  node->changes = holt_alloc(sizeof *node->changes);
+  holt_list_init(&node->changes->waiting);
+  holt_list_init(&node->changes->watching);
+}
+
 static size_t size_of(const struct holt_item *item) {
   return item == NULL ? 0 : item->key_len + item->value_len;
 }
@@ -52,7 +64,7 @@ static void queue_change(struct lua_object *object, const char *type, struct hol
   object->newest = change;
   object->queued++;
   object->queued_bytes += change->bytes;
-  holt_list_push(&object->node->changes, &change->node);
+  holt_list_push(&object->node->changes->waiting, &change->node);
   holt_source_ready(object->node->script, &object->node->source);
 }
 
@@ -83,18 +95,18 @@ static uint64_t name_hash(const char *name) {
 }
 
 void holt__changes_follow(struct lua_object *object) {
-  struct holt_map *by_name = &object->node->watching_by_name;
+  struct holt_map *by_name = &object->node->changes->by_name;
   uint64_t hash = name_hash(object->name);
   struct lua_object *first = holt_map_get(by_name, hash), **link = &first;
   while (*link != NULL) link = &(*link)->same_name;
   *link = object;
   object->same_name = NULL;
   holt_map_set(by_name, hash, first);
-  holt_list_push(&object->node->watching, &object->watching);
+  holt_list_push(&object->node->changes->watching, &object->watching);
 }
 
 void holt__changes_unfollow(struct lua_object *object) {
-  struct holt_map *by_name = &object->node->watching_by_name;
+  struct holt_map *by_name = &object->node->changes->by_name;
   uint64_t hash = name_hash(object->name);
   struct lua_object *first = holt_map_remove(by_name, hash), **link = &first;
   while (*link != object) link = &(*link)->same_name;
@@ -120,7 +132,7 @@ void holt__on_change(void *arg, struct holt_object *object, enum holt_change_typ
                      struct holt_item *now, uint64_t revision) {
   struct lua_node *node = arg;
   if (node->node != NULL && holt_cluster_is_returning(holt_node_cluster(node->node))) return;
-  struct lua_object *watching = holt_map_get(&node->watching_by_name, name_hash(object->name));
+  struct lua_object *watching = holt_map_get(&node->changes->by_name, name_hash(object->name));
   uint64_t count = object->kind == HOLT_KIND_COUNTER ? object->numbers[0] : object->tree.count;
   for (; watching != NULL; watching = watching->same_name) {
     bool is_wanted = type == HOLT_CHANGE_CLEAR || watching->topic == topic_of(type);
@@ -134,11 +146,11 @@ void holt__on_change(void *arg, struct holt_object *object, enum holt_change_typ
 
 void holt__on_replaced(void *arg) {
   struct lua_node *node = arg;
-  node->objects_epoch++;
+  node->objects->epoch++;
   struct holt_cluster *cluster = node->node != NULL ? holt_node_cluster(node->node) : NULL;
   if (cluster == NULL) return; /* it is being made */
   struct holt_collections *collections = holt_cluster_collections(cluster);
-  HOLT_LIST_EACH(&node->watching, at, next) {
+  HOLT_LIST_EACH(&node->changes->watching, at, next) {
     struct lua_object *watching = HOLT_CONTAINER(at, struct lua_object, watching);
     holt_collections_watch(collections, watching->name, true);
     if (!holt_cluster_is_returning(cluster)) push_change(watching, "replaced", NULL, NULL, 0, 0);
@@ -146,7 +158,7 @@ void holt__on_replaced(void *arg) {
 }
 
 void holt__on_missed(void *arg, const char *name) {
-  struct lua_object *watching = holt_map_get(&((struct lua_node *)arg)->watching_by_name, name_hash(name));
+  struct lua_object *watching = holt_map_get(&((struct lua_node *)arg)->changes->by_name, name_hash(name));
   for (; watching != NULL; watching = watching->same_name)
     if (strcmp(watching->name, name) == 0) push_change(watching, "replaced", NULL, NULL, 0, 0);
 }
@@ -218,7 +230,7 @@ static void tell(lua_State *L, void *arg) {
 
 bool holt__changes_run(struct lua_node *node) {
   for (int i = 0; i < BATCH; i++) {
-    struct holt_list *at = holt_list_shift(&node->changes);
+    struct holt_list *at = holt_list_shift(&node->changes->waiting);
     if (at == NULL) return false;
     struct change *change = HOLT_CONTAINER(at, struct change, node);
     struct holt_err err = {0};
@@ -232,10 +244,11 @@ bool holt__changes_run(struct lua_node *node) {
     }
     change_free(change);
   }
-  return !holt_list_is_empty(&node->changes);
+  return !holt_list_is_empty(&node->changes->waiting);
 }
 
 void holt__changes_drop(struct lua_node *node) {
   struct holt_list *at;
-  while ((at = holt_list_shift(&node->changes)) != NULL) change_free(HOLT_CONTAINER(at, struct change, node));
+  while ((at = holt_list_shift(&node->changes->waiting)) != NULL)
+    change_free(HOLT_CONTAINER(at, struct change, node));
 }

@@ -100,8 +100,8 @@ static int l_command(lua_State *L) {
   lua_pop(L, 1);
   if (check_keys(L, 5, only, &err) != 0 || check_keys(L, 6, only, &err) != 0) return holt_lua_fail(L, &err);
   struct holt_command command;
-  node->command.len = 0;
-  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, is_silent);
+  node->scratch.command.len = 0;
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->scratch.command, is_silent);
   for (lua_Integer i = 1; i <= boxes; i++) {
     lua_rawgeti(L, 4, i);
     struct lua_object *object = holt__check_object(L, -1);

@@ -114,7 +114,7 @@ static int l_close(lua_State *L) {
 
 /* object_folder(box, path) -> folder, the names of its files with a "/" after each | nil, err */
 static int l_open(lua_State *L) {
-  struct holt_writer *text = &holt__check_object(L, 1)->node->parts[1];
+  struct holt_writer *text = &holt__check_object(L, 1)->node->scratch.parts[1];
   const char *path = luaL_checkstring(L, 2);
   struct holt_env *env = holt_script_env(holt_script_of(L));
   struct folder *folder = lua_newuserdatauv(L, sizeof *folder, 0);

@@ -131,7 +131,7 @@ static int l_object_encode(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   bool is_key = lua_toboolean(L, 3);
   lua_settop(L, 2);
-  struct holt_writer *scratch = &object->node->parts[0];
+  struct holt_writer *scratch = &object->node->scratch.parts[0];
   struct holt_buf bytes = {0};
   struct holt_err err;
   int rc = is_key ? holt__key_bytes(L, object, 2, scratch, &bytes, &err)

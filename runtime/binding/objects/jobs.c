@@ -11,8 +11,8 @@
 #include "collections/quota.h"
 #include "jobs/declared.h"
 #include "jobs/origins.h"
-#include "runs/supply.h"
 #include "jobs/terms.h"
+#include "runs/supply.h"
 
 #define VIEW "holt.queue_view"
 

@@ -14,7 +14,7 @@ static int find_item(lua_State *L, struct lua_object *object, struct holt_item *
   struct holt_object *there;
   struct holt_buf key;
   *out = NULL;
-  int rc = holt__key_bytes(L, object, 2, &object->node->parts[0], &key, err);
+  int rc = holt__key_bytes(L, object, 2, &object->node->scratch.parts[0], &key, err);
   if (rc == 0) rc = holt__object_find(object, &there, err); /* last: a codec may have closed the node */
   if (rc == 0 && there != NULL) *out = holt_tree_get(&there->tree, key);
   return rc;
@@ -140,7 +140,7 @@ static int l_object_ttl(lua_State *L) {
   struct holt_err err;
   struct holt_buf key;
   int rc = holt__object_find(object, &there, &err);
-  if (rc == 0) rc = holt__key_bytes(L, object, 2, &object->node->parts[0], &key, &err);
+  if (rc == 0) rc = holt__key_bytes(L, object, 2, &object->node->scratch.parts[0], &key, &err);
   if (rc != 0) return fail_or_wait(L, object, &err, l_object_ttl, "object_ttl", 2);
   uint64_t ends_ms = there != NULL ? holt_object_ends_ms(there, key) : 0;
   uint64_t now_ms = holt_cluster_clock_ms(holt__open_cluster(object->node, NULL));
@@ -386,7 +386,7 @@ static int l_object_page(lua_State *L) {
     lua_pushboolean(L, 1);
     return 2;
   }
-  struct holt_writer *out = &view->object->node->parts[1];
+  struct holt_writer *out = &view->object->node->scratch.parts[1];
   const struct holt_item *item = NULL;
   out->len = 0;
   while (out->len < (size_t)most && (item = next_item(view)) != NULL) {
@@ -485,7 +485,7 @@ static struct holt_range_query check_query(lua_State *L) {
 
 static int push_range_read(lua_State *L, const struct holt_range_query *query,
                            const struct holt_range_summary *summary) {
-  struct holt_writer *out = &holt__check_object(L, 1)->node->parts[1];
+  struct holt_writer *out = &holt__check_object(L, 1)->node->scratch.parts[1];
   out->len = 0;
   holt_range_read_write(out, query, summary);
   lua_pushlstring(L, (const char *)out->data, out->len);

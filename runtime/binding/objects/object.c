@@ -3,9 +3,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "binding/objects/object_impl.h"
 #include "binding/script/determinism.h"
 #include "clients/clients.h"
+
+void holt__objects_init(struct lua_node *node) {
+  node->objects = holt_alloc(sizeof *node->objects);
+  holt_list_init(&node->objects->calls);
+}
+
+struct holt_limit *holt__objects_limit(struct lua_node *node) {
+  return &node->objects->limit;
+}
 
 /* --- The box ------------------------------------------------------------------------------------------- */
 
@@ -83,7 +93,7 @@ int holt__object_find(struct lua_object *object, struct holt_object **out, struc
   if (cluster == NULL) return HOLT_ECLOSED;
   uint64_t ended = holt_collections_ended(holt_cluster_collections(cluster));
   *out = object->found;
-  if (object->found != NULL && object->epoch == node->objects_epoch && object->ended == ended) return 0;
+  if (object->found != NULL && object->epoch == node->objects->epoch && object->ended == ended) return 0;
   object->found = *out = NULL;
   if (!holt_cluster_has_state(cluster) || holt_node_client(node->node) != NULL)
     return holt_err_code(err, HOLT_EAGAIN);
@@ -94,7 +104,7 @@ int holt__object_find(struct lua_object *object, struct holt_object **out, struc
   bool is_same = ours.len == theirs.len && memcmp(ours.data, theirs.data, ours.len) == 0;
   if (ours.len > 0 && !is_same) return holt__object_blame(object, HOLT_EOPTIONS, err);
   object->found = *out = there;
-  object->epoch = node->objects_epoch;
+  object->epoch = node->objects->epoch;
   object->ended = ended;
   return 0;
 }
@@ -104,8 +114,8 @@ int holt__object_room(struct lua_node *node, const struct lua_object *object, st
   if (cluster == NULL || !holt_cluster_has_state(cluster)) return 0;
   struct holt_collections *collections = holt_cluster_collections(cluster);
   size_t count = holt_collections_count(collections);
-  if (count < node->objects_max || holt_collections_find(collections, object->name) != NULL) return 0;
-  node->objects_reached++;
+  if (count < node->objects->limit.max || holt_collections_find(collections, object->name) != NULL) return 0;
+  node->objects->limit.reached++;
   return holt_err_set(err, HOLT_ELIMIT,
                       "%s '%s' is not made: the cluster has %zu shared objects, which is the limit; "
                       "destroy unneeded objects, use keys of one map in place of many objects, or raise the "

@@ -6,8 +6,16 @@
 #ifndef HOLT_BINDING_OBJECT_IMPL_H
 #define HOLT_BINDING_OBJECT_IMPL_H
 
-#include "binding/base/node.h"
+#include "binding/objects/objects.h"
 #include "lease/lease.h"
+
+/* This folder's part of a lua_node. */
+struct node_objects {
+  struct holt_list calls;       /* struct cluster_call: operations and reads that wait for the cluster */
+  const lua_State *busy_caller; /* whose write found no room last; only compared */
+  unsigned epoch;               /* how often a snapshot took the place of the state */
+  struct holt_limit limit;
+};
 
 /* How one side of an entry becomes bytes: a codec we bring, or two functions of Lua's (registry references)
  * of the shape encode(value) -> bytes | nil, err and decode(bytes) -> true, value | nil, err. */
@@ -29,7 +37,7 @@ struct lua_object {
   bool is_confirmed; /* At a client: the member has found that the handle fits its object. */
   struct object_codec key, value;
   struct holt_buf options;      /* ours: what all members must agree on */
-  struct holt_list watching;    /* in lua_node's list while it has a listener */
+  struct holt_list watching;    /* in the node's list while it has a listener */
   struct lua_object *same_name; /* then: the next one whose name has the same hash */
   int watch_ref, self_ref;      /* the Lua function that is told of changes, and its first argument */
   size_t queued, queued_bytes, changes_max; /* changes that wait to be told, see change.c */
@@ -38,7 +46,7 @@ struct lua_object {
   uint64_t patience_ms;      /* how long a local read waits for the state of this member */
   struct change *newest;     /* the one queued last, while it waits */
   struct holt_object *found; /* NULL: not there when looked for last */
-  unsigned epoch;            /* of lua_node's `objects_epoch`, when it was found */
+  unsigned epoch;            /* of node_objects, when it was found */
   uint64_t ended;            /* holt_collections_ended at that time */
   char name[256];
 };

@@ -144,8 +144,8 @@ static int l_queue_reserve(lua_State *L) {
   reserve.numbers[5] = holt_cluster_self(cluster);
 
   struct holt_command command;
-  node->command.len = 0;
-  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, false);
+  node->scratch.command.len = 0;
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->scratch.command, false);
   uint8_t number = holt_command_object(&command, queue->kind, queue->name, queue->options);
   if (dead != NULL) holt_command_object(&command, dead->kind, dead->name, dead->options);
   if (ack != NULL) holt_command_op_args(&command, number, ack->op, &ack_args);

@@ -60,8 +60,8 @@ struct holt_buf holt__txn_encode(lua_State *L, const struct lua_draft *self, con
   struct holt_buf bytes = {0};
   struct holt_err err;
   unsigned reset_count = self->reset_count;
-  if ((is_key ? holt__key_bytes : holt__value_bytes)(L, codecs, index, &codecs->node->parts[0], &bytes,
-                                                     &err) != 0) {
+  if ((is_key ? holt__key_bytes : holt__value_bytes)(L, codecs, index, &codecs->node->scratch.parts[0],
+                                                     &bytes, &err) != 0) {
     holt_lua_push_err(L, &err);
     lua_error(L);
   }

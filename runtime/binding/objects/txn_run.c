@@ -170,8 +170,8 @@ static int l_submit(lua_State *L) {
   lua_insert(L, 1); /* call.h wants the box or the node there. */
   struct holt_err err;
   if (check_cluster(node, draft, &err) != 0) return holt__call_refuse(L, node, &err);
-  node->command.len = 0;
-  if (holt__draft_write(draft, &node->command, &err) != 0) return holt_lua_fail(L, &err);
+  node->scratch.command.len = 0;
+  if (holt__draft_write(draft, &node->scratch.command, &err) != 0) return holt_lua_fail(L, &err);
   return holt__call_submit(L, node, only, timeout_ms, self->has_receipts ? SHAPE_ANSWER : SHAPE_COMMIT,
                            false);
 }

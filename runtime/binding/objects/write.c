@@ -11,7 +11,7 @@ struct operands {
 
 static int encode_each(lua_State *L, const struct lua_object *object, const struct holt_op_shape *shape,
                        struct operands *out, struct holt_err *err) {
-  struct holt_writer *parts = object->node->parts;
+  struct holt_writer *parts = object->node->scratch.parts;
   int rc = 0;
   if (shape->fields & HOLT_HAS_KEY) rc = holt__key_bytes(L, object, KEY, &parts[0], &out->key, err);
   if (rc == 0 && shape->fields & HOLT_HAS_VALUE)
@@ -54,8 +54,8 @@ static int l_object_write(lua_State *L) {
     return holt__call_refuse(L, node, &err);
   if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
   struct holt_command command;
-  node->command.len = 0;
-  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, false);
+  node->scratch.command.len = 0;
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->scratch.command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op(&command, number, (uint8_t)op, operands.key, operands.value, operands.expected);
   holt_command_end(&command);
@@ -90,12 +90,12 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   struct lua_node *node = object->node;
   struct holt_err err;
   if (shape->fields & HOLT_HAS_VALUE &&
-      holt__value_bytes(L, object, 4, &node->parts[1], &args.value, &err) != 0)
+      holt__value_bytes(L, object, 4, &node->scratch.parts[1], &args.value, &err) != 0)
     return holt_lua_fail(L, &err);
   if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
   struct holt_command command;
-  node->command.len = 0;
-  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->command, false);
+  node->scratch.command.len = 0;
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->scratch.command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op_args(&command, number, shape->op, &args);
   holt_command_end(&command);
