@@ -269,10 +269,6 @@ const struct holt_raft_entry *holt_raft_entry_at(const struct holt_raft *r, uint
   return holt__raft_log_at(r, index);
 }
 
-uint64_t holt_raft_tag_at(const struct holt_raft *r, uint64_t index) {
-  return holt__raft_log_at(r, index) ? slot_at(r, index)->tag : 0;
-}
-
 void holt__raft_log_advance_stable(struct holt_raft *r) {
   while (r->stable < holt__raft_log_last(r) && slot_at(r, r->stable + 1)->seq <= r->durable_seq) r->stable++;
 }

@@ -353,8 +353,6 @@ void holt_raft_hold_stamps(struct holt_raft *raft, uint64_t duration_ms);
 void holt_raft_postpone(struct holt_raft *raft, uint64_t skipped_ms);
 /* The entry at `index`, borrowed until the next step; NULL when it is not in memory. */
 const struct holt_raft_entry *holt_raft_entry_at(const struct holt_raft *raft, uint64_t index);
-/* The tag under which the entry at `index` was proposed here, 0 for another's. */
-uint64_t holt_raft_tag_at(const struct holt_raft *raft, uint64_t index);
 const struct holt_raft_conf *holt_raft_conf(const struct holt_raft *raft);
 /* The newest one taken or installed, durable or not; borrowed until the next step. Index 0: none. */
 const struct holt_raft_snapshot *holt_raft_newest_snapshot(const struct holt_raft *raft);

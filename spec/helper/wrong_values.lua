@@ -12,7 +12,7 @@ local PLACES, PREFIXES = 7, 3 -- arguments of a call; lists of accepted argument
 local LEFT_OUT = {}
 for name in ([[spawn holt.process.__index.upvalue.kill holt.process.__index.upvalue.kill_family
   exit on_signal datagram connect listen node_connect node_listen control_find
-  control_open control_path stdio poller edit_open screen_new feed_watchdog limit_memory limit_tasks watch resolve udp]]):gmatch("%S+") do
+  control_open control_path stdio poller edit_open screen_new feed_watchdog limit_tasks watch resolve udp]]):gmatch("%S+") do
   LEFT_OUT[name] = true
 end
 

@@ -220,10 +220,6 @@ function core.log_format(format) end
 ---@return { bytes: integer, peak_bytes: integer, limit_bytes: integer }
 function core.memory() end
 
----An allocation past this fails; 0 lifts the limit. No effect in plain lua5.4.
----@param bytes integer
-function core.limit_memory(bytes) end
-
 ---@return integer bits 64 random ones.
 function core.random() end
 

@@ -114,13 +114,6 @@ static int l_memory(lua_State *L) {
   return 1;
 }
 
-static int l_limit_memory(lua_State *L) {
-  lua_Integer bytes = luaL_checkinteger(L, 1);
-  luaL_argcheck(L, bytes >= 0, 1, "a number of bytes, 0 for no limit");
-  holt_script_limit_memory(holt_script_of(L), (size_t)bytes);
-  return 0;
-}
-
 static int l_is_collector_incremental(lua_State *L) {
   lua_pushboolean(L, holt_script_is_collector_incremental(holt_script_of(L)));
   return 1;
@@ -363,7 +356,6 @@ void holt_binding_system(lua_State *L) {
                                        {"set_failure_hooks", l_set_failure_hooks},
                                        {"is_error_code", l_is_error_code},
                                        {"memory", l_memory},
-                                       {"limit_memory", l_limit_memory},
                                        {"is_collector_incremental", l_is_collector_incremental},
                                        {"random", l_random},
                                        {"wall", l_wall},

@@ -32,12 +32,6 @@ const struct holt__label *holt__machine_label(const struct holt__machine *machin
   return NULL;
 }
 
-const struct holt__label *holt__machine_named(const struct holt__machine *machine, const char *name) {
-  for (size_t i = machine->label_count; i-- > 0;) /* the newest of two incarnations */
-    if (strcmp(machine->labels[i].name, name) == 0) return &machine->labels[i];
-  return NULL;
-}
-
 static struct holt__label *label_for(struct holt__machine *machine, uint64_t id) {
   struct holt__label *known = (struct holt__label *)(uintptr_t)holt__machine_label(machine, id);
   if (known) return known;
