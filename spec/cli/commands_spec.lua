@@ -50,17 +50,6 @@ describe("the command line", function()
     assert.same({ 2, "holt: there is no code 'name_in_us', did you mean 'name_in_use'?" }, { code, said })
   end)
 
-  it("knows every code that the modules give", function()
-    local _, list = output_of("explain")
-    local pipe <close> = assert(io.popen([[unset LD_PRELOAD; grep -rhoE 'errors\.(fail|new)\("[a-z_]+"' lua/holt]]))
-    local count = 0
-    for code in pipe:read("a"):gmatch('errors%.%l+%("([%l_]+)"') do
-      count = count + 1
-      assert.is_truthy(("\n" .. list):find("\n" .. code .. " ", 1, true), code)
-    end
-    assert.is_true(count > 30)
-  end)
-
   it("settles each setting by flag over environment over file over script", function()
     local topology = nodes.write("topology.lua", [[return {
       script = "n.lua", base_port = 1, options = { channel = "file", timeout = 7, buffer_max = 3 },

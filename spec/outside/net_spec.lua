@@ -360,7 +360,3 @@ describe("in simulation", function()
     end)
   end)
 end)
-
-it("no example and no page for users needs holt.core", function()
-  assert.equal("", assert(holt.process.run({ "grep", "-rlE", "holt[.]core", "examples", "docs/use", "docs/start", "README.md" })).stdout)
-end)

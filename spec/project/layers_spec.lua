@@ -7,7 +7,8 @@ describe("the check of the layers", function()
 
   before_each(function()
     tree = test.folder()
-    assert(os.execute(("cp -r --parents lua runtime docs/ARCHITECTURE.md scripts/check-includes scripts/checks %s"):format(tree)))
+    local parts = "README.md docs examples lua runtime scripts/check-includes scripts/checks spec/outside/conformance"
+    assert(os.execute(("cp -r --parents %s %s"):format(parts, tree)))
   end)
 
   local function plant(path, line)
@@ -100,6 +101,20 @@ describe("the check of the layers", function()
     assert.is_nil(select(2, check()):match("a cycle[^\n]*"))
     plant("runtime/calls/three.c", "static void start(void) {\n  later(holt__one);\n}")
     fails_with("runtime/calls/: a cycle of files: one uses holt__two, two uses holt__three, three uses holt__one")
+  end)
+
+  it("fails on each rule of the boundaries, with the place and what to do", function()
+    plant("lua/holt/jobs/role.lua", 'return function(node)\n  return node:role() == "client"\nend')
+    plant("lua/holt/jobs/proxy.lua", "return function(node) return node.backend.readers ~= nil end")
+    plant("lua/holt/jobs/number.lua", "local KEY_MAX = 65535 -- HOLT_KEY_MAX")
+    plant("lua/holt/jobs/code.lua", 'return require("holt.errors").new, errors.fail("unheard_of", "text")')
+    plant("lua/holt/net/kafka.lua", 'require("holt.connector.dialer")')
+    plant("runtime/binding/planted.c", 'static void load(void) { lua_getglobal(L, "require"); }')
+    plant("examples/planted.lua", 'require("holt.core")')
+    fails_with("role.lua:2: asks whether its node is a client", "proxy.lua:1: uses a field that only the backend of a client has",
+      "number.lua:1: copies a number of C", "code.lua: the code 'unheard_of' is not in runtime/base/err.h",
+      "kafka.lua: a connector needs spec/outside/conformance/net_conformance_spec.lua", "planted.c:1: loads a Lua module",
+      "examples/planted.lua:1: uses holt.core")
   end)
 
   it("fails on a cycle between two subfolders, although their files have none", function()

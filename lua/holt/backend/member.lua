@@ -18,6 +18,7 @@ local registry = require("holt.objects.registry")
 ---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
 local M = {
   may_lead = true,
+  reads_locally = true, -- false: a read is a round trip to a member
   has_one_link = false, -- true: it has one link at a time, and is no vertex of the graph
   words = { -- level and text for the log; a text gets the name of the cluster
     joined = { "info", "joined the cluster '%s'" },

@@ -63,7 +63,7 @@ function M.add(queue, list)
   for i = 1, #list do
     leases[list[i]] = holder
   end
-  if queue.node.backend.readers and not queue.lease_watch then -- At a member `is_held` reads the state.
+  if not queue.node.backend.reads_locally and not queue.lease_watch then -- At a member `is_held` reads the state.
     lease_watch.start(list[1])
   end
 end

@@ -9,7 +9,8 @@ local options = require("holt.util.options")
 local M = {}
 
 local ON_RULES = { concurrency = { "integer", min = 1 }, group = { "string" }, own = { "boolean" } }
-local GROUP_MAX, GROUP_PATTERN_MAX = 64, 237 -- bytes: HOLT_NAME_MAX, HOLT_GROUP_PATTERN_MAX
+local GROUP_MAX = core.constants.limit.name -- bytes
+local GROUP_PATTERN_MAX = core.constants.limit.group_pattern -- bytes
 
 local Node = {}
 M.methods = Node

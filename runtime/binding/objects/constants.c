@@ -7,7 +7,7 @@ _Static_assert((int)HOLT_REPLY_VALUE_CODEC == (int)HOLT_CODEC_MSGPACK, "a handle
 
 static const struct {
   const char *group, *name;
-  int value;
+  int64_t value;
 } CONSTANTS[] = {
     {"codec", "raw", HOLT_CODEC_RAW},
     {"codec", "msgpack", HOLT_CODEC_MSGPACK},
@@ -26,6 +26,10 @@ static const struct {
     {"job", "remember_ms", HOLT_REMEMBER_USUAL_MS},
     {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
     {"limit", "depth", HOLT_CODEC_DEPTH_MAX},
+    {"limit", "epoch", (int64_t)HOLT_CLUSTER_EPOCH_MAX},
+    {"limit", "group_pattern", HOLT_GROUP_PATTERN_MAX},
+    {"limit", "key", HOLT_KEY_MAX},
+    {"limit", "name", HOLT_NAME_MAX},
     {"limit", "job_text", HOLT_JOB_TEXT_MAX},
     {"limit", "secret_min", HOLT_SECRET_MIN},
     {"limit", "result", HOLT_JOB_RESULT_MAX},

@@ -8,7 +8,7 @@ local rows = require("spec.outside.conformance.rows")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 
-local column = { module = "holt.http" }
+local column = {}
 
 local SITE = [[
   server {

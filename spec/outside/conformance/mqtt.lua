@@ -8,7 +8,7 @@ local rows = require("spec.outside.conformance.rows")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
-local column = { module = "holt.mqtt", refusals = {} }
+local column = { refusals = {} }
 
 local OPEN = "allow_anonymous true\n"
 

@@ -7,7 +7,7 @@ local rows = require("spec.outside.conformance.rows")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
-local column = { module = "holt.nats", stop = nats.stop_all }
+local column = { stop = nats.stop_all }
 
 function column.start(situation)
   local tls = situation.tls

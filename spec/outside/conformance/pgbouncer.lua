@@ -5,7 +5,7 @@ local rows = require("spec.outside.conformance.rows")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
-local column = { module = "holt.postgres", client = postgres.client, use = postgres.use, stop = postgres.stop,
+local column = { client = postgres.client, use = postgres.use, stop = postgres.stop,
   teardown = postgres.teardown }
 
 function column.start(situation)

@@ -5,7 +5,7 @@ local rows = require("spec.outside.conformance.rows")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
-local column = { module = "holt.postgres" }
+local column = {}
 
 local server
 

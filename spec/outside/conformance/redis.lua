@@ -7,7 +7,7 @@ local rows = require("spec.outside.conformance.rows")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
-local column = { module = "holt.redis" }
+local column = {}
 
 local Server = {}
 Server.__index = Server

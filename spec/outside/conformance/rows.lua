@@ -46,7 +46,6 @@ local M = { NAME = certificates.NAME, PASSWORD = "open sesame" }
 ---that makes a call of that amount and checks that a success has arrived. The amounts: limit - 1, limit, limit + 1, limit again.
 
 ---@class spec.Column
----@field module string The folder or file below lua/ that it stands for: "holt.redis".
 ---@field start fun(situation: spec.Situation): spec.Server Returns when the server answers.
 ---@field client fun(wish: spec.ClientWish): table It has `events` and `close`. It must not wait.
 ---@field use fun(client: table): any, holt.Error? One call that writes, and that the server confirms: a true value, or `nil, err`.

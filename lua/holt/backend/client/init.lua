@@ -13,6 +13,7 @@ local targets = require("holt.backend.client.target")
 ---@type holt.Backend
 return {
   may_lead = false,
+  reads_locally = false,
   has_one_link = true,
   words = {
     joined = { "info", "is a client of the cluster '%s'" },

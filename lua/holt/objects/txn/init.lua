@@ -121,7 +121,7 @@ end
 local function run_series(node, body, opts, job)
   local timeout = opts.timeout or core.cap_timeout(node.cluster_settings.request_timeout)
   local backend, deadline = node.backend, core.now() + timeout
-  local series = backend.readers and { node = node, deadline = deadline } ---@type any A member needs none before the second run.
+  local series = not backend.reads_locally and { node = node, deadline = deadline } ---@type any A member needs none before the second run.
   local is_optimistic = opts.optimistic and core.cluster_has_state(node)
   local state, t = not is_optimistic and "unconfirmed" or nil, nil ---@type string|nil, any
   repeat

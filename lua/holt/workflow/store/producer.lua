@@ -41,7 +41,7 @@ end
 ---@return boolean
 function M.may_ask_member(workflow)
   local node = workflow.node ---@type any
-  if not node.backend.readers or clock.state(node) ~= "agreed" then
+  if node.backend.reads_locally or clock.state(node) ~= "agreed" then
     return false
   end
   for _, name in pairs(store.names(workflow.name)) do

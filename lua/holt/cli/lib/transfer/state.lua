@@ -1,12 +1,13 @@
 --- What `holt restore` and `holt recover` share: the description of a loaded state, and the epoch of the new cluster.
 -- @module holt.cli.lib.transfer.state
+local core = require("holt.core")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local M = {}
 
 local SHOWN = 20
-local EPOCH_MAX = 9000000000000000 -- HOLT_CLUSTER_EPOCH_MAX
+local EPOCH_MAX = core.constants.limit.epoch
 
 M.ABOVE = { "above", value = "N", kind = "integer", help = "begin revisions and fences above N, if a clock was wrong" }
 

@@ -13,7 +13,7 @@ local M = {}
 
 M.ITEM = "<s1s4s4i8i8s2s2" -- an operation, for string.pack
 
-local KEY_MAX = 65535 -- HOLT_KEY_MAX
+local KEY_MAX = core.constants.limit.key
 
 ---@class holt.ImportedObject
 ---@field name string
