@@ -286,6 +286,7 @@ static void turn(struct holt_cluster *c) {
 static void on_turn(void *arg) {
   struct holt_cluster *c = arg;
   c->backend->turn(c);
+  holt__report_status(c);
 }
 
 /* --- Life ---------------------------------------------------------------------------------------------- */

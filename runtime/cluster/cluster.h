@@ -75,6 +75,7 @@ enum holt_cluster_event {
   HOLT_CLUSTER_CONF,         /* the membership has changed */
   HOLT_CLUSTER_DISK_ERROR,   /* `err` */
   HOLT_CLUSTER_ERROR,        /* `err`: refused by the cluster, a foreign one met, …: says what to do */
+  HOLT_CLUSTER_STATUS,       /* see holt_cluster_watch_status */
   HOLT_CLUSTER_WAITING       /* `err`: in no cluster yet, and why; after ten seconds, then once a minute */
 };
 
@@ -279,6 +280,10 @@ struct holt_cluster_status {
 void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_status *out);
 /* The health of this member, or of the member that serves this client. A client without one is healthy. */
 struct holt_diagnosis holt_cluster_health(const struct holt_cluster *cluster);
+/* While it is watched, HOLT_CLUSTER_STATUS tells each change of: the health, the quota, the answers of
+ * holt_cluster_knows, whether the time of day is known, and whether the node is closing. No change after a
+ * call with `true` is missed. */
+void holt_cluster_watch_status(struct holt_cluster *cluster, bool is_watched);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
 /* How often this client has gone on with a cluster of another history. Earlier tickets are void there. */

@@ -33,7 +33,7 @@ slow=(
   'spec/script/(cancels|habits|handle_names|reload_modules)_spec.lua'
   'spec/kit/sim_(outside|quiet)_spec.lua' 'spec/journal/missed_spec.lua' 'spec/workflow/workflow_(attempts|deadlines)_spec.lua'
   'spec/bus/tree_spec.lua' 'spec/clients/client_(events|reads|waits)_spec.lua'
-  'spec/cluster/(leadership|quota)_spec.lua' 'spec/collections/kept_spec.lua' 'spec/kit/sim_history_spec.lua'
+  'spec/cluster/(leadership|quota|status_waits)_spec.lua' 'spec/collections/kept_spec.lua' 'spec/kit/sim_history_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'

@@ -44,6 +44,20 @@ describe("a wait queue", function()
     return table.concat(list)
   end
 
+  it("misses no change that comes while the check of wait_until waits", function()
+    local value, read = false, core.gate()
+    local task = parked(queue.wait_until, queue, function()
+      local seen = value
+      read:wait()
+      return seen
+    end)
+    value = "changed"
+    queue:wake_all()
+    read:open()
+    assert.same({ "changed" }, results_of(task))
+    assert.equal(0, queue.count)
+  end)
+
   it("hands each waiter its own result, oldest first", function()
     local a, b = waiting("a"), waiting("b")
     queue:wake(queue.first, 1)

@@ -1,12 +1,11 @@
 --- The cluster's time of day at a node. A node that is in no cluster has its own clock.
 -- @module holt.cluster.clock
 local arguments = require("holt.util.arguments")
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local errors = require("holt.errors")
 
 local M = {}
-
-local POLL = 0.02 -- seconds between two checks whether the time is known
 
 ---The start of 2020. A clock that shows an earlier time is certainly wrong.
 M.EARLIEST = 1577836800
@@ -37,9 +36,7 @@ function M.await(node, timeout)
     return timeout
   end
   local deadline = core.now() + (timeout or core.cap_timeout(node.cluster_settings.request_timeout))
-  while M.state(node) == "unknown" and core.now() < deadline do
-    core.sleep(math.min(POLL, math.max(0, deadline - core.now())))
-  end
+  cluster_status.wait_until(node, function() return M.state(node) ~= "unknown" end, deadline)
   return math.max(0, deadline - core.now())
 end
 

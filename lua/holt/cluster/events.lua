@@ -1,5 +1,6 @@
 --- What the cluster tells a node: its events, and its lines in the log.
 -- @module holt.cluster.events
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
@@ -177,6 +178,8 @@ function M.tells.disk_error(node, _, told)
   end
 end
 
+M.tells.cluster_status = cluster_status.wake
+
 function M.tells.cluster_error(node, _, told)
   complain(node, "error", told.err)
 end
@@ -203,6 +206,7 @@ end
 
 ---The node is closed for good.
 function M.closed(node)
+  cluster_status.wake(node)
   offices.update(node, false)
   if node.ticker then
     node.ticker:cancel()

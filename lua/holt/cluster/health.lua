@@ -1,11 +1,10 @@
 --- The health of a member, or of the member that serves a client. runtime/cluster/health.h decides it.
 -- @module holt.cluster.health
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local errors = require("holt.errors")
 
 local M = {}
-
-local POLL = 0.05 -- seconds
 
 ---The states as the numbers of metrics.
 M.LEVELS = { healthy = 0, slow = 1, stalled = 2, failed = 3 }
@@ -44,14 +43,9 @@ end
 ---Wait until the member is fit, until `deadline`, or until `is_over`.
 ---@param node holt.Node
 ---@param deadline number
----@param is_over fun(): boolean
+---@param is_over fun(): boolean The code that makes it true calls `wake` of holt.cluster.status.
 function M.await_fit(node, deadline, is_over)
-  while M.is_unfit(node) and core.now() < deadline do
-    if is_over() then
-      return
-    end
-    core.doze(POLL, math.max(0, deadline - core.now()))
-  end
+  cluster_status.wait_until(node, function() return not M.is_unfit(node) or is_over() end, deadline)
 end
 
 return M

@@ -1,5 +1,6 @@
 --- The quota of the cluster's state: setting it, describing it, and the tasks that may write into its reserve.
 -- @module holt.cluster.quota
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -12,7 +13,7 @@ local M = {}
 
 local RANGE = settings.RULES.max_state_bytes
 local RULES = { timeout = { "seconds" } }
-local LOOK, AGAIN = 0.01, 1 -- seconds between two looks at the quota, and between two proposals
+local AGAIN = 1 -- seconds between two proposals of a quota
 local ALERT_PERCENT = 80
 local REFUSAL = "the cluster's state is full" -- see holt_cluster_refusal
 
@@ -68,7 +69,7 @@ function M.set(node, bytes, opts)
     error(("node:set_quota: expected a whole number of bytes, at least 64 KiB, or nil; got %s"):format(tostring(bytes)), 2)
   end
   local timeout = options.check("node:set_quota", opts, RULES).timeout or node.cluster_settings.request_timeout
-  local deadline, next_try = core.now() + timeout, 0
+  local deadline = core.now() + timeout
   local ok, err = node.backend.holds_state(node, "set_quota")
   if ok then
     ok, err = core.cluster_wait(node, "barrier", timeout)
@@ -76,12 +77,12 @@ function M.set(node, bytes, opts)
   while ok and not is_set(node, wanted) do
     if core.now() >= deadline then
       return errors.fail("timeout", "set_quota: the cluster did not confirm it in time, and may still set it; holt status shows the quota")
-    elseif core.now() >= next_try then
-      next_try = core.now() + AGAIN
-      ok, err = core.cluster_set_quota(node, wanted)
-      ok = ok or err and err.code == "again"
     end
-    core.sleep(LOOK)
+    ok, err = core.cluster_set_quota(node, wanted)
+    ok = ok or err and err.code == "again"
+    if ok then
+      cluster_status.wait_until(node, function() return is_set(node, wanted) end, math.min(deadline, core.now() + AGAIN))
+    end
   end
   return ok or nil, not ok and err or nil
 end

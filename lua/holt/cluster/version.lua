@@ -1,5 +1,6 @@
---- The version that the members have agreed on: describing it, and lifting a hold. See runtime/cluster/version.c.
+--- The version that the members have agreed on: describing it, waiting for it, and lifting a hold. See runtime/cluster/version.c.
 -- @module holt.cluster.version
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local membership = require("holt.cluster.membership")
@@ -8,7 +9,8 @@ local options = require("holt.util.options")
 local M = {}
 
 local RULES = { timeout = { "seconds" } }
-local LOOK = 0.02 -- seconds between two requests to the leader
+local ASK_AGAIN = 0.02 -- seconds until a request is repeated that was lost, or came too early
+local NEWEST = core.constants.limit.version
 
 ---The agreed version, and what keeps it from the newest.
 ---@param cluster { version: integer, newest_version: integer, version_held: boolean } The status of the cluster.
@@ -39,6 +41,30 @@ local function has_newest(node)
   return cluster.version ~= nil and cluster.version == cluster.newest_version
 end
 
+---The first version on which the members are about to agree, as far as this node knows.
+---@param node holt.Node
+---@return integer|nil
+local function pending(node)
+  for version = 1, NEWEST do
+    local _, err = core.cluster_knows(node, version)
+    if err and err.code == "again" then
+      return version
+    end
+  end
+end
+
+---A command was refused with `again`: wait until it is worth sending it again. A client is not told of versions, so it pauses.
+---@param node holt.Node
+---@param deadline number
+function M.await_agreement(node, deadline)
+  local awaited = pending(node)
+  if awaited then
+    cluster_status.wait_until(node, function() return pending(node) ~= awaited end, deadline)
+  else
+    core.sleep(ASK_AGAIN)
+  end
+end
+
 ---See node:lift_hold.
 ---@param node holt.Node
 ---@param opts? { timeout?: number }
@@ -63,7 +89,7 @@ function M.lift_hold(node, opts)
     if refusal and refusal.code ~= "again" then
       return errors.fail(refusal.code, "lift_hold: " .. refusal.message)
     end
-    core.sleep(LOOK)
+    cluster_status.wait_until(node, function() return has_newest(node) end, math.min(deadline, core.now() + ASK_AGAIN))
   end
   return true
 end

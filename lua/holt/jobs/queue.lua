@@ -1,6 +1,7 @@
 --- Shared queues: `node:queue(name)`. What one member pops is gone for all.
 -- @module holt.jobs.queue
 local admin = require("holt.jobs.admin")
+local cluster_status = require("holt.cluster.status")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
@@ -87,6 +88,7 @@ function Queue:close()
   self.pop_waits:wake_all()
   self.job_waits:wake_all()
   self.settings.closing:open()
+  cluster_status.wake(self.node) -- A reserve may wait for the health of the member.
   results.dismiss(self)
   lease_watch.on_close(self)
   if self.twin then

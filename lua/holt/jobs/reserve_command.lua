@@ -8,12 +8,12 @@ local errors = require("holt.errors")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
 local queue_options = require("holt.jobs.options")
+local versions = require("holt.cluster.version")
 
 local M = {}
 
 local OP = object.ops("queue")
 local RECALL_AFTER = 0.2 -- seconds for which a job may wait behind Lua that computes
-local VERSION_POLL = 0.02 -- seconds between two checks whether the members have agreed on a version
 local LATE_ANSWER = 3600 -- the most seconds to wait for the answer to a reserve that has no caller
 
 local now = core.now
@@ -194,7 +194,7 @@ function M.send(queue, request, is_claim, finished, result)
         return failed(errors.new("no_quorum", answer.err.message .. "; see holt status"))
       end
       local deadline = now() + timeout
-      core.sleep(VERSION_POLL)
+      versions.await_agreement(queue.node, deadline)
       timeout = math.max(0, deadline - now())
     else
       return answer

@@ -30,8 +30,14 @@ local results = require("holt.jobs.results")
 local scope = require("holt.script.scope")
 local txn_leases = require("holt.objects.txn.leases")
 local txn_warnings = require("holt.objects.txn.warnings")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
+
+local changed = wait_queue.new()
+
+---Woken when a worker of this process is done with its job, loses its lease, or begins to drain.
+M.changed = changed
 
 local PAUSE = 0.2 -- seconds after a failure
 local CANCEL_AGAIN = 1 -- seconds until a function that goes on after its time-out is canceled again
@@ -107,6 +113,7 @@ local function watch_leases(self)
       local job = worker.job
       if job and worker.lost_fence ~= job.fence and is_lost(job) then
         lose(worker, job)
+        changed:wake_all()
       end
     end
   end
@@ -128,6 +135,9 @@ end
 local function release(self, worker)
   worker.job, self.queue.leases[worker] = nil, nil
   worker.renewal:stop()
+  if changed.first then
+    changed:wake_all()
+  end
 end
 
 -- Cancel the functions that wait beyond the option `timeout`; core.limit_run does it for those that compute.
@@ -538,6 +548,7 @@ end
 
 local function stop_taking(self)
   self.is_stopped = true
+  changed:wake_all()
   self.closing:open()
   self.queue.job_waits:wake_all()
   if self.running == 0 then

@@ -19,7 +19,6 @@ local M = {}
 local BATCH = 256
 local KEY_MAX = 255
 local PLACES = 'a place is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
-local HANDOVER_PAUSE = 0.01 -- seconds between two looks at a cursor that another run of the script has
 local GROUP_STALL = 5 -- seconds until a member that cannot read an entry lets the other members of its group try
 local RULES = {
   from = { "string|table|integer" },
@@ -126,7 +125,7 @@ local function take_cursor(log, name, who)
     elseif scope.context().role == "top" then
       break
     end
-    core.sleep(HANDOVER_PAUSE)
+    scope.changed:wait()
   end
   log.cursors_used[name] = own
   return own
@@ -179,7 +178,7 @@ local function keep_cursor(self)
       used[self.cursor] = self.owner
       catch_up(self)
     else
-      core.sleep(HANDOVER_PAUSE)
+      scope.changed:wait()
     end
   end
   return true
@@ -421,6 +420,9 @@ end
 function Reader:close()
   if self.waits > 0 then
     core.journal_wake(self.log[1])
+  end
+  if self.cursor then
+    scope.changed:wake_all() -- Another run of the script may wait for the cursor.
   end
   return let_go(self)
 end

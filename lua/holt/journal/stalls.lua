@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
 local show = require("holt.util.show")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -17,8 +18,7 @@ local LINGER = 2 -- Seconds that a stall stays listed after a wait, such as betw
 ---@param log table
 function M.wake(log)
   if log.mending then
-    log.mending:open()
-    log.mending = nil
+    log.mending:wake_all()
   end
 end
 
@@ -56,8 +56,8 @@ function M.wait(log, who, err, deadline)
   local stall = { position = err.position, code = err.code, message = message, ends = math.huge, entry = err.entry or err }
   log.stalls[who] = stall
   local _ <close> = defer(function() stall.ends = core.now() + LINGER end)
-  log.mending = log.mending or core.gate()
-  log.mending:wait(math.max(0.001, math.min(LOOK_AGAIN, (deadline or math.huge) - core.now())))
+  log.mending = log.mending or wait_queue.new()
+  log.mending:wait(math.min(core.now() + LOOK_AGAIN, math.max(core.now() + 0.001, deadline or math.huge)))
 end
 
 ---Keep a stall listed until the result is closed, or its entry is repaired or passed.

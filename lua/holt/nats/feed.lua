@@ -336,12 +336,18 @@ function Feed:tell(err)
   self.client.connection:tell("error", errors.new(err.code, text, { cause = err }))
 end
 
+local COLLECTED = 1 -- Seconds between two checks whether the collector has freed the cursor of a dropped reader, which wakes no task.
+
 ---@param self table
 local function run(self)
-  while self.log.cursors_used[self.cursor] ~= self.owner do -- the former run's feed gives it up
-    self.log.cursors_used[self.cursor] = self.log.cursors_used[self.cursor] or self.owner
-    core.sleep(0.01)
+  local used = self.log.cursors_used
+  local function take_cursor() -- The former run's feed gives it up.
+    used[self.cursor] = used[self.cursor] or self.owner
+    return used[self.cursor] == self.owner
   end
+  repeat
+    local has_cursor = scope.changed:wait_until(take_cursor, core.now() + COLLECTED)
+  until has_cursor
   while not self.is_closed and not self.log.closed do
     local _, raised = pcall(follow, self)
     local err = errors.is(raised) and raised or errors.new("script_error", errors.text(raised))
@@ -368,6 +374,7 @@ function Feed:close()
   forget_flights(self)
   if self.log.cursors_used[self.cursor] == self.owner then
     self.log.cursors_used[self.cursor] = nil
+    scope.changed:wake_all()
   end
   if self.task then
     self.task:cancel()

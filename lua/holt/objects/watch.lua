@@ -203,7 +203,7 @@ function Watch:__call(_, control)
       return nil
     end
     local is_ending = own and own.is_ending
-    self.map.watches:advance(self, is_ending and watch_loop.LOOK or math.max(0, deadline - core.now()))
+    self.map.watches:advance(self, is_ending and watch_loop.ENDING_WAIT or math.max(0, deadline - core.now()))
     if own and own.is_ending then
       own:stop_if_finished()
     end
@@ -296,7 +296,7 @@ function M.new(map, opts)
     unfetched = 0,
     gate = core.gate(),
   }, Watch)
-  watch_loop.register(self)
+  local _ <close> = watch_loop.register(self)
   core.subscriptions_add(map.node, 1)
   self.is_counted = true
   scope.add(WATCH, self, map.node)

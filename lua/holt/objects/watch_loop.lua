@@ -8,14 +8,17 @@
 -- @module holt.objects.watch_loop
 local backlog = require("holt.objects.watch_backlog")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local drain = require("holt.script.drain")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-M.LOOK = 0.01 -- seconds between two checks during a reload
+-- Seconds for which a loop that is ending waits for changes at a time. Changes that it does not want also bring it to its last revision.
+M.ENDING_WAIT = 0.01
 local CANCEL_WAIT = 0.5 -- seconds in which a reload cancels a task that has no other work under way
 local COUNT_PERIOD = 1 -- seconds between two counts of the backlog at a client
 local WEAK_KEYS = { __mode = "k" }
@@ -39,7 +42,11 @@ local Loop = {}
 Loop.__index = Loop
 
 ---The watches and the ending loops of a node that have the same map and prefix.
----@alias holt.WatchFamily { watches: table<table, holt.Scope>, ending: table<holt.WatchLoop, true>, polling: table<thread, table> }
+---@class holt.WatchFamily
+---@field watches table<table, holt.Scope>
+---@field ending table<holt.WatchLoop, true>
+---@field polling table<thread, table>
+---@field changed holt.WaitQueue Woken when the opening of a watch ends, and when an ending loop is released.
 
 local families = setmetatable({}, { __mode = "v" }) ---@type table<string, holt.WatchFamily>
 
@@ -158,6 +165,22 @@ end
 ---@param self holt.WatchLoop
 local function release(self)
   self.is_ending, self.watch.family.ending[self] = false, nil
+  self.watch.family.changed:wake_all()
+end
+
+-- Wait until the watches that take the place of those of `run` know where they begin.
+---@param family holt.WatchFamily
+---@param run holt.Scope
+local function await_successors(family, run)
+  core.sleep(0) -- The new script's tasks are ready to run, and open their watches.
+  family.changed:wait_until(function()
+    for watch, its_run in pairs(family.watches) do
+      if not watch.began and scope.precedes(run, its_run) then
+        return false
+      end
+    end
+    return true
+  end)
 end
 
 -- Where the new watch of the same line begins, or else the latest of the family. Without a new watch it is the present revision.
@@ -214,7 +237,7 @@ end
 -- A reload does not wait for the next call of a loop that polls, if that call would find nothing to do.
 ---@param self holt.WatchLoop
 local function release_if_idle(self)
-  core.sleep(M.LOOK) -- The new script's tasks open their watches.
+  await_successors(self.watch.family, assert(self.run))
   local is_done = self.is_stashed or backlog.upto(self.watch, self.last or find_last(self)) == 0
   if is_done and not self.change then
     self.watch.is_accounted_for = true
@@ -235,7 +258,7 @@ function M.warn_of_unread(watch)
   end
   local under_way, known = watch.interrupted or 0, backlog.of(watch)
   core.go_quiet(function()
-    core.sleep(M.LOOK) -- The new script's tasks open their watches.
+    await_successors(watch.family, run)
     local ok, count = pcall(function() return backlog.upto(watch, find_last({ watch = watch, run = run })) end)
     count = ok and count
     local is_certain = count or watch.map.closed
@@ -290,8 +313,8 @@ local LOOP = scope.kind({
   overdue = function(self)
     if self.is_ending then
       give_up(self)
-      release(self)
       self.cancel()
+      release(self)
     end
   end,
   close = release,
@@ -307,8 +330,8 @@ function Loop:await_formers()
     end
     return false
   end
-  while self.run and has_former() do
-    core.sleep(M.LOOK)
+  if self.run and has_former() then
+    self.watch.family.changed:wait_until(function() return not has_former() end)
   end
 end
 
@@ -316,13 +339,25 @@ end
 
 ---Register a new watch, before it asks where it begins.
 ---@param watch table
+---@return holt.Guard opening Close it when the watch has begun, or has failed to.
 function M.register(watch)
   local key = ("%s\0%s\0%s"):format(watch.map.node.boot, watch.map.name, watch.prefix or "")
-  local family = families[key] or { watches = setmetatable({}, WEAK_KEYS), ending = {}, polling = setmetatable({}, { __mode = "kv" }) }
+  local family = families[key] or {
+    watches = setmetatable({}, WEAK_KEYS),
+    ending = {},
+    polling = setmetatable({}, { __mode = "kv" }),
+    changed = wait_queue.new(),
+  }
   families[key], family.watches[watch] = family, scope.current()
   watch.family, watch.loops = family, setmetatable({}, WEAK_KEYS)
   local caller = scope.current() and debug.getinfo(options.script_level(), "Sl")
   watch.place = caller and ("%s:%d"):format(caller.short_src, caller.currentline) or "?"
+  return defer(function()
+    if not watch.began then
+      family.watches[watch] = nil
+    end
+    family.changed:wake_all()
+  end)
 end
 
 ---@return holt.Scope|nil run That of the running background task, unless it is ending.

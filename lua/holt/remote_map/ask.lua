@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local messages = require("holt.remote_map.messages")
 local object = require("holt.objects.object")
 local redis_codes = require("holt.redis.codes")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -69,8 +70,7 @@ function await(self, question)
     elseif question.is_forgotten or core.now() >= question.deadline then
       return unanswered(self, question)
     else
-      question.gate:wait(math.max(0, question.deadline - core.now()))
-      question.gate:shut()
+      question.changed:wait(question.deadline)
     end
   end
   if question.answer == "" and not question.is_empty then
@@ -100,7 +100,7 @@ function M.ask(self, method, verb, texts, opts, shape)
     method = method,
     verb = verb,
     nonce = core.random(),
-    gate = core.gate(),
+    changed = wait_queue.new(),
     deadline = core.now() + (opts.timeout or core.cap_timeout(self.timeout)),
     shape = shape,
     is_empty = method == "resume" and verb == "set", -- its answer has no entries, just as that of a lost store

@@ -103,7 +103,7 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
     local question = self.asked[asked.nonce]
     if question then
       question.answer = new
-      question.gate:open()
+      question.changed:wake_all()
     end
     local is_silent = asked.flags & messages.SILENT ~= 0
     local is_announced = not is_silent or (asked.begins and asked.verb ~= "clear")
@@ -114,7 +114,7 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
     local is_destroyed = type == "clear" -- and the operations that waited with it
     for _, question in pairs(self.asked) do
       question.is_missed, question.was_destroyed = true, question.was_destroyed or is_destroyed
-      question.gate:open()
+      question.changed:wake_all()
     end
     if self.executor then
       serve.missed(self.executor, is_destroyed)
@@ -131,11 +131,10 @@ end
 local function leave_office(self, timeout)
   local office, deadline = self.office, core.now() + timeout
   self.office = nil
-  if self.executor then
-    serve.finish(self.executor)
-  end
-  while self.executor and self.executor.is_finishing and core.now() < deadline do
-    core.sleep(0.002)
+  local executor = self.executor
+  if executor then
+    serve.finish(executor)
+    executor.changed:wait_until(function() return self.executor ~= executor end, deadline)
   end
   office:close()
   if self.leaving then -- its own predecessor may still be at work
@@ -213,7 +212,7 @@ function RemoteMap:close()
     return false
   end
   for _, question in pairs(self.asked) do
-    question.gate:open()
+    question.changed:wake_all()
   end
   scope.remove(self)
   if self.office then

@@ -9,6 +9,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local messages = require("holt.remote_map.messages")
 local object = require("holt.objects.object")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -28,7 +29,7 @@ local REPORT_TIMEOUT = 5
 ---@class holt.RemoteExecutor
 ---@field inbox table<integer, string> The waiting operations, by index.
 ---@field next integer|nil The next index to run; nil: ask the cluster.
----@field gate holt.Gate
+---@field changed holt.WaitQueue Woken when there is work, and when the executor ends or is replaced.
 ---@field is_stale? boolean The event of a waiting operation was missed.
 ---@field is_destroyed? boolean The map does not exist: wait for its first operation.
 ---@field batch? table[] The operations that the store is running, until their answers are committed.
@@ -135,15 +136,20 @@ function M.run(self)
     core.log("warn", text:format(self.node.name, self.name))
     return
   end
-  local executor = { inbox = {}, gate = core.gate() }
+  local executor = { inbox = {}, changed = wait_queue.new() }
   local _ <close> = defer(function()
     if self.executor == executor then
       self.executor = nil
     end
+    executor.changed:wake_all()
   end)
+  if self.executor then
+    self.executor.changed:wake_all()
+  end
   self.executor = executor
   local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
   while not executor.is_finishing do
+    local news <close> = executor.changed:push()
     if executor.is_stale then
       executor.is_stale, executor.next = false, nil
     end
@@ -153,8 +159,7 @@ function M.run(self)
         core.sleep(PAUSE_MIN)
       end
     elseif not list or #list == 0 then
-      executor.gate:wait()
-      executor.gate:shut()
+      news:wait()
     else
       executor.batch, map.is_foreign = list, false
       local answers, stop = self.store:run(map, list)
@@ -191,7 +196,7 @@ end
 ---@param executor holt.RemoteExecutor
 function M.finish(executor)
   executor.is_finishing = true
-  executor.gate:open()
+  executor.changed:wake_all()
 end
 
 ---A new operation waits.
@@ -202,7 +207,7 @@ function M.arrived(executor, index, bytes)
   executor.is_destroyed = false
   if not executor.next or index >= executor.next then
     executor.inbox[index] = bytes
-    executor.gate:open()
+    executor.changed:wake_all()
   end
 end
 
@@ -211,7 +216,7 @@ end
 ---@param is_destroyed boolean The map was destroyed: wait for the first operation of its next life before that.
 function M.missed(executor, is_destroyed)
   executor.is_stale, executor.is_destroyed = true, is_destroyed
-  executor.gate:open()
+  executor.changed:wake_all()
 end
 
 return M

@@ -28,6 +28,7 @@ local quota = require("holt.cluster.quota")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local wait_queue = require("holt.util.wait_queue")
 local zone = require("holt.time.zone")
 
 local M = {}
@@ -67,6 +68,7 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private quiet_until? number No warning of skipped due times is logged before then.
 ---@field private overrun_quiet_until? number The same for the warning of a run that outlasts a due time.
 ---@field private runs table<table, true> The claim and the run under way.
+---@field private run_ended holt.WaitQueue Woken when one of `runs` ends.
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
 ---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
@@ -224,6 +226,11 @@ end
 
 --- Running -----------------------------------------------------------------------------------------------------------
 
+local function end_run(self, own)
+  self.runs[own] = nil
+  self.run_ended:wake_all()
+end
+
 -- Count the due times that come during a run, and warn at the first. They are the backlog of the schedule's record.
 local function watch_run(self, own, due, gate)
   local following = self:next()
@@ -258,7 +265,7 @@ local function run(self, due)
   core.name_task(core.go(function()
     local own = { current = core.current(), cancel = core.canceler(), overrun = 0 }
     local _ <close> = defer(function()
-      self.runs[own] = nil
+      end_run(self, own)
       gate:open()
     end)
     self.runs[own] = true
@@ -319,7 +326,7 @@ local function catch_up(self, last, now)
       return false
     end
     local own = { current = core.current() } -- a due time that is claimed must run
-    local _ <close> = defer(function() self.runs[own] = nil end)
+    local _ <close> = defer(function() end_run(self, own) end)
     self.runs[own] = true
     warn_of_slow_claims(self, last, due)
     local is_ours = claim(self, last, due)
@@ -338,9 +345,7 @@ local function serve(self)
   local _ <close> = quota.use_reserve()
   scope.await_formers(self.formers or {}, 0)
   self.formers = nil
-  while next(self.runs) do -- of this node's last term as leader
-    core.sleep(AGAIN / 10)
-  end
+  self.run_ended:wait_until(function() return not next(self.runs) end) -- They are of this node's last term as leader.
   local context = { role = "work", scope = self.owner }
   local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
   local _ <close> = defer(function()
@@ -623,6 +628,7 @@ function M.new(node, text, given, f, level)
     plan = due.text and due.text .. " " .. (offset_of and given.zone or "utc") or ("every %d s"):format(due.interval),
     owner = scope.current(),
     runs = {},
+    run_ended = wait_queue.new(),
     gate = core.gate(),
     began = core.now(),
   }, Schedule)

@@ -70,6 +70,11 @@ function core.cluster_lift_hold(node) end
 ---@param is_wanted boolean
 function core.cluster_wants_commits(node, is_wanted) end
 
+---Have the node told of each change of the cluster's status from now on. See holt.cluster.status.
+---@param node holt.Node
+---@param is_watched boolean
+function core.cluster_watch_status(node, is_watched) end
+
 ---@param node holt.Node
 ---@param what "ready"|"barrier"|"leave"|"transfer"|"remove"|"applied"|"state"|"session"
 ---@param timeout number

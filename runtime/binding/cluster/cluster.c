@@ -217,6 +217,13 @@ static int l_is_unfit(lua_State *L) {
   return 1;
 }
 
+/* cluster_watch_status(node, boolean): see holt_cluster_watch_status */
+static int l_watch_status(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  if (cluster != NULL) holt_cluster_watch_status(cluster, lua_toboolean(L, 2));
+  return 0;
+}
+
 /* cluster_has_state(node): whether its objects can be read here */
 static int l_has_state(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
@@ -327,12 +334,19 @@ static int l_unblockable(lua_State *L) {
 }
 
 void holt__binding_cluster(lua_State *L) {
-  static const luaL_Reg functions[] = {{"cluster_status", l_status},       {"cluster_time", l_time},
-                                       {"cluster_is_leader", l_is_leader}, {"cluster_is_unfit", l_is_unfit},
-                                       {"cluster_has_state", l_has_state}, {"cluster_member", l_member},
-                                       {"cluster_self", l_self},           {"cluster_objects", l_objects},
-                                       {"cluster_rejoin", l_rejoin},       {"cluster_lift_hold", l_lift_hold},
-                                       {"unblockable", l_unblockable},     {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"cluster_status", l_status},
+                                       {"cluster_time", l_time},
+                                       {"cluster_is_leader", l_is_leader},
+                                       {"cluster_is_unfit", l_is_unfit},
+                                       {"cluster_watch_status", l_watch_status},
+                                       {"cluster_has_state", l_has_state},
+                                       {"cluster_member", l_member},
+                                       {"cluster_self", l_self},
+                                       {"cluster_objects", l_objects},
+                                       {"cluster_rejoin", l_rejoin},
+                                       {"cluster_lift_hold", l_lift_hold},
+                                       {"unblockable", l_unblockable},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
   holt__binding_hand_over(L);
   holt__binding_quota(L);

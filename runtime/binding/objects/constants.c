@@ -36,6 +36,7 @@ static const struct {
     {"limit", "tenant", HOLT_JOB_TENANT_MAX},
     {"limit", "retries", HOLT_JOB_RETRIES_MAX},
     {"limit", "values", HOLT_CODEC_VALUES_MAX},
+    {"limit", "version", HOLT_COLLECTIONS_VERSION},
     {"nack", "backoff", HOLT_NACK_BACKOFF},
     {"nack", "untried", HOLT_NACK_UNTRIED},
     {"place", "count", 1}, /* for object_number */

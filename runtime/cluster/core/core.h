@@ -150,6 +150,8 @@ void holt__report_state(struct holt_cluster *c);
 /* Report the applied index, if it has changed. */
 void holt__report_commit(struct holt_cluster *c);
 bool holt__report_is_commit_due(const struct holt_cluster *c);
+/* See holt_cluster_watch_status. */
+void holt__report_status(struct holt_cluster *c);
 /* Report a quorum that is lost or regained, and a node that is still in no cluster. */
 void holt__reports_tick(struct holt_cluster *c);
 /* The log was discarded. */

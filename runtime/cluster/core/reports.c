@@ -7,6 +7,14 @@
 
 enum { WAITING_FIRST_MS = 10000, WAITING_EVERY_MS = 60000 }; /* HOLT_CLUSTER_WAITING */
 
+/* What holt_cluster_watch_status compares. */
+struct summary {
+  int knows[HOLT_COLLECTIONS_VERSION]; /* the answer for each version, from version 1 on */
+  uint64_t quota_bytes, set_bytes;
+  int health;
+  bool has_time, is_closing;
+};
+
 struct holt__reports {
   struct holt_raft_conf conf_told;
   char names_told[HOLT_RAFT_MEMBERS_MAX][HOLT_NAME_MAX + 1]; /* in the order of conf_told */
@@ -14,6 +22,8 @@ struct holt__reports {
   bool has_nameless;         /* a member is not reported before the log has its name */
   uint64_t silent, unsynced; /* a bit for each peer of the leader that was reported so */
   uint64_t commit_told;
+  struct summary status_told;
+  bool is_status_watched;
   bool had_state; /* at any time in this process */
   bool has_quorum;
   uint64_t leader_seen_ms;  /* when a leader was last known; at first, the time of the start */
@@ -143,6 +153,43 @@ void holt__report_commit(struct holt_cluster *c) {
   c->reports->commit_told = c->machine.applied;
   holt_cluster_set_leader(c, c->leader); /* An entry may have brought its name. */
   holt_cluster_tell(c, HOLT_CLUSTER_COMMIT, "", "", c->machine.applied);
+}
+
+/* --- The status ---------------------------------------------------------------------------------------- */
+
+static struct summary summarize(struct holt_cluster *c) {
+  const struct holt_cluster_backend *backend = c->backend;
+  struct summary now = {.quota_bytes = holt_collections_quota(c->machine.collections).max_bytes,
+                        .set_bytes = c->machine.set_bytes,
+                        .health = (int)backend->health(c).health,
+                        .has_time = backend->day_clock(c)->present.state != HOLT_TIME_UNKNOWN,
+                        .is_closing = c->closing_ms != 0};
+  for (int i = 0; i < HOLT_COLLECTIONS_VERSION; i++) now.knows[i] = backend->knows(c, (uint8_t)(i + 1), NULL);
+  return now;
+}
+
+static bool is_same(const struct summary *a, const struct summary *b) {
+  if (a->health != b->health || a->has_time != b->has_time || a->is_closing != b->is_closing) return false;
+  if (a->quota_bytes != b->quota_bytes || a->set_bytes != b->set_bytes) return false;
+  return memcmp(a->knows, b->knows, sizeof a->knows) == 0;
+}
+
+void holt__report_status(struct holt_cluster *c) {
+  struct holt__reports *r = c->reports;
+  if (!r->is_status_watched || c->is_closed) return;
+  struct summary now = summarize(c);
+  if (is_same(&now, &r->status_told)) return;
+  r->status_told = now;
+  holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);
+}
+
+void holt_cluster_watch_status(struct holt_cluster *c, bool is_watched) {
+  struct holt__reports *r = c->reports;
+  if (is_watched && r->is_status_watched)
+    holt__report_status(c);
+  else if (is_watched)
+    r->status_told = summarize(c);
+  r->is_status_watched = is_watched;
 }
 
 /* --- The quorum ---------------------------------------------------------------------------------------- */

@@ -1,6 +1,7 @@
 --- Clients wait at their member for a lock. Only the first of them takes a ticket in the log, where it waits among the members
 -- and their first clients. The other side is holt.backend.client.lock.
 -- @module holt.backend.server.locks
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -10,7 +11,6 @@ local wait_queues = require("holt.backend.server.wait_queue")
 local M = { now = {}, later = {} }
 
 local AHEAD_MAX = 16 -- tickets of one member that wait in the log
-local RAISING = 0.02 -- Seconds between two checks whether the members have agreed on a version.
 
 ---`about` of a wait queue has the newest `limit`, and the `tickets` that wait in the log, by the gate of their question.
 ---@type holt.WaitRules
@@ -149,13 +149,11 @@ end
 ---@param asker holt.Asker
 ---@return boolean
 function M.later.has_leases(asker)
-  while true do
-    local is_known, err = core.cluster_knows(asker.node, lock_waiters.VERSION)
-    if not err or err.code ~= "again" then
-      return is_known == true
-    end
-    core.sleep(RAISING)
-  end
+  cluster_status.wait_until(asker.node, function()
+    local _, err = core.cluster_knows(asker.node, lock_waiters.VERSION)
+    return not err or err.code ~= "again"
+  end)
+  return core.cluster_knows(asker.node, lock_waiters.VERSION) == true
 end
 
 ---The names of the holders.

@@ -5,16 +5,18 @@
 -- @module holt.backend.server.subscriber_leases
 local core = require("holt.core")
 local must = require("holt.util.must")
+local wait_queue = require("holt.util.wait_queue")
 local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = {}
 
-local RECALL, LOOK = 0.25, 0.002 -- seconds that a client has to release a lease; between two checks of that
+local RECALL = 0.25 -- seconds that a client has to release a lease
 
 ---An emitter that has leases.
 ---@class holt.LeasedEmitter
 ---@field box holt.Box
 ---@field leases table<string, table<holt.SubscriberLease, true>> By event.
+---@field changed holt.WaitQueue Woken when a lease ends, and when the subscriptions change.
 
 ---@type table<holt.Node, table<string, holt.LeasedEmitter>>
 local by_node = setmetatable({}, { __mode = "k" })
@@ -39,6 +41,7 @@ function Lease:close()
     emitters[self.name] = nil
     core.object_close(emitter.box)
   end
+  emitter.changed:wake_all()
 end
 
 ---Recall the leases on an event, if it has no subscription.
@@ -65,6 +68,7 @@ end
 ---@param type string
 ---@param event? string
 local function on_change(emitter, type, event)
+  emitter.changed:wake_all()
   if type == "remove" then
     check(emitter, assert(event))
   elseif type ~= "insert" and type ~= "update" then
@@ -94,7 +98,7 @@ function M.hold(asker, name, event, id)
   assert(type(event) == "string", "an event is named by a string")
   M.release(asker, id)
   local emitters = by_node[asker.node] or {}
-  local emitter = emitters[name] or { box = wait_queues.box(asker, { kind = "emitter" }, name), leases = {} }
+  local emitter = emitters[name] or { box = wait_queues.box(asker, { kind = "emitter" }, name), leases = {}, changed = wait_queue.new() }
   local lease = setmetatable({ asker = asker, key = "subscriber lease " .. id, name = name, event = event, recalled = core.gate() }, Lease)
   by_node[asker.node], emitters[name], asker.kept[lease.key] = emitters, emitter, lease
   emitter.leases[event] = emitter.leases[event] or {}
@@ -112,12 +116,9 @@ end
 function M.await_recall(node, name, events)
   local emitter, deadline = (by_node[node] or {})[name], core.now() + RECALL
   for _, event in ipairs(emitter and events or {}) do
+    emitter.changed:wait_until(function() return not check(emitter, event) end, deadline)
     while check(emitter, event) do
-      if core.now() < deadline then
-        core.sleep(LOOK)
-      else
-        next(emitter.leases[event]):close()
-      end
+      next(emitter.leases[event]):close()
     end
   end
 end

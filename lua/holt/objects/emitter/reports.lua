@@ -6,14 +6,16 @@
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local scope = require("holt.script.scope")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
 local SILENCE_MAX = 1 -- seconds
+local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for one warning
 
 ---@class holt.PendingEvents: holt.ResourceGroup
 ---@field count integer Events in flight, counted for each subscriber.
----@field progress? holt.Gate While the node closes, it opens at each answer.
+---@field progress? holt.WaitQueue While the node closes, it is woken at each answer.
 
 ---@class holt.Node
 ---@field pending_events? holt.PendingEvents
@@ -23,10 +25,9 @@ local SILENCE_MAX = 1 -- seconds
 local function flush(group, reason)
   local node = assert(group.node)
   local deadline = core.now() + drain.time_left(node)
+  group.progress = group.progress or wait_queue.new()
   while group.count > 0 and core.now() < deadline do
-    group.progress = core.gate()
-    local left = math.max(0, deadline - core.now())
-    if not group.progress:wait(math.min(left, SILENCE_MAX)) then
+    if not group.progress:wait(math.min(deadline, core.now() + SILENCE_MAX)) then
       break
     end
   end
@@ -55,7 +56,7 @@ end
 function M.settle(group, count)
   group.count = group.count - count
   if group.progress then
-    group.progress:open()
+    group.progress:wake_all(true)
   end
 end
 
@@ -74,7 +75,7 @@ function M.drop(emitter, event, name, err)
     return
   end
   core.go_quiet(function()
-    core.sleep(1)
+    core.sleep(WARNING_PERIOD)
     local text = "%s: emitter '%s': %d events did not get to a listener; the last, %s"
     core.log("warn", text:format(emitter.node.name, emitter.name, emitter.untold, emitter.last_untold))
     emitter.untold = 0

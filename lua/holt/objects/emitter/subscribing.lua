@@ -462,15 +462,19 @@ end
 
 --- Serving -------------------------------------------------------------------------------------------------------------
 
+local RENEW_AGAIN = 0.1 -- seconds after a write that has failed
+
 -- The node has a new id, under which it subscribes again.
 local function renew(inbox, event)
   while inbox.subscribers[event] do
     local self, entry = inbox.subscribers[event][1].emitter, inbox.entries[event]
-    local is_due = entry and not inbox.writes[event]
-    if is_due and M.write(self, OP.set, event, self.timeout, entry.meta) ~= nil then
+    if inbox.writes[event] then
+      await_writes(inbox, event)
+    elseif entry and M.write(self, OP.set, event, self.timeout, entry.meta) ~= nil then
       return tidy(self, event)
+    else
+      core.sleep(RENEW_AGAIN)
     end
-    core.sleep(0.1)
   end
 end
 

@@ -8,6 +8,7 @@ local kinds = require("holt.objects.object.kinds")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local unwrap_timeout = require("holt.util.arguments").unwrap_timeout
+local versions = require("holt.cluster.version")
 
 local M = {}
 
@@ -96,8 +97,6 @@ local function beside(self, name)
 end
 M.beside = beside
 
-local RAISING = 0.02 -- seconds between two checks whether the members have agreed on a version
-
 local FIRST_NEW_OP = kinds.ops("queue").configure -- of version 4; later operations have higher numbers
 
 ---@param ops table
@@ -111,7 +110,7 @@ local function has_new_op(ops)
   return false
 end
 
----The error for the caller of a command that has failed. Nil, after a pause: send it again, for the members are about to agree on a
+---The error for the caller of a command that has failed. Nil, after a wait: send it again, for the members are about to agree on a
 ---version. A client does not know the cluster's version, and its members call an operation that they do not have invalid.
 ---@param node holt.Node
 ---@param deadline number
@@ -126,7 +125,7 @@ function M.final_error(node, deadline, err, is_new)
   elseif core.now() >= deadline then
     return errors.new("no_quorum", err.message .. "; see holt status")
   end
-  core.sleep(RAISING)
+  versions.await_agreement(node, deadline)
 end
 
 ---core.command with a deadline; waits while the members are about to agree on a version that has the operations.

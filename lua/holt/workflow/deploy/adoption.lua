@@ -21,6 +21,7 @@ local revival = require("holt.workflow.store.revival")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -48,7 +49,7 @@ local FORGET_AFTER = 600 -- seconds without a fitting letter
 
 ---@class holt.workflow.Adoption: holt.JobSupplier
 ---@field workflow holt.workflow.Handle
----@field news holt.Gate
+---@field news holt.WaitQueue
 ---@field closing holt.Gate
 ---@field cursor? string The letters up to this one were replayed.
 ---@field lanes table<string, holt.workflow.Lane>
@@ -243,11 +244,11 @@ function Adoption:follow(retries)
   queue:dead_letter_queue() -- The handle learns the stored options.
   local letters = queue.node:queue(jobs.letters_of(queue))
   local function on_add()
-    self.news:open()
+    self.news:wake_all()
   end
   local function on_resync() -- An import may have brought letters with lower numbers.
     self.cursor = nil
-    self.news:open()
+    self.news:wake_all()
   end
   letters:on("add", on_add):on("resync", on_resync):on("empty", on_resync)
   local _ <close> = defer(function()
@@ -257,7 +258,7 @@ function Adoption:follow(retries)
   end)
   local interval, again_at = 1, core.now() + 1
   while true do
-    self.news:shut()
+    local news <close> = self.news:push()
     self:scan()
     retries:reset()
     if self.raised[1] and core.now() >= again_at then
@@ -268,7 +269,7 @@ function Adoption:follow(retries)
         self:examine(job)
       end
     end
-    self.news:wait(self.raised[1] and math.max(0, again_at - core.now()))
+    news:wait(self.raised[1] and again_at)
   end
 end
 
@@ -311,7 +312,7 @@ local ADOPTION = scope.kind({
 ---@param workflow holt.workflow.Handle
 ---@return holt.workflow.Adoption
 function M.new(workflow)
-  local self = setmetatable({ workflow = workflow, news = core.gate(), closing = core.gate(), lanes = {}, turns = new_fifo(),
+  local self = setmetatable({ workflow = workflow, news = wait_queue.new(), closing = core.gate(), lanes = {}, turns = new_fifo(),
     returned = {}, rejected = {}, raised = {}, found_at = 0, is_due = false }, Adoption)
   scope.add(ADOPTION, self, workflow.node)
   return self

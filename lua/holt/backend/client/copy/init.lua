@@ -14,6 +14,7 @@ local must = require("holt.util.must")
 local readers = require("holt.backend.client.copy.readers")
 local tables = require("holt.util.tables")
 local targets = require("holt.backend.client.target")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -47,7 +48,7 @@ local open = setmetatable({}, { __mode = "k" })
 ---@field package has_earlier_writes? boolean The client may have written the map before it opened the copy.
 ---@field problem? holt.Error
 ---@field package awaited table<string|integer, integer> The revisions of own writes that the copy lacks, by key.
----@field package moved holt.Gate For readers.
+---@field package moved holt.WaitQueue For readers.
 ---@field package handles table[]
 ---@field package task holt.Task
 local Copy = { readers = readers }
@@ -137,7 +138,7 @@ function Copy:await(key, timeout)
     elseif core.now() >= deadline then
       return nil, self:refusal()
     end
-    self.moved:wait(deadline - core.now())
+    self.moved:wait(deadline)
   end
   return self.entries
 end
@@ -153,7 +154,7 @@ function Copy:refresh(timeout)
     if self.problem or core.now() >= deadline then
       return
     end
-    self.moved:wait(deadline - core.now())
+    self.moved:wait(deadline)
   end
 end
 
@@ -167,9 +168,7 @@ function Copy:while_in_contact(f, ...)
     self:notify()
   end, ...)
   local _ <close> = defer(task.cancel, task)
-  while not results and self.tracker:contact() do
-    self.moved:wait()
-  end
+  self.moved:wait_until(function() return results or not self.tracker:contact() end)
   return results and select(2, must(results[1] or nil, results[2]))
 end
 
@@ -191,8 +190,7 @@ end
 
 ---Wake the readers that wait.
 function Copy:notify()
-  self.moved:open()
-  self.moved = core.gate()
+  self.moved:wake_all()
 end
 
 ---@param state holt.CopyState
@@ -321,7 +319,8 @@ end
 local function new(handle, id)
   local node, box = handle.node, handle[1]
   local self = setmetatable({ id = id, node = node, box = box, target = targets.of(box), prefix = handle.prefix, codecs = handle.agreement,
-    revision = 0, is_in_step = false, awaited = {}, handles = {}, wake = core.gate(), moved = core.gate(), loaded = core.gate() }, Copy)
+    revision = 0, is_in_step = false, awaited = {}, handles = {}, wake = core.gate(), loaded = core.gate(),
+    moved = wait_queue.new() }, Copy)
   self.tracker = core.object_tracker(box, self.wake)
   self.has_earlier_writes = self.tracker:arm()
   self.age, self.history = ages.new(node, self.tracker), histories.new(self)

@@ -22,7 +22,6 @@ local KILLS = LEASE_ENDED .. ", again and again; the run seems to kill or freeze
 local SUSPECT_AFTER = 2 -- lost leases
 local TURN_DELAY = 1 -- seconds until a suspect asks for its turn again
 local ALONE = 15 -- seconds for which the first turn of a suspect holds other runs up
-local CHECK = 0.05 -- seconds between two checks of a run that waits during a turn
 
 ---@class holt.workflow.Crashes
 ---@field position string The round and the number of records. The other fields hold until the run gets further.
@@ -126,11 +125,12 @@ local function take_turn(run, crashes)
     if workers.is_draining(run.worker) then
       return select(2, writes.give_back(run.job, 0))
     end
-    core.sleep(CHECK)
+    workers.changed:wait(own.ends)
   end
   local is_alone = not is_any_busy()
   local err = save(run, is_alone and tables.merged(crashes, { has_turn = true }) or overrun(crashes))
   own.state = is_alone and "alone" or "shared"
+  workers.changed:wake_all()
   workers.restart_timeout(run.worker)
   return err
 end
@@ -145,6 +145,7 @@ local function share(overdue)
     return stored
   end)
   overdue.state = "shared"
+  workers.changed:wake_all()
 end
 
 -- The turn that a run has to wait for.
@@ -157,10 +158,23 @@ local function turn_before(run)
   end
 end
 
+-- When a turn ends by time alone. A renewal of the suspect's lease moves that.
+---@param other holt.workflow.Turn
+---@return number
+local function lapses_at(other)
+  if other.state == "alone" then
+    return math.min(other.ends, other.run.job.ends)
+  end
+  return other.run.job.ends
+end
+
 ---Wait while a suspect has the process to itself. Call it each time before the run's code goes on.
 ---@param run holt.workflow.LeasedRun
 ---@return boolean is_admitted False if the worker drains first.
 function M.admit(run)
+  if turn then
+    workers.changed:wake_all() -- This run has ended a step: the suspect may be alone, or its turn is over.
+  end
   local other = turn and turn_before(run)
   if other then
     busy[run.worker] = false
@@ -171,7 +185,7 @@ function M.admit(run)
       elseif other.state == "alone" and core.now() >= other.ends then
         share(other)
       else
-        core.sleep(CHECK)
+        workers.changed:wait(lapses_at(other))
       end
       other = turn_before(run)
     end
