@@ -47,10 +47,13 @@ M.LINKED = {}
 M.CLIENT_LINKED = {}
 ---The field of a node with the addresses that it gave up before they were ever linked, each with the reason.
 M.GIVEN_UP = {}
+---The field of a node with a wait queue. It is woken after each event of a peer, and when the node closes.
+M.CHANGED = {}
 
 ---@class holt.Peer
 ---@field wanted? string The address as the script gave it to `node:connect`.
 ---@field attempts_max? integer
+---@field is_handshaking? boolean It has connected, and no event has reported the outcome yet.
 local Peer = {}
 Peer.__index = Peer
 
@@ -174,6 +177,7 @@ end
 --- Events from the runtime -------------------------------------------------------------------------------------------
 
 function M.tells.connect(_, peer)
+  peer.is_handshaking = true
   peer.events:fire("connect")
 end
 
@@ -188,7 +192,7 @@ function M.tells.initialized(node, peer)
     local status = core.node_peer_status(node, peer.number)
     log_link(node, peer, status and status.encrypted and "%s: linked to %s at %s with TLS" or "%s: linked to %s at %s")
   end
-  peer.is_up = true
+  peer.is_up, peer.is_handshaking = true, nil
   removed.forget(node, peer.name)
   peer.node[peer.is_client and M.CLIENT_LINKED or M.LINKED] = core.now()
   if peer.wanted and not node.cluster_settings.is_client then
@@ -204,7 +208,7 @@ end
 
 function M.tells.disconnect(node, peer, told)
   local was_up = peer.is_up
-  peer.is_up, peer.down_since = false, core.now()
+  peer.is_up, peer.is_handshaking, peer.down_since = false, nil, core.now()
   peer.problem = told.err and told.err.message or peer.problem
   if was_up and node.cluster_settings.is_client then
     peer.left = { name = peer.name, why = peer.problem or "the link was closed" }
@@ -243,6 +247,7 @@ local REFUSALS = {
 
 function M.tells.backoff(node, peer, told)
   local err = told.err
+  peer.is_handshaking = nil
   peer.problem = err and err.message or peer.problem
   if err and err.code == "self_connect" then -- nodes may share one list of addresses, so this is no failure
     peer.events:fire("backoff", told.attempt, told.delay, err)

@@ -124,6 +124,9 @@ function M.dispatch(node, kind, told, ...)
     return require("holt.backend.server")[told](node, ...)
   end
   local peer = told.peer ~= 0 and peers.of(node, told.peer, told) or nil
+  if peer or kind == "closed" then
+    node[peers.CHANGED]:wake_all()
+  end
   if tells[kind] then
     tells[kind](node, peer, told)
   else

@@ -32,6 +32,7 @@ local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 local transport = require("holt.link.transport")
 local under_test = require("holt.node.under_test")
+local wait_queue = require("holt.util.wait_queue")
 local watchdog = require("holt.node.watchdog")
 
 require("holt.node.layers") -- It registers with the cluster.
@@ -232,6 +233,7 @@ function M.new(given)
   local shared_secret = secret.take(settings, origins)
   local node = setmetatable({ [fields.ORIGINS] = origins, [fields.SETTINGS] = settings }, Node)
   node[peers.KEY], node[peers.GIVEN_UP], node[fields.ADDRESSES], node[fields.LISTENERS] = {}, {}, {}, {}
+  node[peers.CHANGED] = wait_queue.new()
   cluster.attach(node, settings)
   node.journals_open = {}
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)

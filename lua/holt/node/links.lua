@@ -16,6 +16,7 @@ local M = {}
 local CONNECT_RULES = { attempts = { "integer", min = 1 } }
 local READY_RULES = { peers = { "integer", min = 0 }, timeout = { "seconds" } }
 local READY_TIMEOUT = require("holt.util.defaults").ready.timeout
+local DIAL_POLL = 0.01 -- seconds between two checks of a dial that may end without an event
 
 local Node = {}
 M.methods = Node
@@ -158,6 +159,26 @@ local function seconds_until(deadline)
   return math.max(0, deadline - core.now())
 end
 
+-- Two steps of a dial may end without an event: the probes of a name, and a handshake with a node that has dialled this one first.
+local function may_change_silently(node)
+  for _, status in ipairs(core.node_peers(node, true)) do
+    local peer = node[peers.KEY][status.number]
+    local is_handshaking = peer and peer.is_handshaking
+    if status.probing or (is_handshaking and not status.up) then
+      return true
+    end
+  end
+  return false
+end
+
+-- Wait until a peer may have changed, the node closes, or the deadline has come.
+local function await_change(node, deadline)
+  if may_change_silently(node) then
+    deadline = math.min(deadline, core.now() + DIAL_POLL)
+  end
+  node[peers.CHANGED]:wait(deadline)
+end
+
 ---Wait until this node and all that it is connected with know each other's subscriptions.
 function Node:flush(timeout)
   timeout = arguments.timeout("node:flush", timeout)
@@ -166,7 +187,7 @@ function Node:flush(timeout)
     if core.now() >= deadline then
       return errors.fail("timeout", "flush: no link yet to " .. (unlinked(self) or "an address of a name"))
     end
-    core.sleep(0.002)
+    await_change(self, deadline)
   end
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
@@ -213,7 +234,7 @@ local function await_links(node, count, deadline)
     elseif core.now() >= deadline then
       return errors.fail("timeout", describe_shortage(node, names, count))
     end
-    core.sleep(math.min(0.01, seconds_until(deadline)))
+    await_change(node, deadline)
   end
   return errors.fail("closed", "the node was closed before it was ready")
 end
@@ -259,7 +280,7 @@ function Node:ready(timeout)
     elseif core.now() >= deadline then
       return errors.fail("timeout", "no link yet to " .. missing)
     end
-    core.sleep(math.min(0.01, seconds_until(deadline)))
+    await_change(self, deadline)
   end
   return errors.fail("closed", "the node was closed before it was ready")
 end

@@ -46,6 +46,7 @@ function Node:serve(subject, f, opts)
 end
 
 local WAYS_KNOWN = 0.5 -- seconds that this node needs after a link came up to learn which services it reaches
+local RETRY_PAUSE = 0.01 -- seconds until a call without a route is repeated
 
 -- Whether a link is up, and its notice still waits in the queue.
 -- Two nodes that have dialled each other have two peers for one link, and only one of these may be told.
@@ -105,7 +106,7 @@ local function conclude(node, subject, count, request, began, deadline, ...)
   if not has_no_way or core.now() >= deadline or not may_find_way(node, began) then
     return ...
   end
-  core.sleep(0.01)
+  core.sleep(RETRY_PAUSE)
   return conclude(node, subject, count, request, began, deadline, ask(node, subject, count, request, deadline))
 end
 

@@ -6,6 +6,7 @@ local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
 local nodes = require("holt.script.nodes")
+local peers = require("holt.link.peers")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -13,6 +14,7 @@ local M = {}
 local HOLD_MAX = 0.5 -- seconds that a closing node leaves events unhandled while it waits for a connected peer
 local LET_GO = 10 -- seconds until a folder that is not let go of is not waited for any longer
 local LET_GO_UNFIT = 1 -- the same at a stalled member or journal, whose disk may hang
+local RELEASE_POLL = 0.002 -- seconds between two checks whether the disk threads have released the folder
 
 local Node = {}
 M.methods = Node
@@ -55,12 +57,13 @@ local function close(node, folders)
   local seconds = drain.node(node, is_last)
   local let_go = is_stalled(node) and LET_GO_UNFIT or LET_GO
   local holding = core.go_quiet(end_hold, node)
+  node[peers.CHANGED]:wake_all() -- The waiting tasks run when the next call has begun to close the node.
   local is_closed, err = core.node_close(node, true, seconds)
   holding:cancel()
   holding:join()
   local data, deadline = node[fields.SETTINGS].data, core.now() + let_go
   while data and core.has_folder(data, folders) and core.now() < deadline do -- so that the next may have it
-    core.sleep(0.002)
+    core.sleep(RELEASE_POLL)
   end
   return is_closed, err
 end
