@@ -40,7 +40,10 @@ local function run(self, before)
   end
   scope.await_formers(self.formers or {}, 0)
   self.formers, self.current = nil, core.current()
-  local _ <close> = defer(function() self.current = nil end)
+  local _ <close> = defer(function()
+    self.current = nil
+    scope.changed:wake_all()
+  end)
   invoke.call(self.record or records.NONE, self.f)
 end
 

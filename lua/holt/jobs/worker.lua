@@ -138,6 +138,9 @@ local function release(self, worker)
   if changed.first then
     changed:wake_all()
   end
+  if self.is_stopped then -- The workers of the next run may wait for this job.
+    scope.changed:wake_all()
+  end
 end
 
 -- Cancel the functions that wait beyond the option `timeout`; core.limit_run does it for those that compute.
@@ -549,6 +552,7 @@ end
 local function stop_taking(self)
   self.is_stopped = true
   changed:wake_all()
+  scope.changed:wake_all()
   self.closing:open()
   self.queue.job_waits:wake_all()
   if self.running == 0 then

@@ -204,6 +204,7 @@ end
 local function run(log, handler)
   local _ <close> = defer(function()
     handler.entry, handler.lock = nil, nil
+    scope.changed:wake_all()
     stalls.forget(handler)
     remove(log, handler)
   end)

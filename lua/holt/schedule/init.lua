@@ -229,6 +229,7 @@ end
 local function end_run(self, own)
   self.runs[own] = nil
   self.run_ended:wake_all()
+  scope.changed:wake_all()
 end
 
 -- Count the due times that come during a run, and warn at the first. They are the backlog of the schedule's record.

@@ -25,7 +25,6 @@ M.KINDS = { "server", "connection",
   "handle", "channel" }
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
-local LOOK = 0.01 -- seconds between two checks whether the work of a former run has ended
 local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must not spin
 
 ---@alias holt.ScopeState "preparing"|"active"|"draining"|"closed"
@@ -547,7 +546,8 @@ function M.formers(resource)
   return list
 end
 
----Wait until these predecessors have at most so much work under way, so that a limit counts over all runs.
+---Wait until these predecessors have at most so much work under way, so that a limit counts over all runs. Their kind must wake
+---`changed` when a piece of that work ends, and when `is_over` becomes true.
 ---@param formers holt.ScopeEntry[]
 ---@param most integer
 ---@param is_over? fun(): boolean Ends the wait.
@@ -557,15 +557,15 @@ function M.await_formers(formers, most, is_over)
     count = count + 1
     return count > most
   end
-  while true do
+  local function has_room()
+    count = 0
     for _, former in ipairs(formers) do
       former.kind.work(former.resource, visit)
     end
-    if count <= most or (is_over and is_over()) then
-      return
-    end
-    count = 0
-    core.sleep(LOOK)
+    return count <= most or (is_over and is_over())
+  end
+  if formers[1] then
+    M.changed:wait_until(has_room)
   end
 end
 

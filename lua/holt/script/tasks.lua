@@ -151,6 +151,7 @@ function M.every(seconds, f)
       local run = go(function() -- of its own, so that what it raises is reported, and this timer goes on
         local _ <close> = defer(function()
           series.current = nil
+          scope.changed:wake_all()
           gate:open()
         end)
         if not timer.is_over then
