@@ -17,6 +17,7 @@ local responses = require("holt.http.response")
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
 local tls_secret = require("holt.util.tls_secret")
+local wait_queue = require("holt.util.wait_queue")
 
 local EVICTABLE = { idle = true, reading = true, leaving = true }
 local FILES_SPARE = 1024 -- descriptors that the server leaves to the node, and waiting connections to requests; a quarter if that is less
@@ -43,6 +44,7 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 ---@field wire table The module holt.http.wire.
 ---@field used { open: integer, idle: integer, work: integer, waiting: integer } Connections in all, and by their place.
 ---@field evictable { open: holt.Lru, work: holt.Lru } The connections that may have to make room, for each limit.
+---@field departed holt.WaitQueue Woken when a connection has ended.
 ---@field expires? integer When its certificate ends, in seconds since 1970.
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
@@ -86,6 +88,7 @@ local function forget(self, connection)
     self.connections[connection], used.open, used[place] = nil, used.open - 1, used[place] - 1
     self.evictable.open:remove(connection)
     self.evictable.work:remove(connection)
+    self.departed:wake_all()
   end
 end
 
@@ -293,10 +296,7 @@ local function leave_shared_port(self)
   self.listener:stop()
   accept(self)
   core.go_quiet(function()
-    local deadline = core.now() + LAST_CALL
-    while next(self.connections) and core.now() < deadline do
-      core.sleep(LAST_CALL / 10)
-    end
+    self.departed:wait_until(function() return not next(self.connections) end, core.now() + LAST_CALL)
     core.sleep(LAST_CALL / 10) -- a handler may have held the loop: requests that have arrived meanwhile are read
     self.is_last_call, self.drained_at = false, core.now()
     end_connections(self)
@@ -344,7 +344,8 @@ end
 ---@return holt.HttpServer|nil, holt.Error?
 function Server.new(node, settings, key_files, wire)
   local self = setmetatable({ node = node, key_files = key_files, wire = wire, connections = {}, answers = {},
-    used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {} }, Server)
+    used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {},
+    departed = wait_queue.new() }, Server)
   self:configure(settings)
   self.evictable = { open = Lru.new(), work = Lru.new() }
   local pem, err = read_keys(key_files) -- without waiting: no event and no request may come before the script has set its handlers

@@ -22,6 +22,7 @@ local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
 local NEVER_SENT = { [1005] = true, [1006] = true, [1015] = true } -- they say that a close had no code
 local READ_BYTES = 16 * 1024
 local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
+local LINGER = 0.1 -- seconds that a client which has broken a rule has to read the reason
 local FAREWELL = 1 -- seconds that the client has to confirm a close
 
 ---@class holt.WebSocket
@@ -178,7 +179,7 @@ local function serve(connection, request, handler, protocol)
     local _ <close> = self.framer
     read(self)
     if BROKE_A_RULE[self.code] then -- it may be sending still, and a reset would overtake the reason
-      core.sleep(0.1)
+      core.sleep(LINGER)
     end
     connection.stream:close()
   end)

@@ -32,7 +32,6 @@ local RULES = settings.rules({
 local LOCK_DROPPED = "the advisory lock would end with this call, so nothing was sent; take it within db:session, or use "
   .. "pg_advisory_xact_lock within db:transaction"
 local LOCK_RELEASED = "the call has run, but the advisory lock that it took has ended with it; call the function within db:session"
-local LOOK = 0.01 -- seconds between two checks for statements under way, at a stop
 
 ---@class holt.PostgresClient: holt.Postgres
 ---@field package pool holt.PostgresPool
@@ -149,10 +148,7 @@ options.check_self(Postgres, "db", "query execute transaction session listen sta
 
 ---@param pool holt.PostgresPool
 local function await_statements(pool)
-  local deadline = core.now() + connections.GRACE
-  while pool.count > #pool.idle and core.now() < deadline do
-    core.sleep(LOOK)
-  end
+  pool:await_unused(core.now() + connections.GRACE)
 end
 
 local CLIENT ---@type holt.ResourceKind

@@ -35,6 +35,7 @@ local PING_TIMEOUT = 2
 ---@field count integer Of these.
 ---@field idle holt.PostgresConnection[] The one that was used last is last.
 ---@field waiters holt.WaitQueue Each gets a connection, or a refusal.
+---@field returned holt.WaitQueue Woken when a connection becomes idle or is closed.
 ---@field dialer holt.Dialer Also of the client's listeners.
 ---@field grower? holt.Task
 ---@field problem? holt.Error Why the last attempt to connect failed.
@@ -63,7 +64,7 @@ function M.new(target, stats, limits)
   return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
     max_bytes = limits.max_bytes, prepare = limits.prepare, reset = limits.reset, connections = {}, count = 0, idle = {},
     waiters = wait_queue.new(), dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0,
-    types_at = core.now() }, Pool)
+    types_at = core.now(), returned = wait_queue.new() }, Pool)
 end
 
 ---@param code string
@@ -82,6 +83,7 @@ local function offer(self, connection)
     self.waiters:wake(self.waiters.first, connection)
   else
     self.idle[#self.idle + 1] = connection
+    self.returned:wake_all()
   end
 end
 
@@ -134,6 +136,7 @@ end
 local function discard(self, connection)
   connection:abandon()
   self.connections[connection], self.count = nil, self.count - 1
+  self.returned:wake_all()
   grow_if_needed(self)
 end
 
@@ -142,6 +145,12 @@ function Pool:trim()
   while self.idle[1] do
     discard(self, table.remove(self.idle))
   end
+end
+
+---Wait until no task uses a connection, or the deadline has come.
+---@param deadline number
+function Pool:await_unused(deadline)
+  self.returned:wait_until(function() return self.count == #self.idle end, deadline)
 end
 
 ---Refuse the tasks that wait, and cancel the statements under way. Does not wait.
