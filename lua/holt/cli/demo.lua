@@ -6,6 +6,7 @@ local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
+local wait_queue = require("holt.util.wait_queue")
 
 local NAMES = { "otter", "heron", "perch" }
 local VICTIM = "perch" -- it handles and does not emit: what it had not sent would die with it, which nobody could help
@@ -243,6 +244,7 @@ function Show:start(name)
     local words = lists.matches(line, "%S+")
     if which == "stdout" and told[words[1]] then
       told[words[1]](self, child, table.unpack(words, 2))
+      self.changed:wake_all()
     else
       self:line(name, line)
     end
@@ -270,12 +272,8 @@ function Show:count()
   return emitted, wanted, handled
 end
 
-local function wait_until(check, timeout)
-  local deadline = core.now() + timeout
-  while not check() and core.now() < deadline do
-    core.sleep(0.02)
-  end
-  return check()
+function Show:wait_until(check, timeout)
+  return self.changed:wait_until(check, core.now() + timeout)
 end
 
 function Show:sleep_until(seconds)
@@ -287,7 +285,7 @@ function Show:play()
   for _, name in ipairs(NAMES) do
     self:start(name)
   end
-  wait_until(function() return self.links >= 6 end, 5)
+  self:wait_until(function() return self.links >= 6 end, 5)
   self:act("all are linked; otter and heron emit. Some of their events:")
   self:sleep_until(KILL_AT)
   self:act(term.paint(1, "red", "SIGKILL") .. " for " .. named(VICTIM) .. "; the others keep its events")
@@ -301,14 +299,14 @@ function Show:play()
     self.child[name].process:kill("USR1")
   end
   core.sleep(INTERVAL)
-  wait_until(function()
+  self:wait_until(function()
     local _, wanted, handled = self:count()
     return handled == wanted
   end, PATIENCE)
   for _, name in ipairs(NAMES) do
     self.child[name].process:kill("USR2")
   end
-  return wait_until(function()
+  return self:wait_until(function()
     return self:map_is_alike() ~= nil
   end, PATIENCE)
 end
@@ -360,7 +358,7 @@ function verb.run(values)
   local show = setmetatable({
     began = core.now(), group = children.new(), events = {}, order = {}, address = {}, child = {},
     is_up = {}, caught_up = {}, samples_left = 0, leaders = 0,
-    links = 0, late = 0, again = 0, stored = {}, holds = {}, writes = 0,
+    links = 0, late = 0, again = 0, stored = {}, holds = {}, writes = 0, changed = wait_queue.new(),
   }, Show)
   local addresses = free_addresses(#NAMES)
   for i, name in ipairs(NAMES) do

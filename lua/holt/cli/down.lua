@@ -8,6 +8,7 @@ local term = require("holt.cli.lib.term")
 
 local GRACE = 10 -- seconds beyond the longest drain_timeout; holt up gives its nodes 5
 local DRAIN_TIMEOUT = 5
+local LOOK = 0.05 -- seconds between two checks whether a process has ended
 
 local verb = {
   name = "down",
@@ -85,7 +86,7 @@ function verb.run(values, arguments)
   for _, up in ipairs(list) do
     local deadline = asked + 4 * up.drain_timeout + 2 * GRACE -- The work and the hooks of the clients, then those of the others.
     while up.is_asked and launched.is_running(up.pid) and core.now() < deadline do
-      core.sleep(0.05)
+      core.sleep(LOOK)
     end
     if launched.is_running(up.pid) then
       term.say("holt up of %s (process %d) still runs; kill -KILL %d ends it and its nodes at once", up.topology, up.pid, up.pid)

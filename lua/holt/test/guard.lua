@@ -14,6 +14,7 @@ local program = require("holt.test.program")
 local M = {}
 
 local SHOWN = 40 -- lines of each program, the last ones
+local OUTPUT_DELAY = 0.02 -- seconds that the output of another process may need to arrive
 
 -- --- What is ended, and when ------------------------------------------------------------------------------------
 
@@ -159,7 +160,7 @@ end
 
 -- The last lines of each program of this spec.
 local function outputs()
-  pcall(core.sleep, 0.02) -- what was printed last is still on its way
+  pcall(core.sleep, OUTPUT_DELAY) -- what was printed last is still on its way
   local parts = {}
   for _, one in ipairs(program.all()) do
     local lines = {}

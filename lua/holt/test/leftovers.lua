@@ -7,6 +7,8 @@ local waiting = require("holt.test.waiting")
 
 local M = {}
 
+local LOOK = 0.01 -- seconds between two counts of what is left
+
 local PATIENCE = waiting.scaled(2) -- seconds; closing takes a few turns of the loop
 
 -- --- Tasks and timers -------------------------------------------------------------------------------------------
@@ -195,7 +197,7 @@ function M.since(before)
     if #lines == 0 or core.now() > deadline then
       return lines
     end
-    core.sleep(0.01)
+    core.sleep(LOOK)
   end
 end
 

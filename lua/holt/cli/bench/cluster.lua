@@ -6,8 +6,11 @@ local lists = require("holt.util.lists")
 local report = require("holt.cli.bench.report")
 local stages = require("holt.cli.bench.stage")
 local tables = require("holt.util.tables")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
+
+local TRANSFER_PAUSE = 0.01 -- seconds between two attempts to hand the leadership over
 
 M.WORKLOADS = {
   "cluster_mem_seq", "cluster_mem_c64", "cluster_mem_c4096", "cluster_local_read", "cluster_durable_seq",
@@ -73,7 +76,7 @@ local function through_a_failover(node, map, seconds)
     if node:is_leader() then
       node:transfer("bench-2")
     end
-    core.sleep(0.01)
+    core.sleep(TRANSFER_PAUSE)
   end
   assert(map:set("key", VALUE))
   report.tell { writing = true, leader = node:leader() }
@@ -94,9 +97,9 @@ local function lead(node)
   if not node:is_leader() then
     assert(node:transfer(node.name))
   end
-  while not node:is_leader() do
-    core.sleep(0.01)
-  end
+  local changed = wait_queue.new()
+  node.events:on("leader", function() changed:wake_all() end)
+  changed:wait_until(function() return node:is_leader() end)
   assert(node:ready(20))
 end
 

@@ -9,6 +9,7 @@ M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64", "queue_batch
 
 local CALLERS = 64
 local BATCH = 64
+local THROTTLE = 0.001 -- seconds that a producer pauses when it is far ahead; waking all at each job would be measured too
 local OPTIMISTIC = { optimistic = true } -- The transactions of a batch read nothing, so they need no barrier.
 local BODY = ("x"):rep(64)
 
@@ -45,7 +46,7 @@ local function with_workers(queue, name, seconds)
       assert(queue:put(BODY))
       state.put = state.put + 1
       while state.put - state.done > 16 * CALLERS and not state.is_over do -- keeps the queue short
-        core.sleep(0.001)
+        core.sleep(THROTTLE)
       end
     end
   end, state)

@@ -11,6 +11,7 @@ local source = require("holt.cli.journal.input")
 local lines = require("holt.cli.journal.lines")
 local open = require("holt.cli.journal.open")
 local term = require("holt.cli.lib.term")
+local wait_queue = require("holt.util.wait_queue")
 local writers = require("holt.cli.journal.writer")
 
 local M = {}
@@ -116,8 +117,10 @@ function M.run(log, values)
   local reader = log:read({ cursor = values.cursor, from = "now", follow = true })
   local ended = core.gate()
   local state = {} -- has_stopped: nothing more is printed; failure: the exit code, if that is no good end
+  local changed = wait_queue.new()
   local function next_entry()
     state.is_idle = true
+    changed:wake_all()
     local entry = reader()
     state.is_idle = false
     return entry
@@ -129,6 +132,7 @@ function M.run(log, values)
     end
     if not ok or not result then
       state.has_stopped = true
+      changed:wake_all()
       ended:open()
     end
   end)
@@ -144,9 +148,7 @@ function M.run(log, values)
     end
   end)
   ended:wait()
-  while not state.is_idle and not state.has_stopped do
-    core.sleep(0.002)
-  end
+  changed:wait_until(function() return state.is_idle or state.has_stopped end)
   if state.has_stopped then -- nobody reads, or nothing can be written: what we printed so far is where the next run begins
     input.is_stopped = true
     return state.failure or input.failure or 0

@@ -7,8 +7,10 @@
 local children = require("holt.cli.lib.launch.children")
 local control = require("holt.control")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local restarts = require("holt.cli.lib.launch.restarts")
 local sources = require("holt.cli.lib.launch.sources")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -36,6 +38,7 @@ local SIGNALS = {
 ---@field has_failed boolean It ended for good, and not well.
 ---@field private is_given_up boolean `run` has returned: nothing starts it again.
 ---@field has_been_ready boolean
+---@field changed holt.WaitQueue Woken when it has a new process, and when `run` returns.
 local Keeper = {}
 Keeper.__index = Keeper
 
@@ -61,6 +64,7 @@ function M.new(host, node, policy)
     restarts = restarts.new(policy or node.restart),
     place = #host.group.list + 1,
     wake = core.gate(),
+    changed = wait_queue.new(),
     count = 0,
     lines = {},
   }, Keeper)
@@ -115,6 +119,7 @@ function Keeper:start()
   child.settled, child.is_client = core.gate(), self.node.is_client
   child.control = core.control_path(child.name)
   self.child = child
+  self.changed:wake_all()
   core.go(function()
     child.is_ready = await_status(child) ~= nil
     if child.is_ready then
@@ -160,6 +165,10 @@ end
 
 ---Look after it until `holt up` stops, or it has ended for good. Its first process runs already.
 function Keeper:run()
+  local _ <close> = defer(function()
+    self.is_given_up = true
+    self.changed:wake_all()
+  end)
   while true do
     self.child.ended:wait()
     self.child.settled:wait()
@@ -180,7 +189,7 @@ function Keeper:run()
     self.count = self.count + 1
     local ok, err = self:start()
     if not ok then
-      self.has_failed, self.is_given_up = true, true
+      self.has_failed = true
       self.host.tell(self, "bad", tostring(err))
       return
     end
@@ -201,9 +210,7 @@ function Keeper:renew(node)
   else
     self.wake:open() -- `run` waits there only after an end of its own; left open, the gate would undo the next back-off
   end
-  while self.child == old and not self.has_failed and not is_over(self) do
-    core.sleep(0.02)
-  end
+  self.changed:wait_until(function() return self.child ~= old or self.is_given_up end)
   local new = self.child
   if new == old then
     return false
