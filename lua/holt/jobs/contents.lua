@@ -438,7 +438,7 @@ function M.check(queue, given)
   end
   wrong = M.settings_problem(queue.name, given)
   if wrong then
-    error("queue:import: " .. wrong, 4)
+    error("queue:import: " .. wrong, 3)
   end
   contents.warn_of_unknown(queue, given, KNOWN)
 end

@@ -89,6 +89,7 @@ function Queue:close()
   self.job_waits:wake_all()
   self.settings.closing:open()
   cluster_status.wake(self.node) -- A reserve may wait for the health of the member.
+  scope.changed:wake_all() -- Workers may wait for those of the former run.
   results.dismiss(self)
   lease_watch.on_close(self)
   if self.twin then

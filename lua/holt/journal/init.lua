@@ -64,7 +64,7 @@ local OPEN_PAUSE, LOCK_WAIT = 0.02, 5 -- seconds between two attempts to open; o
 ---@field events holt.Emitter
 ---@field messages table<string, { encode: function, decode: function }>
 ---@field private run integer|nil The run of the script that opened it.
----@field mending holt.Gate|nil Readers wait there for damaged entries.
+---@field mending holt.WaitQueue|nil Readers wait there for damaged entries.
 local Log = {}
 Log.__index = Log
 habits.no_table(Log, "read it with: for entry in log:read() do")
