@@ -207,6 +207,18 @@ function M.look_again(script)
   end
 end
 
+---The loaded modules of holt, by name. They must never be unloaded: handles and registrations refer to their state.
+---@return table<string, any>
+function M.own_modules()
+  local own = {}
+  for name, module in pairs(package.loaded) do
+    if type(name) == "string" and is_holts(name) then
+      own[name] = module
+    end
+  end
+  return own
+end
+
 ---After a reload: remove the templates that the script has added to the search paths once more.
 function M.tidy_paths()
   for _, name in ipairs({ "path", "cpath" }) do

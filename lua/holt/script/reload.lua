@@ -3,7 +3,7 @@
 -- - The new scope prepares while the former one goes on.
 -- - Its top level returns: within one turn of the loop it becomes active and the former one begins to drain, so no event and no request
 --   is missed or handled twice.
--- - Its top level raises: it is closed, and globals and modules are as before.
+-- - Its top level raises: it is closed, and globals and the script's modules are as before.
 -- @module holt.script.reload
 local core = require("holt.core")
 local digest = require("holt.script.digest")
@@ -235,7 +235,7 @@ local function reload(new, chunk, path, source)
   preparing = nil
   if not ok then
     restore(_G, globals)
-    restore(package.loaded, loaded)
+    restore(package.loaded, tables.merged(loaded, loader.own_modules()))
     modules.restore()
     look_back()
     if new.state == "preparing" then
