@@ -61,10 +61,9 @@ struct holt_journals_ops {
 };
 
 /* `directory`: where the node's journals lie (made when missing); NULL: in memory. Opened with the first
- * journal. `node_name` and `directory` are copied, `links` are borrowed and outlive it. */
-struct holt_journals *holt_journals_new(struct holt_env *env, struct holt_links *links, const char *node_name,
-                                        const char *directory, const struct holt_journals_ops *ops,
-                                        void *arg);
+ * journal. `node_name` and `directory` are copied. */
+struct holt_journals *holt_journals_new(struct holt_env *env, const char *node_name, const char *directory,
+                                        const struct holt_journals_ops *ops, void *arg);
 /* Take nothing more; what was emitted is still written. */
 void holt_journals_close(struct holt_journals *journals);
 /* True once nothing is under way any more. */
@@ -253,7 +252,7 @@ struct holt_journal_compaction {
   void *arg;
 };
 /* Give the disk back what deleted entries took: the file of all journals of this directory is written anew.
- * Reading goes on meanwhile, what is emitted or received is written afterwards. Whoever asks while one is
+ * Reading goes on meanwhile, what is emitted or received is written afterwards. A caller that finds one
  * under way is told with it. HOLT_ECLOSED; HOLT_EIO: see HOLT_JOURNAL_DISK_ERROR. */
 int holt_journal_compact(struct holt_journal *journal, struct holt_journal_compaction *compaction);
 void holt_journal_compact_cancel(struct holt_journal_compaction *compaction);

@@ -6,12 +6,10 @@
 #include "journal/teardown.h"
 #include "journal/writing/writing.h"
 
-struct holt_journals *holt_journals_new(struct holt_env *env, struct holt_links *links, const char *node_name,
-                                        const char *directory, const struct holt_journals_ops *ops,
-                                        void *arg) {
+struct holt_journals *holt_journals_new(struct holt_env *env, const char *node_name, const char *directory,
+                                        const struct holt_journals_ops *ops, void *arg) {
   struct holt_journals *all = holt_alloc(sizeof *all);
   all->env = env;
-  (void)links; /* The node passes on what they tell. */
   all->node_name = holt_strdup(node_name);
   all->directory = holt_strdup(directory);
   all->ops = ops;

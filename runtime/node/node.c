@@ -485,7 +485,7 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   link.takes_clients = holt_node_is_member(config);
   node->links = holt_links_new(env, &link, &links_ops, node);
   if (config->secret.data != NULL) holt_secret_wipe(&secret);
-  node->journals = holt_journals_new(env, node->links, node->name, config->journal, &journals_ops, node);
+  node->journals = holt_journals_new(env, node->name, config->journal, &journals_ops, node);
   make_layers(node, &link);
   if (config->floods) holt_events_without_tree(node->events);
   holt_timer_init(&node->drain, env, look_drained, node);
