@@ -38,11 +38,12 @@ static void on_hello(struct holt__handshake *handshake, uint32_t features, struc
   }
   holt__auth_note_hello(handshake, false, body);
   holt__handshake_move(handshake, HANDSHAKE_AUTHENTICATING);
-  if (handshake->peer == NULL)
+  if (handshake->peer == NULL) {
     holt__auth_challenge(handshake);
-  else if (holt__handshake_check_hello(handshake, &err) !=
-           0) /* as another channel, whose key is another one */
-    holt__handshake_refuse(handshake, &err);
+    return;
+  }
+  /* Another channel has another key, so the proof would fail with a misleading reason. */
+  if (holt__handshake_check_hello(handshake, &err) != 0) holt__handshake_refuse(handshake, &err);
 }
 
 static void on_resume(struct holt__handshake *handshake, struct holt_buf body) {
