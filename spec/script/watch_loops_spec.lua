@@ -68,6 +68,22 @@ for _, name in ipairs({ "n1", "c1" }) do
       end)
     end
 
+    scenario("handles each change once and in order if reloads follow each other in one round #slow", PLAIN, 2, function(s)
+      s:eval(name, "pause = 0.01")
+      assert(s:reload(name))
+      s:run(0.1)
+      s:eval("n1", "fill(31, 33)")
+      s:run(0.1)
+      assert(s:reload(name))
+      s:eval("n1", "fill(34, 35)")
+      s:run(15)
+      local keys = {}
+      for i = 1, 35 do
+        keys[i] = i
+      end
+      assert.same(keys, s:eval(name, "seen"))
+    end)
+
     for _, code in ipairs(POLLING) do
       scenario("catches up at a reload if it polls: " .. code .. " #slow", code, 0.1, function(s)
         reload_and_expect_all(s)

@@ -17,8 +17,10 @@ local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
--- Seconds for which a loop that is ending waits for changes at a time. Changes that it does not want also bring it to its last revision.
+-- Seconds for which a loop that is ending waits for changes at a time. Changes of other keys also bring it to its last revision, and a
+-- member does not report those: it wakes only the watches that want a change.
 M.ENDING_WAIT = 0.01
+local OPENING_TIME = 0.01 -- seconds that the new script's tasks have to open their watches; they may read a value first
 local CANCEL_WAIT = 0.5 -- seconds in which a reload cancels a task that has no other work under way
 local COUNT_PERIOD = 1 -- seconds between two counts of the backlog at a client
 local WEAK_KEYS = { __mode = "k" }
@@ -168,28 +170,53 @@ local function release(self)
   self.watch.family.changed:wake_all()
 end
 
--- Wait until the watches that take the place of those of `run` know where they begin.
----@param family holt.WatchFamily
----@param run holt.Scope
-local function await_successors(family, run)
-  core.sleep(0) -- The new script's tasks are ready to run, and open their watches.
-  family.changed:wait_until(function()
+-- Wait until the watches that take the place of this one know where they begin.
+---@param former table
+---@param run holt.Scope That of `former`.
+local function await_successors(former, run)
+  local family, deadline = former.family, core.now() + OPENING_TIME
+  local function has_successor(is_meant)
     for watch, its_run in pairs(family.watches) do
-      if not watch.began and scope.precedes(run, its_run) then
-        return false
+      if scope.precedes(run, its_run) and is_meant(watch) then
+        return true
       end
     end
-    return true
-  end)
+    return false
+  end
+  local function is_of_line(watch)
+    return watch.place == former.place
+  end
+  local function is_opening(watch)
+    return not watch.began
+  end
+  core.sleep(0) -- The new script's tasks are ready to run.
+  family.changed:wait_until(function() return has_successor(is_of_line) end, deadline)
+  family.changed:wait_until(function() return not has_successor(is_opening) end)
 end
 
--- Where the new watch of the same line begins, or else the latest of the family. Without a new watch it is the present revision.
+-- The first run after this one that is not closed and has a watch of the family. Its loops handle the changes up to the run after it.
+---@param family holt.WatchFamily
+---@param former holt.Scope
+---@return holt.Scope|nil
+local function find_next_run(family, former)
+  local nearest ---@type holt.Scope|nil
+  for _, owner in pairs(family.watches) do
+    local is_later = scope.precedes(former, owner) and owner.state ~= "closed"
+    if is_later and (not nearest or scope.precedes(owner, nearest)) then
+      nearest = scope.run_of(owner)
+    end
+  end
+  return nearest
+end
+
+-- Where the next run's watch of the same line begins, or else its latest of the family. Without a new watch it is the present revision.
 ---@param self { watch: table, run?: holt.Scope }
 ---@return integer|nil revision nil: it is not known yet.
 local function find_last(self)
-  local latest, of_line
-  for watch, run in pairs(self.watch.family.watches) do
-    if scope.precedes(self.run, run) and run.state ~= "closed" then
+  local family, latest, of_line = self.watch.family, nil, nil
+  local next_run = find_next_run(family, assert(self.run))
+  for watch, owner in pairs(family.watches) do
+    if scope.run_of(owner) == next_run and owner.state ~= "closed" then
       if not watch.began then
         return nil
       end
@@ -237,7 +264,7 @@ end
 -- A reload does not wait for the next call of a loop that polls, if that call would find nothing to do.
 ---@param self holt.WatchLoop
 local function release_if_idle(self)
-  await_successors(self.watch.family, assert(self.run))
+  await_successors(self.watch, assert(self.run))
   local is_done = self.is_stashed or backlog.upto(self.watch, self.last or find_last(self)) == 0
   if is_done and not self.change then
     self.watch.is_accounted_for = true
@@ -258,7 +285,7 @@ function M.warn_of_unread(watch)
   end
   local under_way, known = watch.interrupted or 0, backlog.of(watch)
   core.go_quiet(function()
-    await_successors(watch.family, run)
+    await_successors(watch, run)
     local ok, count = pcall(function() return backlog.upto(watch, find_last({ watch = watch, run = run })) end)
     count = ok and count
     local is_certain = count or watch.map.closed
