@@ -142,6 +142,16 @@ bool holt_task_cancel_by_serial(struct holt_script *script, uint64_t serial);
 /* Whether the task of that number has not ended. */
 bool holt_task_is_live(struct holt_script *script, uint64_t serial);
 enum holt_task_state holt_task_state(const struct holt_task *task);
+
+/* Wakes `wait` each time that `task` is resumed. The waiting code goes on after that step of the task. */
+struct holt_task_observer {
+  struct holt_list node;
+  const void *task; /* It is only compared, so the task may have ended. */
+  struct holt_wait *wait;
+};
+/* `observer` is borrowed until the caller removes its `node` from the list. */
+void holt_task_observe(struct holt_script *script, struct holt_task_observer *observer);
+
 /* The task that runs now, NULL on the main thread. */
 struct holt_task *holt_task_current(const struct holt_script *script);
 const struct holt_job *holt_task_job(const struct holt_task *task);

@@ -74,9 +74,10 @@ struct holt_script {
   struct holt_env *env;
   bool owns_env;
   bool is_closing;
-  struct holt_list ready;   /* tasks to go on with */
-  uint64_t chore_due_ms;    /* 0: no chore is planned */
-  struct holt_list sources; /* sources that have work */
+  struct holt_list ready;     /* tasks to go on with */
+  uint64_t chore_due_ms;      /* 0: no chore is planned */
+  struct holt_list sources;   /* sources that have work */
+  struct holt_list observers; /* struct holt_task_observer */
   struct holt_list live;
   size_t live_count;
   struct holt_limit tasks;

@@ -67,6 +67,7 @@ static struct holt_script *script_alloc(struct holt_env *env, bool owns_env) {
   holt_list_init(&script->ready);
   holt_list_init(&script->sources);
   holt_list_init(&script->live);
+  holt_list_init(&script->observers);
   script->tasks.max = HOLT_TASKS_MAX;
   holt__watch_init(script);
   return script;

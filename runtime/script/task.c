@@ -413,6 +413,18 @@ bool holt_script_has_ready(const struct holt_script *script) {
   return !holt_list_is_empty(&script->ready) || !holt_list_is_empty(&script->sources);
 }
 
+void holt_task_observe(struct holt_script *script, struct holt_task_observer *observer) {
+  holt_list_push(&script->observers, &observer->node);
+}
+
+static void resume(struct holt_task *task) {
+  HOLT_LIST_EACH(&task->script->observers, node, next) {
+    struct holt_task_observer *observer = HOLT_CONTAINER(node, struct holt_task_observer, node);
+    if (observer->task == task) holt_wait_wake(observer->wait);
+  }
+  step(task);
+}
+
 void holt_script_run_ready(struct holt_script *script) {
   HOLT_ASSERT(!script->is_running);
   struct holt_list batch;
@@ -420,7 +432,7 @@ void holt_script_run_ready(struct holt_script *script) {
   script->is_running = true;
   holt_list_init(&batch);
   holt_list_move(&batch, &script->ready);
-  while ((node = holt_list_shift(&batch)) != NULL) step(HOLT_CONTAINER(node, struct holt_task, ready));
+  while ((node = holt_list_shift(&batch)) != NULL) resume(HOLT_CONTAINER(node, struct holt_task, ready));
   holt_list_move(&batch, &script->sources);
   while ((node = holt_list_shift(&batch)) != NULL) {
     struct holt_script_source *source = HOLT_CONTAINER(node, struct holt_script_source, node);

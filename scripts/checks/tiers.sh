@@ -34,7 +34,7 @@ slow=(
   'spec/kit/sim_(outside|quiet)_spec.lua' 'spec/journal/missed_spec.lua' 'spec/workflow/workflow_(attempts|deadlines)_spec.lua'
   'spec/bus/tree_spec.lua' 'spec/clients/client_(events|reads|waits)_spec.lua'
   'spec/cluster/(leadership|quota|status_waits)_spec.lua' 'spec/collections/kept_spec.lua' 'spec/kit/sim_history_spec.lua'
-  'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
+  'spec/script/(computing|lifecycle|wakeups|watchdog|wrong_values)_spec.lua'
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'
   'spec/workflow/workflow_(operations|orphans|overdraft|generated|planted|races)_spec.lua'

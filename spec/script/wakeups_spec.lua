@@ -54,6 +54,70 @@ describe("node:ready", function()
   end)
 end)
 
+describe("the hooks of a reload run at the moment when the work ends:", function()
+  local PRELUDE = [[
+    node = holt.node()
+    local stash = holt.stash
+    holt.on_stop(function() stash.hooked = stash.hooked or holt.now() end)
+    local function work()
+      if not stash.began then
+        stash.began = holt.now()
+        holt.sleep(%g)
+        stash.ended = holt.now()
+      end
+    end
+  ]]
+
+  for kind, script in pairs({
+    ["a timer"] = "holt.after(0.1, work)",
+    ["a job, whose worker goes on"] = [[
+      local queue = node:queue("q")
+      queue:work(work)
+      holt.go(function() assert(queue:put("x")) end)
+    ]],
+  }) do
+    it(kind, function()
+      for _, seconds in ipairs({ 2.003, 2.028 }) do -- A poll may hit one of these by chance.
+        simulate(kind, PRELUDE:format(seconds) .. script, { nodes = { "a" }, options = { cluster = { members = 1 } } }, function(s)
+          s:wait_until("the work has begun", function() return s:eval("a", "holt.stash.began") end)
+          s:reload("a")
+          s:run(3)
+          assert.near(0, s:eval("a", "holt.stash.hooked - holt.stash.ended"), 15 * TICK) -- A job is first acknowledged on the disk.
+        end)
+      end
+    end)
+  end
+end)
+
+describe("a task that polls a watch", function()
+  it("handles the changes that come while its successor writes before it opens its watch", function()
+    simulate("successor", [[
+      node = holt.node()
+      local map, stash = node:map("m"), holt.stash
+      local is_successor = stash.seen ~= nil
+      stash.seen = stash.seen or {}
+      holt.go(function()
+        if is_successor then
+          assert(map:set("between", 1))
+        end
+        local watch = map:watch { timeout = 0 }
+        while true do
+          for change in watch do
+            table.insert(stash.seen, change.key)
+          end
+          holt.sleep(1)
+        end
+      end)
+    ]], { nodes = { "a" }, options = { cluster = { members = 1 } } }, function(s)
+      s:ready()
+      s:run(2.5)
+      assert(s:reload("a"))
+      s:run(3)
+      assert.same({ "between" }, s:eval("a", "holt.stash.seen"))
+    end)
+  end)
+end)
+
 describe("after a reload, work begins at the moment when that of the former run ends:", function()
   -- The first piece of work outlasts the reload. Each piece notes its times.
   local PRELUDE = [[

@@ -29,7 +29,9 @@ local M = {}
 
 local TIMEOUT = 5 -- seconds: the default of `drain_timeout`
 local GRACE = 1 -- seconds that the hooks have at least, canceled work has to unwind, and links have at least
-local LOOK_MIN, LOOK_MAX = 0.002, 0.05 -- seconds between two checks for work
+local HOOK_TURN = 0.05 -- seconds that a hook has to itself, even after the deadline
+-- Seconds between two checks of all resources. Some work has no task to observe, such as messages that a broker must confirm.
+local POLL_MIN, POLL_MAX = 0.002, 0.05
 local NAMES_MAX = 10 -- in a warning
 
 ---One end under way.
@@ -70,39 +72,67 @@ local function stop_intake(self)
 end
 
 ---@param self holt.Drain
+---@param entry holt.ScopeEntry
 ---@param visit holt.WorkVisitor
----@return boolean is_stopped `visit` has returned true.
-local function each_work(self, visit)
+---@return boolean? is_stopped `visit` has returned true.
+local function visit_work(self, entry, visit)
   local function visit_other(task, ...)
     return not (task and closers[task]) and visit(task, ...)
   end
+  return entry.kind.work and entry.kind.work(entry.resource, visit_other, self.is_serving)
+end
+
+---@param self holt.Drain
+---@param visit holt.WorkVisitor
+---@return holt.ScopeEntry|nil entry The one at whose work `visit` has returned true.
+local function each_work(self, visit)
   for _, entry in ipairs(scope.select(self.covers)) do
-    if entry.kind.work and entry.kind.work(entry.resource, visit_other, self.is_serving) then
-      return true
+    if visit_work(self, entry, visit) then
+      return entry
     end
   end
-  return false
 end
 
 local function any()
   return true
 end
 
+-- Wait until one resource has no work, or until the deadline. The work of a task ends while that task runs, so the scheduler wakes
+-- this wait, and no kind of resource has to.
+---@param self holt.Drain
+---@param entry holt.ScopeEntry
+---@param deadline number
+local function await_resource(self, entry, deadline)
+  local busy ---@type lightuserdata|nil
+  local function note(task)
+    busy = task
+    return true
+  end
+  while entry.state ~= "closed" and visit_work(self, entry, note) do
+    core.await_step(busy, math.max(0, deadline - core.now()))
+    if core.now() >= deadline then
+      return
+    end
+  end
+end
+
 -- Wait until no work is under way. False: the deadline came first.
 ---@param self holt.Drain
 ---@param deadline number
----@param between? fun(self: holt.Drain) Runs after each pause.
+---@param between? fun(self: holt.Drain) Runs after each wait.
 ---@return boolean
 local function await_work(self, deadline, between)
-  local pauses = backoff.new(LOOK_MIN, LOOK_MAX, false)
-  while each_work(self, any) do
+  local polls = backoff.new(POLL_MIN, POLL_MAX, false)
+  local entry = each_work(self, any)
+  while entry do
     if core.now() >= deadline or self.is_hurried then
       return false
     end
-    pauses:sleep(deadline)
+    await_resource(self, entry, math.min(deadline, core.now() + polls:next_delay()))
     if between then
       between(self)
     end
+    entry = each_work(self, any)
   end
   return true
 end
@@ -195,7 +225,10 @@ end
 ---@param reason "stop"|"reload"
 local function run_hook(hook, reason)
   hook.current = core.current()
-  local _ <close> = defer(function() hook.current = nil end)
+  local _ <close> = defer(function()
+    hook.current = nil
+    scope.changed:wake_all()
+  end)
   local outcome, problem = scope.as_work(invoke.try, hook.record, hook.f, reason)
   if outcome == "failed" then
     invoke.log_failure(hook.record, problem)
@@ -216,9 +249,8 @@ local function run_hooks(is_wanted, reason, deadline)
   for i = #list, 1, -1 do
     local hook = list[i].resource
     hook.task = hook.task or core.go_quiet(run_hook, hook, reason)
-    repeat
-      local has_ended = hook.task:join(LOOK_MAX)
-    until has_ended or core.now() >= deadline or (hook.current and closers[hook.current])
+    hook.task:join(HOOK_TURN)
+    scope.changed:wait_until(function() return not hook.current or closers[hook.current] end, deadline)
   end
 end
 
@@ -344,6 +376,7 @@ function M.join(task, timeout)
     return task:join(timeout)
   end
   closers[current] = true
+  scope.changed:wake_all() -- The task may be a hook.
   local _ <close> = defer(function() closers[current] = nil end)
   return task:join(timeout)
 end

@@ -141,6 +141,11 @@ function core.gate() end
 ---@param gate holt.Gate
 function core.gate_wake(gate) end
 
+---Wait until that task has run again, up to its next wait or its end, or until the time is over.
+---@param task lightuserdata|nil Its `core.current()`.
+---@param seconds number
+function core.await_step(task, seconds) end
+
 ---@class holt.Gate
 local Gate = {}
 

@@ -551,6 +551,46 @@ static int l_doze(lua_State *L) {
   return holt_wait_park(L, &waiter->wait);
 }
 
+struct step_waiter {
+  struct holt_wait wait;
+  struct holt_timer timer;
+  struct holt_task_observer observer;
+};
+
+static void step_waiter_free(struct holt_wait *wait) {
+  struct step_waiter *waiter = HOLT_CONTAINER(wait, struct step_waiter, wait);
+  holt_timer_stop(&waiter->timer);
+  holt_list_remove(&waiter->observer.node);
+  free(waiter);
+}
+
+static int step_finish(lua_State *L, struct holt_wait *wait) {
+  (void)L;
+  step_waiter_free(wait);
+  return 0;
+}
+
+static void step_due(void *wait) {
+  holt_wait_wake(wait);
+}
+
+/* await_step(task | nil, seconds): wait until that task has run again, or the time is over. */
+static int l_await_step(lua_State *L) {
+  luaL_argexpected(L, lua_isnil(L, 1) || lua_islightuserdata(L, 1), 1, "task");
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
+  holt_wait_check(L);
+  struct holt_script *script = holt_script_of(L);
+  struct holt_env *env = holt_script_env(script);
+  struct step_waiter *waiter = holt_alloc(sizeof *waiter);
+  holt_wait_init(&waiter->wait, L, step_finish, step_waiter_free);
+  holt_timer_init(&waiter->timer, env, step_due, &waiter->wait);
+  if (timeout_ms != UINT64_MAX) holt_timer_start(&waiter->timer, timeout_ms + lag_ms(env));
+  waiter->observer = (struct holt_task_observer){.task = lua_touserdata(L, 1), .wait = &waiter->wait};
+  holt_list_init(&waiter->observer.node);
+  holt_task_observe(script, &waiter->observer);
+  return holt_wait_park(L, &waiter->wait);
+}
+
 static int l_gate_open(lua_State *L) {
   holt__lua_gate_open(holt__check_gate(L, 1));
   return 0;
@@ -605,6 +645,7 @@ static void new_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
 void holt_binding_tasks(lua_State *L) {
   static const luaL_Reg functions[] = {{"sleep", l_sleep},
                                        {"doze", l_doze},
+                                       {"await_step", l_await_step},
                                        {"now", l_now},
                                        {"chore", l_chore},
                                        {"go", l_go},
