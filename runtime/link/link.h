@@ -125,6 +125,7 @@ enum holt_peer_event {
   HOLT_PEER_SILENT,      /* and the other side has not said anything for five seconds; `err` */
   HOLT_PEER_PEERID,      /* the other side named itself */
   HOLT_PEER_INITIALIZED, /* handshake complete */
+  HOLT_PEER_ADOPTED,     /* its node is linked already, and the peer has joined that link */
   HOLT_PEER_ACKNOWLEDGE, /* `number`: last message covered */
   HOLT_PEER_DISCONNECT,  /* the connection is gone; `err` */
   HOLT_PEER_BACKOFF,     /* an attempt failed or the link was lost: `attempt`, `delay_ms`, `err` */

@@ -53,7 +53,6 @@ M.CHANGED = {}
 ---@class holt.Peer
 ---@field wanted? string The address as the script gave it to `node:connect`.
 ---@field attempts_max? integer
----@field is_handshaking? boolean It has connected, and no event has reported the outcome yet.
 local Peer = {}
 Peer.__index = Peer
 
@@ -177,9 +176,11 @@ end
 --- Events from the runtime -------------------------------------------------------------------------------------------
 
 function M.tells.connect(_, peer)
-  peer.is_handshaking = true
   peer.events:fire("connect")
 end
+
+---The peer has joined a link that was up already. That only wakes the tasks that wait for links.
+function M.tells.adopted() end
 
 function M.tells.peerid(_, peer, told)
   peer.events:fire("peerid", told.name, told.id)
@@ -192,7 +193,7 @@ function M.tells.initialized(node, peer)
     local status = core.node_peer_status(node, peer.number)
     log_link(node, peer, status and status.encrypted and "%s: linked to %s at %s with TLS" or "%s: linked to %s at %s")
   end
-  peer.is_up, peer.is_handshaking = true, nil
+  peer.is_up = true
   removed.forget(node, peer.name)
   peer.node[peer.is_client and M.CLIENT_LINKED or M.LINKED] = core.now()
   if peer.wanted and not node.cluster_settings.is_client then
@@ -208,7 +209,7 @@ end
 
 function M.tells.disconnect(node, peer, told)
   local was_up = peer.is_up
-  peer.is_up, peer.is_handshaking, peer.down_since = false, nil, core.now()
+  peer.is_up, peer.down_since = false, core.now()
   peer.problem = told.err and told.err.message or peer.problem
   if was_up and node.cluster_settings.is_client then
     peer.left = { name = peer.name, why = peer.problem or "the link was closed" }
@@ -247,7 +248,6 @@ local REFUSALS = {
 
 function M.tells.backoff(node, peer, told)
   local err = told.err
-  peer.is_handshaking = nil
   peer.problem = err and err.message or peer.problem
   if err and err.code == "self_connect" then -- nodes may share one list of addresses, so this is no failure
     peer.events:fire("backoff", told.attempt, told.delay, err)

@@ -16,7 +16,8 @@ local M = {}
 local CONNECT_RULES = { attempts = { "integer", min = 1 } }
 local READY_RULES = { peers = { "integer", min = 0 }, timeout = { "seconds" } }
 local READY_TIMEOUT = require("holt.util.defaults").ready.timeout
-local DIAL_POLL = 0.01 -- seconds between two checks of a dial that may end without an event
+-- Seconds between two checks of the probes of a name. They are no peers and report nothing, and count for a second at most.
+local PROBE_POLL = 0.01
 
 local Node = {}
 M.methods = Node
@@ -159,12 +160,9 @@ local function seconds_until(deadline)
   return math.max(0, deadline - core.now())
 end
 
--- Two steps of a dial may end without an event: the probes of a name, and a handshake with a node that has dialled this one first.
-local function may_change_silently(node)
+local function is_probing(node)
   for _, status in ipairs(core.node_peers(node, true)) do
-    local peer = node[peers.KEY][status.number]
-    local is_handshaking = peer and peer.is_handshaking
-    if status.probing or (is_handshaking and not status.up) then
+    if status.probing then
       return true
     end
   end
@@ -173,8 +171,8 @@ end
 
 -- Wait until a peer may have changed, the node closes, or the deadline has come.
 local function await_change(node, deadline)
-  if may_change_silently(node) then
-    deadline = math.min(deadline, core.now() + DIAL_POLL)
+  if is_probing(node) then
+    deadline = math.min(deadline, core.now() + PROBE_POLL)
   end
   node[peers.CHANGED]:wait(deadline)
 end

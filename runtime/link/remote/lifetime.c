@@ -81,6 +81,7 @@ void holt__link_adopt(struct holt_link *link, struct holt_peer *peer) {
     merge(link, former); /* What was emitted before the name was known goes to the node that has answered. */
   else
     holt__peer_move(peer, link);
+  if (holt_link_is_up(link)) holt__peer_tell(peer, &(struct holt_peer_notice){.event = HOLT_PEER_ADOPTED});
 }
 
 /* --- Expiry -------------------------------------------------------------------------------------------- */
