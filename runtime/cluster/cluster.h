@@ -281,8 +281,8 @@ void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_statu
 /* The health of this member, or of the member that serves this client. A client without one is healthy. */
 struct holt_diagnosis holt_cluster_health(const struct holt_cluster *cluster);
 /* While it is watched, HOLT_CLUSTER_STATUS tells each change of: the health, the quota, the answers of
- * holt_cluster_knows, whether the time of day is known, and whether the node is closing. No change after a
- * call with `true` is missed. */
+ * holt_cluster_knows and holt_cluster_has_state, whether the time of day is known, and whether the node is
+ * closing. No change after a call with `true` is missed. */
 void holt_cluster_watch_status(struct holt_cluster *cluster, bool is_watched);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);

@@ -9,7 +9,8 @@ local session = require("holt.admin.session")
 
 local M = {}
 
-local LOOK = 0.01 -- seconds between two looks at the graph
+-- Seconds between two looks at the graph, which computes its routes on demand. A notice would add work to each announcement of a node.
+local GRAPH_POLL = 0.01
 local GOSSIP = 2 -- seconds in which a node that has just linked becomes known
 
 ---@param name string
@@ -37,7 +38,7 @@ function M.await(node, names, timeout)
     if #targets == #names or core.now() >= deadline then
       return targets
     end
-    core.sleep(LOOK)
+    core.sleep(GRAPH_POLL)
   end
 end
 
@@ -53,7 +54,7 @@ function M.graph(node, timeout)
     return first and first.is_reachable and lists.find(first, tonumber(node.boot, 16))
   end
   while not is_complete() and core.now() < deadline do
-    core.sleep(LOOK)
+    core.sleep(GRAPH_POLL)
   end
   node:flush(math.min(1, timeout / 4)) -- A silent node far away must not stop the verb.
   local targets = {}

@@ -72,7 +72,7 @@ local RULES = {
 local ROUTES_MAX = 10000 -- that a mapping remembers
 local BACKLOG_BYTES = 256 * 1024 -- of imported events that wait for this node's handlers
 local CHECK_BYTES, EVENT_BYTES = 16 * 1024, 128 -- it is checked after so many; an event counts so many besides its payload
-local LOOK = 0.002 -- seconds between two checks of that backlog
+local BACKLOG_POLL = 0.002 -- seconds between two checks of that backlog; a notice would add work to each event that is handled
 local SILENCE = 10 -- seconds between two warnings of one kind
 
 ---@type table<string, holt.BridgeCodec>
@@ -176,7 +176,7 @@ local function await_handlers(node, bytes)
   local looks = 0
   while core.node_backlog(node) > bytes and not drain.is_draining(node) do
     looks = looks + 1
-    core.sleep(looks > 3 and LOOK or 0)
+    core.sleep(looks > 3 and BACKLOG_POLL or 0)
   end
   return core.node_backlog(node) <= bytes
 end

@@ -16,12 +16,14 @@ local lists = require("holt.util.lists")
 local prompt = require("holt.script.prompt")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
 local ITEMS_MAX, BYTES_MAX = 10000, 16 * 1024 * 1024 -- not yet taken by the client
 local PATIENCE = 20 -- seconds that `next` waits for an item
-local LOOK = 1 -- seconds between two looks whether the client is still there
+-- Seconds between two checks whether the client is still there. One that has only closed its sending side gets its answers meanwhile.
+local CLIENT_POLL = 1
 local INSTRUCTIONS = 100000 -- of Lua between two looks from code that holds the loop
 local FRAMES = 8 -- lines of a traceback
 
@@ -51,7 +53,7 @@ function Session:put(item, bytes)
   end
   self.items[#self.items + 1] = item
   self.bytes = self.bytes + (bytes or 100)
-  self.gate:open()
+  self.changed:wake_all()
 end
 
 -- Values for people, as the client wants them, or for programs.
@@ -278,8 +280,7 @@ end
 ---@param request { wait?: number }
 function Session:next(request)
   if #self.items == 0 then
-    self.gate:shut()
-    self.gate:wait(math.min(tonumber(request.wait) or PATIENCE, PATIENCE))
+    self.changed:wait(core.now() + math.min(tonumber(request.wait) or PATIENCE, PATIENCE))
   end
   local items = json.array(self.items)
   if self.missed > 0 then
@@ -316,17 +317,17 @@ local function close(self, key)
   for _, stop in ipairs(self.watches) do
     pcall(stop)
   end
-  self.gate:open()
+  self.changed:wake_all()
 end
 
 local function new_session(peer, key)
   local self = setmetatable({ peer = peer, kept = {}, items = {}, bytes = 0, missed = 0, watches = {}, form = {} }, Session)
-  self.gate = core.gate()
+  self.changed = wait_queue.new()
   self.environment = new_environment(self)
   sessions[key] = self
   core.go(function()
     while peer.control:is_there(peer.client) do
-      core.sleep(LOOK)
+      core.sleep(CLIENT_POLL)
     end
     close(self, key)
   end)

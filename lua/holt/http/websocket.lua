@@ -15,6 +15,7 @@ local responses = require("holt.http.response")
 local semaphore = require("holt.util.semaphore")
 local timed = require("holt.util.timed")
 local unsendable = require("holt.util.unsendable")
+local wait_queue = require("holt.util.wait_queue")
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
 local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
@@ -33,7 +34,7 @@ Socket.__name = "holt.websocket"
 local function over(self, code)
   self.code = self.code or code
   self.arrived:open()
-  self.taken:open()
+  self.taken:wake_all(true)
 end
 
 local function closed(self)
@@ -67,8 +68,7 @@ end
 
 local function await_room(self)
   while self.held > INBOX_BYTES and not self.code do
-    self.taken:shut()
-    if not self.taken:wait(self.connection.server.settings.idle_timeout) then
+    if not self.taken:wait(core.now() + self.connection.server.settings.idle_timeout) then
       return false
     end
   end
@@ -114,7 +114,7 @@ function Socket:receive(opts)
   local message, is_binary = self.inbox[self.at], self.inbox[self.at + 1]
   self.inbox[self.at], self.inbox[self.at + 1] = nil, nil
   self.at, self.held = self.at + 2, self.held - #message - MESSAGE_COST
-  self.taken:open()
+  self.taken:wake_all(true)
   return message, is_binary
 end
 
@@ -170,7 +170,7 @@ end
 local function serve(connection, request, handler, protocol)
   local server = connection.server
   local self = setmetatable({ connection = connection, framer = server.wire.framer(server.settings.max_body_bytes), protocol = protocol,
-    turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate() }, Socket)
+    turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = wait_queue.new() }, Socket)
   server:count(101)
   connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n%s\r\n"):format(responses.begin(101),
     core.to_base64(core.digest("sha1", request.headers["sec-websocket-key"] .. GUID)),

@@ -13,6 +13,7 @@ local M = {}
 local LOOK_AGAIN = 10 -- Seconds until a reader tries again by itself, because retention may have dropped the entry.
 local HANDLER_STALL = 30 -- Seconds that a handler may spend on one entry before it is reported.
 local LINGER = 2 -- Seconds that a stall stays listed after a wait, such as between two turns of a group.
+local PLACE_POLL = 2 -- Seconds between two reads of the place of a group. Another process moves it, and a watch would report each save.
 
 ---Let those who wait try again.
 ---@param log table
@@ -73,7 +74,7 @@ function M.prolong(log, who, is_passed)
   stall.ends = math.huge
   local watcher = core.go_quiet(function()
     while stall.ends == math.huge and stall.entry.sequence do
-      core.sleep(LINGER)
+      core.sleep(PLACE_POLL)
       local ok, has_passed = pcall(is_passed, stall.entry)
       if ok and has_passed then
         stall.ends = 0

@@ -15,6 +15,7 @@ local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -48,7 +49,7 @@ local NEWS_SIZE = connection.NEWS_SIZE
 ---@field awaited table<integer, holt.MqttIntake> By the number of their SUBSCRIBE.
 ---@field is_changed boolean
 ---@field patience number Until when a message waits for its subscription.
----@field added holt.Gate
+---@field added holt.WaitQueue
 ---@field batch? holt.MqttBatch
 ---@field worker? holt.Task Runs the handlers of that batch.
 ---@field current? lightuserdata Of the worker.
@@ -64,7 +65,8 @@ Subscriber.__index = Subscriber
 function M.new(settings, stats, shared)
   local own = { expiry = settings.persistent and settings.session_expiry or 0 }
   return setmetatable({ connection = connection.new(settings, shared, settings.client_id, own), settings = settings, stats = stats,
-    intakes = {}, asked = {}, filters = {}, settled = {}, awaited = {}, is_changed = false, patience = 0, added = core.gate() }, Subscriber)
+    intakes = {}, asked = {}, filters = {}, settled = {}, awaited = {}, is_changed = false, patience = 0,
+    added = wait_queue.new() }, Subscriber)
 end
 
 ---@param intake holt.MqttIntake
@@ -160,8 +162,7 @@ function Subscriber:await_intake()
   for _, intake in ipairs(self.intakes) do
     intake.answered:open() -- the script may subscribe to it next
   end
-  self.added:shut()
-  self.added:wait(math.max(0, self.patience - core.now()))
+  self.added:wait(self.patience)
 end
 
 ---@private
@@ -325,7 +326,7 @@ end
 function Subscriber:remove(intake)
   intake.state, self.patience = "closed", 0
   intake.answered:open()
-  self.added:open()
+  self.added:wake_all()
   self:keep(function(other)
     return other ~= intake
   end)
@@ -349,7 +350,7 @@ local INTAKE = scope.kind({
       intake.state = "active"
       self:keep(is_active)
       table.insert(self.intakes, intake)
-      self.added:open()
+      self.added:wake_all()
       self.driver = self.driver or core.go(self.drive, self)
     end
   end,
@@ -358,7 +359,7 @@ local INTAKE = scope.kind({
     if intake.state == "active" then
       intake.state = "leaving"
       intake.answered:open()
-      self.added:open()
+      self.added:wake_all()
       self:keep(function(other)
         return other ~= intake or not self:is_wanted(intake.filter)
       end)

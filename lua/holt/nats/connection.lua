@@ -515,6 +515,7 @@ local function tend(self)
 end
 
 -- A burst waits at the server while a quick handler catches up. A handler that is slow holds the others up for one pause.
+-- The pause measures the rate of the handler, so no notice can replace it.
 ---@param inlet holt.NatsInlet
 local function let_catch_up(inlet)
   repeat

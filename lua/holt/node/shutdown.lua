@@ -14,7 +14,8 @@ local M = {}
 local HOLD_MAX = 0.5 -- seconds that a closing node leaves events unhandled while it waits for a connected peer
 local LET_GO = 10 -- seconds until a folder that is not let go of is not waited for any longer
 local LET_GO_UNFIT = 1 -- the same at a stalled member or journal, whose disk may hang
-local RELEASE_POLL = 0.002 -- seconds between two checks whether the disk threads have released the folder
+-- Seconds between two checks whether the folder is released. The disk threads outlive the node, which sends no notice once it is closed.
+local RELEASE_POLL = 0.002
 
 local Node = {}
 M.methods = Node

@@ -5,6 +5,7 @@
 -- - The members have not agreed on version 3: keys are inserted where they are absent, and marked once they have.
 -- - A queue needs no mark: the number of its next job is 0 only until its first job, and outlasts a clear and an export.
 -- @module holt.objects.initial
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
@@ -12,7 +13,8 @@ local quota = require("holt.cluster.quota")
 local M = {}
 
 local LASTING = { codec = true, too_large = true, wrong_kind = true, option_conflict = true, denied = true } -- trying again does not help
-local PAUSE, LOOK = 0.1, 0.5 -- seconds after a failure; between two checks of the cluster's version
+local PAUSE = 0.1 -- seconds after a failure
+local VERSION_POLL = 0.5 -- seconds between two checks without a notice: a client is not told of versions, and the handle may be closed
 
 ---@class holt.InitialEntry
 ---@field key any
@@ -86,9 +88,12 @@ end
 ---@param self holt.Object
 ---@param entries holt.InitialEntry[]
 local function mark_later(self, entries)
-  while core.object_marks(self[1]) == false do
-    core.sleep(LOOK)
+  local function is_decided()
+    return core.object_marks(self[1]) ~= false
   end
+  repeat
+    local is_over = cluster_status.wait_until(self.node, is_decided, core.now() + VERSION_POLL)
+  until is_over or not self.node:is_open()
   local list = {}
   for i, entry in ipairs(entries) do
     list[i] = { op = object.ops(self.kind).mark_initial, key = entry.key }

@@ -9,6 +9,7 @@ local codes = require("holt.redis.codes")
 local core = require("holt.core")
 local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -38,7 +39,7 @@ local UNSENT_MAX = 16 * 1024 * 1024 -- bytes
 ---@field private last integer
 ---@field private out string[] The commands behind `written`.
 ---@field private out_bytes integer
----@field private room holt.Gate Opens when `out` is emptied.
+---@field private room holt.WaitQueue Woken when `out` is emptied.
 ---@field private writer? holt.Task
 local Line = {}
 Line.__index = Line
@@ -72,7 +73,7 @@ function Line:close(code, why)
   end
   pool.stats.waiting = pool.stats.waiting - self:count_waiting()
   self.asked, self.out, self.first = {}, {}, self.last + 1
-  self.room:open()
+  self.room:wake_all()
   pool:forget(self, code ~= "closed" and errors.new(code, ("%s: %s"):format(pool.label, why)) or nil)
 end
 
@@ -163,7 +164,7 @@ function Line:write()
   while self.out[1] do
     local bytes = table.concat(self.out)
     self.out, self.out_bytes, self.written = {}, 0, self.last
-    self.room:open()
+    self.room:wake_all()
     local _, err = self.stream:write(bytes, self.pool.timeout)
     if err and err.code == "timeout" then -- the reader meets any other error, after the server's last words
       self:close("connection_reset", "the connection has ended: " .. err.message)
@@ -180,8 +181,7 @@ end
 ---Wait until the stream has taken the unsent commands, or the line is over.
 ---@param deadline number
 function Line:await_room(deadline)
-  self.room:shut()
-  self.room:wait(math.max(0, deadline - core.now()))
+  self.room:wait(deadline)
 end
 
 ---Queue a command. Does not wait. The line must not be over.
@@ -228,7 +228,7 @@ end
 ---@return holt.RedisLine
 function M.new(pool, stream, address, database)
   local self = setmetatable({ pool = pool, stream = stream, database = database, state = "open", used_at = core.now(), asked = {},
-    first = 1, written = 0, last = 0, out = {}, out_bytes = 0, room = core.gate() }, Line)
+    first = 1, written = 0, last = 0, out = {}, out_bytes = 0, room = wait_queue.new() }, Line)
   self.talk = pool.replies.new(function(text)
     if self.state == "open" and codes.is_of_replica(text) then
       pool:leave_server(address)

@@ -126,7 +126,8 @@ end
 
 local leaving = setmetatable({}, { __mode = "k" }) ---@type table<holt.ResourceGroup, holt.Task>
 
--- Wait until all origins know that these handlers leave their groups, and the events from before that have begun.
+-- Wait until all origins know that these handlers leave their groups, and the events from before that have begun. No message says
+-- that the last such event has come, so it waits for a quiet period.
 ---@param node holt.Node
 ---@param run? integer Without it, the handlers of all runs.
 ---@param deadline number

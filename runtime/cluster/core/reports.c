@@ -12,7 +12,7 @@ struct summary {
   int knows[HOLT_COLLECTIONS_VERSION]; /* the answer for each version, from version 1 on */
   uint64_t quota_bytes, set_bytes;
   int health;
-  bool has_time, is_closing;
+  bool has_state, has_time, is_closing;
 };
 
 struct holt__reports {
@@ -162,6 +162,7 @@ static struct summary summarize(struct holt_cluster *c) {
   struct summary now = {.quota_bytes = holt_collections_quota(c->machine.collections).max_bytes,
                         .set_bytes = c->machine.set_bytes,
                         .health = (int)backend->health(c).health,
+                        .has_state = backend->has_state(c),
                         .has_time = backend->day_clock(c)->present.state != HOLT_TIME_UNKNOWN,
                         .is_closing = c->closing_ms != 0};
   for (int i = 0; i < HOLT_COLLECTIONS_VERSION; i++) now.knows[i] = backend->knows(c, (uint8_t)(i + 1), NULL);
@@ -170,6 +171,7 @@ static struct summary summarize(struct holt_cluster *c) {
 
 static bool is_same(const struct summary *a, const struct summary *b) {
   if (a->health != b->health || a->has_time != b->has_time || a->is_closing != b->is_closing) return false;
+  if (a->has_state != b->has_state) return false;
   if (a->quota_bytes != b->quota_bytes || a->set_bytes != b->set_bytes) return false;
   return memcmp(a->knows, b->knows, sizeof a->knows) == 0;
 }

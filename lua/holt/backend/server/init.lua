@@ -12,7 +12,9 @@ local semaphore = require("holt.util.semaphore")
 
 local M = {}
 
-local PAUSE = 0.005 -- seconds between two checks of a client that is behind
+-- Seconds between two checks of a client that is behind. Its room depends on the backlogs of all clients, so a notice would need a
+-- check at each acknowledgement.
+local ROOM_POLL = 0.005
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
 
@@ -57,7 +59,7 @@ function Asker:await_room()
   end
   local _ <close> = self.held:acquire()
   while core.client_is_choked(self.node, self.connection) do
-    core.sleep(PAUSE)
+    core.sleep(ROOM_POLL)
   end
 end
 

@@ -4,6 +4,7 @@
 -- - No member serves it: for events and requests it links to one of the addresses as a plain node.
 -- - Its name is drawn, also under a certificate, so that verbs with the same keys can overlap.
 -- @module holt.cli.lib.ask.remote
+local cluster_status = require("holt.cluster.status")
 local config = require("holt.node.config")
 local control = require("holt.control")
 local core = require("holt.core")
@@ -12,12 +13,14 @@ local lists = require("holt.util.lists")
 local nodes = require("holt.node")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
 local TIMEOUT = 5 -- seconds, where the user gave none
+local TIMEOUT_MIN = 0.001 -- seconds that are left for the request, however long the link took
 local GOODBYE = 1 -- seconds that a verb which is done waits for its member
-local LOOK = 0.001
+local PROBLEM_POLL = 0.05 -- seconds between two reads of why no member serves the verb; that text is composed on demand
 local HINTS = {
   connection_refused = "start that node, or correct the address",
   needs_tls = "give --keys FILE",
@@ -86,30 +89,39 @@ local function link(settings, deadline, falls_back)
     if err and err.code ~= "closed" then
       note(err)
       refusals = refusals + ((delay or errors.is_transient(err, "limit", "max_peers", "connection_reset", "closed")) and 0 or 1)
+      cluster_status.wake(node)
     end
   end)
   node.events:on("error", function(err)
     if err.code == "foreign" or err.code == "denied" then
       note(err)
       refusals = math.maxinteger // 2
+      cluster_status.wake(node)
     end
   end)
-  while refusals < #settings.connect do
+  node.events:on("peer_connected", function() cluster_status.wake(node) end)
+  local function find_outcome()
     local cluster = settings.client and core.cluster_status(node)
-    if cluster and cluster.via or not cluster and is_linked(node) then
-      return node
-    elseif cluster and is_linked(node) then
+    if refusals >= #settings.connect then
+      return "refused"
+    elseif not cluster then
+      return is_linked(node) and "linked"
+    elseif cluster.via then
+      return "linked"
+    elseif is_linked(node) then
       delay = errors.new("no_quorum", cluster.problem)
     end
-    if core.now() >= deadline then
-      if delay then
-        failures = { delay }
-      elseif not failures[1] then
-        note(errors.new("timeout", ("no answer from %s; check the address and the network"):format(table.concat(settings.connect, ", "))))
-      end
-      break
-    end
-    core.sleep(LOOK)
+  end
+  local outcome
+  repeat
+    outcome = cluster_status.wait_until(node, find_outcome, math.min(deadline, core.now() + PROBLEM_POLL))
+  until outcome or core.now() >= deadline or not node:is_open()
+  if outcome == "linked" then
+    return node
+  elseif not outcome and delay then
+    failures = { delay }
+  elseif not failures[1] then
+    note(errors.new("timeout", ("no answer from %s; check the address and the network"):format(table.concat(settings.connect, ", "))))
   end
   core.node_close(node, true, 0)
   return nil, failures
@@ -167,7 +179,7 @@ end
 ---@class holt.Loopback
 ---@field node holt.Node
 ---@field private lines string[]
----@field private gate table
+---@field private answered holt.WaitQueue
 ---@field private is_closed? boolean
 local Loopback = {}
 Loopback.__index = Loopback
@@ -179,7 +191,7 @@ function Loopback:write(line)
     local peer = { control = self, client = 1, node = self.node, answer = function(other) self:write(other) end }
     local answer = control.answer({ nodes = { self.node } }, line, peer)
     self.lines[#self.lines + 1] = answer
-    self.gate:open()
+    self.answered:wake_all()
   end)
   return true
 end
@@ -189,8 +201,7 @@ end
 ---@return holt.Error? err
 function Loopback:read_line(timeout)
   if not self.lines[1] then
-    self.gate:shut()
-    self.gate:wait(timeout)
+    self.answered:wait(timeout and core.now() + timeout)
   end
   if not self.lines[1] then
     return errors.fail("timeout", "no answer")
@@ -252,7 +263,7 @@ end
 ---@param node holt.Node
 ---@return holt.Loopback stream A signal closes it.
 local function loopback_of(node)
-  local stream = setmetatable({ node = node, lines = {}, gate = core.gate() }, Loopback)
+  local stream = setmetatable({ node = node, lines = {}, answered = wait_queue.new() }, Loopback)
   for name, exit in pairs(SIGNALS) do
     core.on_signal(name, function()
       stream:close()
@@ -336,7 +347,7 @@ function M.client(values, addresses, is_for_subjects)
   if not node then
     return nil, summary(failures or {})
   end
-  values.timeout = values.timeout and math.max(LOOK, deadline - core.now())
+  values.timeout = values.timeout and math.max(TIMEOUT_MIN, deadline - core.now())
   return client_of(node)
 end
 
