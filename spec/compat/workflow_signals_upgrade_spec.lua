@@ -65,6 +65,24 @@ describe("a run with a large input", function()
   end)
 end)
 
+describe("the option key_seed", function()
+  releases.one("HOLT_PREVIOUS", "gives an old worker the same keys, and an old node refuses it from the shell", function(old, new)
+    test.executable = old
+    local member = test.start { name = "m", script = MEMBER .. [[
+      node:workflow("bill", function(w) return w:step("pay", function(step) return step.key end) end)]] }
+    test.executable = new
+    local client = test.start { name = "c", script = CLIENT .. "bill = node:workflow('bill')", connect = { member }, listen = false }
+    client:wait_for("node:barrier(1)")
+    client:eval("assert(bill:start('a', nil, { key_seed = '17' })) assert(bill:start('b', nil, { key_seed = '17' }))")
+    local first = result_of(client, "bill", "a")
+    assert.same({ true, first[2] }, result_of(client, "bill", "b"))
+    local shell = test.holt("workflow", "start", "bill", "c", "--key-seed", "17", "--control=" .. member.control)
+    assert.equal(1, shell:wait())
+    assert.matches("older holt", shell:output())
+    assert.is_nil(client:eval("bill:get('c')"))
+  end)
+end)
+
 -- Each step notes itself in the map `done`. Until `is_mended`, one step and one undo fail.
 local LEFT = [[
   node = require("holt").node { data = %q, request_timeout = 60, cluster = { members = 1 } }

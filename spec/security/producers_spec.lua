@@ -136,6 +136,22 @@ describe("the right produce", function()
     assert.not_matches("may not", hub:output() .. client:output())
   end)
 
+  it("passes key_seed on from a client, a token and the shell #slow", function()
+    local hub = start_hub()
+    hub:eval([[keyed = node:workflow("unused", function(w) return w:step("pay", function(step) return step.key end) end)]])
+    hub:eval([[assert(keyed:start("member", nil, { key_seed = "17" }))]])
+    start_client(hub):eval([[assert(node:workflow("unused"):start("client", nil, { key_seed = "17" }))]])
+    local request = { method = "POST", body = '{"run":"token","key_seed":"17"}', headers = { Authorization = "Bearer " .. SECRET } }
+    assert(holt.http.request(("http://%s/v1/workflows/unused/runs"):format(hub:eval("web.address")), request))
+    local rights = keys("issue", "shell", RULES)
+    assert.equal(0, (run("workflow", "start", "unused", "shell", "--key-seed", "17", "--connect", hub:address(), rights)))
+    local function key_of(id)
+      return hub:eval(("local is_done, key = keyed:result(%q, { wait = 20 }) return assert(is_done, key) and key"):format(id))
+    end
+    local key = key_of("member")
+    assert.same({ key, key, key }, { key_of("client"), key_of("token"), key_of("shell") })
+  end)
+
   it("denies a client all else", function()
     local client = start_client(start_hub())
     for _, call in ipairs({

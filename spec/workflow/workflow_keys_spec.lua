@@ -52,6 +52,58 @@ describe("the keys of children and jobs", function()
   end)
 end)
 
+describe("the option key_seed", function()
+  local SEEDED = [[
+    slips = node:queue("slips")
+    slips:work(function(_, job) did(job.idempotency_key) end)
+    local function note(step) did(step.key) end
+    local child = node:workflow("child", function(w) w:step("pay", note) end)
+    local function bill(w, round)
+      w:undo("refund", note)
+      w:step("charge", note)
+      w:join(w:start("one", child))
+      w:job("slip", slips, 1)
+      if not round then w:again(2) end
+      return nil, "declined"
+    end
+    flow, other = node:workflow("flow", bill), node:workflow("other", bill)]]
+  local COUNT = 2 * 3 + 1 -- Each round has a step, a child and a job. The last round has an undo.
+
+  it("gives the same keys to all that a run does, however and under whichever id it is started", function()
+    flows.at_client(SEEDED, function(s, at)
+      assert.is_true(s:eval(at, "flow:start('a', nil, { key_seed = 'invoice-1' })"))
+      s:run(3)
+      s:eval(at, "assert(node:txn(function(t) t:start(flow, 'b', nil, { key_seed = 'invoice-1' }) end))")
+      s:run(3)
+      assert_keys(s, COUNT, 2)
+    end)
+  end)
+
+  it("gives other keys for another seed or workflow, and must be a text", function()
+    flows.at_member(SEEDED, function(s, at)
+      s:eval(at, "flow:start('a', nil, { key_seed = '1' }); flow:start('b', nil, { key_seed = '2' })")
+      s:eval(at, "other:start('a', nil, { key_seed = '1' })")
+      s:run(3)
+      assert_keys(s, 3 * COUNT, 1)
+      for _, seed in ipairs({ "''", "17" }) do
+        assert.matches("option 'key_seed'", s:eval(at, ("select(2, pcall(flow.start, flow, 'c', nil, { key_seed = %s }))"):format(seed)))
+      end
+    end)
+  end)
+
+  it("overrides the seed that a run's transaction gives, and derives a fixed key", function()
+    flows.at_member([[
+      paying = node:workflow("paying", function(w) w:step("pay", function(step) did(step.key) end) end)
+      flow = node:workflow("flow", function(w)
+        w:txn("begin", function(t) t:start(paying, w.id, nil, { key_seed = "invoice-1" }) end)
+      end)]], function(s, at)
+      s:eval(at, "flow:start('a')")
+      s:run(3)
+      assert.same({ "b0d5b4031ecfe7eeca4162addbcc8e16" }, flows.done(s)) -- Other systems remember keys, so no release may change this one.
+    end)
+  end)
+end)
+
 describe("the keys of runs that begin with t:ack of an entry", function()
   it("are the same when the cluster has forgotten the acknowledgement, and differ between entries", function()
     flows.at_member([[

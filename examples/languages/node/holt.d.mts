@@ -73,10 +73,13 @@ export class Workflow {
     client: Client;
     name: string;
     /**
-     * Start a run. False: a run with this id is open or kept.
-     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id">} [options] @returns {Promise<boolean>}
+     * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
+     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id"> & { key_seed?: string }} [options]
+     * @returns {Promise<boolean>}
      */
-    start(id: string, input?: unknown, options?: Omit<PutOptions, "id">): Promise<boolean>;
+    start(id: string, input?: unknown, options?: Omit<PutOptions, "id"> & {
+        key_seed?: string;
+    }): Promise<boolean>;
     /**
      * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
      * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}

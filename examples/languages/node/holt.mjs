@@ -1546,11 +1546,12 @@ export class Workflow {
   }
 
   /**
-   * Start a run. False: a run with this id is open or kept.
-   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id">} [options] @returns {Promise<boolean>}
+   * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
+   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id"> & { key_seed?: string }} [options]
+   * @returns {Promise<boolean>}
    */
   async start(id, input, options = {}) {
-    checkOptions(options, ["key", "tenant", "priority", "delay", "at"]);
+    checkOptions(options, ["key", "tenant", "priority", "delay", "at", "key_seed"]);
     return (await this.#ask("POST", "runs", { ...options, run: id, input })).is_new;
   }
 

@@ -22,6 +22,7 @@ local M = {}
 ---@field route? string Method and path.
 ---@field query_route? string A second route, which has the key in the query: a path cannot carry every key.
 ---@field method? string At the control socket, `"op": "object"` with this `method` runs it.
+---@field new_method? string A second name of `method`. A verb sends it with a field that older nodes would ignore, so they refuse.
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.
 ---@field is_remote? boolean The operators that the option `admin` names may run it over links: see holt.admin.
@@ -67,6 +68,9 @@ for name, operation in pairs(M.by_name) do
   M.list[#M.list + 1] = operation
   if operation.method then
     M.by_method[operation.method] = operation
+  end
+  if operation.new_method then
+    M.by_method[operation.new_method] = operation
   end
 end
 table.sort(M.list, function(a, b) return a.name < b.name end)

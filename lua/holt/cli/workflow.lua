@@ -16,7 +16,8 @@ local print_json = verbs.print_json
 local AS_OBJECT = { "json", help = "print the answer as a JSON object" }
 local EXITS = { done = 0, failed = 1, canceled = 1, stuck = 1, running = 4, waiting = 4 }
 local LABELS = { run = "the id of the run", signal = "the name of the signal", signal_id = "--signal-id", key = "--key",
-  tenant = "--tenant", priority = "--priority", delay = "--delay", at = "--at", reason = "--reason", skip = "--skip" }
+  tenant = "--tenant", priority = "--priority", delay = "--delay", at = "--at", reason = "--reason", skip = "--skip",
+  key_seed = "--key-seed" }
 
 ---@param lines string[]
 local function print_lines(lines)
@@ -188,12 +189,16 @@ texts.start = {
     { "delay", value = "SECONDS", help = "begin after this delay", kind = "seconds" },
     { "at", value = "SECONDS", help = "or at this time, in seconds since 1970", kind = "seconds" },
     { "key", value = "KEY", help = "runs of one key run one after the other" },
+    { "key-seed", value = "TEXT", help = "derive the run's idempotency keys from this text, such as an invoice number" },
     { "priority", value = "N", help = "from -100 to 100; the highest go first (0)" },
     { "tenant", value = "NAME", help = "within a priority, tenants take turns" },
     { "text", help = "the input is a text, whatever it looks like" },
     AS_OBJECT,
   },
   prepare = function(request, values)
+    if request.key_seed then
+      request.method = api.by_name.workflow_start.new_method
+    end
     request.priority = tonumber(values.priority or "") or values.priority
     return values.at and values.delay and "give only one of --at and --delay" or read_value(request, "input", values) or check(request)
   end,

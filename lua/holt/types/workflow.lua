@@ -46,6 +46,7 @@ function Node:workflows(options) end
 ---@field priority? integer As for `queue:put`.
 ---@field key? string Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for code that fits.
 ---@field tenant? string As for `queue:put`. Children and jobs inherit it.
+---@field key_seed? string The run's idempotency keys derive from this text and the workflow's name, in place of its id and start time.
 ---@field timeout? number Seconds to wait for the cluster.
 
 ---@class holt.SignalOptions

@@ -9,7 +9,8 @@ local M = {}
 local NAME_MAX = 200
 local PUT_RULES = { delay = { "seconds" }, at = { "seconds" }, priority = { "integer", min = -100, max = 100 }, key = { "string" },
   tenant = { "string" } }
-local START_RULES = tables.merged(PUT_RULES, { timeout = { "seconds" } })
+local TXN_START_RULES = tables.merged(PUT_RULES, { key_seed = { "string" } })
+local START_RULES = tables.merged(TXN_START_RULES, { timeout = { "seconds" } })
 
 M.PUT_RULES, M.NEW_ID_MAX = PUT_RULES, 255
 
@@ -44,7 +45,11 @@ end
 ---@param has_timeout boolean The call is a write of its own.
 ---@return holt.StartOptions
 function M.start_options(what, opts, has_timeout)
-  return options.check(what, opts, has_timeout and START_RULES or PUT_RULES)
+  opts = options.check(what, opts, has_timeout and START_RULES or TXN_START_RULES)
+  if opts.key_seed == "" then
+    arguments.refuse(what, "option 'key_seed' is empty; give a text that tells this run from all others, such as an invoice number")
+  end
+  return opts
 end
 
 return M

@@ -58,6 +58,7 @@ function Workflow:start(id, input, opts)
   local timeout = clock.await(self.node, opts.timeout)
   local txn_options = timeout and { optimistic = true, timeout = timeout } or txn.OPTIMISTIC
   head.started = clock.now(self.node)
+  head.seed = opts.key_seed and keys.seed_of_option(self.store.name, opts.key_seed)
   local is_started, problem = started(self.node:txn(function(t)
     store.expect_none(t, self.store, id)
     store.start(t, self.store, id, head, opts)
@@ -83,6 +84,11 @@ function Workflow.internal.start(self, t, id, input, opts)
     return false
   end
   head.started = clock.now(self.node)
+  if opts.key_seed then
+    head.seed = keys.seed_of_option(self.store.name, opts.key_seed)
+    store.start(t, self.store, id, head, opts)
+    return true
+  end
   head.seed = keys.seed_in(t, self.store.name, id)
   store.start(t, self.store, id, head, opts)
   acks.when_acknowledged(t, function(delivery)

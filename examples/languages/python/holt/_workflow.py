@@ -106,9 +106,12 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
         priority: int | None = None,
         delay: float | None = None,
         at: float | None = None,
+        key_seed: str | None = None,
     ) -> bool:
-        """Start a run. False: a run with this id is open or kept."""
-        answer = await self._ask("POST", "runs", run=id, input=input, key=key, tenant=tenant, priority=priority, delay=delay, at=at)
+        """Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept."""
+        answer = await self._ask(
+            "POST", "runs", run=id, input=input, key=key, tenant=tenant, priority=priority, delay=delay, at=at, key_seed=key_seed
+        )
         return bool(answer["is_new"])
 
     async def signal(self, id: str, name: str, value: Any = None, *, signal_id: str | None = None) -> bool:

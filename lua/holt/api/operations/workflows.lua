@@ -159,10 +159,13 @@ end
 local function start(call, request)
   if request.at and request.delay then
     fail("invalid", "the run has both 'at' and 'delay'; give one of them")
+  elseif request.key_seed == "" then -- The shell's fields have no limits.
+    fail("invalid", "'key_seed' is empty")
   end
   local is_known = pcall(call.find, call, { name = store.names(request.name).jobs, stale = true }, QUEUE)
   local workflow, answer = open(call, request, true), { is_first = not is_known or nil }
-  local how = { delay = request.delay, at = request.at, priority = request.priority, key = request.key, tenant = request.tenant }
+  local how = { delay = request.delay, at = request.at, priority = request.priority, key = request.key, tenant = request.tenant,
+    key_seed = request.key_seed }
   if asks_member(call, workflow) then
     answer.is_new = must(workflow:start(request.run, request.input, tables.merged(how, { timeout = call.timeout })))
     return answer
@@ -334,6 +337,7 @@ return {
   },
   workflow_start = {
     route = "POST /v1/workflows/{name}/runs", method = "workflow_start", verb = "workflow start WORKFLOW RUN [INPUT]", rights = WRITES,
+    new_method = "workflow_start_seeded",
     errors = { "contended" }, is_atomic = true,
     is_for_producers = true,
     summary = "Start a run, also before any node works on the workflow. Gives `is_new`.",
@@ -341,6 +345,8 @@ return {
       key = schema.text("Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for code that fits.",
         1024),
       tenant = schema.text("Within a priority, tenants take turns.", 255),
+      key_seed = schema.text("The run's idempotency keys derive from this text and the workflow's name. Give an invoice number, say.",
+        1024),
       delay = schema.seconds("Seconds until it begins.", 0),
       at = schema.seconds("In place of `delay`: when it begins, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),

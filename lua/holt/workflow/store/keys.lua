@@ -2,7 +2,7 @@
 --
 -- The time of its start tells a run from others with its id. A run that another run starts has a *seed* instead, which comes from the
 -- key of the starting call. So it has the same keys if it is started again after a restore. The same goes for a run whose transaction
--- acknowledges an entry of a journal.
+-- acknowledges an entry of a journal. The option `key_seed` of a start overrides all of these.
 -- @module holt.workflow.store.keys
 local core = require("holt.core")
 
@@ -29,6 +29,14 @@ function M.of_step(run, name)
   end
   local started_ms = math.floor(head.started * 1000 + 0.5)
   return hash(string.pack("<zzzi8i8", run.store.name, run.id, name, started_ms, head.round or 0))
+end
+
+---The seed of a run that is started with the option `key_seed`.
+---@param workflow string
+---@param key_seed string
+---@return string
+function M.seed_of_option(workflow, key_seed)
+  return hash(string.pack("<zzs4", "key_seed", workflow, key_seed))
 end
 
 ---The seed of a child, or the key of a job. An item with an id of its own keeps it at any place in its list.

@@ -14,7 +14,7 @@ local REPEAT_MAX = store.RECEIPT_TTL / 2 -- seconds for which a request may be r
 
 -- After any other error, a member that the client has asked before may still commit the write.
 local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true, full = true, too_large = true, wrong_kind = true,
-  option_conflict = true }
+  option_conflict = true, wrong_version = true }
 
 ---@class holt.workflow.ProducerRequest
 ---@field run string
@@ -58,7 +58,12 @@ end
 ---@return any ...
 local function ask_member(workflow, question, request)
   request.workflow = workflow.name
-  return ask.call(workflow.node, request.timeout, "producers." .. question, request)
+  local answer, err = ask.call(workflow.node, request.timeout, "producers." .. question, request)
+  if err and err.code == "invalid" and err.message:find("unknown option 'key_seed'", 1, true) then
+    return errors.fail("wrong_version", ("workflow '%s': this client's member runs an older holt, which has no option 'key_seed'; "
+      .. "upgrade the member"):format(workflow.name))
+  end
+  return answer, err
 end
 
 ---@param workflow holt.workflow.Handle
@@ -68,12 +73,13 @@ local function timeout_of(workflow, given)
   return given or workflow.node.cluster_settings.request_timeout
 end
 
----Whether an error proves that the write is not done. A member that denies a repeated request has not looked for its receipt.
+---Whether an error proves that the write is not done. A member that denies a repeated request, or is too old for it, may not know its
+---receipt.
 ---@param err holt.Error
 ---@param is_repeated boolean
 ---@return boolean
 local function is_refusal(err, is_repeated)
-  if is_repeated and err.code == "denied" then
+  if is_repeated and (err.code == "denied" or err.code == "wrong_version") then
     return false
   end
   return REFUSALS[err.code] == true
