@@ -1,4 +1,5 @@
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local test = require("holt.test")
 
 local RUNS = 230
@@ -16,6 +17,31 @@ local SCRIPT = [[
   node:workflow(... or "other", function() end)
 ]]
 local TAX = [[if number % 100 == 0 then w:step("tax", function() error("a step has run") end) end]]
+
+describe("a script that passes over an attempted step", function()
+  it("gets a warning from the check and the reload, and --strict refuses it", function()
+    local code = [[
+      node = require("holt").node { cluster = { members = 1 } }
+      invoice = node:workflow("invoice", { attempts = 1 }, function(w)
+        %s
+        w:step("charge", function() return nil, "the answer is lost" end)
+      end)]]
+    local node = test.run(test.write("passing.lua", code:format("")), { name = "a" })
+    node:wait_for("invoice and node:ready(1)")
+    node:eval("invoice:start('i')")
+    node:wait_for("invoice:get('i').state == 'stuck'")
+    local path = test.write("passing.lua", code:format("w:step('tax', print)"))
+    local function says(exit, pattern, ...)
+      local program = test.holt(table.unpack(lists.joined({ ... }, { "--control", node.control })))
+      assert.equal(exit, program:wait())
+      assert.matches(pattern, program:output("stdout") .. program:output("stderr"))
+    end
+    says(0, "\n1 +charge .* a, version 1 +step 'charge': the answer is lost", "workflow", "get", "invoice", "i")
+    says(0, "^warning: .*reaches step 'tax' and passes over step 'charge'.*1 of 1 open runs fit", "workflow", "check", path)
+    says(1, "passes over step 'charge'.*0 of 1 open runs fit", "workflow", "check", path, "--strict")
+    says(0, "passes over step 'charge'", "reload")
+  end)
+end)
 
 describe("a script for open runs", function()
   local node, port

@@ -176,7 +176,12 @@ end
 -- The input and the signals of the large run are entries of their own.
 local function write_runs(place)
   local flow = node:workflow(place .. "runs", function(w)
-    w:step("first", function() return "recorded" end)
+    w:step("first", { backoff = 0.01 }, function(step)
+      if step.attempt == 1 then
+        return nil, "noted"
+      end
+      return "recorded"
+    end)
     w:wait("go", { at = 1e10 })
   end)
   for _, size in ipairs({ 1, 5000 }) do

@@ -15,6 +15,12 @@ local SCRIPT = [[
   booking = node:workflow("booking", { attempts = 1 }, function(w, order)
     w:undo("release", function() holt.sleep(0.02) end)
     w:txn("hold", function() return "14C" end)
+    for name, failures in pairs(order.failures or {}) do
+      w:step(name, { attempts = 4, backoff = 0.1 }, function(step)
+        holt.sleep(0.05)
+        return step.attempt > failures or nil, "503"
+      end)
+    end
     w:step(order.step or "charge", function() holt.sleep(0.04) return order.text or "ch_81" end)
     if order.bug then error(order.bug) end
     if w:wait("review", { "approved", "refused" }, { timeout = 2 * 86400 }) ~= "approved" then return nil, "not approved" end
@@ -88,6 +94,16 @@ describe("the runs on the dashboard", function()
     for _, node in ipairs({ m, c }) do
       webs.output({ "build/tools/promtool", "check", "metrics" }, webs.curl(node.url .. "/metrics"))
     end
+
+    m:eval([[
+      booking:pause()
+      assert(booking:start("b-19", { failures = { quote = 2, reserve = 9 } }))]])
+    open("b-19")
+    page:wait_text("#timeline", "waiting for a worker")
+    m:eval("booking:resume()")
+    page:wait_text("#timeline", "quote step.*3 attempts; step 'quote': 503.*reserve step.*4 attempts; step 'reserve': 503")
+    page:wait_text("#timeline-note", "waiting for a worker.*backing off.*stuck")
+    page:shot("run-attempts")
 
     m:eval([[
       booking:pause { tenant = "acme" }

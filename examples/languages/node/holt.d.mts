@@ -300,6 +300,22 @@ export type Run = RunSummary & {
     key?: string;
     priority?: number;
     is_trimmed?: boolean;
+    attempted?: {
+        name: string;
+        kind: string;
+        began: number;
+        attempts: number;
+        error?: string;
+        version?: number;
+        worker?: string;
+    }[];
+    timeline?: {
+        state: string;
+        step?: string;
+        began: number;
+        ended?: number;
+        has_failed?: boolean;
+    }[];
     parent?: {
         workflow: string;
         id: string;

@@ -17,13 +17,25 @@ local AGAIN = 1 -- seconds between two proposals of a quota
 local ALERT_PERCENT = 80
 local REFUSAL = "the cluster's state is full" -- see holt_cluster_refusal
 
+---@param may_use true|nil
+---@return holt.Guard
+local function allow_reserve(may_use)
+  local task = core.current() or false ---@type any
+  local former = core.reserve_tasks[task]
+  core.reserve_tasks[task] = may_use
+  return defer(function() core.reserve_tasks[task] = former end)
+end
+
 ---Let the writes of the running task use the reserve above the quota, until the result is closed.
 ---@return holt.Guard
 function M.use_reserve()
-  local task = core.current() or false ---@type any
-  local former = core.reserve_tasks[task]
-  core.reserve_tasks[task] = true
-  return defer(function() core.reserve_tasks[task] = former end)
+  return allow_reserve(true)
+end
+
+---Keep the writes of the running task out of the reserve, until the result is closed.
+---@return holt.Guard
+function M.spare_reserve()
+  return allow_reserve(nil)
 end
 
 ---Whether the quota has refused a write with this error. A script can give the code `full` to errors of its own.

@@ -56,6 +56,7 @@ local worker_of_task = {}
 ---@field workflow? string The jobs are the runs of this workflow.
 ---@field record? holt.HandlerRecord In place of that of the function.
 ---@field report_failure? fun(job: any, why: any): true|nil, holt.Error? Ends a failed attempt, in place of `job:nack`.
+---@field give_back? fun(job: any, timeout?: number, delay?: number): true|nil, holt.Error? Ends an attempt that does not count.
 
 ---@class holt.Workers
 ---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
@@ -173,7 +174,7 @@ local function report(self, job, outcome, value)
     end
     return jobs.ack_when_room(job, value)
   elseif quota.is_refusal(value) then
-    return jobs.give_back(job, nil, FULL_DELAY)
+    return self.give_back(job, nil, FULL_DELAY)
   end
   local why = errors.is(value) and value.message or value
   if self.report_failure then
@@ -318,7 +319,7 @@ local function give_back(self, job, err)
     local text = "%s: job %s of queue '%s' is given back: %s"
     core.log("warn", text:format(self.queue.node.name, job.id, self.queue.name, core.error_text(err)))
   end
-  jobs.give_back(job, LEAVING)
+  self.give_back(job, LEAVING)
 end
 
 local function fail(self, worker, job, outcome, err)
@@ -627,7 +628,7 @@ local WORKER = scope.kind({
     local deadline = core.now() + LEAVING
     for _, worker in ipairs(self.list) do
       if worker.job and not worker.job.is_over then -- its function goes on
-        jobs.give_back(worker.job, math.max(0, deadline - core.now()))
+        self.give_back(worker.job, math.max(0, deadline - core.now()))
       elseif not worker.job then -- a reserve may be under way
         worker.task:join(math.max(0, deadline - core.now()))
       end
@@ -656,7 +657,7 @@ end
 function M.new(queue, settings, f, lease, lease_after)
   local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
     lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
-    limit_changed = core.gate(), report_failure = settings.report_failure }, Workers)
+    limit_changed = core.gate(), report_failure = settings.report_failure, give_back = settings.give_back or jobs.give_back }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
   self.workflow = settings.workflow
   if self.record.name ~= records.OTHERS then -- Names are never collected, and that record has any number of them.

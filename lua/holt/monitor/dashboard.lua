@@ -15,6 +15,7 @@ local schema = require("holt.api.schema")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local syntax = require("holt.http.syntax")
+local tables = require("holt.util.tables")
 local workflows = require("holt.monitor.workflows")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
@@ -364,6 +365,19 @@ local function shown_step(step)
     link = step.kind == "child" and link_to(step.target, step) or nil }
 end
 
+---@param list table[] From an answer of the API.
+---@return table[] copies With texts for a page.
+local function with_texts(list)
+  local copies = json.array()
+  for i, item in ipairs(list) do
+    copies[i] = tables.merged(item)
+    for _, field in ipairs({ "name", "step", "worker", "error" }) do
+      copies[i][field] = field_text(item[field], TEXT_MAX)
+    end
+  end
+  return copies
+end
+
 ---@param ask holt.AskOperation
 ---@param query table<string, string>
 ---@param node holt.Node
@@ -376,6 +390,7 @@ local function run_page(ask, query, node)
   end
   return { now = clock.now(node), run = { state = run.state, started = run.started, ended = run.ended, version = run.version,
     attempts = run.attempts, is_canceled = run.is_canceled, error = field_text(run.error, BODY_MAX), steps = steps,
+    attempted = with_texts(run.attempted), timeline = with_texts(run.timeline),
     input = field_text(run.input, BODY_MAX, true), result = field_text(run.result, BODY_MAX, true),
     tenant = field_text(run.tenant, TEXT_MAX), held_by = run.held_by and field_text(run.held_by.text, BODY_MAX),
     inbox = names_text(lists.pluck(run.inbox, "name"), ", "),

@@ -12,6 +12,7 @@ local Txn = {}
 ---@field version? integer This code's version. A run keeps its starting version, and older code leaves that run alone. Default 1.
 ---@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
+---@field strict? boolean Code that passes over an attempted step does not fit the run. By default that gets a warning.
 ---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.
 ---@field visibility? number As for a queue.
@@ -118,6 +119,24 @@ function Node:workflows(options) end
 ---@field parent? { workflow: string, id: string }
 ---@field inbox { name: string, value: any, at: number }[] Signals that no wait has taken.
 ---@field steps holt.StepInfo[] In the order in which they began.
+---@field attempted holt.AttemptedStep[] The steps, transactions and undos that have begun, also those without a record.
+---@field timeline holt.RunPhase[] Where its time has gone, beside the sleeps, waits, children and jobs in `steps`.
+
+---@class holt.AttemptedStep
+---@field name string Empty for the kind `function`.
+---@field kind "step"|"txn"|"undo"|"each"|"function" With `function`, the errors were raised outside steps.
+---@field began number When its first attempt began.
+---@field attempts integer With the one that succeeded, and those whose worker died or stopped.
+---@field error? string The first 200 bytes of its last error, also after a success.
+---@field version? integer The code version of its last attempt.
+---@field worker? string The node of its last attempt.
+
+---@class holt.RunPhase
+---@field state "queued"|"working"|"backoff"|"stuck"|"retrying" `queued` waits for a worker. `retrying` sums up all but 5 failed attempts.
+---@field step? string
+---@field began number
+---@field ended? number
+---@field has_failed? boolean This attempt has failed.
 
 ---@class holt.StepInfo
 ---@field name string
@@ -397,6 +416,11 @@ function Run:each(name, target, items, options) end
 ---@param name string
 ---@return boolean
 function Run:has(name) end
+
+---Whether the call with this name may have begun: it has a record, an attempt has failed or lost its worker, or a cancel has come at it.
+---@param name string
+---@return boolean
+function Run:began(name) end
 
 ---Restart the run with this input and the current version. Records and undos are dropped, the inbox stays. It does not return.
 ---@param input? any

@@ -14,6 +14,7 @@
 -- @module holt.workflow
 local adoption = require("holt.workflow.deploy.adoption")
 local arguments = require("holt.util.arguments")
+local attempted = require("holt.workflow.store.attempted")
 local attempts = require("holt.workflow.engine.steps.attempts")
 local audit = require("holt.workflow.deploy.audit")
 local callable = require("holt.util.callable")
@@ -25,6 +26,7 @@ local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
+local recall = require("holt.workflow.engine.steps.recall")
 local records = require("holt.script.records")
 local replies = require("holt.workflow.engine.replies")
 local reserve = require("holt.jobs.reserve")
@@ -43,6 +45,7 @@ local RULES = { version = { "integer", min = 1 }, keep = { "seconds", min = 1 },
 for _, name in ipairs(QUEUE_OPTIONS) do
   RULES[name] = queue_values.RULES[name]
 end
+RULES.strict = { "boolean" }
 local WAIT_RULES = { timeout = { "seconds" } }
 
 ---@class holt.workflow.Handle
@@ -55,6 +58,7 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field f function
 ---@field workers holt.Workers[]
 ---@field adoption holt.workflow.Adoption Absent in a handle that has no function.
+---@field is_strict? boolean
 ---@field has_met_old_members? boolean
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow" }
@@ -102,10 +106,12 @@ object.finish(Workflow, "workflow", "store")
 ---@param count integer
 local function hire(self, count)
   self.adoption = adoption.new(self)
-  local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure }
+  local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure, give_back = attempts.give_back }
+  self.signature = attempted.signature(self.version, self.node.name)
+  self.request = { attempts = 0, worker = recall.lease_name(self.version) }
   self.step_records, self.owner = {}, scope.current() or scope.process
   settings.workflow, settings.record = self.name, records.of(self.node, "workflow", self.name, self.f)
-  self.workers[1] = reserve.hire(self.store.jobs, settings, { attempts = 0 }, function(_, job)
+  self.workers[1] = reserve.hire(self.store.jobs, settings, self.request, function(_, job)
     return worker.work(self, job)
   end)
   self.workers[2] = self.node:queue(store.names(self.name).replies):work({ workers = REPLY_WORKERS }, function(reply, job)
@@ -136,6 +142,7 @@ function M.new(node, name, opts, f)
     version = math.tointeger(opts.version) or f and defaults.workflow.version,
     store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
+    self.is_strict = opts.strict
     hire(self, opts.workers or defaults.workflow.workers)
   end
   return self --[[@as holt.Workflow]]

@@ -9,6 +9,7 @@
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
 -- - A member runs a release without workflows: the run waits, because that cluster could not record every step.
 -- @module holt.workflow.worker
+local attempts = require("holt.workflow.engine.steps.attempts")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local crashes = require("holt.workflow.engine.steps.crashes")
@@ -16,6 +17,7 @@ local defer = require("holt.util.defer")
 local fit = require("holt.workflow.deploy.fit")
 local jobs = require("holt.jobs.job")
 local queue_options = require("holt.jobs.options")
+local recall = require("holt.workflow.engine.steps.recall")
 local rehearsal = require("holt.workflow.engine.replay.rehearsal")
 local replay_cache = require("holt.workflow.engine.replay.cache")
 local replays = require("holt.workflow.engine.replay")
@@ -92,7 +94,7 @@ end
 local function heed_late_cancel(run)
   local head = jobs.is_held(run.job) and run.store.runs:get(run.key, LATEST)
   if head and head.cancel then
-    run.job:snooze(0, { timeout = LATEST.timeout })
+    attempts.give_back(run.job, LATEST.timeout)
   end
 end
 
@@ -128,13 +130,22 @@ function M.work(workflow, job)
   local run, err = writes.retrying(job, store.load, workflow.store, job.id)
   if not run then
     return nil, err or select(2, set_aside(workflow, job))
-  elseif (run.version or 0) > workflow.version then
-    return nil, select(2, fit.park_newer(workflow, job, run))
   end
-  run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
+  run.job, run.workflow = job, workflow
+  err = job.error and recall.review(run)
+  if err then
+    return nil, err
+  elseif (run.version or 0) > workflow.version then
+    return nil, select(2, fit.park_newer(run))
+  end
+  job.run, run.version = run, run.version or workflow.version
   run.worker, run.perform, run.tenant = workers.current(), perform, job.tenant
   err = crashes.review(run)
   if err or job.is_over then
+    return nil, err
+  end
+  err = run.head.lost and crashes.admit(run) and recall.attribute(run)
+  if err then
     return nil, err
   end
   run.replay = replay_cache.take(run) or replays.new(workflow.f, run)
@@ -150,8 +161,11 @@ function M.work(workflow, job)
     if BEGINS_WORK[call.kind] and workers.is_draining(run.worker) then
       return nil, select(2, writes.give_back(job, 0))
     end
-    local _, failure = perform(run, call)
-    err = failure
+    err = run.replay.new_guards and recall.announce(run, call)
+    if not err then
+      local _, failure = perform(run, call)
+      err = failure
+    end
   until err or job.is_over
   return nil, err
 end

@@ -16,6 +16,8 @@ import { now, TICK, WAIT_MAX } from "./time.mjs";
  * @typedef {RunSummary & { workflow: string, version?: number, input?: any, result?: any, attempts?: number, is_canceled?: boolean,
  *   held_by?: { kind: string, text: string, tenant?: string, step?: string, target?: string, id?: string },
  *   key?: string, priority?: number, is_trimmed?: boolean,
+ *   attempted?: { name: string, kind: string, began: number, attempts: number, error?: string, version?: number, worker?: string }[],
+ *   timeline?: { state: string, step?: string, began: number, ended?: number, has_failed?: boolean }[],
  *   parent?: { workflow: string, id: string }, inbox: { name: string, value?: any, at: number }[], steps: RunStep[] }} Run
  */
 

@@ -45,6 +45,24 @@ class RunStep(TypedDict):
     counts: NotRequired[dict[str, int]]
 
 
+class AttemptedStep(TypedDict):
+    name: str
+    kind: str
+    began: float
+    attempts: int
+    error: NotRequired[str]
+    version: NotRequired[int]
+    worker: NotRequired[str]
+
+
+class RunPhase(TypedDict):
+    state: str
+    step: NotRequired[str]
+    began: float
+    ended: NotRequired[float]
+    has_failed: NotRequired[bool]
+
+
 class RunPage(TypedDict):
     runs: list[RunSummary]
     has_more: bool
@@ -65,6 +83,8 @@ class Run(RunSummary):
     parent: NotRequired[dict[str, str]]
     inbox: list[dict[str, Any]]
     steps: list[RunStep]
+    attempted: NotRequired[list[AttemptedStep]]
+    timeline: NotRequired[list[RunPhase]]
 
 
 _Client = TypeVar("_Client", bound=Members)

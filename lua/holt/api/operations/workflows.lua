@@ -66,6 +66,19 @@ local STEP = schema.object({
   counts = { type = "object", description = "The items of `w:each`: `begun`, `done`, `failed`, and for a list `total`." },
 }, "name", "kind", "began")
 
+local ATTEMPTED = schema.object({
+  name = schema.bytes(""), kind = schema.text("step, txn, undo, each, or function for errors outside steps."),
+  began = time("When its first attempt began."), attempts = schema.integer("With the one that succeeded."),
+  error = schema.bytes("The start of its last error, also after a success."),
+  version = schema.integer("The code version of its last attempt."), worker = schema.bytes("The node of its last attempt."),
+}, "name", "kind", "began", "attempts")
+
+local PHASE = schema.object({
+  state = schema.text("queued for a worker, working, backoff, stuck, or retrying for all but the last five failed attempts."),
+  step = schema.bytes(""), began = time("When it began."), ended = time("When it ended."),
+  has_failed = schema.boolean("This attempt has failed."),
+}, "state", "began")
+
 local HOLD = schema.object({
   kind = schema.text("pause, limit, key, worker, code, quota, child, job, signal, time, backoff or stuck."), text = schema.bytes(""),
   tenant = schema.bytes("The tenant that is paused."), step = schema.bytes("The step that waits."),
@@ -81,6 +94,8 @@ local INFO = schema.object(tables.merged(SUMMARY, {
   inbox = schema.list("Signals that no wait has taken.",
     schema.object({ name = schema.bytes(""), value = { description = "As it was given." }, at = time("When it arrived.") }, "name", "at")),
   steps = schema.list("In the order in which they began.", STEP),
+  attempted = schema.list("The steps, transactions and undos that have begun, also those without a record.", ATTEMPTED),
+  timeline = schema.list("Where its time has gone, beside the waits in `steps`.", PHASE),
 }), "id", "state", "started", "workflow", "inbox", "steps")
 
 local COUNTS = schema.object({

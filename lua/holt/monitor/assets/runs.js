@@ -4,6 +4,8 @@
 /* exported showWorkflows */
 const LEVELS = { done: "good", failed: "error", stuck: "error", canceled: "dim" };
 const CUTS_SHARE = 50, CUT_WIDTH = 14, LABEL_WIDTH = 9; // in percent of the axis
+const PHASES = { queued: "waiting for a worker", working: "working", backoff: "backing off", stuck: "stuck", retrying: "earlier attempts" };
+const THIN = new Set(["queued", "backoff", "stuck", "retrying"]);
 const FOLD_FROM = 6, UNFOLDED_MAX = 5;
 const stateMark = state => marked(LEVELS[state] ?? "", state);
 const runLink = (link, text) => make("a", { href: "#" + link }, text);
@@ -75,6 +77,31 @@ function folded(steps) {
   });
 }
 
+// The steps, and among them those that have begun and have no record. A step begins with its first attempt, and has its phases.
+function withAttempts(run) {
+  const phasesOf = name => run.timeline.filter(phase => (phase.step ?? "") === name);
+  const steps = run.steps.map(step => ({ ...step, phases: phasesOf(step.name) }));
+  for (const tried of run.attempted) {
+    const step = steps.find(step => step.name === tried.name);
+    if (step) Object.assign(step, { tried, began: Math.min(step.began, tried.began) });
+    else if (tried.name || !steps.some(step => step.kind === "function")) {
+      const phases = phasesOf(tried.name), later = steps.findIndex(step => step.began > tried.began);
+      const ended = phases.length ? phases.at(-1).ended : run.ended;
+      steps.splice(later < 0 ? steps.length : later, 0, { ...tried, error: null, tried, phases, ended, isUnrecorded: true });
+    }
+  }
+  const last = run.timeline.at(-1);
+  if (last && last.step == null && !steps.some(step => step.kind === "function"))
+    steps.push({ name: "", kind: "", began: last.began, ended: last.ended, phases: phasesOf(""), note: PHASES[last.state] });
+  return steps;
+}
+
+function attemptsNote({ tried, isUnrecorded }) {
+  if (tried?.error == null) return [];
+  const count = `${tried.attempts} attempt${tried.attempts === 1 ? "" : "s"}`;
+  return [" ", marked(isUnrecorded ? "error" : "warning", `${count}; ${tried.error}`)];
+}
+
 function noteOf(step, run) {
   const isPending = !step.ended && !run.ended, due = words => isPending && step.due ? `${words} ${timeText(step.due)}` : "";
   if (step.error != null) return [marked("error", step.error)];
@@ -85,26 +112,34 @@ function noteOf(step, run) {
 
 function showTimeline(run, now) {
   const end = run.ended ?? now, endOf = step => Math.max(step.began, step.ended ?? end);
-  const axis = axisOf([run.started, end, ...run.steps.flatMap(step => [step.began, endOf(step)])]);
+  const steps = withAttempts(run);
+  const axis = axisOf([run.started, end, ...[...steps, ...run.timeline].flatMap(step => [step.began, endOf(step)])]);
+  const rectOf = (part, kind, title) => {
+    const x = axis.places.get(part.began), width = Math.max(axis.places.get(endOf(part)) - x, 0.1), height = THIN.has(kind) ? 1 : 5;
+    return make("rect", { x, width, y: 5 - height / 2, height, class: `${kind} ${part.ended ? "" : "pending"}` }, make("title", {}, title));
+  };
   const labels = axis.cuts.filter(cut => cut.width >= LABEL_WIDTH)
     .map(cut => make("text", { x: `${cut.x + cut.width / 2}%`, y: 15 }, span(cut.gap)));
-  const rows = folded(run.steps).map(step => {
-    const x = axis.places.get(step.began), width = axis.places.get(endOf(step)) - x;
+  const rows = folded(steps).map(step => {
     const name = step.fold ? make("button", { "data-fold": step.fold, "aria-expanded": unfolded.has(step.fold) }, step.name)
       : step.link ? runLink(step.link, step.name) : step.name;
-    const bar = make("rect", { x, width: Math.max(width, 0.1), y: 2.5, height: 5,
-      class: `${step.error != null ? "error" : step.kind} ${step.ended ? "" : "pending"}` }, make("title", {}, timeText(step.began)));
+    const kind = step.error != null ? "error" : step.kind || "step", phases = step.phases ?? [];
+    const bars = phases.map(phase => rectOf(phase, phase.has_failed ? "error" : phase.state === "working" ? kind : phase.state,
+      `${PHASES[phase.state]} for ${duration(endOf(phase) - phase.began)} from ${timeText(phase.began)}`));
+    const isDrawn = step.isUnrecorded || !step.kind || ["step", "txn", "undo"].includes(step.kind);
+    if (!isDrawn || !bars.length) bars.unshift(rectOf(step, kind, timeText(step.began)));
     const line = row("td", [make("span", {}, name, " ", marked("dim", step.kind)),
       duration(endOf(step) - step.began) + (step.ended ? "" : " …"),
-      make("svg", { viewBox: "0 0 100 10", preserveAspectRatio: "none" }, make("path", { d: axis.shade }), bar),
-      make("span", {}, ...noteOf(step, run))]);
+      make("svg", { viewBox: "0 0 100 10", preserveAspectRatio: "none" }, make("path", { d: axis.shade }), ...bars),
+      make("span", {}, ...noteOf(step, run), ...attemptsNote(step))]);
     line.classList.toggle("inner", Boolean(step.isInner));
     return line;
   });
   show("timeline", ...rows.length ? [row("th", ["step", "took", make("svg", {}, ...labels), ""]), ...rows] : []);
   show("timeline-note", !rows.length ? "No step is recorded." : `The axis spans ${duration(end - run.started)}. `
     + (axis.cuts.length ? `Shaded stretches are not to scale; the others take ${duration(axis.linear)} together. ` : "")
-    + (run.steps.some(step => !step.ended) ? "Hollow bars have not ended." : ""));
+    + (run.steps.some(step => !step.ended) ? "Hollow bars have not ended. " : ""),
+  ...[...THIN].filter(state => run.timeline.some(phase => phase.state === state)).map(state => marked(state, `━ ${PHASES[state]} `)));
 }
 
 async function showRun() {

@@ -1,7 +1,9 @@
 --- Runs as users see them: `get`, `result` and `counts` of a workflow. The state of an open run is that of its job.
 -- @module holt.workflow.admin.view
+local attempted = require("holt.workflow.store.attempted")
 local backoff = require("holt.util.backoff")
 local checks = require("holt.workflow.checks")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local fit = require("holt.workflow.deploy.fit")
@@ -17,6 +19,7 @@ local producer = require("holt.workflow.store.producer")
 local results = require("holt.jobs.results")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local timeline = require("holt.workflow.admin.timeline")
 
 local M = {}
 
@@ -90,6 +93,7 @@ local function open_info(run, job)
   end
   local others = links.awaited_beside_steps(run)
   mark_stuck(run.store.node, lists.joined(info.steps, others))
+  timeline.complete(info, job, clock.now(run.store.node), attempted.facts(run))
   info.held_by = blockers.of(run, job, info, others)
   return info
 end
@@ -110,7 +114,9 @@ local function read(self, id, reading, is_second)
   end
   local head = must(store.find(self, id))
   if head and head.state then
-    return tables.assign(info_of(self, id, head), { tenant = head.tenant, is_trimmed = head.trimmed })
+    local info = tables.assign(info_of(self, id, head), { tenant = head.tenant, is_trimmed = head.trimmed })
+    timeline.complete(info, nil, head.ended, select(2, store.unpack(head.steps)))
+    return info
   end
   return nil
 end

@@ -213,7 +213,7 @@ function Adoption:examine(job)
     return
   end
   local verdict = audit.judge(self.workflow, run, job.tenant)
-  local has_stale_reason = verdict == "misfit" and fit.awaited(job.error) == "version"
+  local has_stale_reason = (verdict == "misfit" or verdict == "passes") and fit.awaited(job.error) == "version"
   if verdict == "fits" or has_stale_reason then
     self:add(job)
   elseif verdict == "raises" then

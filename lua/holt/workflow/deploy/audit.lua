@@ -3,7 +3,9 @@
 local base64 = require("holt.base64")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local fit = require("holt.workflow.deploy.fit")
 local must = require("holt.util.must")
+local passing = require("holt.workflow.engine.replay.passing")
 local reload = require("holt.script.reload")
 local replays = require("holt.workflow.engine.replay")
 local scope = require("holt.script.scope")
@@ -14,8 +16,10 @@ local M = {}
 local SAMPLE, SAMPLE_SECONDS = 1000, 3
 local TOP_LEVEL_SECONDS = 5 -- The check of a start waits this long for a top level that does not return.
 local READY_WAIT, READY_PAUSE = 3600, 0.2 -- seconds
+local FINDINGS = { "misfit", "passed", "newer", "partial" }
 local EXPORT_BYTES = 256 << 10
-local REMEDY = ". Keep the old steps for such runs, with `if w:has(NAME)`, or with `if w.version <= %d` and a higher option 'version'"
+local REMEDY = ". Keep the old steps for such runs, with `if w:began(NAME)`, or with `if w.version <= %d` and a higher option 'version'"
+local PASSING_REMEDY = ". Keep the old path for such runs with `if w:began(%q)`"
 
 ---Set by `holt workflow check`: it gets each workflow that has a function.
 ---@type nil|fun(workflow: holt.workflow.Handle)
@@ -24,6 +28,7 @@ M.on_declared = nil
 ---@alias holt.workflow.Verdict
 ---| "fits"
 ---| "misfit" The code passes over a record.
+---| "passes" The code passes over an attempted step, and may not.
 ---| "raises" The code raises an error before it has reached all records.
 ---| "newer" The run has a higher version.
 
@@ -32,21 +37,28 @@ M.on_declared = nil
 ---@param tenant? string
 ---@return holt.workflow.Verdict verdict
 ---@return string? problem
+---@return string? warning The code passes over an attempted step.
 function M.judge(workflow, run, tenant)
   if (run.version or 0) > workflow.version then
     local text = "workflow '%s': run '%s' has version %d; this code, with version %d, leaves such runs to newer code"
     return "newer", text:format(workflow.name, run.id, run.version, workflow.version)
-  elseif run.count == 0 then
+  elseif run.count == 0 and not run.head.attempted then
     return "fits"
   end
-  run.tenant = tenant
+  run.tenant, run.workflow, run.version = tenant, workflow, run.version or workflow.version
   local replay = replays.new(workflow.f, run)
   local call = replay:next()
   local text = "%s: run '%s' of workflow '%s' would be stuck: %s"
-  if call.is_misfit then
+  local note = call.kind ~= "raised" and passing.step(replay)
+  if call.passed then
+    return "passes", text:format(replay:line(), run.id, workflow.name, call.error) .. PASSING_REMEDY:format(call.passed)
+  elseif call.is_misfit then
     return "misfit", text:format(replay:line(), run.id, workflow.name, call.error)
   elseif call.early_error then
     return "raises", text:format(replay:line(), run.id, workflow.name, call.early_error)
+  elseif note and call.kind ~= "stuck" then
+    local words = replays.passing_words(call, note) .. PASSING_REMEDY:format(note.undo or note.name)
+    return "fits", nil, ("%s: run '%s' of workflow '%s': %s"):format(replay:line(), run.id, workflow.name, words)
   end
   return "fits"
 end
@@ -123,6 +135,7 @@ end
 ---@class holt.workflow.Sample
 ---@field [integer] holt.JobInfo
 ---@field total integer How many runs it stands for.
+---@field has_stuck boolean
 
 ---Raises the error of a read.
 ---@param workflow holt.workflow.Handle
@@ -131,7 +144,7 @@ local function draw(workflow)
   local queue = workflow.store.jobs
   local counts = must(queue:counts({ timeout = SAMPLE_SECONDS }))
   local total = counts.ready + counts.leased + counts.delayed + counts.waiting
-  local sample, seen = { total = total }, 0
+  local sample, seen = { total = total, has_stuck = counts.dead > 0 }, 0
   if total == 0 then
     return sample
   end
@@ -153,6 +166,7 @@ end
 ---@class holt.workflow.Findings
 ---@field misfit? string The first run that would be stuck.
 ---@field newer? string A run of a higher version.
+---@field passed? string The first run whose attempted step the code passes over.
 ---@field partial? string Says that not all runs were replayed.
 
 ---Raises the error of a read.
@@ -167,9 +181,13 @@ local function replay_sample(workflow, sample)
     local job = sample[checked]
     local run = must(store.load(workflow.store, job.id))
     if run then
-      local verdict, problem = M.judge(workflow, run, job.tenant)
+      local verdict, problem, warning = M.judge(workflow, run, job.tenant)
+      found.passed = found.passed or warning
       if verdict == "newer" then
         found.newer = problem
+      elseif verdict == "passes" then
+        misfits = misfits + 1
+        found.misfit = found.misfit or problem
       elseif problem then
         misfits = misfits + 1
         found.misfit = found.misfit or problem .. REMEDY:format(run.version)
@@ -187,6 +205,28 @@ local function replay_sample(workflow, sample)
   return found
 end
 
+---Look for attempted steps among the first stuck runs. Those that wait for other code are no news. Raises the error of a read.
+---@param workflow holt.workflow.Handle
+---@param found holt.workflow.Findings
+local function replay_stuck(workflow, found)
+  local deadline, checked = core.now() + SAMPLE_SECONDS, 0
+  for job in workflow.store.jobs:jobs({ state = "dead" }) do
+    local run = not fit.is_misfit(job) and must(store.load(workflow.store, job.id))
+    if run and run.head.attempted then
+      local verdict, problem, warning = M.judge(workflow, run, job.tenant)
+      found.passed = found.passed or warning
+      if verdict == "passes" then
+        found.misfit = found.misfit or problem
+      end
+    end
+    checked = checked + 1
+    if checked == SAMPLE or core.now() > deadline then
+      return
+    end
+    core.sleep(0)
+  end
+end
+
 ---@param workflow holt.workflow.Handle
 ---@param err any
 ---@return string
@@ -199,7 +239,12 @@ end
 ---@param script holt.Scope
 local function check_reload(workflow, script)
   local is_read, found = pcall(function() ---@type boolean, any
-    return replay_sample(workflow, draw(workflow))
+    local sample = draw(workflow)
+    local findings = replay_sample(workflow, sample)
+    if sample.has_stuck then
+      replay_stuck(workflow, findings)
+    end
+    return findings
   end)
   if not is_read then
     if errors.is(found) and found.code == "canceled" then
@@ -210,7 +255,7 @@ local function check_reload(workflow, script)
   elseif found.misfit and not script.is_forced then
     error(errors.new("stuck", found.misfit .. ". holt reload --force accepts such runs"), 0)
   end
-  for _, kind in ipairs({ "misfit", "newer", "partial" }) do
+  for _, kind in ipairs(FINDINGS) do
     script.notes[#script.notes + 1] = found[kind]
   end
 end
@@ -225,7 +270,7 @@ local function check_start(workflow)
   end
   reload.await_first(TOP_LEVEL_SECONDS) -- The function may need what the rest of the script sets up.
   local found = replay_sample(workflow, sample)
-  for _, kind in ipairs({ "misfit", "newer", "partial" }) do
+  for _, kind in ipairs(FINDINGS) do
     if found[kind] then
       core.log(kind == "partial" and "info" or "warn", ("%s: %s"):format(node.name, found[kind]))
     end

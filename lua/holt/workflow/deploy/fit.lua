@@ -3,6 +3,7 @@
 -- The worker parks the run's job as a dead letter that keeps its key. So the run counts as stuck, costs nothing while it waits, and is not
 -- overtaken. adoption.lua brings it to a worker whose code fits.
 -- @module holt.workflow.deploy.fit
+local attempted = require("holt.workflow.store.attempted")
 local core = require("holt.core")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
@@ -44,7 +45,22 @@ function M.awaited(why)
   return why:find("' needs version %d+, and this node has %d+$") and "version" or "code"
 end
 
----Let code pass over a record of an open run. The record stays, so code that has the step does not repeat it.
+---@param t holt.Txn
+---@param self holt.workflow.Store
+---@param id string
+---@param name string
+---@return boolean has_note
+local function skip_attempts(t, self, id, name)
+  local head = tables.merged(t:get(self.runs, store.head_key(id)))
+  local has_note = attempted.skip(head, name)
+  if has_note then
+    t:set(self.runs, store.head_key(id), head)
+  end
+  return has_note
+end
+
+---Let code pass over a record of an open run, or over the attempts of a step without one.
+---The record stays, so code that has the step does not repeat it.
 ---@param t holt.Txn
 ---@param self holt.workflow.Store
 ---@param id string
@@ -54,7 +70,7 @@ function M.skip(t, self, id, name)
   local key = store.head_key(id) .. name
   local record = name ~= "" and t:get(self.runs, key)
   if not record then
-    return false
+    return skip_attempts(t, self, id, name)
   end
   t:set(self.runs, key, tables.merged(record, { is_skipped = true }))
   return true
@@ -77,12 +93,10 @@ function M.park(run, problem)
 end
 
 ---Leave a run to code with a higher version.
----@param workflow holt.workflow.Handle
----@param job holt.Job
----@param run any
+---@param run holt.workflow.LeasedRun
 ---@return any ... As `writes.commit`.
-function M.park_newer(workflow, job, run)
-  run.job, run.workflow = job, workflow
+function M.park_newer(run)
+  local workflow = run.workflow
   local text = "%s: run '%s' needs version %d, and this node has %d"
   return M.park(run, text:format(workflow.node.name, run.id, run.version, workflow.version))
 end

@@ -12,6 +12,7 @@
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
 -- kept as MessagePack, so each replay gets copies of its own.
 -- @module holt.workflow.store
+local attempted = require("holt.workflow.store.attempted")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -64,7 +65,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field ended? number
 ---@field value? string
 ---@field error? string
----@field steps? string Its records without their values.
+---@field steps? string See `pack_steps`.
 ---@field trimmed? boolean It has lost its input and steps.
 
 ---@class holt.workflow.Record: holt.StepInfo
@@ -94,6 +95,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field records table<string, holt.workflow.Record>
 ---@field count integer Of its records.
 ---@field items? table<string, holt.workflow.Record> Of the `w:each` under way. They do not count as records.
+---@field workflow? holt.workflow.Handle The code that replays it.
 ---@field has_branches? boolean
 ---@field bytes integer
 ---@field is_sorted? boolean As its first record.
@@ -311,6 +313,15 @@ function M.steps(run, ended)
   return steps
 end
 
+---The steps of a run that ends, and then the results of `attempted.facts`. So the cluster trims them together, and release 0.4 reads
+---only the first value.
+---@param run holt.workflow.Run
+---@param ended number
+---@return string|nil
+function M.pack_steps(run, ended)
+  return (core.msgpack_encode(M.steps(run, ended), attempted.facts(run)))
+end
+
 --- Changes, each a part of a transaction ------------------------------------------------------------------------------
 
 ---@param store { name: string }
@@ -429,7 +440,7 @@ function M.finish(t, run, ending, keep)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,
     input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,
-    tenant = ending.tenant or run.tenant, steps = core.msgpack_encode(M.steps(run, now)) }, { ttl = keep })
+    tenant = ending.tenant or run.tenant, steps = M.pack_steps(run, now) }, { ttl = keep })
   if head.parent then
     M.deliver(t, M.open(store.node, head.parent.workflow), head.parent, { target = store.name, id = run.id },
       { value = ending.value, error = ending.error })

@@ -24,7 +24,8 @@ local verb = {
     { "holt workflow check booking.lua --node n1", "before a deploy" },
     { "holt workflow check booking.lua --connect 10.0.0.1:7001 --keys ci.keys", "in CI; the right to read the workflows is enough" },
   },
-  flags = asking.remote_flags({ "json", help = "one JSON object a workflow, with all runs that do not fit" }),
+  flags = asking.remote_flags({ "json", help = "one JSON object a workflow, with all runs that do not fit" },
+    { "strict", help = "a run does not fit if the code passes over a step that it has attempted" }),
   arguments = { min = 1, max = 1, names = "SCRIPT" },
   takes_rest = true,
 }
@@ -76,17 +77,20 @@ end
 
 ---@param read holt.AuditReader
 ---@param workflow holt.workflow.Handle
----@return { workflow: string, checked: integer, misfits: table[] }
+---@return { workflow: string, checked: integer, misfits: table[], warnings?: table[] }
 local function check(read, workflow)
-  local report = { workflow = workflow.name, checked = 0, misfits = json.array({}) }
+  local report = { workflow = workflow.name, checked = 0, misfits = json.array({}), warnings = {} }
   each_run(read, workflow.name, function(run, tenant)
     run.store = workflow.store
     report.checked = report.checked + 1
-    local _, problem = audit.judge(workflow, run, tenant)
+    local _, problem, warning = audit.judge(workflow, run, tenant)
     if problem then
       table.insert(report.misfits, { id = show.utf8(run.id), error = show.utf8(problem) })
+    elseif warning then
+      table.insert(report.warnings, { id = show.utf8(run.id), warning = show.utf8(warning) })
     end
   end)
+  report.warnings = report.warnings[1] and report.warnings
   return report
 end
 
@@ -96,7 +100,13 @@ local function print_report(report)
   for i = 1, math.min(count, SHOWN_MAX) do
     term.print(report.misfits[i].error)
   end
+  for i = 1, math.min(#(report.warnings or {}), SHOWN_MAX) do
+    term.print("warning: " .. report.warnings[i].warning)
+  end
   local more = count > SHOWN_MAX and "; --json prints all that do not" or ""
+  if report.warnings then
+    more = ("%s; the code passes over an attempted step of %d, which --strict refuses"):format(more, #report.warnings)
+  end
   term.print(("%s: %d of %d open runs fit%s"):format(report.workflow, report.checked - count, report.checked, more))
 end
 
@@ -127,6 +137,7 @@ function verb.run(values, arguments, rest)
   core.log_level("warn")
   rawset(_G, "print", print_aside)
   function audit.on_declared(workflow)
+    workflow.is_strict = workflow.is_strict or values.strict
     table.insert(workflows, workflow)
   end
   local ok, err = dry_run.run(chunk, path, rest)

@@ -9,6 +9,7 @@ local show = require("holt.util.show")
 local M = {}
 
 local BRIEF_MAX = 60 -- bytes of a value in a table
+local QUEUED_MIN = 1 -- seconds; a shorter wait for a worker gets no row
 local text = jobs.text
 
 ---@param seconds? number Since 1970.
@@ -16,6 +17,12 @@ local text = jobs.text
 local function time_text(seconds)
   local is_time, shown = pcall(os.date, "!%Y-%m-%dT%H:%M:%SZ", seconds and math.floor(seconds))
   return seconds and (is_time and shown --[[@as string]] or "never")
+end
+
+---@param seconds number
+---@return string
+local function took_text(seconds)
+  return seconds < 2 and ("%.0f ms"):format(1000 * seconds) or jobs.span(seconds)
 end
 
 ---@param value any
@@ -125,8 +132,47 @@ local function step_row(run, step)
     outcome = counts_text(step.counts)
   end
   return { text(step.name), step.kind, time_text(step.began),
-    not seconds and "-" or seconds < 2 and ("%.0f ms"):format(1000 * seconds) or jobs.span(seconds or 0),
+    seconds and took_text(seconds) or "-",
     not step.ended and (run.ended and "not ended" or awaited(run, step)) or brief(outcome, BRIEF_MAX) }
+end
+
+---@param phases holt.RunPhase[]
+---@param step string|nil
+---@param state string
+---@return number seconds Those of a phase that has not ended are left out.
+local function time_in(phases, step, state)
+  local seconds = 0
+  for _, phase in ipairs(phases) do
+    if phase.step == step and phase.state == state then
+      seconds = seconds + (phase.ended or phase.began) - phase.began
+    end
+  end
+  return seconds
+end
+
+---A table of the steps that have failed, or have waited long for a worker.
+---@param run holt.RunInfo
+---@return string[] lines
+local function attempt_lines(run)
+  local rows = { { "attempts", "of", "first began", "queued", "working", "backing off", "stuck", "worker", "last error" } }
+  for _, step in ipairs(run.attempted or {}) do
+    local name = step.name ~= "" and step.name or nil
+    if step.error or time_in(run.timeline, name, "queued") >= QUEUED_MIN then
+      local row = { tostring(step.attempts), text(name or "(outside steps)"), time_text(step.began) }
+      for _, state in ipairs({ "queued", "working", "backoff", "stuck" }) do
+        local seconds = time_in(run.timeline, name, state)
+        table.insert(row, seconds > 0 and took_text(seconds) or "-")
+      end
+      table.insert(row, step.worker and ("%s, version %d"):format(text(step.worker), step.version) or "-")
+      table.insert(row, brief(text(step.error or ""), 2 * BRIEF_MAX))
+      table.insert(rows, row)
+      local earlier = time_in(run.timeline, name, "retrying")
+      if earlier > 0 then
+        row[#row] = ("%s (the times leave out %s of earlier attempts)"):format(row[#row], took_text(earlier))
+      end
+    end
+  end
+  return rows[2] and lists.joined({ "" }, M.aligned(rows)) or {}
 end
 
 ---How to end the state `stuck`.
@@ -194,8 +240,12 @@ end
 ---@return string[] lines
 function M.describe(run)
   local fields, steps = {}, { { "step", "kind", "began", "took", "outcome" } }
+  local is_misfit = run.state == "stuck" and fit.awaited(run.error) == "code"
+  local cancel_waits = run.is_canceled and is_misfit
+  local is_undoing = run.is_canceled and not cancel_waits
   for _, field in ipairs({
-    { "id", text(run.id) }, { "state", run.state .. (run.is_canceled and ", and being canceled" or "") },
+    { "id", text(run.id) }, { "state", run.state .. (is_undoing and ", and being canceled" or "") },
+    { "cancel", cancel_waits and "its undos wait for code that fits" },
     { "tenant", run.tenant and text(run.tenant) }, { "key", run.key and text(run.key) },
     { "trimmed", run.is_trimmed and "its input and steps were dropped to make room" },
     { "version", run.version and tostring(run.version) }, { "started", time_text(run.started) }, { "ended", time_text(run.ended) },
@@ -212,7 +262,7 @@ function M.describe(run)
   for i, step in ipairs(run.steps) do
     steps[i + 1] = step_row(run, step)
   end
-  return lists.joined(M.aligned(fields), steps[2] and lists.joined({ "" }, M.aligned(steps)) or {},
+  return lists.joined(M.aligned(fields), steps[2] and lists.joined({ "" }, M.aligned(steps)) or {}, attempt_lines(run),
     not run.ended and { "", advice(run) } or {})
 end
 

@@ -13,7 +13,8 @@ function ACTIONS.again(run, call)
   if not input then
     return writes.stick_at(run, call, "its input: " .. assert(err).message)
   end
-  return writes.change_head(run, { input = input, version = run.workflow.version, round = (run.head.round or 0) + 1 }, function(t)
+  local changes = { input = input, version = run.workflow.version, round = (run.head.round or 0) + 1, attempted = false, lost = false }
+  return writes.change_head(run, changes, function(t)
     store.drop_records(t, run, "again")
     t:snooze(run.job, 0)
   end)

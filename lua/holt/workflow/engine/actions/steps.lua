@@ -1,5 +1,6 @@
 --- What a worker does for the calls that run a function of the script: steps, transactions and undos.
 -- @module holt.workflow.engine.actions.steps
+local attempts = require("holt.workflow.engine.steps.attempts")
 local clock = require("holt.cluster.clock")
 local crashes = require("holt.workflow.engine.steps.crashes")
 local errors = require("holt.errors")
@@ -178,7 +179,10 @@ end
 ---@return any err
 local function stick(run, call, problem)
   local why = ("%s: %s: %s"):format(run.replay:line(), replays.words(call), problem)
-  local _, err = writes.insist(run, function(t) t:fail(run.job, why) end)
+  local _, err = writes.insist(run, function(t)
+    attempts.note_failure(t, run, why)
+    t:fail(run.job, why)
+  end)
   return nil, err
 end
 
@@ -215,7 +219,9 @@ local function conclude(run, call, record, outcome, why)
     return writes.noted(run, call, record, true, nil)
   elseif outcome == "unrecordable" then
     return stick(run, call, why)
-  elseif outcome == "raised" then
+  end
+  call.failure = why
+  if outcome == "raised" then
     error(why, 0)
   end
   return nil, why
@@ -223,19 +229,19 @@ end
 
 ---@type holt.workflow.Action
 local function step(run, call)
-  local record = writes.new_record(run, call)
+  local record = attempts.begin(run, call)
   return conclude(run, call, record, attempt(call_step, run, call, record))
 end
 
 ---@type holt.workflow.Action
 local function txn(run, call)
-  local record = writes.new_record(run, call)
+  local record = attempts.begin(run, call)
   return conclude(run, call, record, attempt(call_txn, run, call, record))
 end
 
 ---@type holt.workflow.Action
 local function undo(run, call)
-  local record = writes.new_record(run, call)
+  local record = attempts.begin(run, call)
   local outcome, why = undoing.call(run, call, function() return attempt(call_step, run, call, record) end)
   if outcome == "left" then
     return nil, why
@@ -248,13 +254,12 @@ local function undo(run, call)
   return conclude(run, call, record, outcome, why)
 end
 
--- An action that begins only under a lease that is held, and whose failure is judged by the options of its call.
+-- An action that begins only under a lease that is held.
 ---@param action holt.workflow.Action
 ---@return holt.workflow.Action
 local function under_lease(action)
   return function(run, call)
     local job = run.job
-    job.step_options = call.step_options
     local problem = job.excused and crashes.note_limit(run, (call.step_options or NONE).attempts)
     if problem then
       return nil, problem
@@ -263,7 +268,7 @@ local function under_lease(action)
     end
     local ok, err = action(run, call)
     if ok then
-      job.step_options = nil
+      job.call = nil
       workers.restart_timeout(run.worker)
     end
     return ok, err

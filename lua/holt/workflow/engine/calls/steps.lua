@@ -14,6 +14,7 @@ local RULES = { attempts = queue_values.RULES.attempts, backoff = queue_values.R
 ---@class holt.workflow.Call
 ---@field step_options? holt.StepOptions
 ---@field w? table Of an undo: the `w` that its function may call.
+---@field after? integer Of an undo: how many records the code had reached when it was declared.
 ---@field undo? string The undo that makes this call.
 
 ---@class holt.workflow.Record
@@ -90,7 +91,7 @@ function Run:undo(name, opts, f)
   end
   replay.inner_counts = replay.inner_counts or count_inner(replay.run.records)
   replay.undone = replay.undone + (replay.inner_counts[name] or 0)
-  call.w, call.label = self, nil
+  call.w, call.label, call.after = self, nil, replay.run.count - replay.unvisited
   table.insert(replay.undos, call)
 end
 

@@ -5,12 +5,14 @@
 -- the call asks for, adds the record and resumes; or it drops the coroutine, which no `pcall` of the function can prevent.
 -- @module holt.workflow.engine.replay
 local abandonment = require("holt.workflow.engine.replay.abandonment")
+local attempted = require("holt.workflow.store.attempted")
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
 local determinism = require("holt.workflow.engine.replay.determinism")
 local errors = require("holt.errors")
 local history = require("holt.workflow.engine.calls.history")
 local options = require("holt.util.options")
+local passing = require("holt.workflow.engine.replay.passing")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -36,6 +38,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field value? string
 ---@field error? any
 ---@field is_misfit? boolean The code does not fit the records.
+---@field passed? string Of a misfit: the attempted step that the code passes over.
 ---@field raised? holt.Error With the state `canceled`: the error of the script that has ended the function.
 ---@field early_error? string With `raised`: names a record that the code has not reached.
 
@@ -49,6 +52,9 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field undos holt.workflow.Call[]
 ---@field branches holt.workflow.Call[]
 ---@field guessed_loops? integer[] See holt.workflow.engine.replay.unsorted.
+---@field guards? string[] The names for which `w:began` has said false.
+---@field new_guards? string[] Those after the last record, until the worker has seen them.
+---@field assumed? string A step that counts as begun.
 ---@field is_canceled? boolean
 ---@field ending holt.workflow.Call|false
 local Replay = {}
@@ -75,6 +81,35 @@ function Run:has(name)
     error("has is a method: call it with a colon, w:has(…)", 2)
   end
   return self.replay.run.records[checks.name("w:has", "the name of a step", name)] ~= nil
+end
+
+---@param list string[]|nil
+---@param name string
+---@return string[]
+local function with(list, name)
+  list = list or {}
+  list[#list + 1] = name
+  return list
+end
+
+---@param name string
+---@return boolean
+function Run:began(name)
+  if getmetatable(self) ~= Run then
+    error("began is a method: call it with a colon, w:began(…)", 2)
+  end
+  local replay = self.replay
+  local run = replay.run
+  if run.records[checks.name("w:began", "the name of a step", name)] or attempted.find(run, name) then
+    return true
+  elseif name == replay.assumed or passing.is_canceled_at(run, name) then
+    return true
+  end
+  replay.guards = with(replay.guards, name)
+  if replay.unvisited == 0 then
+    replay.new_guards = with(replay.new_guards, name)
+  end
+  return false
 end
 
 options.count_arguments(Run, "w")
@@ -114,7 +149,7 @@ function Replay:locals()
 end
 
 ---Words for a call: "step 'charge'".
----@param call holt.workflow.Call|holt.StepInfo
+---@param call holt.workflow.Call|holt.StepInfo|holt.workflow.Note
 ---@return string
 function M.words(call)
   if history.WORDS[call.kind] then
@@ -209,6 +244,32 @@ local function unwind(self, ending)
   return self.undos[#self.undos] or ending
 end
 
+---Words for code that has come to `call`, and has passed over this attempted step.
+---@param call holt.workflow.Call
+---@param note holt.workflow.Note
+---@return string
+function M.passing_words(call, note)
+  return ("the code reaches %s and passes over %s, which has begun and may have had its effect"):format(M.words(call), M.words(note))
+end
+
+-- A misfit, if the code may not pass over the attempts that it has passed over.
+---@param self holt.workflow.Replay
+---@param call holt.workflow.Call
+---@param is_unwinding boolean
+---@return holt.workflow.Call|nil
+local function refuse_passing(self, call, is_unwinding)
+  local undo, step = passing.missed_undo(self)
+  if undo and is_unwinding then
+    local text = "step '%s' has begun, but the code ends without its undo '%s'"
+    return { kind = "stuck", is_misfit = true, passed = step, error = text:format(step, undo) }
+  end
+  local is_strict = self.run.workflow and self.run.workflow.is_strict
+  local note = call.kind ~= "raised" and not call.raised and passing.step(self, not is_strict)
+  if note then
+    return { kind = "stuck", is_misfit = true, passed = note.undo or note.name, error = M.passing_words(call, note) }
+  end
+end
+
 ---What the run does next. The same call comes again until its record is there.
 ---@return holt.workflow.Call
 function Replay:next()
@@ -232,6 +293,10 @@ function Replay:next()
     if passed then
       return too_early(call, passed)
     end
+  end
+  local misfit = self.run.head.attempted and call.kind ~= "stuck" and refuse_passing(self, call, is_unwinding)
+  if misfit then
+    return misfit
   end
   return is_unwinding and unwind(self, call) or call
 end

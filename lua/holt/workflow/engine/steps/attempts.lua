@@ -1,17 +1,37 @@
 --- The attempts of a step. Each step can have a limit and a back-off of its own, so the worker applies them: the leases of runs have
 -- no limit. The run's job counts the attempts, and each write of the run begins that count anew.
+--
+-- The transaction that ends a failed attempt also notes it in the run's head. Beyond the quota it does not, because failures must not
+-- take the room that runs need to end; recall.lua then finds the step's name in the job's error.
 -- @module holt.workflow.engine.steps.attempts
+local attempted = require("holt.workflow.store.attempted")
+local clock = require("holt.cluster.clock")
+local errors = require("holt.errors")
+local jobs = require("holt.jobs.job")
 local queue_values = require("holt.jobs.option_values")
+local quota = require("holt.cluster.quota")
+local store = require("holt.workflow.store")
+local writes = require("holt.workflow.engine.writes")
 
 local M = {}
 
 local NONE = {}
 local DOUBLINGS_MAX = 60
+local STOPPED = "its worker has stopped"
+local OUTSIDE = { kind = "function", name = "" }
 
 ---The job of a run.
 ---@class holt.workflow.Job: holt.Job
----@field step_options? holt.StepOptions Of the step under way.
+---@field run? holt.workflow.LeasedRun Once it is loaded.
+---@field call? holt.workflow.Call The step under way.
 ---@field excused? integer Number of its attempts that do not count. See holt.workflow.engine.steps.crashes.
+
+---@class holt.workflow.Call
+---@field began? number When its attempt began.
+---@field failure? any Why that attempt has failed.
+
+---@class holt.workflow.Handle
+---@field signature string Of its workers: see holt.workflow.store.attempted.
 
 ---Whether so many failed attempts leave a run stuck.
 ---@param job holt.workflow.Job
@@ -24,13 +44,84 @@ function M.are_used_up(job, failed, own_limit)
   return limit > 0 and counted >= limit
 end
 
----@param backoff number|{ min?: number, max?: number }
----@param attempt integer
+---@param job holt.workflow.Job
+---@param backoff? number|{ min?: number, max?: number } The option of the step.
 ---@return number seconds
-local function delay_after(backoff, attempt)
-  local values = queue_values.of({ backoff = backoff })
-  local factor = 2 ^ math.min(attempt - 1, DOUBLINGS_MAX)
-  return math.min(values.backoff_min * factor, values.backoff_max) / 1000
+local function delay_after(job, backoff)
+  local min, max = job.queue.policy.min, job.queue.policy.max
+  if backoff then
+    local values = queue_values.of({ backoff = backoff })
+    min, max = values.backoff_min, values.backoff_max
+  end
+  local factor = 2 ^ math.min(job.attempts - 1, DOUBLINGS_MAX)
+  return math.min(min * factor, max) / 1000
+end
+
+---An attempt of a step, transaction or undo begins.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return holt.workflow.Record record To be written if the attempt succeeds.
+function M.begin(run, call)
+  local record = writes.new_record(run, call)
+  local note = run.head.attempted and attempted.find(run, call.name)
+  if note and note.count > 0 then
+    record.failed = note
+  end
+  record.by, call.began, run.job.call = run.workflow.signature, record.began, call
+  return record
+end
+
+---The names of the undos that the code has declared since the last step.
+---@param run holt.workflow.LeasedRun
+---@return string[]|nil
+local function undos_of_next(run)
+  local last, names = 0, {}
+  for _, record in pairs(run.records) do
+    if record.kind == "step" then
+      last = math.max(last, record.place)
+    end
+  end
+  for _, undo in ipairs(run.replay.undos) do
+    if undo.after >= last then
+      names[#names + 1] = undo.name
+    end
+  end
+  return names[1] and names
+end
+
+---A note for the call at which the replay stands.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param span? holt.workflow.Span Absent if the call is about to begin.
+---@param why? string
+---@return holt.workflow.Note
+function M.note_of(run, call, span, why)
+  local has_undos = call.kind == "step" and not call.undo
+  return { name = call.name, kind = call.kind, undo = call.undo, undos = has_undos and undos_of_next(run) or nil,
+    by = run.workflow.signature, began = span and span.began or clock.now(run.store.node), count = span and 1 or 0, error = why,
+    spans = span and { span } }
+end
+
+---Note that the attempt under way has failed, in the transaction that ends the lease.
+---@param t holt.Txn
+---@param run holt.workflow.LeasedRun
+---@param why any
+---@param delay? number Seconds until the next attempt. Absent if the run gets stuck.
+function M.note_failure(t, run, why, delay)
+  local call, now = run.job.call or OUTSIDE, clock.now(run.store.node)
+  local span = { began = call.began or now, ended = now, due = delay and now + delay }
+  local note = M.note_of(run, call, span, errors.is(why) and why.message or store.text_of(why))
+  attempted.change(t, run, function(head) attempted.add(head, run, note) end)
+end
+
+---A transaction that leaves the reserve of a full state alone.
+---@param node holt.Node
+---@param body fun(t: holt.Txn)
+---@return true|nil
+---@return holt.Error? err
+local function within_quota(node, body)
+  local _ <close> = quota.spare_reserve()
+  return node:txn(body)
 end
 
 ---Tell the cluster that the attempt under way has failed.
@@ -39,11 +130,47 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function M.report_failure(job, why)
-  local opts = job.step_options or NONE
-  if M.are_used_up(job, job.attempts, opts.attempts) then
+  local run, opts = job.run, (job.call or NONE).step_options or NONE
+  local is_last, delay = M.are_used_up(job, job.attempts, opts.attempts), delay_after(job, opts.backoff)
+  local nack = { error = why, delay = opts.backoff and delay }
+  if run then
+    local ok, err = within_quota(run.store.node, function(t)
+      if is_last then
+        M.note_failure(t, run, why)
+        t:fail(job, why)
+      else
+        M.note_failure(t, run, why, delay)
+        t:nack(job, nack)
+      end
+    end)
+    if ok or errors.is_transient(err) then
+      return ok, err
+    end
+  end
+  if is_last then
     return job:fail(why)
   end
-  return job:nack({ error = why, delay = opts.backoff and delay_after(opts.backoff, job.attempts) })
+  return job:nack(nack)
+end
+
+---End the lease without spending an attempt. A step that was under way is noted all the same.
+---@param job holt.workflow.Job
+---@param timeout? number
+---@param delay? number
+---@return true|nil
+---@return holt.Error? err
+function M.give_back(job, timeout, delay)
+  local run, call = job.run, job.call
+  if run and call then
+    local ok, err = run.store.node:txn(function(t)
+      M.note_failure(t, run, call.failure or STOPPED, delay or 0)
+      t:snooze(job, delay or 0)
+    end, { timeout = timeout })
+    if not quota.is_refusal(err) then
+      return ok, err -- After another error the lease runs out, which the next worker notes.
+    end
+  end
+  return jobs.give_back(job, timeout, delay)
 end
 
 return M

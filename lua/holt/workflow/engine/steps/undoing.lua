@@ -4,6 +4,7 @@
 -- in it is replayed by itself, and has a record that names the undo. If the call fails its attempt or must wait for a job, the coroutine
 -- is closed, which no `pcall` can prevent. The undo is later called again from its top.
 -- @module holt.workflow.engine.steps.undoing
+local attempts = require("holt.workflow.engine.steps.attempts")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local history = require("holt.workflow.engine.calls.history")
@@ -44,7 +45,7 @@ local function perform(self, asked)
     coroutine.yield()
   end
   self.state = "running"
-  run.job.step_options = undo.step_options
+  run.job.call = undo
   workers.restart_timeout(run.worker, undo.step_options and undo.step_options.timeout)
 end
 
@@ -164,6 +165,7 @@ function M.stick(run, undo, why)
         t:set(run.store.runs, run.key .. name, moved)
       end
     end
+    attempts.note_failure(t, run, why)
     t:fail(run.job, why)
   end)
 end

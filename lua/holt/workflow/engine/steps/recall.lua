@@ -1,0 +1,224 @@
+--- Attempts that their worker could not note: it has lost its lease, has found the state full, or runs release 0.4.
+--
+-- After a lost lease, the step after the last record counts as begun. The next worker keeps the lease in the head at once, and turns it
+-- into a note when its replay has come to that step. If the code asks `w:began` there, the answers decide which step that is:
+--
+-- - Code that has got the answer false *announces* its next step before it begins. So a lost lease without such a note belongs to
+--   code without that guard, and the step is the one for which the guard asks.
+-- - The worker may also have died just before its announcement. So the name of each lease lists the guards that its code has met,
+--   after its version. Those guards are answered by the notes alone.
+-- @module holt.workflow.engine.steps.recall
+local attempted = require("holt.workflow.store.attempted")
+local attempts = require("holt.workflow.engine.steps.attempts")
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local crashes = require("holt.workflow.engine.steps.crashes")
+local quota = require("holt.cluster.quota")
+local replays = require("holt.workflow.engine.replay")
+local tables = require("holt.util.tables")
+local writes = require("holt.workflow.engine.writes")
+
+local M = {}
+
+local NONE = {}
+local LEASE_NAME_MAX = 64 -- bytes
+local MARK_BYTES = 3
+local IS_ATTEMPT = { step = true, txn = true, undo = true }
+
+---@class holt.workflow.Head
+---@field lost? { position: string, attempt: integer, lease?: holt.Attempt } The last lost lease; `lease` until its step has a note.
+
+---@class holt.workflow.Handle
+---@field request holt.ReserveRequest Of its workers.
+
+--- The names of leases ------------------------------------------------------------------------------------------------
+
+---@param version integer
+---@return string
+function M.lease_name(version)
+  return "v" .. version
+end
+
+---@param lease holt.Attempt
+---@return integer|nil
+local function version_of(lease)
+  local digits = (lease.worker or ""):match("^v(%d+)")
+  return digits and math.tointeger(tonumber(digits))
+end
+
+---@param guard string The name that `w:began` was given.
+---@return string
+local function mark_of(guard)
+  return " " .. core.to_hex(core.digest("sha256", guard):sub(1, MARK_BYTES))
+end
+
+---@param request holt.ReserveRequest
+---@param guards string[]
+local function list_guards(request, guards)
+  for _, guard in ipairs(guards) do
+    local name, mark = assert(request.worker), mark_of(guard)
+    if #name + #mark <= LEASE_NAME_MAX and not name:find(mark, 1, true) then
+      request.worker = name .. mark
+    end
+  end
+end
+
+--- Before the replay --------------------------------------------------------------------------------------------------
+
+-- This write is no progress, so it leaves the job's attempts as they are. In a full state only this lease knows of the change.
+---@param run holt.workflow.LeasedRun
+---@param change fun(head: holt.workflow.Head)
+---@return any err
+local function write(run, change)
+  local node = run.store.node
+  local is_saved, err = writes.retrying(run.job, node.txn, node, function(t)
+    t:extend(run.job)
+    attempted.change(t, run, change)
+  end)
+  if is_saved then
+    return select(2, writes.refresh(run))
+  elseif not quota.is_refusal(err) then
+    return err
+  end
+  run.head = tables.merged(run.head)
+  change(run.head)
+end
+
+---@param run holt.workflow.Run
+---@return string
+local function position_of(run)
+  return ("%d:%d:%s"):format(run.head.round or 0, run.count, run.head.canceled_at or "")
+end
+
+-- The first of the last `most` leases that were lost in a row. The later ones have ended before their worker came to this point.
+---@param history holt.Attempt[] The last one is the lease of this worker.
+---@param most integer
+---@return holt.Attempt|nil
+local function first_lost(history, most)
+  local first
+  for i = #history - 1, math.max(1, #history - most), -1 do
+    if history[i].error ~= crashes.LEASE_ENDED then
+      break
+    end
+    first = history[i]
+  end
+  return first
+end
+
+---@param run holt.workflow.LeasedRun
+---@return any err
+local function keep_lost_lease(run)
+  local job, position = run.job, position_of(run)
+  local noted = run.head.lost
+  if not noted or noted.position ~= position then
+    noted = { attempt = 1 }
+  elseif noted.attempt == job.attempts then
+    return nil
+  end
+  local info, err = writes.retrying(job, job.queue.get, job.queue, job.id)
+  if err then
+    return err
+  end
+  local lease = noted.lease or first_lost(info and info.history or NONE, math.max(1, job.attempts - noted.attempt))
+  lease = lease or { started = clock.now(run.store.node), duration = 0 } -- A full state keeps no history.
+  local version = not run.version and version_of(lease) or nil
+  run.version = run.version or version
+  return write(run, function(head)
+    head.lost = { position = position, attempt = job.attempts, lease = lease }
+    head.version = head.version or version
+  end)
+end
+
+---Find out what the job's error says of attempts that the head lacks.
+---@param run holt.workflow.LeasedRun Its version may still be open.
+---@return any err
+function M.review(run)
+  local job = run.job
+  if job.error == crashes.LEASE_ENDED then
+    return keep_lost_lease(run)
+  end
+  local name = job.error:match("^step '(.-)': ")
+  if not name or run.records[name] or attempted.knows_next(run) then
+    return nil
+  end
+  local note = { name = name, kind = "step", began = clock.now(run.store.node), count = math.max(1, job.attempts - 1), error = job.error }
+  local _ <close> = quota.spare_reserve()
+  return write(run, function(head) attempted.add(head, run, note) end)
+end
+
+--- At the next step ---------------------------------------------------------------------------------------------------
+
+-- A replay that has come to the step which the lost lease may have begun.
+---@param run holt.workflow.LeasedRun
+---@param lease holt.Attempt
+---@return holt.workflow.Replay
+---@return holt.workflow.Call
+local function replay_lost(run, lease)
+  local plain = replays.new(run.workflow.f, run)
+  local call = plain:next()
+  for _, guard in ipairs(not attempted.knows_next(run) and plain.guards or NONE) do
+    if guard ~= call.name and not (lease.worker or ""):find(mark_of(guard), 1, true) then
+      local trial = replays.new(run.workflow.f, run)
+      trial.assumed = guard
+      local reached = trial:next()
+      if reached.kind == "step" and reached.name == guard then
+        return trial, reached
+      end
+    end
+  end
+  return plain, call
+end
+
+---@param run holt.workflow.Run
+---@param lease holt.Attempt
+---@return holt.workflow.Span
+local function span_of(run, lease)
+  local began, ended = lease.started, lease.started + lease.duration
+  for _, record in pairs(run.records) do
+    began = math.max(began, math.min(record.ended or began, ended))
+  end
+  return { began = began, ended = ended, due = ended }
+end
+
+---Give the lost lease that the head keeps to its step. This calls the run's function.
+---@param run holt.workflow.LeasedRun
+---@return any err
+function M.attribute(run)
+  local lost = assert(run.head.lost)
+  local lease = lost.position == position_of(run) and lost.lease
+  if not lease then
+    return nil
+  end
+  local call, note
+  run.replay, call = replay_lost(run, lease)
+  if call.kind == "stuck" or call.kind == "raised" then -- Other code may know the step.
+    return nil
+  elseif IS_ATTEMPT[call.kind] then
+    local version = version_of(lease)
+    note = attempts.note_of(run, call, span_of(run, lease), crashes.LEASE_ENDED)
+    note.by = version and attempted.signature(version, lease.node or "")
+  end
+  return write(run, function(head)
+    head.lost = { position = lost.position, attempt = lost.attempt }
+    if note then
+      attempted.add(head, run, note)
+    end
+  end)
+end
+
+---The code has come to `call` after `w:began` has said false. If that is a step, note it before it begins.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return any err
+function M.announce(run, call)
+  list_guards(run.workflow.request, run.replay.new_guards)
+  run.replay.new_guards = nil
+  if call.kind ~= "step" or run.head.cancel or attempted.find(run, call.name) then
+    return nil
+  end
+  local note = attempts.note_of(run, call)
+  note.is_announced = true
+  return write(run, function(head) attempted.add(head, run, note) end)
+end
+
+return M
