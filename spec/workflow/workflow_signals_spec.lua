@@ -105,6 +105,23 @@ describe("signals at once", function()
     end)
   end
 
+  it("leave room in a full inbox for one signal that the run waits for #slow", function()
+    flows.at_member(POLL, function(s)
+      start(s, 1)
+      s:eval("n1", "rush(5, nil, 50000) holt.sleep(1) assert(flow:pause())")
+      local send = "local ok, err = flow:signal('r', %q, ('x'):rep(60000)) return ok or err.code"
+      local sent = {}
+      for i, name in ipairs({ "vote", "close", "close" }) do
+        sent[i] = s:eval("c1", send:format(name))
+      end
+      assert.same({ "limit", true, "limit" }, sent)
+      s:eval("n1", "assert(flow:resume())")
+      s:run(2)
+      local first = s:eval("n1", "flow:get('r').steps[1]")
+      assert.equal("close", first.signal)
+    end, { clients = 1 })
+  end)
+
   it("arrive when the task of the first one is canceled", function()
     flows.at_member(POLL, function(s)
       start(s, 1)

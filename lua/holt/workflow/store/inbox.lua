@@ -2,6 +2,8 @@
 --
 -- Each such transaction reads and writes the run's head. That orders the signals and keeps the limits exact. No wake-up is lost
 -- either, because a worker makes a run wait only if the head is as it has read it.
+--
+-- Only a wait makes room in an inbox. So a full one takes one more signal if that ends the present wait.
 -- @module holt.workflow.store.inbox
 local clock = require("holt.cluster.clock")
 local errors = require("holt.errors")
@@ -13,6 +15,8 @@ local tables = require("holt.util.tables")
 local M = {}
 
 local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = 1000, 256 << 10, 100
+-- Such a signal stays if it was too late for its wait, so there is a second limit.
+local OVERDRAFT_MAX, OVERDRAFT_BYTES = INBOX_MAX + 100, INBOX_BYTES + 2 * store.VALUE_MAX
 local FULL = "run '%s' of workflow '%s' has a full inbox (%d signals or %d KiB); send the signal again when the run has taken some"
 local NONE = {}
 
@@ -21,6 +25,7 @@ local NONE = {}
 ---@field name string
 ---@field value string Packed.
 ---@field id? string
+---@field at? number When it was sent, if that was before now.
 
 ---@class holt.workflow.Inbox
 ---@field package t holt.Txn
@@ -66,9 +71,12 @@ function Inbox:add(message)
   elseif message.id and lists.find(head.signal_ids or NONE, message.id) then
     return true
   end
-  local signal = { name = message.name, value = message.value, at = clock.now(self.store.node) }
+  local signal = { name = message.name, value = message.value, at = message.at or clock.now(self.store.node) }
   local bytes = self.bytes + layout.size_of(signal)
-  if self.count >= INBOX_MAX or bytes > INBOX_BYTES then
+  local is_awaited = lists.find(head.awaited or NONE, signal.name) ~= nil
+  local is_full = self.count >= INBOX_MAX or bytes > INBOX_BYTES
+  local fits_overdraft = self.count < OVERDRAFT_MAX and bytes <= OVERDRAFT_BYTES
+  if is_full and not (is_awaited and fits_overdraft) then
     return errors.fail("limit", FULL:format(self.id, self.store.name, INBOX_MAX, INBOX_BYTES >> 10))
   end
   table.insert(head.inbox, signal)
@@ -76,8 +84,11 @@ function Inbox:add(message)
   if message.id then
     head.signal_ids = table.move(head.signal_ids or NONE, 1, SIGNAL_IDS_MAX - 1, 2, { message.id })
   end
-  if lists.find(head.awaited or NONE, signal.name) then
+  if is_awaited then
     self.wakes = true
+  end
+  if is_full then
+    head.awaited = nil -- The wait has its signal.
   end
   return true
 end
