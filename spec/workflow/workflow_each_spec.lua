@@ -128,6 +128,31 @@ describe("the last page of w:each", function()
       end)
     end)
   end
+
+  -- Page `last` leads back to page `back`, and only every tenth page has an item.
+  local CYCLES = { { last = 2, back = 0 }, { last = 45, back = 0 }, { last = 25, back = 10 }, { last = 45, back = 5, rounds = 3 } }
+  for _, cycle in ipairs(CYCLES) do
+    it(("leaves the run stuck if page %d leads back to page %d"):format(cycle.last, cycle.back), function()
+      flows.at_member(("local last, back = %d, %d"):format(cycle.last, cycle.back) .. [[
+
+        queue = node:queue("numbers")
+        queue:work(function(number) did(number) end)
+        local function page(number)
+          number = number or 0
+          return { number % 10 == 0 and number or nil }, number == last and back or number + 1
+        end
+        flow = node:workflow("flow", function(w) return w:each("all", queue, page) end)]], function(s, at)
+        s:eval(at, "flow:start('r')")
+        assert.matches("the cursor of an earlier page", flows.await(s, at, "r", "stuck").error)
+        s:run(1)
+        local counts = flows.counts(s)
+        assert.equal(1, counts["0"])
+        for _, count in pairs(counts) do
+          assert.is_true(count <= (cycle.rounds or 1))
+        end
+      end)
+    end)
+  end
 end)
 
 describe("the cost of w:each #slow", function()

@@ -7,6 +7,16 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+local HASH_BYTES = 8
+local RECENT_MAX = 32 -- cursors
+
+---Hashes of the cursors that a function has returned. They reveal a cycle of any length in bounded room: one that leads back to the first
+---page or to a recent one before it repeats an item, and any other within a few rounds (Brent's algorithm).
+---@class holt.workflow.Cursors
+---@field count integer
+---@field recent string Those of the last pages.
+---@field landmarks string Those of the pages 1, 2, 4, 8 and so on.
+
 ---@class holt.workflow.Page
 ---@field list any[]
 ---@field offset integer Number of the items before this page.
@@ -44,12 +54,42 @@ function M.page(run, call)
   return stored and store.unpack(stored.value)
 end
 
+---@param hashes string
+---@param hash string
+---@return boolean
+local function contains(hashes, hash)
+  for at = 1, #hashes, HASH_BYTES do
+    if hashes:sub(at, at + HASH_BYTES - 1) == hash then
+      return true
+    end
+  end
+  return false
+end
+
+---@param seen holt.workflow.Cursors|nil
+---@param packed string A further cursor.
+---@return holt.workflow.Cursors|nil Nil: the function has returned this cursor before.
+local function with_cursor(seen, packed)
+  seen = seen or { count = 0, recent = "", landmarks = "" }
+  local hash = core.digest("sha256", packed):sub(1, HASH_BYTES)
+  if contains(seen.recent, hash) or contains(seen.landmarks, hash) then
+    return nil
+  end
+  local count, landmarks = seen.count + 1, seen.landmarks
+  if count & (count - 1) == 0 then
+    landmarks = landmarks .. hash
+  end
+  return { count = count, recent = (seen.recent .. hash):sub(-RECENT_MAX * HASH_BYTES), landmarks = landmarks }
+end
+
 ---Call the function for the page after this one. Raises its error.
+---@param run holt.workflow.Run
 ---@param call holt.workflow.Call
 ---@param former holt.workflow.Page|nil
 ---@return "fetched"|"failed"|"invalid"
 ---@return string text The packed page, or else the reason.
-function M.fetch(call, former)
+---@return holt.workflow.Cursors? cursors To be stored with the page.
+function M.fetch(run, call, former)
   local given = former and store.pack(former.cursor) -- The function may change a cursor that is a table.
   local list, cursor = call.input(former and former.cursor)
   if list == nil and cursor ~= nil then
@@ -74,8 +114,15 @@ function M.fetch(call, former)
   local bytes, err = store.pack({ list = list, cursor = cursor, offset = former and former.offset + #former.list or 0 })
   if not bytes then
     return "invalid", "a page of its items: " .. assert(err).message
+  elseif cursor == nil then
+    return "fetched", bytes
   end
-  return "fetched", bytes
+  local stored = former and run.items[M.prefix(call.name)]
+  local cursors = with_cursor(stored and stored.cursors, (assert(store.pack(cursor))))
+  if not cursors then
+    return "invalid", "its function returned the cursor of an earlier page, so its items would repeat; return nil after the last page"
+  end
+  return "fetched", bytes, cursors
 end
 
 return M

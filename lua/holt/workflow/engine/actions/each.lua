@@ -36,6 +36,7 @@ local ERRORS_MAX, ERROR_BYTES = 10, 500
 ---@field is_drained? boolean The fan-out was canceled, and all its items have ended.
 ---@field each? string Of an item or a page: the name of its fan-out.
 ---@field index? integer Of an item.
+---@field cursors? holt.workflow.Cursors Of a page.
 
 ---@class holt.workflow.LeasedRun
 ---@field turn_items? integer Replaces TURN_ITEMS, after a turn was too large for one transaction.
@@ -198,16 +199,17 @@ end
 ---@param former holt.workflow.Page|nil
 ---@return any ...
 local function turn_page(run, call, former)
-  local outcome, text = items.fetch(call, former)
+  local outcome, text, cursors = items.fetch(run, call, former)
   if outcome == "invalid" then
     return writes.stick_at(run, call, text)
   elseif outcome == "failed" then
     return nil, ("fan-out '%s': %s"):format(call.name, text)
   end
   local record = record_of(run, call)
+  local page = { kind = "each", each = call.name, place = record.place, value = text, cursors = cursors }
   return commit(run, call, false, function(t)
     writes.write(t, run, call, record)
-    t:set(run.store.runs, run.key .. items.prefix(call.name), { kind = "each", each = call.name, place = record.place, value = text })
+    t:set(run.store.runs, run.key .. items.prefix(call.name), page)
   end)
 end
 
