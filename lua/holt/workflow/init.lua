@@ -34,6 +34,7 @@ local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local view = require("holt.workflow.admin.view")
+local waits = require("holt.workflow.deploy.waits")
 local worker = require("holt.workflow.worker")
 
 local M = {}
@@ -58,6 +59,7 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field f function
 ---@field workers holt.Workers[]
 ---@field adoption holt.workflow.Adoption Absent in a handle that has no function.
+---@field wait_review holt.workflow.WaitReview The same.
 ---@field is_strict? boolean
 ---@field has_met_old_members? boolean
 ---@field is_closed? boolean
@@ -77,6 +79,7 @@ function Workflow:close(opts)
   self.is_closed = true
   if self.adoption then
     self.adoption:close()
+    waits.close(self.wait_review)
   end
   closing.complete(function()
     for _, workers in ipairs(self.workers) do
@@ -106,6 +109,7 @@ object.finish(Workflow, "workflow", "store")
 ---@param count integer
 local function hire(self, count)
   self.adoption = adoption.new(self)
+  self.wait_review = waits.review(self)
   local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure, give_back = attempts.give_back }
   self.signature = attempted.signature(self.version, self.node.name)
   self.request = { attempts = 0, worker = recall.lease_name(self.version) }

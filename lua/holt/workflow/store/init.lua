@@ -7,6 +7,7 @@
 --
 -- A large input or inbox has further entries: see layout.lua.
 -- "receipt:" ID says for a while that the request of a producer's client with this id is done.
+-- "code:" names the code that was last compared with the waiting runs: see deploy/waits.lua.
 -- "import:" ROLE exists during an import: see import_pause.lua.
 --
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
