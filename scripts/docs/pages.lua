@@ -30,7 +30,7 @@ local PAGES = {
   { "mqtt", "MQTT and bridges", { "mqtt" }, "Manual: [MQTT](../use/mqtt.md), [Bridges](../use/bridges.md)." },
   { "postgres", "PostgreSQL", { "postgres" }, "Manual: [PostgreSQL](../use/postgres.md)." },
   { "redis", "Redis and remote maps", { "redis" }, "Manual: [Redis](../use/redis.md), [Remote maps](../use/remote-map.md)." },
-  { "workflows", "Workflows", { "workflow" }, "Manual: [Workflows](../use/workflows.md)." },
+  { "workflows", "Workflows", { "workflow", "outbox" }, "Manual: [Workflows](../use/workflows.md), [The outbox](../use/outbox.md)." },
   { "nats", "NATS", { "nats" }, "Manual: [NATS](../use/nats.md)." },
   { "topology", "Topology files", { "topology" }, "Manual: [Topology files](../run/topology.md).", keeps_order = true },
   { "test", "Tests of nodes", { "test" }, "Manual: [Tests](../use/testing.md)." },

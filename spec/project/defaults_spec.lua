@@ -28,6 +28,7 @@ local DESCRIBED_BY = {
   schedule = { "ScheduleOptions" },
   workflow = { "WorkflowOptions" },
   each = { "EachOptions" },
+  outbox = { "OutboxOptions" },
   http_request = { "HttpRequestOptions" },
   web = { "WebOptions" },
   tcp = { "ConnectOptions", "ListenOptions" },

@@ -180,6 +180,7 @@ local ELSEWHERE = {
   ["docs/use/redis.md"] = "spec/collections/redis_spec.lua",
   ["docs/use/remote-map.md"] = "spec/collections/remote_map_spec.lua",
   ["docs/use/languages.md"] = "spec/http/libraries_spec.lua",
+  ["docs/use/outbox.md"] = "spec/outside/postgres_outbox_spec.lua",
   ["docs/use/postgres.md"] = "spec/outside/postgres_spec.lua",
   ["docs/use/mqtt.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/use/bridges.md"] = "spec/outside/mqtt_spec.lua",

@@ -79,7 +79,11 @@ local function say(node, what, ...)
   log(node, words[1], words[2], ...)
 end
 
+---@class holt.Node
+---@field leader_changes? integer How often this node has found or lost a leader. A client loses it with its member.
+
 function M.tells.leader(node, _, told)
+  node.leader_changes = (node.leader_changes or 0) + 1
   if told.name and node:is_open() then
     log(node, "info", "the cluster '%s' is led by %s", told.name == node.name and "this node" or told.name)
   end

@@ -9,6 +9,7 @@ local handlers = require("holt.monitor.handlers")
 local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
+local outboxes = require("holt.monitor.outboxes")
 local privacy = require("holt.monitor.privacy")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
@@ -39,6 +40,9 @@ local ADVICE = { -- of alerts that are no error codes
   hung_handler = "`holt tasks` shows what each call waits for, and at which line. Give that wait a time-out.",
   handler_backlog = "Work arrives faster than the handler ends it. `holt profile` shows where it computes, `holt tasks` where it waits.",
   stuck_handler = "A reload cancels the handler, and the new one gets the entry. Give its waits a time-out, or limit its `retries`.",
+  outbox_stopped = "The rows stay in the database, and the relay keeps trying. `holt outbox list` shows what is held (docs/use/outbox.md).",
+  outbox_lag = "Rows come faster than they are relayed, or the relay has a problem. `holt outbox list` shows it (docs/use/outbox.md).",
+  outbox_rows = "`select * from holt.outbox where error is not null` shows them. Correct or delete them there (docs/use/outbox.md).",
   stuck_runs = "Fix the cause; then `holt workflow retry WORKFLOW` resumes the runs. `holt workflow cancel WORKFLOW RUN` undoes a run.",
 }
 
@@ -212,6 +216,7 @@ return function(node, status, seen, rules)
   end
   handlers.alert(add, status.handlers, seen, now)
   copies.alert(add, status.copies)
+  outboxes.alert(add, status.outboxes)
   journals.alert(add, has_risen, status.journals)
   return list
 end

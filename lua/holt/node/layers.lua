@@ -1,4 +1,4 @@
---- Assembles the layers from shared objects up to workflows. A lower layer knows no higher one: this module registers the higher ones
+--- Assembles the layers from shared objects up to the outbox. A lower layer knows no higher one: this module registers the higher ones
 -- by the names of their modules, and each is loaded on first use. docs/ARCHITECTURE.md lists the points of registration.
 -- @module holt.node.layers
 local classes = require("holt.objects.classes")
@@ -76,6 +76,12 @@ end
 function Node:workflows(opts)
   check_member(self, "workflows", 2)
   return require("holt.workflow").all(self, opts)
+end
+
+---Relay the jobs, starts and signals that applications commit into a table of PostgreSQL.
+function Node:outbox(db, opts)
+  check_member(self, "outbox", 2)
+  return (require("holt.outbox").new(self, db, opts))
 end
 
 --- The life of a node -------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ local handlers = require("holt.monitor.handlers")
 local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
+local outboxes = require("holt.monitor.outboxes")
 local peers = require("holt.link.peers")
 local removed = require("holt.link.removed")
 local tables = require("holt.util.tables")
@@ -121,6 +122,7 @@ function Node:status()
     drain_timeout = drain.timeout_of(self),
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),
+    outboxes = self.outboxes and codec.array(outboxes.of(self)),
     limits = limits.of(self),
     journals = codec.array(journals_of(self)),
   })

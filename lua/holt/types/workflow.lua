@@ -65,7 +65,7 @@ function Node:workflows(options) end
 ---@field ended? number
 ---@field error? string Why it has failed, was canceled or is stuck; or the error of its last attempt.
 
----@alias holt.HoldKind "pause"|"limit"|"key"|"worker"|"code"|"quota"|"child"|"job"|"signal"|"time"|"backoff"|"stuck"
+---@alias holt.HoldKind "pause"|"limit"|"key"|"worker"|"code"|"quota"|"child"|"job"|"signal"|"time"|"backoff"|"stuck"|"outbox"
 
 ---The one thing that holds an open run.
 ---@class holt.RunHold
@@ -73,7 +73,7 @@ function Node:workflows(options) end
 ---@field text string The same in words.
 ---@field tenant? string The tenant that is paused.
 ---@field step? string The step that waits.
----@field target? string The workflow or queue of `id`.
+---@field target? string The workflow or queue of `id`, or the outbox.
 ---@field id? string The child, the job, or the run that has the key.
 
 ---@class holt.RunListOptions: holt.ReadOptions

@@ -8,6 +8,7 @@
 -- - The run cannot go on: its job becomes a dead letter.
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
 -- - A member runs a release without workflows: the run waits, because that cluster could not record every step.
+-- - An outbox holds the workflow: the job is given back, and the workers pause.
 -- @module holt.workflow.worker
 local attempts = require("holt.workflow.engine.steps.attempts")
 local clock = require("holt.cluster.clock")
@@ -16,6 +17,8 @@ local crashes = require("holt.workflow.engine.steps.crashes")
 local defer = require("holt.util.defer")
 local fit = require("holt.workflow.deploy.fit")
 local jobs = require("holt.jobs.job")
+local object = require("holt.objects.object")
+local outbox_hold = require("holt.workflow.store.outbox_hold")
 local queue_options = require("holt.jobs.options")
 local recall = require("holt.workflow.engine.steps.recall")
 local rehearsal = require("holt.workflow.engine.replay.rehearsal")
@@ -89,6 +92,16 @@ local function await_upgrade(workflow, job)
   return job:give_back()
 end
 
+---@param workflow holt.workflow.Handle
+---@return boolean
+local function is_held_by_outbox(workflow)
+  if object.caught(pcall(outbox_hold.witness, workflow.store)) then
+    return false
+  end
+  workflow.workers[1]:pause(outbox_hold.pause(workflow.store))
+  return true
+end
+
 -- A cancel during an attempt that fails has found the job leased. It must not wait for the next attempt, or for a retry.
 ---@param run holt.workflow.LeasedRun
 local function heed_late_cancel(run)
@@ -143,6 +156,8 @@ function M.work(workflow, job)
   err = crashes.review(run)
   if err or job.is_over then
     return nil, err
+  elseif not outbox_hold.is_known_free(run) and is_held_by_outbox(workflow) then
+    return nil, select(2, writes.give_back(job, 0))
   end
   err = run.head.lost and crashes.admit(run) and recall.attribute(run)
   if err then

@@ -80,9 +80,11 @@ local PHASE = schema.object({
 }, "state", "began")
 
 local HOLD = schema.object({
-  kind = schema.text("pause, limit, key, worker, code, quota, child, job, signal, time, backoff or stuck."), text = schema.bytes(""),
+  kind = schema.text("pause, limit, key, worker, code, quota, child, job, signal, time, backoff, stuck or outbox."),
+  text = schema.bytes(""),
   tenant = schema.bytes("The tenant that is paused."), step = schema.bytes("The step that waits."),
-  target = schema.bytes("The workflow or queue of `id`."), id = schema.bytes("The child, the job, or the run that has the key."),
+  target = schema.bytes("The workflow or queue of `id`, or the outbox."),
+  id = schema.bytes("The child, the job, or the run that has the key."),
 }, "kind", "text")
 
 local INFO = schema.object(tables.merged(SUMMARY, {

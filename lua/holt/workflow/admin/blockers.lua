@@ -6,6 +6,7 @@ local job_counts = require("holt.jobs.counts")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
+local outbox_hold = require("holt.workflow.store.outbox_hold")
 local values = require("holt.jobs.option_values")
 
 local M = {}
@@ -33,8 +34,13 @@ local function of_ready(run, job)
   local stored = values.options(must(lookup.prepare(self.jobs, "options", {})).settings or {}) -- `jobs:options` may wait.
   local of_tenant = job.tenant and must(self.jobs:counts({ tenant = job.tenant }))
   local limits = of_tenant and stored.per_tenant or {}
+  local outbox = outbox_hold.holder(self)
   if counts.is_paused then
     return hold("pause", "the workflow %s", pause_words(counts))
+  elseif outbox then
+    local found = hold("outbox", "the workflow is held until outbox '%s' has repeated what the cluster may have forgotten", outbox)
+    found.target = outbox
+    return found
   elseif of_tenant and of_tenant.is_paused then
     local found = hold("pause", "its tenant '%s' %s", job.tenant, pause_words(of_tenant))
     found.tenant = job.tenant

@@ -9,6 +9,7 @@
 -- "receipt:" ID says for a while that the request of a producer's client with this id is done.
 -- "code:" names the code that was last compared with the waiting runs: see deploy/waits.lua.
 -- "import:" ROLE exists during an import: see import_pause.lua.
+-- "outbox:" NAME says that an outbox feeds the workflow: see outbox_hold.lua.
 --
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
 -- kept as MessagePack, so each replay gets copies of its own.

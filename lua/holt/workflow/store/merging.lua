@@ -5,6 +5,7 @@ local core = require("holt.core")
 local import_pause = require("holt.workflow.store.import_pause")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
+local outbox_hold = require("holt.workflow.store.outbox_hold")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local values = require("holt.jobs.option_values")
@@ -47,6 +48,13 @@ local function with_own_options(self, fields)
   return (assert(core.msgpack_encode(given)))
 end
 
+---Whether an entry of the map of runs means nothing in another cluster.
+---@param key string
+---@return boolean
+local function is_of_one_cluster(key)
+  return key:find("^" .. import_pause.PREFIX) ~= nil or key:find("^" .. outbox_hold.PREFIX) ~= nil
+end
+
 ---Replace those items of an import that would remove or overwrite a run. Raises error tables.
 ---@param node holt.Node
 ---@param object_name string Of an object of a workflow.
@@ -61,7 +69,7 @@ function M.keep_known(node, object_name, items)
       item[1] = "skip" -- The numbers of the imported jobs are still set aside.
     elseif sort == "settings" and role == "jobs" then
       item[2] = with_own_options(self, item[2])
-    elseif sort == "set" and item[2]:find("^" .. import_pause.PREFIX) then
+    elseif sort == "set" and is_of_one_cluster(item[2]) then
       items[i] = { "create" }
     elseif sort == "set" and knows_entry(self, item[2]) then
       items[i] = { "create" }

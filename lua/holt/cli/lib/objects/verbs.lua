@@ -85,7 +85,8 @@ function M.new(words, text)
         term.say("%s", problem)
         return 2
       end
-      local answer, code = asking.ask(values, request, (operation.rights.name or operation.rights.workflow) == "write")
+      local right = operation.rights.name or operation.rights.workflow or operation.rights.outbox
+      local answer, code = asking.ask(values, request, right == "write")
       if answer == nil then
         return code
       end

@@ -204,6 +204,8 @@ local function hold_remedy(run, hold)
     return "; end that with: " .. M.command("workflow resume", run.workflow)
   elseif hold.kind == "limit" then
     return "; see: " .. M.command("workflow options", run.workflow)
+  elseif hold.kind == "outbox" then
+    return ("; see: %s; or end that with: %s"):format(M.command("outbox list"), M.command("outbox release", hold.target))
   elseif hold.kind == "backoff" then
     return "; try all such runs now with: " .. M.command("workflow retry", run.workflow, "--state", "failing")
   elseif hold.id then

@@ -1,0 +1,49 @@
+--- What operators do to outboxes. There are no routes, because holt's own names are closed to tokens.
+-- @module holt.api.operations.outboxes
+local schema = require("holt.api.schema")
+
+local OUTBOX = schema.text("The option `name` of `node:outbox`. Default: main.")
+
+---@param call holt.api.Call
+---@return table states The module, which only these operations load.
+local function reach(call)
+  local states = require("holt.outbox.state")
+  call:reach("outbox", states.MAP)
+  return states
+end
+
+---@type table<string, table>
+return {
+  outbox_list = {
+    method = "outboxes", verb = "outbox list", rights = { outbox = "read" },
+    summary = "The outboxes: the node that is the `relay`, its `position` and `problem`, the rows that are set aside, and the workflows.",
+    request = schema.object({}),
+    answer = schema.list("In the order of their names.", schema.object({
+      name = schema.text(""), relay = schema.text("Absent if no node relays it."), position = schema.integer("The last row that was read."),
+      problem = schema.text("Why the relay does not go on."), waiting = schema.integer(""), failed = schema.integer(""),
+      blocked = schema.integer(""), feeds = schema.list("The workflows that it feeds.", schema.text("")),
+      held = schema.list("Those of them that are held.", schema.text("")),
+    }, "name", "position", "waiting", "failed", "blocked", "feeds", "held")),
+    run = function(call)
+      return reach(call).list(call:cluster())
+    end,
+  },
+  outbox_release = {
+    method = "outbox_release", verb = "outbox release [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
+    summary = "Lift the hold of the workflows that an outbox feeds, although its relay has not caught up.",
+    request = schema.object({ outbox = OUTBOX, forget = schema.boolean("Do not hold them again, until a row is relayed to them.") }),
+    answer = schema.object({ workflows = schema.list("", schema.text("")) }, "workflows"),
+    run = function(call, request)
+      return { workflows = reach(call).release(call:cluster(), request.outbox or "main", request.forget) }
+    end,
+  },
+  outbox_resume = {
+    method = "outbox_resume", verb = "outbox resume [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
+    summary = "Let a relay go on that has stopped because its database lacks rows.",
+    request = schema.object({ outbox = OUTBOX }),
+    answer = schema.object({ was_stopped = schema.boolean("") }, "was_stopped"),
+    run = function(call, request)
+      return { was_stopped = reach(call).resume(call:cluster(), request.outbox or "main") }
+    end,
+  },
+}

@@ -1,0 +1,199 @@
+--- Committing rows: their effects, the rows that are set aside, and the new position are one entry of the log.
+--
+-- - A row has to wait, or is behind such a row in its lane: it is set aside, and the position passes it.
+-- - The cluster refuses the entry, or a row is wrong: each half of the rows is committed alone. A single wrong row is set aside as failed.
+-- - Any other error is raised. The relay then reads the state again, so a write with an unknown outcome is not repeated.
+-- @module holt.outbox.batches
+local effects = require("holt.outbox.effects")
+local errors = require("holt.errors")
+local hold = require("holt.workflow.store.outbox_hold")
+local lists = require("holt.util.lists")
+local quota = require("holt.cluster.quota")
+local show = require("holt.util.show")
+local states = require("holt.outbox.state")
+local tables = require("holt.util.tables")
+local txn = require("holt.objects.txn")
+
+local M = {}
+
+---Raised when another writer has changed the state.
+M.OVERTAKEN = errors.new("fenced", "another relay or an operator has changed the state of the outbox")
+
+local ERROR_MAX = 500 -- bytes
+local BLOCKED = "blocked: an earlier row of its run or key is not relayed"
+local OF_ROW = lists.set({ "codec", "denied", "invalid", "limit", "option_conflict", "too_large", "wrong_kind", "wrong_version" })
+local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but these errors say nothing about a row.
+
+---What one run of the transaction's body has done.
+---@class holt.outbox.Draft
+---@field state holt.outbox.State
+---@field relayed integer
+---@field set holt.outbox.Aside[]
+---@field removed integer[] The numbers of rows that had been set aside.
+---@field started holt.outbox.Row[]
+---@field passed table<string, integer> By lane: how many of its rows have left it.
+---@field is_blocked table<string, true> By lane.
+
+---Whether an earlier row of this lane stays set aside.
+---@param relay holt.outbox.Relay
+---@param draft holt.outbox.Draft
+---@param name string
+---@param number integer
+---@return boolean
+local function is_behind(relay, draft, name, number)
+  local lane = relay.lanes.by_name[name]
+  local first = lane and lane[lane.first + (draft.passed[name] or 0)]
+  return draft.is_blocked[name] or (first ~= nil and first.number < number)
+end
+
+---@param relay holt.outbox.Relay
+---@param t holt.Txn
+---@param draft holt.outbox.Draft
+---@param row holt.outbox.Row
+local function note_relayed(relay, t, draft, row)
+  local state = draft.state
+  draft.relayed = draft.relayed + 1
+  if row.number > (state.last_number or 0) then
+    state.last_number, state.last_id = row.number, row.id
+  end
+  if row.kind == "start" then
+    table.insert(draft.started, row)
+  end
+  if row.kind ~= "put" and not lists.find(state.feeds, row.target) then
+    state.feeds = lists.joined(state.feeds, { row.target })
+    t:set(relay.targets.workflows[row.target].store.runs, hold.PREFIX .. relay.name, relay.has_caught_up and relay.era or hold.BEHIND)
+  end
+end
+
+---Relay a row, unless something keeps it from that.
+---@param relay holt.outbox.Relay
+---@param t holt.Txn
+---@param draft holt.outbox.Draft
+---@param row holt.outbox.Row
+---@param lane? string
+---@return "relayed"|"gone"|"waiting"|"failed"|"blocked" outcome
+---@return string? error
+local function attempt(relay, t, draft, row, lane)
+  if lane and is_behind(relay, draft, lane, row.number) then
+    return "blocked", BLOCKED
+  elseif row.is_gone then
+    return "gone"
+  elseif row.failure then
+    return "failed", "failed: " .. row.failure
+  end
+  local reason = effects.apply(t, row, relay.targets)
+  if reason then
+    return "waiting", "waiting: " .. reason.message
+  end
+  note_relayed(relay, t, draft, row)
+  return "relayed"
+end
+
+---@param relay holt.outbox.Relay
+---@param t holt.Txn
+---@param draft holt.outbox.Draft
+---@param row holt.outbox.Row
+local function add(relay, t, draft, row)
+  local known = relay.lanes.by_number[row.number]
+  local lane = known and known.lane or effects.lane(row)
+  local outcome, text = attempt(relay, t, draft, row, lane)
+  if text then
+    lane, text = lane or tostring(row.number), show.utf8(show.cut(text, ERROR_MAX)):gsub("\0", " ")
+    draft.is_blocked[lane] = true
+    if not known or known.error ~= text then
+      local aside = { number = row.number, id = row.id, lane = lane, state = outcome, error = text, dated = row.dated }
+      t:set(relay.map, states.aside_key(relay.name, row.number), aside)
+      table.insert(draft.set, aside)
+    end
+  elseif known then
+    draft.passed[known.lane] = (draft.passed[known.lane] or 0) + 1
+    t:discard(relay.map, states.aside_key(relay.name, row.number))
+    table.insert(draft.removed, row.number)
+  end
+end
+
+---Raises what the transaction returns or raises.
+---@param relay holt.outbox.Relay
+---@param rows holt.outbox.Row[]
+---@param position integer
+---@return holt.outbox.Draft
+local function send(relay, rows, position)
+  local may_use_reserve = true -- Signals let runs end, so a full state takes them.
+  for _, row in ipairs(rows) do
+    if not (row.failure or row.is_gone) then
+      relay.targets:open(row)
+      may_use_reserve = may_use_reserve and row.kind == "signal"
+    end
+  end
+  local _ <close> = may_use_reserve and quota.use_reserve() or nil
+  local draft ---@type holt.outbox.Draft
+  local ok, err = relay.node:txn(function(t)
+    local stored = t:get(relay.map, states.key(relay.name))
+    if not stored or stored.stamp ~= relay.state.stamp then
+      return t:abort(M.OVERTAKEN)
+    end
+    local state = tables.merged(relay.state, { position = position })
+    draft = { state = state, relayed = 0, set = {}, removed = {}, started = {}, passed = {}, is_blocked = {} }
+    for _, row in ipairs(rows) do
+      add(relay, t, draft, row)
+    end
+    if position > relay.state.position or draft.set[1] or draft.removed[1] then
+      states.write(t, relay.map, relay.name, state)
+    end
+  end, txn.OPTIMISTIC)
+  if not ok then
+    error(err, 0)
+  end
+  return draft
+end
+
+---Bring the relay's memory up to a committed draft.
+---@param relay holt.outbox.Relay
+---@param draft holt.outbox.Draft
+local function note(relay, draft)
+  local lanes = relay.lanes
+  if draft.state.feeds ~= relay.state.feeds then
+    relay.outbox.marks_changed:wake_all()
+  end
+  relay.state = draft.state
+  relay.outbox.relayed = relay.outbox.relayed + draft.relayed
+  for _, number in ipairs(draft.removed) do
+    lanes:remove(number)
+    relay.marks[number] = ""
+  end
+  for _, aside in ipairs(draft.set) do
+    lanes:set(aside)
+    relay.marks[aside.number] = aside.error
+    if aside.state == "failed" then
+      relay:log("warn", "row %d has %s; see the column `error` of holt.outbox", aside.number, aside.error)
+    end
+  end
+  for _, row in ipairs(draft.started) do
+    lanes:hurry(effects.run_lane(row))
+  end
+end
+
+---Commit rows, and move the position. Raises error tables.
+---@param relay holt.outbox.Relay
+---@param rows holt.outbox.Row[] In the order of their numbers.
+---@param position integer
+function M.commit(relay, rows, position)
+  local ok, result = pcall(send, relay, rows, position) ---@type boolean, any
+  if ok then
+    return note(relay, result)
+  end
+  local code = errors.is(result) and result.code
+  local is_of_row = not code or OF_ROW[code] -- A wrong argument raises a string.
+  if #rows > 1 and (is_of_row or OF_SIZE[code]) then
+    local half = #rows // 2
+    M.commit(relay, table.move(rows, 1, half, 1, {}), math.max(relay.state.position, rows[half].number))
+    return M.commit(relay, table.move(rows, half + 1, #rows, 1, {}), position)
+  elseif is_of_row and rows[1] and not rows[1].failure then
+    rows[1].failure = errors.text(result)
+    relay.targets:close()
+    return M.commit(relay, rows, position)
+  end
+  error(result, 0)
+end
+
+return M

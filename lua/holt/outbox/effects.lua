@@ -1,0 +1,150 @@
+--- What one row does in a transaction of the cluster. Its times count from its date, and its keys derive from its id, so a row that is
+-- repeated after a restore has the same effect.
+-- @module holt.outbox.effects
+local errors = require("holt.errors")
+local inboxes = require("holt.workflow.store.inbox")
+local json_reader = require("holt.util.json_reader")
+local must = require("holt.util.must")
+local signalling = require("holt.workflow.signalling")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+---The columns of sql.READ, and what the relay has found out.
+---@class holt.outbox.Row
+---@field number integer
+---@field id string
+---@field kind string
+---@field target string
+---@field run string
+---@field signal string
+---@field body? string
+---@field given_id? string
+---@field key? string
+---@field tenant? string
+---@field priority? integer
+---@field key_seed? string
+---@field dated number
+---@field delay? number
+---@field at? number
+---@field expires? number
+---@field failure? string It cannot be relayed as it is.
+---@field is_gone? boolean It was set aside, and then deleted from the database.
+
+---The handles of the targets, which are opened before the transaction.
+---@class holt.outbox.Targets
+---@field node holt.Node
+---@field queues table<string, any>
+---@field workflows table<string, any>
+---@field opened holt.Queue[] Those that the script does not share.
+local Targets = {}
+Targets.__index = Targets
+
+---Raises if the row cannot have this target.
+---@param row holt.outbox.Row
+function Targets:open(row)
+  local name = row.target
+  if row.kind ~= "put" then
+    self.workflows[name] = self.workflows[name] or self.node:workflow(name)
+    return
+  elseif self.queues[name] then
+    return
+  elseif name:find("^holt%.") or name:find("^lock:") or store.workflow_of(name) then
+    error(errors.new("invalid", ("'%s' is one of holt's own names"):format(name)), 0)
+  end
+  local queue, is_new = must(self.node:object(name, { kinds = { "queue" }, default = "queue" }))
+  self.queues[name] = queue
+  if is_new then
+    table.insert(self.opened, queue)
+  end
+end
+
+---Drop all handles. An object may have come back with another codec.
+function Targets:close()
+  for _, queue in ipairs(self.opened) do
+    queue:close()
+  end
+  self.queues, self.workflows, self.opened = {}, {}, {}
+end
+
+Targets.__close = Targets.close
+
+---@param node holt.Node
+---@return holt.outbox.Targets
+function M.targets(node)
+  return setmetatable({ node = node, queues = {}, workflows = {}, opened = {} }, Targets)
+end
+
+---The lane of the signals to the run of a row.
+---@param row holt.outbox.Row
+---@return string
+function M.run_lane(row)
+  return ("run\0%s\0%s"):format(row.target, row.run)
+end
+
+---@param row holt.outbox.Row
+---@return string|nil lane Nil if no other row has to wait for this one.
+function M.lane(row)
+  if row.kind == "signal" then
+    return M.run_lane(row)
+  end
+  return row.key and ("%s\0%s\0%s"):format(row.kind, row.target, row.key)
+end
+
+---@param row holt.outbox.Row
+---@return any
+local function body_of(row)
+  if row.body then
+    return (must(json_reader.decode(row.body, true)))
+  end
+end
+
+---@param row holt.outbox.Row
+---@return table options Those that a put and a start share.
+local function options_of(row)
+  return { key = row.key, tenant = row.tenant, priority = row.priority, at = row.delay and row.dated + row.delay or row.at }
+end
+
+---@type table<string, fun(t: holt.Txn, row: holt.outbox.Row, targets: holt.outbox.Targets): holt.Error|nil>
+local EFFECTS = {}
+
+function EFFECTS.put(t, row, targets)
+  local opts = options_of(row)
+  opts.id = row.given_id or row.id
+  if not row.given_id then
+    opts.remember = 0 -- No second row has this id.
+  end
+  opts.expires_at = row.expires and row.dated + row.expires
+  t:put(targets.queues[row.target], body_of(row), opts)
+end
+
+function EFFECTS.start(t, row, targets)
+  local workflow, opts = targets.workflows[row.target], options_of(row)
+  opts.key_seed = row.key_seed or row.id
+  if t:start(workflow, row.run, body_of(row), opts) then
+    local runs, key = workflow.store.runs, store.head_key(row.run)
+    t:set(runs, key, tables.merged(t:get(runs, key), { started = row.dated, is_relayed = true }))
+  end
+end
+
+function EFFECTS.signal(t, row, targets)
+  local message = must(signalling.message("t:signal", row.run, row.signal, body_of(row), { id = row.given_id }))
+  message.at = row.dated
+  local inbox = inboxes.open(t, targets.workflows[row.target].store, row.run)
+  local _, refusal = inbox:add(message)
+  inbox:save()
+  return refusal
+end
+
+---Add the effect of a row to a transaction. Raises, or aborts the transaction, if the row is wrong.
+---@param t holt.Txn
+---@param row holt.outbox.Row
+---@param targets holt.outbox.Targets
+---@return holt.Error|nil reason Why the row has to wait; nothing was written then.
+function M.apply(t, row, targets)
+  local effect = EFFECTS[row.kind] or error(errors.new("invalid", ("its kind is '%s', not put, start or signal"):format(row.kind)), 0)
+  return effect(t, row, targets)
+end
+
+return M

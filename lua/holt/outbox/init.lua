@@ -1,0 +1,273 @@
+--- The outbox: `node:outbox(db)` relays the jobs, starts and signals that applications commit into a table of PostgreSQL.
+--
+-- From the ground up. Each part requires only those before it:
+--
+--   sql.lua        the schema, and the statements of the relay
+--   state.lua      what the cluster stores, and what operators do
+--   lanes.lua      the rows that are set aside
+--   effects.lua    what one row does
+--   batches.lua    rows and position in one entry of the log
+--   relay.lua      the turns of the node that holds the lock
+--
+-- This file has the handle. It waits for the lock, and begins the relay anew after each error. The hold of the workflows is
+-- workflow/store/outbox_hold.lua.
+-- @module holt.outbox
+local arguments = require("holt.util.arguments")
+local audit = require("holt.workflow.deploy.audit")
+local backoff = require("holt.util.backoff")
+local batches = require("holt.outbox.batches")
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local defaults = require("holt.util.defaults")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local hold = require("holt.workflow.store.outbox_hold")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local options = require("holt.util.options")
+local postgres = require("holt.postgres")
+local relay = require("holt.outbox.relay")
+local scope = require("holt.script.scope")
+local show = require("holt.util.show")
+local sql = require("holt.outbox.sql")
+local states = require("holt.outbox.state")
+local store = require("holt.workflow.store")
+local wait_queue = require("holt.util.wait_queue")
+
+local M = {}
+
+local NAME_MAX = 100
+local RULES = { name = { "string" }, keep = { "seconds", min = 1 }, poll = { "seconds", min = 0.01 },
+  batch = { "integer", min = 1, max = 10000 } }
+local LOCKING = { wait = math.huge, ttl = 5 }
+local KEEP_MAX = 100 * 365 * 86400 -- seconds; PostgreSQL cannot go back much further
+local WITNESS_AGAIN = 1 -- seconds between two looks at a hold
+local LACKS_SCHEMA = lists.set({ "3F000", "42P01", "42883" }) -- no such schema, table or function
+local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller batch may pass.
+
+---@class holt.outbox.Handle
+---@field node holt.Node
+---@field db holt.Postgres
+---@field name string
+---@field keep number
+---@field poll number
+---@field batch integer
+---@field limit integer Rows of the next batch.
+---@field relayed integer
+---@field news holt.WaitQueue Woken by each notification.
+---@field marks_changed holt.WaitQueue Woken when the hold of the workflows may have changed.
+---@field pauses holt.Backoff
+---@field tasks holt.Task[]
+---@field lock? holt.Lock While this node relays.
+---@field lanes? holt.outbox.Lanes
+---@field oldest? number The `core.now()` from which rows may not be relayed yet. Nil while the relay is idle.
+---@field problem? holt.Error
+---@field logged_code? string Of the last problem in the log.
+---@field is_closed? boolean
+local Outbox = {}
+Outbox.__index = Outbox
+Outbox.__name = "holt.outbox"
+
+---@class holt.Node
+---@field outboxes? holt.outbox.Handle[] Those that have started, and are not closed.
+
+--- Problems -----------------------------------------------------------------------------------------------------------
+
+---@param raised any
+---@return holt.Error
+local function explained(raised)
+  if not errors.is(raised) then
+    return errors.new("invalid", errors.text(raised))
+  elseif LACKS_SCHEMA[raised.sqlstate] then
+    return errors.new("not_found", ("the database has no outbox (%s); run the SQL that `holt outbox sql` prints"):format(raised.message))
+  end
+  return raised
+end
+
+---Log a problem once, and store it for `holt outbox list`.
+---@param self holt.outbox.Handle
+---@param problem holt.Error
+local function note_problem(self, problem)
+  local is_stopped = problem.code == "compacted"
+  if self.logged_code ~= problem.code then
+    core.log(is_stopped and "error" or "warn", ("%s: outbox '%s' relays nothing: %s"):format(self.node.name, self.name, problem.message))
+  end
+  self.problem, self.logged_code = problem, problem.code
+  local lock, text = self.lock, show.utf8(problem.message)
+  if lock then
+    pcall(states.change, self.node, self.name, function(state) -- The cluster itself may be the problem.
+      local is_new = state.problem ~= text
+      state.problem, state.is_stopped = text, is_stopped or nil
+      return is_new and state.fence == lock.fence
+    end)
+  end
+end
+
+---The relay has finished a turn.
+function Outbox:note_progress()
+  if self.logged_code then
+    core.log("info", ("%s: outbox '%s' relays again"):format(self.node.name, self.name))
+  end
+  self.problem, self.logged_code = nil, nil
+  self.pauses:reset()
+end
+
+---Call `f`. If it raises, note that, and pause.
+---@param self holt.outbox.Handle
+---@param f function
+---@param ... any
+local function attempt(self, f, ...)
+  local ok, raised = pcall(f, ...) ---@type boolean, any
+  if ok or raised == batches.OVERTAKEN then
+    return
+  elseif self.is_closed or not self.node:is_open() then
+    error(raised, 0)
+  end
+  local problem = explained(raised)
+  if OF_SIZE[problem.code] then
+    self.limit = math.max(1, self.limit // 2)
+  end
+  note_problem(self, problem)
+  self.pauses:sleep()
+end
+
+--- The tasks ----------------------------------------------------------------------------------------------------------
+
+---Notifications only shorten the wait. A pooler in transaction mode refuses the listener, and the relay then polls.
+---@param self holt.outbox.Handle
+local function listen(self)
+  local function wake()
+    self.news:wake_all()
+  end
+  local listener <close> = self.db:listen(sql.CHANNEL, wake, { on_gap = wake })
+  if listener then
+    wake()
+    core.gate():wait()
+  end
+end
+
+---@param self holt.outbox.Handle
+local function lead(self)
+  local lock <close> = must(self.node:lock(states.lock_name(self.name), LOCKING))
+  local listening = core.go_uncounted(pcall, listen, self)
+  local _ <close> = defer(function()
+    listening:cancel()
+    self.lock, self.lanes, self.oldest, self.problem = nil, nil, nil, nil
+  end)
+  self.lock, self.oldest = lock, core.now()
+  while lock:is_held() do
+    attempt(self, relay.run, self, lock)
+  end
+end
+
+---@param self holt.outbox.Handle
+local function compete(self)
+  while audit.await_ready(self.node) do
+    self.problem = nil
+    attempt(self, lead, self)
+  end
+end
+
+---@param self holt.outbox.Handle
+---@return boolean are_free
+local function witness_all(self)
+  local node, are_free = self.node, true
+  must(core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout))
+  for _, workflow in ipairs(states.read(node, self.name).feeds) do
+    are_free = hold.witness(store.open(node, workflow)) and are_free
+  end
+  return are_free
+end
+
+---Be a witness of the fed workflows, also while no worker has a run. So they stay free through elections while the database is away.
+---@param self holt.outbox.Handle
+local function witness(self)
+  local node, changed = self.node, self.marks_changed
+  local function wake()
+    changed:wake_all()
+  end
+  node.events:on("leader_changed", wake)
+  local _ <close> = defer(node.events.off, node.events, "leader_changed", wake)
+  while audit.await_ready(node) and not self.is_closed do
+    local change <close> = changed:push()
+    local is_read, are_free = pcall(witness_all, self)
+    if self.is_closed then
+      return
+    end
+    change:wait(not (is_read and are_free) and core.now() + WITNESS_AGAIN or nil)
+  end
+end
+
+--- The handle ---------------------------------------------------------------------------------------------------------
+
+---@return true|nil
+---@return holt.Error? err
+function Outbox:install()
+  local count, err = self.db:execute(sql.SCHEMA)
+  return count and true, err
+end
+
+---@return holt.OutboxStatus
+function Outbox:status()
+  local status = { name = self.name, is_relaying = self.lock ~= nil, relayed = self.relayed }
+  if self.problem then
+    status.problem, status.problem_code = show.utf8(self.problem.message), self.problem.code
+  end
+  if self.lock then
+    status.lag = self.oldest and core.now() - self.oldest or 0
+  end
+  if self.lanes then
+    local counts, since = self.lanes.counts, self.lanes:waiting_since()
+    status.waiting, status.failed, status.blocked = counts.waiting, counts.failed, counts.blocked
+    status.oldest_waiting = since and math.max(0, clock.now(self.node) - since)
+  end
+  return status
+end
+
+---@return boolean
+function Outbox:close()
+  local was_open = not self.is_closed
+  self.is_closed = true
+  self.node.outboxes = lists.filter(self.node.outboxes or {}, function(outbox) return outbox ~= self end)
+  scope.remove(self)
+  for _, task in ipairs(self.tasks) do
+    task:cancel()
+  end
+  return was_open
+end
+
+Outbox.__close = Outbox.close
+options.check_self(Outbox, "outbox", "close")
+
+local OUTBOX = scope.kind({
+  name = "bridge",
+  is_kept = true,
+  start = function(self)
+    self.node.outboxes = lists.joined(self.node.outboxes or {}, { self })
+    self.tasks = { core.go_uncounted(pcall, compete, self), core.go_uncounted(pcall, witness, self) }
+  end,
+  drain = Outbox.close,
+})
+
+---It begins when the script becomes active.
+---@param node holt.Node
+---@param db any
+---@param opts any
+---@return holt.Outbox
+function M.new(node, db, opts)
+  if not postgres.is_client(db) then
+    arguments.refuse("node:outbox", "expected what holt.postgres returns, got %s", type(db))
+  end
+  opts = options.check("node:outbox", opts, RULES)
+  local name, batch = opts.name or "main", math.tointeger(opts.batch) or defaults.outbox.batch
+  if #name > NAME_MAX or not name:find("^[%w_-]+$") then
+    arguments.refuse("node:outbox", "option 'name' has 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, name)
+  end
+  local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),
+    poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
+    marks_changed = wait_queue.new(), tasks = {} }, Outbox)
+  scope.add(OUTBOX, self, node)
+  return self --[[@as holt.Outbox]]
+end
+
+return M

@@ -1,0 +1,294 @@
+--- The relay of the node that holds the lock, from one reading of the state until an error or the next era. In each turn it:
+--
+-- - has the database number the next committed rows, and reads them; while it commits a full batch, it reads the next one;
+-- - tries those rows again that are set aside and due;
+-- - lifts the hold of the workflows, once it has reached the rows that had a number when it began;
+-- - copies the errors of rows into the table, and deletes the rows that were kept long enough.
+--
+-- The cluster alone knows what is relayed. Of the columns that the relay writes, only `number` and `dated` matter for that.
+-- @module holt.outbox.relay
+local batches = require("holt.outbox.batches")
+local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local effects = require("holt.outbox.effects")
+local errors = require("holt.errors")
+local hold = require("holt.workflow.store.outbox_hold")
+local json = require("holt.json")
+local lanes = require("holt.outbox.lanes")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local quota = require("holt.cluster.quota")
+local sql = require("holt.outbox.sql")
+local states = require("holt.outbox.state")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+local TRIM_INTERVAL, TRIM_ROWS = 60, 5000
+local LACKS_ROW = "the database lacks row %d, which this cluster has read. Either the database has lost commits, or it is another one, or "
+  .. "the row was deleted. Bring back the right database, or accept this one with: holt outbox resume %s"
+local TRIMMED = "this cluster has read the rows up to %d, but the database has deleted those up to %d after `keep`. Restore a newer "
+  .. "backup of the cluster, or go on without those rows with: holt outbox resume %s"
+
+---@class holt.outbox.Batch
+---@field rows holt.outbox.Row[]
+---@field position integer After these rows.
+---@field last integer The highest number in the database.
+---@field has_more boolean
+---@field oldest number The `core.now()` at which its first row was written; without a backlog, that of the read.
+
+---@class holt.outbox.Relay
+---@field outbox holt.outbox.Handle
+---@field node holt.Node
+---@field db holt.Postgres
+---@field name string
+---@field map holt.Map
+---@field era string
+---@field state holt.outbox.State
+---@field lanes holt.outbox.Lanes
+---@field targets holt.outbox.Targets
+---@field marks table<integer, string> By number: the errors that the table does not have yet. An empty one is to be removed.
+---@field goal? integer The hold ends at this position.
+---@field has_caught_up? boolean
+---@field ahead? holt.Task It reads the next batch.
+---@field trim_at number
+local Relay = {}
+Relay.__index = Relay
+
+---@param level string
+---@param format string
+---@param ... any
+function Relay:log(level, format, ...)
+  core.log(level, ("%s: outbox '%s': %s"):format(self.node.name, self.name, format:format(...)))
+end
+
+---Change fields of the state. False removes a field.
+---@param fields table
+function Relay:update(fields)
+  local changed ---@type holt.outbox.State
+  local _ <close> = quota.use_reserve()
+  must(self.node:txn(function(t)
+    local stored = t:get(self.map, states.key(self.name)) or {}
+    if stored.stamp ~= self.state.stamp then
+      return t:abort(batches.OVERTAKEN)
+    end
+    changed = tables.merged(self.state)
+    for field, value in pairs(fields) do
+      changed[field] = value or nil
+    end
+    states.write(t, self.map, self.name, changed)
+  end))
+  self.state = changed
+end
+
+--- The database -------------------------------------------------------------------------------------------------------
+
+---Raises `compacted` unless the database continues what the cluster has read.
+---@param state holt.outbox.State
+---@param found { last: integer, trimmed: integer, last_id?: string }
+function Relay:verify(state, found)
+  local problem = nil ---@type string|nil
+  if found.trimmed > math.max(state.position, state.skipped or 0) then
+    problem = TRIMMED:format(state.position, found.trimmed, self.name)
+  elseif found.last_id ~= state.last_id then
+    problem = LACKS_ROW:format(state.last_number, self.name)
+  elseif found.last < state.position then
+    problem = LACKS_ROW:format(state.position, self.name)
+  end
+  if problem then
+    error(errors.new("compacted", "it has stopped, because " .. problem), 0)
+  end
+end
+
+---@param after integer
+---@return holt.outbox.Batch
+function Relay:read(after)
+  local db, state, limit, began = self.db, self.state, self.outbox.limit, core.now()
+  local found = must(db:query(sql.NUMBER, after, limit, clock.now(self.node), state.last_number))[1]
+  self:verify(state, found)
+  local batch = { rows = {}, position = math.max(after, found.last), last = found.last, has_more = false, oldest = began }
+  if found.last > after then
+    batch.rows = must(db:query(sql.READ, after, found.last, limit))
+    if #batch.rows == limit then
+      batch.position = batch.rows[limit].number
+    end
+    batch.has_more = found.last - after >= limit
+  end
+  local may_be_late = batch.has_more or self.outbox.problem ~= nil
+  local first = may_be_late and must(db:query(sql.AGE, after))[1]
+  if first then
+    batch.oldest = math.min(began, core.now() - first.age)
+  end
+  return batch
+end
+
+---@return holt.outbox.Batch
+function Relay:next_batch()
+  local ahead = self.ahead
+  if not ahead then
+    return self:read(self.state.position)
+  end
+  local _, is_read, result = must(ahead:join())
+  self.ahead = nil
+  if not is_read then
+    error(result, 0)
+  end
+  return result
+end
+
+---Accept the database as it is. Rows that it numbers again are relayed again, with their former keys.
+function Relay:resume()
+  local found = must(self.db:query(sql.NUMBER, -1, 0, clock.now(self.node), nil))[1]
+  local position = math.min(self.state.position, found.last)
+  for _, aside in ipairs(states.asides(self.node, self.name)) do
+    if aside.number > position then
+      must(self.map:remove(states.aside_key(self.name, aside.number)))
+    end
+  end
+  self:update({ position = position, skipped = found.trimmed, last_number = false, last_id = false, may_resume = false,
+    is_stopped = false })
+  self:log("warn", "an operator has resumed it after row %d", position)
+end
+
+function Relay:write_marks()
+  local numbers, texts = lists.keys(self.marks), {}
+  for i, number in ipairs(numbers) do
+    texts[i] = self.marks[number]
+  end
+  if numbers[1] then
+    must(self.db:execute(sql.MARK, numbers, texts))
+    self.marks = {}
+  end
+end
+
+---A former relay may have ended between a commit and its marks.
+function Relay:renew_marks()
+  for number, aside in pairs(self.lanes.by_number) do
+    self.marks[number] = aside.error
+  end
+  must(self.db:execute(sql.UNMARK_OTHERS, json.array(lists.keys(self.lanes.by_number))))
+end
+
+function Relay:trim()
+  if core.now() < self.trim_at or not self.state.last_number then
+    return
+  end
+  local keep = self.outbox.keep
+  local count = must(self.db:query(sql.TRIM, self.state.last_number, keep, TRIM_ROWS))[1].count
+  if count < TRIM_ROWS then
+    self.trim_at = core.now() + math.min(keep, TRIM_INTERVAL)
+  end
+end
+
+--- The turns ----------------------------------------------------------------------------------------------------------
+
+---Try the due rows again, as the table has them now. An operator may have corrected or deleted them.
+function Relay:retry()
+  local numbers, found, rows = self.lanes:take_due(core.now(), self.outbox.limit), {}, {}
+  if not numbers[1] then
+    return
+  end
+  for _, row in ipairs(must(self.db:query(sql.READ_AGAIN, numbers))) do
+    found[row.number] = row
+  end
+  for i, number in ipairs(numbers) do
+    local aside = self.lanes.by_number[number]
+    if found[number] and found[number].id == aside.id then
+      rows[i] = found[number]
+    else
+      rows[i] = { number = number, id = aside.id, dated = aside.dated, is_gone = true }
+    end
+  end
+  batches.commit(self, rows, self.state.position)
+  for _, row in ipairs(rows) do
+    if row.is_gone and not self.lanes.by_number[row.number] then
+      self:log("warn", "row %d was deleted from the database, and is not relayed", row.number)
+    end
+  end
+end
+
+function Relay:lift_hold()
+  local _ <close> = quota.use_reserve()
+  for _, workflow in ipairs(self.state.feeds) do
+    must(store.open(self.node, workflow).runs:set(hold.PREFIX .. self.name, self.era))
+  end
+  self.has_caught_up = true
+  self.outbox.marks_changed:wake_all()
+end
+
+---@return boolean is_idle
+function Relay:turn()
+  local is_fresh = self.has_caught_up and not self.ahead -- Otherwise the batch may end before the last committed row.
+  local outbox, batch = self.outbox, self:next_batch()
+  outbox.oldest = batch.oldest
+  if batch.has_more then
+    self.ahead = core.go_quiet(pcall, self.read, self, batch.position)
+  end
+  if not self.goal then
+    self.goal = batch.last
+    self:renew_marks()
+  end
+  if batch.position > self.state.position then
+    batches.commit(self, batch.rows, batch.position)
+    outbox.limit = math.min(outbox.batch, outbox.limit + outbox.limit // 4 + 1)
+  end
+  self:retry()
+  local is_settled = not self.lanes:is_hurried()
+  if not self.has_caught_up and is_settled and self.state.position >= self.goal then
+    self:lift_hold()
+  end
+  self:write_marks()
+  self:trim()
+  if self.state.problem then
+    self:update({ problem = false, is_stopped = false })
+  end
+  if batch.has_more or not is_fresh then
+    return false
+  end
+  return is_settled
+end
+
+---Whether the state must be read again.
+---@return boolean
+function Relay:is_outdated()
+  return hold.era(self.node) ~= self.era or states.read(self.node, self.name).stamp ~= self.state.stamp
+end
+
+---Relay until the lock is lost, or the state must be read again. Raises error tables.
+---@param outbox holt.outbox.Handle
+---@param lock holt.Lock
+function M.run(outbox, lock)
+  local node, name = outbox.node, outbox.name
+  must(clock.time(node))
+  must(core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout))
+  local targets <close> = effects.targets(node)
+  local self = setmetatable({ outbox = outbox, node = node, db = outbox.db, name = name, map = states.map(node), era = hold.era(node),
+    state = states.read(node, name), targets = targets, marks = {}, trim_at = 0 }, Relay)
+  local _ <close> = defer(function()
+    if self.ahead then
+      self.ahead:cancel()
+    end
+  end)
+  if self.state.fence ~= lock.fence and lock:is_held() then
+    self:update({ fence = lock.fence })
+  end
+  if self.state.may_resume then
+    self:resume()
+  end
+  self.lanes = lanes.new(states.asides(node, name))
+  outbox.lanes = self.lanes
+  while lock:is_held() and not self:is_outdated() do
+    local notification <close> = outbox.news:push()
+    local is_idle = self:turn()
+    outbox:note_progress()
+    if is_idle then
+      outbox.oldest = nil
+      notification:wait(math.min(core.now() + outbox.poll, self.lanes.due))
+      outbox.oldest = core.now()
+    end
+  end
+end
+
+return M

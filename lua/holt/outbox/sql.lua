@@ -1,0 +1,180 @@
+--- The outbox in PostgreSQL: its schema, and the statements of the relay. None needs a session, so all pass a pooler.
+-- @module holt.outbox.sql
+local M = {}
+
+---The channel on which a commit wakes the relay.
+M.CHANNEL = "holt_outbox"
+
+---What `holt outbox sql` prints.
+M.SCHEMA = [[
+-- The outbox of holt, for PostgreSQL 13 or later. This script is safe to run again.
+-- An application needs USAGE on the schema holt and INSERT on holt.outbox.
+-- The relay needs USAGE, and SELECT, UPDATE and DELETE on both tables.
+do $install$ begin
+  perform pg_advisory_xact_lock(hashtext('holt.outbox'));
+  if to_regnamespace('holt') is null then
+    create schema holt;
+  end if;
+  if to_regclass('holt.outbox') is null then
+    create table holt.outbox (
+      serial bigint generated always as identity primary key, -- the order of the calls, which is not that of the commits
+      id uuid not null default gen_random_uuid(),
+      created timestamptz not null default clock_timestamp(),
+      kind text not null, -- put, start or signal
+      target text not null, -- the queue or workflow
+      run text,
+      signal text,
+      body json,
+      given_id text, -- the id of the job or signal
+      key text,
+      tenant text,
+      priority integer,
+      delay interval,
+      at timestamptz,
+      expires interval,
+      key_seed text,
+      -- The relay writes the other columns.
+      number bigint, -- the order of relaying
+      dated timestamptz, -- the cluster's time when the row got its number
+      kept_since timestamptz, -- the option `keep` counts from here
+      error text -- why the row is not relayed
+    );
+    create index outbox_order on holt.outbox (number, serial);
+    create index outbox_errors on holt.outbox (number) where error is not null;
+  end if;
+  if to_regclass('holt.outbox_numbers') is null then
+    create table holt.outbox_numbers (
+      is_only boolean primary key default true check (is_only),
+      last bigint not null default 0, -- the highest number that was given
+      trimmed bigint not null default 0 -- the highest number that was deleted after `keep`
+    );
+    insert into holt.outbox_numbers default values;
+  end if;
+end $install$;
+
+create or replace function holt.outbox_check(what text, value text, most integer, is_required boolean default false)
+returns text language plpgsql immutable as $$ begin
+  if octet_length(value) not between 1 and most or (value is null and is_required) then
+    raise invalid_parameter_value using
+      message = format('holt: %s must have 1 to %s bytes, got %s', what, most, coalesce(octet_length(value)::text, 'NULL'));
+  end if;
+  return value;
+end $$;
+
+create or replace function holt.outbox_add(kind text, target text, body jsonb, run text default null, signal text default null,
+  given_id text default null, key text default null, tenant text default null, priority integer default null,
+  delay interval default null, at timestamptz default null, expires interval default null, key_seed text default null)
+returns uuid language plpgsql as $$
+declare
+  row_id uuid := gen_random_uuid();
+  problem text := case
+    when kind <> 'put' and target !~ '^[A-Za-z0-9_-]+$' then 'the name of a workflow has only letters, digits, _ and -'
+    when kind = 'put' and body is null then 'the body of a job is NULL; for an empty body, pass the JSON value null'
+    when priority not between -100 and 100 then 'priority must be from -100 to 100'
+    when delay < interval '0' then 'delay must not be negative'
+    when expires <= interval '0' then 'expires must be positive'
+    when not isfinite(at) or at < timestamptz 'epoch' then 'at must be a finite time after 1970'
+    when delay is not null and at is not null then 'give either delay or at'
+  end;
+begin
+  if problem is not null then
+    raise invalid_parameter_value using message = 'holt: ' || problem;
+  end if;
+  insert into holt.outbox (id, kind, target, run, signal, body, given_id, key, tenant, priority, delay, at, expires, key_seed)
+  values (row_id, kind, target, run, signal, body::json, given_id, key, tenant, priority, delay, at, expires, key_seed);
+  if current_setting('holt.notify', true) is distinct from 'off' then
+    perform pg_notify('holt_outbox', '');
+  end if;
+  return row_id;
+end $$;
+
+-- Enqueue a job when this transaction commits.
+create or replace function holt.put(queue text, body jsonb, id text default null, key text default null, tenant text default null,
+  priority integer default null, delay interval default null, at timestamptz default null, expires interval default null)
+returns uuid language plpgsql as $$ begin
+  return holt.outbox_add('put', holt.outbox_check('queue', queue, 255, true), body, given_id => holt.outbox_check('id', id, 1024),
+    key => holt.outbox_check('key', key, 1024), tenant => holt.outbox_check('tenant', tenant, 255),
+    priority => priority, delay => delay, at => at, expires => expires);
+end $$;
+
+-- Start a run when this transaction commits.
+create or replace function holt.start(workflow text, id text, input jsonb default null, key text default null,
+  tenant text default null, priority integer default null, delay interval default null, at timestamptz default null,
+  key_seed text default null)
+returns uuid language plpgsql as $$ begin
+  return holt.outbox_add('start', holt.outbox_check('workflow', workflow, 100, true), input, run => holt.outbox_check('id', id, 255, true),
+    key => holt.outbox_check('key', key, 1024), tenant => holt.outbox_check('tenant', tenant, 255),
+    priority => priority, delay => delay, at => at, key_seed => holt.outbox_check('key_seed', key_seed, 1024));
+end $$;
+
+-- Send a signal to a run when this transaction commits.
+create or replace function holt.signal(workflow text, run text, name text, value jsonb default null, id text default null)
+returns uuid language plpgsql as $$ begin
+  return holt.outbox_add('signal', holt.outbox_check('workflow', workflow, 100, true), value,
+    run => holt.outbox_check('run', run, 255, true), signal => holt.outbox_check('name', name, 200, true),
+    given_id => holt.outbox_check('id', id, 200));
+end $$;
+
+-- For the relay: number and date the next committed rows, if it has read all rows that have a number.
+create or replace function holt.outbox_number(last_read bigint, most integer, cluster_time float8, out last bigint, out trimmed bigint)
+language plpgsql set enable_seqscan = off set jit = off as $$ begin
+  select n.last, n.trimmed into strict last, trimmed from holt.outbox_numbers n;
+  if last <> last_read or not exists (select from holt.outbox o where o.number is null) then
+    return;
+  end if;
+  select n.last, n.trimmed into strict last, trimmed from holt.outbox_numbers n for update;
+  if last <> last_read then
+    return;
+  end if;
+  if current_setting('synchronous_commit') = 'off' then -- A crash must not take back a number that the cluster has seen.
+    perform set_config('synchronous_commit', 'on', true);
+  end if;
+  with fresh as (
+    select o.ctid as address, row_number() over (order by o.number, o.serial) as place
+    from holt.outbox o where o.number is null order by o.number, o.serial limit most
+  ), numbered as (
+    update holt.outbox o set number = last_read + fresh.place, dated = to_timestamp(cluster_time), kept_since = now()
+    from fresh where o.ctid = fresh.address returning o.number
+  )
+  select coalesce(max(number), last_read) into last from numbered;
+  update holt.outbox_numbers set last = outbox_number.last;
+end $$;
+]]
+
+---$1: the last number that was read; $2: the most rows; $3: the cluster's time; $4: the number of the last relayed row.
+---One row, with `last`, `trimmed`, and `last_id`: the id of row $4.
+M.NUMBER = [[select last, trimmed, (select id from holt.outbox where number = $4 limit 1) as last_id
+  from holt.outbox_number($1, $2, $3)]]
+
+local SELECT = [[select number, id, kind, target, run, signal, body::text, given_id, key, tenant, priority, key_seed,
+  date_part('epoch', dated) as dated, date_part('epoch', delay) as delay, date_part('epoch', at) as at,
+  date_part('epoch', expires) as expires from holt.outbox ]]
+
+---The first $3 rows with a number above $1, and up to $2.
+M.READ = SELECT .. "where number > $1 and number <= $2 order by number limit $3"
+
+---The rows with the numbers in the list $1.
+M.READ_AGAIN = SELECT .. "where number = any($1::int8[]) order by number"
+
+---One row with the `age` of the first row after number $1, in seconds; or none.
+M.AGE = [[select date_part('epoch', clock_timestamp() - created) as age from holt.outbox where number > $1 order by number limit 1]]
+
+---Give the rows with the numbers $1 the errors $2. An empty text removes the error.
+M.MARK = [[update holt.outbox o set error = nullif(m.error, ''), kept_since = now()
+  from unnest($1::int8[], $2::text[]) m (number, error) where o.number = m.number and o.error is distinct from nullif(m.error, '')]]
+
+---Remove the errors of all rows but those with the numbers $1.
+M.UNMARK_OTHERS = "update holt.outbox set error = null, kept_since = now() where error is not null and number <> all($1::int8[])"
+
+---Of the first $3 relayed rows below number $1, delete those that were kept for $2 seconds. One row, with their `count`.
+M.TRIM = [[with oldest as (
+    select serial, kept_since from holt.outbox where number < $1 and error is null order by number limit $3
+  ), gone as (
+    delete from holt.outbox where serial = any(array(select serial from oldest where kept_since < now() - make_interval(secs => $2)))
+    returning number
+  ), noted as (
+    update holt.outbox_numbers set trimmed = greatest(trimmed, (select max(number) from gone)) where exists (select from gone)
+  )
+  select count(*) as count from gone]]
+
+return M

@@ -1,0 +1,181 @@
+--- What the cluster stores for an outbox, and what operators do to it. The map "holt.outbox" has:
+--
+--   "state:" NAME                 the position of the relay
+--   "aside:" NAME ":" NUMBER      each row up to that position that is not relayed yet
+--
+-- Each change gives the state a new stamp, and requires the stamp that its writer has read. That fences a former relay, and settles a
+-- write whose outcome is unknown.
+-- @module holt.outbox.state
+local core = require("holt.core")
+local errors = require("holt.errors")
+local hold = require("holt.workflow.store.outbox_hold")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local quota = require("holt.cluster.quota")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+M.MAP = "holt.outbox"
+
+local MAP_OPTIONS = { key_codec = "raw" }
+
+---@class holt.outbox.State
+---@field stamp? integer Absent until it is stored.
+---@field fence? integer Of the lock of the relay.
+---@field position integer Each row up to this number is relayed, or set aside.
+---@field last_number? integer Of the last row that was relayed.
+---@field last_id? string Of that row.
+---@field skipped? integer An operator has accepted that the rows up to this number are deleted.
+---@field feeds string[] The workflows that have a mark of this outbox.
+---@field problem? string Why the relay does not go on.
+---@field is_stopped? boolean The problem needs `resume`.
+---@field may_resume? boolean
+
+---@class holt.outbox.Aside
+---@field number integer
+---@field id string
+---@field lane string
+---@field state "waiting"|"failed"|"blocked"
+---@field error string
+---@field dated number
+
+---@param node holt.Node
+---@return holt.Map
+function M.map(node)
+  return node:map(M.MAP, MAP_OPTIONS)
+end
+
+---@param name string
+---@return string
+function M.lock_name(name)
+  return ("%s.%s"):format(M.MAP, name)
+end
+
+---@param name string
+---@return string
+function M.key(name)
+  return "state:" .. name
+end
+
+---@param name string
+---@param number? integer Without it, the prefix of all such keys.
+---@return string
+function M.aside_key(name, number)
+  return ("aside:%s:%s"):format(name, number and ("%016x"):format(number) or "")
+end
+
+---Raises error tables, as do the functions below.
+---@param node holt.Node
+---@param name string
+---@return holt.outbox.State
+function M.read(node, name)
+  return must(M.map(node):get(M.key(name))) or { position = 0, feeds = {} }
+end
+
+---@param node holt.Node
+---@param name string
+---@return holt.outbox.Aside[] rows In the order of their numbers.
+function M.asides(node, name)
+  local rows = {}
+  for _, row in M.map(node):pairs({ prefix = M.aside_key(name) }) do
+    rows[#rows + 1] = row
+  end
+  return rows
+end
+
+---@param t holt.Txn
+---@param map holt.Map
+---@param name string
+---@param state holt.outbox.State A copy, which gets its new stamp.
+function M.write(t, map, name, state)
+  state.stamp = core.random()
+  t:set(map, M.key(name), state)
+end
+
+---Change the stored state, also when the quota is used up. `change` gets a copy.
+---@param node holt.Node
+---@param name string
+---@param change fun(state: holt.outbox.State, t: holt.Txn): boolean Returns whether to write it.
+function M.change(node, name, change)
+  local map = M.map(node)
+  local _ <close> = quota.use_reserve()
+  must(node:txn(function(t)
+    local stored = t:get(map, M.key(name))
+    if not stored then
+      return t:abort(errors.new("not_found", ("there is no outbox '%s'; holt outbox list shows the outboxes"):format(name)))
+    end
+    local state = tables.merged(stored)
+    if change(state, t) then
+      M.write(t, map, name, state)
+    end
+  end))
+end
+
+--- Operators ----------------------------------------------------------------------------------------------------------
+
+---@param node holt.Node
+---@param name string
+---@param state holt.outbox.State
+---@return table
+local function describe(node, name, state)
+  local about = { name = name, relay = must(node:holders(M.lock_name(name)))[1], position = state.position, problem = state.problem,
+    waiting = 0, failed = 0, blocked = 0, feeds = state.feeds }
+  for _, row in ipairs(M.asides(node, name)) do
+    about[row.state] = about[row.state] + 1
+  end
+  about.held = lists.filter(state.feeds, function(workflow) return hold.holder(store.open(node, workflow)) ~= nil end)
+  return about
+end
+
+---All outboxes, in the order of their names.
+---@param node holt.Node
+---@return table[]
+function M.list(node)
+  local list = {}
+  for i, entry in ipairs(must(M.map(node):page({ prefix = M.key(""), linearizable = true })).entries) do
+    list[i] = describe(node, entry.key:sub(#M.key("") + 1), entry.value)
+  end
+  return list
+end
+
+---Lift the hold of the workflows that an outbox feeds.
+---@param node holt.Node
+---@param name string
+---@param forgets? boolean They are not held again, until the outbox relays another row to them.
+---@return string[] workflows
+function M.release(node, name, forgets)
+  local feeds = {}
+  M.change(node, name, function(state, t)
+    feeds = state.feeds
+    for _, workflow in ipairs(feeds) do
+      local runs = store.open(node, workflow).runs
+      if forgets then
+        t:discard(runs, hold.PREFIX .. name)
+      else
+        t:set(runs, hold.PREFIX .. name, hold.era(node))
+      end
+    end
+    if forgets then
+      state.feeds = {}
+    end
+    return true
+  end)
+  return feeds
+end
+
+---Let a stopped relay go on with the rows that its database has.
+---@param node holt.Node
+---@param name string
+---@return boolean was_stopped
+function M.resume(node, name)
+  local was_stopped = false
+  M.change(node, name, function(state)
+    was_stopped, state.may_resume = state.is_stopped == true, true
+    return was_stopped
+  end)
+  return was_stopped
+end
+
+return M

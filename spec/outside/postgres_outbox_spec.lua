@@ -1,0 +1,313 @@
+-- The outbox on a real PostgreSQL, with nodes in processes of their own.
+local holt = require("holt")
+local postgres = require("spec.helper.postgres")
+local test = require("holt.test")
+
+local SCRIPT = [[
+  local holt = require "holt"
+  node = holt.node { cluster = { members = tonumber(os.getenv("MEMBERS")) } }
+  db, mail, charges = holt.postgres(os.getenv("URL")), node:queue("mail"), {}
+  outbox = node:outbox(db, { poll = tonumber(os.getenv("POLL")), batch = 8, keep = tonumber(os.getenv("KEEP")) })
+  billing = node:workflow("billing", function(w, input)
+    if w:wait("notice", "quit", { timeout = input.patience }) then
+      return "quit"
+    end
+    return w:step("charge", function(step)
+      charges[#charges + 1] = w.id
+      return step.key
+    end)
+  end)
+  function bodies(queue)
+    local list = {}
+    for job in (queue or mail):jobs() do
+      list[#list + 1] = job.body
+    end
+    return list
+  end
+  function state(id)
+    return (billing:get(id) or {}).state
+  end
+  function result(id)
+    return (select(2, assert(billing:result(id, { wait = 10 }))))
+  end
+  function alerts()
+    local found, status = {}, node:status()
+    for _, alert in ipairs(require("holt.monitor.alerts")(node, status, {}, require("holt.monitor.privacy").ALL)) do
+      found[alert.code] = true
+    end
+    return found
+  end
+]]
+
+local ERRORS = "select coalesce(string_agg(split_part(error, ':', 1), ' ' order by number), '') found from holt.outbox"
+
+describe("the outbox", function()
+  local server, db, schema
+
+  ---@param given? table Variables of the script.
+  local function env(given)
+    local all = { URL = server.url, MEMBERS = "1", POLL = "0.05", KEEP = "3600" }
+    for name, value in pairs(given or {}) do
+      all[name] = value
+    end
+    return all
+  end
+
+  local function start(given)
+    local options = { data = test.folder() .. "/data", http = "127.0.0.1:" .. test.free_port() }
+    return test.run(test.write("node.lua", SCRIPT), { name = "n1", env = env(given), options = options })
+  end
+
+  local function sql(text, ...)
+    assert(db:execute(text, ...))
+  end
+
+  local function finished(program)
+    assert.equal(0, program:wait(), program:output())
+    return program:output("stdout")
+  end
+
+  local function verb(node, word, ...)
+    return test.holt("outbox", word, "--control=" .. node.control, ...)
+  end
+
+  local function resume(node)
+    node:wait_for("require('holt.outbox.state').read(node, 'main').is_stopped")
+    finished(verb(node, "resume"))
+  end
+
+  local function await_jobs(node, count)
+    node:wait_for(("mail:size() >= %d"):format(count))
+    return node:eval("bodies()")
+  end
+
+  local function await_errors(expected)
+    test.wait_until("the table has the errors " .. expected, function()
+      return assert(db:query(ERRORS))[1].found == expected
+    end)
+  end
+
+  local function shell(command)
+    assert(holt.process.run({ "sh", "-ec", "cd \"$0\"; " .. command, test.folder() }).ok)
+  end
+
+  -- Without its function the relay cannot read, as if the database were away.
+  local function hide()
+    sql("alter function holt.outbox_number rename to hidden")
+  end
+
+  local function reveal()
+    sql("alter function holt.hidden rename to outbox_number")
+  end
+
+  setup(function()
+    server = postgres.start()
+    schema = finished(test.holt("outbox", "sql"))
+  end)
+  teardown(postgres.stop_all)
+  before_each(function()
+    db = holt.postgres(server.url)
+    sql("drop schema if exists holt cascade")
+    sql(schema)
+  end)
+  after_each(function()
+    db:close()
+    test.stop_all()
+  end)
+
+  it("does what docs/use/outbox.md says, and keeps its rows when the SQL runs again", function()
+    local file <close> = assert(io.open("docs/use/outbox.md"))
+    local page = file:read("a")
+    server:psql("create table invoices (id int, customer text, cents int);" .. page:match("```sql\n(.-)```"))
+    server:psql(schema)
+    local node <close> = holt.node { transport = "memory", cluster = { members = 1 } }
+    local code = page:match("```lua\n(.-)```"):gsub("holt.postgres%b()", "db") .. "return outbox"
+    local outbox <close> = assert(load(code, "=page", "t", { node = node, db = db }))()
+    assert(outbox:install())
+    test.wait_until("all is relayed", function() return outbox:status().relayed == 3 end)
+    local run = node:workflow("billing"):get("invoice-17")
+    local dated = assert(db:query("select date_part('epoch', dated) dated from holt.outbox limit 1"))[1].dated
+    assert.same({ { cents = 1990 }, "acme", dated }, { run.input, run.tenant, run.started })
+    assert.same({ { name = "approved", at = dated } }, run.inbox)
+    assert.equal(1, node:queue("mail"):counts().delayed)
+  end)
+
+  it("refuses wrong arguments in the application's transaction", function()
+    for _, call in ipairs { "put('', '1')", "put(null, '1')", "put('q', null)", "put('q', '1', priority => 101)",
+      "put('q', '1', key => '')", "put('q', '1', delay => '-1 s')", "put('q', '1', at => 'infinity')", "start('a.b', 'r')",
+      "put('q', '1', delay => '1 s', at => now())",
+      "start('w', repeat('x', 256))", "start('w', 'r', key_seed => '')", "signal('w', 'r', null)" } do
+      assert.equal("22023", select(2, db:query("select holt." .. call)).sqlstate, call)
+    end
+  end)
+
+  it("wakes by a notification, keeps text as text, and relays a late commit but no rollback", function()
+    local n1, text = start({ POLL = "3600" }), "007'); drop table x; --\\ $1 ü"
+    assert(db:transaction(function(late)
+      assert(late:query([[select holt.put('mail', '"late"')]]))
+      assert(holt.go(function()
+        db:transaction(function(tx) return tx:query([[select holt.put('mail', '"undone"')]]) and false end)
+        sql("select holt.put('mail', to_jsonb($1::text), id => '007', tenant => $1, key => $1, priority => 3)", text)
+      end):join())
+      assert.same({ text }, await_jobs(n1, 1))
+    end))
+    assert.same({ text, "late" }, await_jobs(n1, 2))
+    local job = n1:eval("mail:get('007')")
+    assert.same({ text, text, 3 }, { job.tenant, job.key, job.priority })
+  end)
+
+  it("polls behind PgBouncer, and uses the stored codec of a queue", function()
+    local n1 = start({ URL = server:bouncer("default_pool_size = 1").url })
+    n1:eval("local texts <close> = node:queue('texts', { codec = 'json' }); assert(texts:put(1))")
+    sql("select holt.put('texts', '2'), holt.signal('billing', 'none', 'quit'), holt.put('mail', '[]')")
+    assert.equal(1, #await_jobs(n1, 1))
+    assert.same({ 1, 2 }, n1:eval("bodies(node:queue('texts', { codec = 'json' }))"))
+    await_errors("waiting")
+  end)
+
+  it("lets a signal wait for its run, across a restart, without blocking the start", function()
+    local n1 = start()
+    sql("select holt.signal('billing', 'r', 'other', to_jsonb(n)) from generate_series(1, 12) n")
+    sql("select holt.signal('billing', 'direct', 'quit')")
+    await_errors("waiting" .. (" blocked"):rep(11) .. " waiting")
+    n1:stop()
+    n1:restart()
+    sql([[select holt.start('billing', 'r', '{}')]])
+    n1:eval("assert(billing:start('direct', {}))")
+    await_errors("")
+    local values = n1:eval("require('holt.util.lists').pluck(billing:get('r').inbox, 'value')")
+    assert.same({ 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12 }, values)
+    assert.equal("quit", n1:eval("result('direct')"))
+  end)
+
+  it("marks a row that cannot be relayed, and blocks only its key until it is corrected or deleted", function()
+    local n1 = start()
+    n1:eval("assert(node:map('stock'):set('a', 1))")
+    sql([[select holt.start('billing', 'big', to_jsonb(repeat('x', 70000)), key => 'k'), holt.start('billing', 'next', '{}', key => 'k'),
+      holt.start('billing', 'other', '{}'), holt.put('stock', '1'), holt.put('mail', '1'), holt.put('holt.outbox', '1'),
+      holt.put('mail', to_jsonb(repeat('x', 5000000)), key => 'k'), holt.put('mail', '2', key => 'k')]])
+    await_errors("failed blocked failed failed failed blocked")
+    assert.same({ 1 }, await_jobs(n1, 1))
+    assert.same({ true, false, true }, n1:eval("{ state('other') ~= nil, state('next') ~= nil, alerts().outbox_rows }"))
+    local listed = holt.json.decode(finished(verb(n1, "list", "--json")))
+    assert.same({ "n1", 8, 4, 2, { "billing" } }, { listed.relay, listed.position, listed.failed, listed.blocked, listed.feeds })
+    sql("update holt.outbox set body = '{}' where run = 'big'")
+    sql("delete from holt.outbox where kind = 'put' and error like 'failed%'")
+    await_errors("")
+    assert.same({ 1, 2 }, await_jobs(n1, 2))
+    assert.same({ true, true, 0 }, n1:eval("{ state('big') ~= nil, state('next') ~= nil, outbox:status().failed }"))
+  end)
+
+  for _, how in ipairs { "a backup", "a copy of the folder" } do
+    it("holds the workflow after a restore from " .. how .. ", and repeats rows with their keys", function()
+      local n1 = start()
+      sql([[select holt.start('billing', 'quits', '{}')]])
+      n1:wait_for("state('quits') == 'waiting'")
+      -- In the backup this run is about to charge.
+      n1:eval("assert(billing:pause())")
+      sql([[select holt.start('billing', 'ready', '{"patience": 0}')]])
+      n1:wait_for("state('ready')")
+      finished(n1:holt("backup", test.folder() .. "/backup"))
+      n1:stop()
+      shell("cp -a data copy")
+      n1:restart()
+      sql([[select holt.put('mail', to_jsonb(n)) from generate_series(1, 20) n]])
+      sql([[select holt.signal('billing', 'ready', 'quit'), holt.start('billing', 'pays', '{"patience": 0}')]])
+      n1:wait_for("state('pays')")
+      n1:eval("assert(billing:resume())")
+      local key, job_id = n1:eval("result('pays'), mail:reserve().id")
+      n1:stop()
+      hide()
+      if how == "a backup" then
+        shell("rm -r data")
+        finished(test.holt("restore", test.folder() .. "/backup", "--data", test.folder() .. "/data"))
+      else
+        shell("rm -r data; mv copy data")
+      end
+      n1:restart()
+      n1:eval("assert(billing:resume())")
+      n1:wait_for("(billing:get('ready').held_by or {}).kind == 'outbox' and billing:get('ready').held_by.target == 'main'")
+      n1:wait_for("outbox:status().problem_code == 'not_found' and alerts().outbox_stopped")
+      reveal()
+      assert.equal("quit", n1:eval("result('ready')"))
+      assert.same({ key, job_id, 20 }, n1:eval("{ result('pays'), mail:reserve().id, mail:size() + 1 }"))
+      assert.same({ "pays" }, n1:eval("charges"))
+    end)
+  end
+
+  it("lifts the hold by a verb, and forgets a workflow", function()
+    local n1 = start()
+    sql([[select holt.start('billing', 'first', '{}')]])
+    n1:wait_for("state('first') == 'waiting'")
+    hide()
+    n1:stop()
+    n1:restart()
+    n1:eval("assert(billing:start('second', { patience = 0 }))")
+    assert.same({ "billing" }, holt.json.decode(finished(verb(n1, "list", "--json"))).held)
+    assert.equal(1, verb(n1, "release", "other"):wait())
+    finished(verb(n1, "release"))
+    n1:wait_for("state('second') == 'done'")
+    finished(verb(n1, "release", "main", "--forget"))
+    n1:stop()
+    n1:restart()
+    n1:eval("assert(billing:start('third', { patience = 0 }))")
+    n1:wait_for("state('third') == 'done'")
+  end)
+
+  it("stops in words when the database lacks its last row, until an operator resumes it", function()
+    local n1 = start()
+    sql("select holt.put('mail', '1'), holt.put('mail', '2')")
+    await_jobs(n1, 2)
+    assert.equal(1, verb(n1, "resume"):wait())
+    sql("delete from holt.outbox where number = 2; update holt.outbox_numbers set last = 1; select holt.put('mail', '3')")
+    n1:wait_output("the database lacks row 2")
+    n1:wait_for("outbox:status().problem_code == 'compacted' and outbox:status().lag > 0")
+    assert.same({ 1, 2 }, n1:eval("bodies()"))
+    resume(n1)
+    assert.same({ 1, 2, 3 }, await_jobs(n1, 3))
+    n1:wait_for("outbox:status().lag == 0 and not outbox:status().problem")
+    local metrics = assert(holt.http.request(("http://%s/metrics"):format(n1:http_address()))).body
+    assert.matches('holt_outbox_lag_seconds{outbox="main"} ', metrics, 1, true)
+  end)
+
+  it("deletes rows after keep, but neither the last one nor a waiting one, and stops a cluster that needs them", function()
+    local n1 = start({ KEEP = "1" })
+    sql("select holt.put('mail', '1'), holt.signal('billing', 'none', 'quit'), holt.put('mail', '2'), holt.put('mail', '3')")
+    test.wait_until("two rows are left", function() return server:psql("select number from holt.outbox order by 1") == "2\n4" end)
+    n1:stop()
+    shell("rm -r data")
+    n1:restart()
+    n1:wait_output("has deleted those up to 3 after `keep`")
+    resume(n1)
+    assert.same({ 3 }, await_jobs(n1, 1))
+  end)
+
+  it("relays each row once through changes of the relay, and needs no database after an election", function()
+    local nodes = test.up({ script = test.write("node.lua", SCRIPT), nodes = { "n1", { name = "n2", connect = { "n1" } },
+      { name = "n3", connect = { "n1", "n2" } }, { name = "c", connect = { "n1", "n2", "n3" }, client = true } } },
+      { env = env({ MEMBERS = "3" }) })
+    local expected = {}
+    sql([[select holt.start('billing', 'first', '{}')]])
+    for round = 1, 3 do
+      local relay = test.wait_until("a node relays", function()
+        for _, node in ipairs(nodes) do
+          if node:eval("outbox:status().is_relaying") then
+            return node
+          end
+        end
+      end)
+      sql("select holt.put('mail', to_jsonb(n)) from generate_series($1::int, $2) n", #expected + 1, round * 200)
+      relay:eval("outbox:close(); outbox = node:outbox(db, { batch = 8 })")
+      for n = #expected + 1, round * 200 do
+        expected[n] = n
+      end
+    end
+    assert.same(expected, await_jobs(nodes.n1, 600))
+    hide()
+    local leader = nodes[nodes.n1:status().leader]
+    leader:stop()
+    leader:restart()
+    nodes.c:eval("for n = 1, 20 do assert(billing:start('r' .. n, { patience = 0 }, { timeout = 10 })) end")
+    nodes.c:wait_for("for n = 1, 20 do if state('r' .. n) ~= 'done' then return false end end return true")
+  end)
+end)
