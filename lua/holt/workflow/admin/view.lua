@@ -19,7 +19,7 @@ local producer = require("holt.workflow.store.producer")
 local results = require("holt.jobs.results")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
-local timeline = require("holt.workflow.admin.timeline")
+local timeline = require("holt.workflow.store.timeline")
 
 local M = {}
 

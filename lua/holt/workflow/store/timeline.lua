@@ -1,5 +1,5 @@
 --- The attempts of a run as users see them, and where its time has gone. Pure.
--- @module holt.workflow.admin.timeline
+-- @module holt.workflow.store.timeline
 local attempted = require("holt.workflow.store.attempted")
 local lists = require("holt.util.lists")
 
