@@ -30,8 +30,9 @@ void holt_collections_set_version(struct holt_collections *c, uint8_t version) {
   HOLT_ASSERT(version >= c->version);
   bool is_third = c->version < 3 && version >= 3;
   bool is_fifth = c->version < 5 && version >= 5;
+  bool is_sixth = c->version < 6 && version >= 6;
   c->version = version;
-  if (is_fifth) holt__quota_recount(c);
+  if (is_fifth || is_sixth) holt__quota_recount(c);
   if (is_fifth && c->revision >= RESTORED_REVISION) holt__floors_raise_all(&c->floors, c->revision);
   if (is_fifth && c->model->upgrade) c->model->upgrade(&(struct holt__run){.c = c, .revision = c->revision});
   if (!is_third) return;

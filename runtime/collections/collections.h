@@ -80,7 +80,8 @@ struct holt_object {
 
   struct holt_list activity; /* in the list of busy or of idle objects: catalog.h */
   bool is_busy;
-  uint64_t listed_bytes; /* the memory of that part of `index` which is the same at all members */
+  uint64_t listed_bytes;   /* the memory of that part of `index` which is the same at all members */
+  uint64_t searched_bytes; /* a further such part, which counts from version 6 on */
 };
 
 struct holt_collections *holt_collections_new(const struct holt_data_model *model);

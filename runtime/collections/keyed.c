@@ -49,11 +49,13 @@ static void touch(struct holt__run *run, struct holt_object *object, const struc
 static void expire(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
   trigger(run->c, object, key, HOLT__EXPIRY_ENDING);
   holt__run_side_take(run, object, ENDS, key);
+  trigger(run->c, object, key, HOLT__VALUE_ENDING);
   holt__run_take(run, object, key, HOLT_CHANGE_EXPIRE);
 }
 
 static void restored(struct holt_collections *c, struct holt_object *object, int side,
                      const struct holt_item *item) {
+  if (side < 0) trigger(c, object, holt_item_key(item), HOLT__VALUE_ADDED);
   if (side != ENDS || item->value_len != 8) return;
   holt__due_add(c, object, holt_get_u64(holt_item_value(item).data), holt_item_key(item));
   trigger(c, object, holt_item_key(item), HOLT__EXPIRY_ADDED);
@@ -61,14 +63,24 @@ static void restored(struct holt_collections *c, struct holt_object *object, int
 
 /* --- Operations ---------------------------------------------------------------------------------------- */
 
+/* Returns whether the key is new. */
+static bool store(struct holt__run *run, struct holt_object *object, struct holt_buf key,
+                  struct holt_buf value) {
+  trigger(run->c, object, key, HOLT__VALUE_ENDING);
+  bool is_new = holt__run_put(run, object, key, value);
+  trigger(run->c, object, key, HOLT__VALUE_ADDED);
+  return is_new;
+}
+
 static void put(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   last(run, object, op->key);
-  bool is_new = holt__run_put(run, object, op->key, op->value);
+  bool is_new = store(run, object, op->key, op->value);
   if (is_new) trigger(run->c, object, op->key, HOLT__KEY_INSERTED);
 }
 
 static void take(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
   last(run, object, key);
+  trigger(run->c, object, key, HOLT__VALUE_ENDING);
   holt__run_take(run, object, key, HOLT_CHANGE_REMOVE);
 }
 
@@ -151,7 +163,7 @@ static void note_refusals(struct holt__run *run, struct holt_object *object, con
     if (value.len == 0) holt_write_bytes(&value, holt_item_value(entry).data, entry->value_len);
     memcpy(value.data + op->numbers[0] + i * op->numbers[1], op->value.data, op->value.len);
   }
-  if (value.len > 0) holt__run_put(run, object, op->texts[0], holt_buf(value.data, value.len));
+  if (value.len > 0) store(run, object, op->texts[0], holt_buf(value.data, value.len));
   holt_writer_free(&value);
 }
 

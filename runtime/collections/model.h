@@ -34,12 +34,15 @@ static inline const struct holt__kind *holt__kind(const struct holt_data_model *
 
 enum holt__map_event {
   HOLT__KEY_INSERTED,
+  HOLT__VALUE_ADDED,   /* Also when a snapshot is loaded. */
+  HOLT__VALUE_ENDING,  /* The entry, if there is one, is about to be overwritten, removed, or to expire. */
   HOLT__EXPIRY_ADDED,  /* Also when a snapshot is loaded. */
   HOLT__EXPIRY_ENDING, /* The entry is about to lose its expiry, or to expire. */
 };
 
 struct holt__map_policy {
-  /* The entry under `key` (borrowed) exists, unless a snapshot is damaged. A trigger changes no entry. */
+  /* The entry under `key` (borrowed) exists, unless its event says otherwise or a snapshot is damaged.
+   * A trigger changes no entry. */
   void (*trigger)(struct holt_collections *c, struct holt_object *map, struct holt_buf key,
                   enum holt__map_event event);
 };

@@ -162,7 +162,7 @@ void holt__object_empty(struct holt_collections *c, struct holt_object *object) 
   object->items_hash = object->to_finalize_hash = 0;
   object->size_beside = 0;
   memset(object->tallies, 0, sizeof object->tallies);
-  object->listed_bytes = 0;
+  object->listed_bytes = object->searched_bytes = 0;
   holt__catalog_update(c, object, false);
   holt__due_refresh(c, object);
 }

@@ -70,6 +70,26 @@ void holt__past_note(struct holt_collections *c, const struct holt_object *objec
   while (c->past_bytes > PAST_BYTES && c->past_count > 1) drop_first(c);
 }
 
+static struct holt_item *redacted(struct holt_item *item, struct holt_buf value) {
+  if (!item) return NULL;
+  struct holt_item *other = holt_item_new(holt_item_key(item), value, item->revision);
+  holt_item_drop(item);
+  return other;
+}
+
+void holt__past_redact(struct holt_collections *c, const struct holt_object *object, struct holt_buf value,
+                       bool (*matches)(const void *arg, struct holt_buf key), const void *arg) {
+  for (size_t i = 0; i < c->past_count; i++) {
+    struct holt__past *past = at(c, i);
+    const struct holt_item *item = past->old ? past->old : past->now;
+    if (past->lineage != object->lineage || !item || !matches(arg, holt_item_key(item))) continue;
+    c->past_bytes -= size_of(past);
+    past->old = redacted(past->old, value);
+    past->now = redacted(past->now, value);
+    c->past_bytes += size_of(past);
+  }
+}
+
 bool holt__past_free_some(struct holt_collections *c) {
   for (int left = PIECE; left > 0 && c->past_count > 0; left--) drop_first(c);
   if (c->past_count > 0) return true;

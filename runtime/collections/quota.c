@@ -18,13 +18,14 @@ uint64_t holt__quota_tree_bytes(const struct holt_tree *tree) {
   return tree->count == 0 ? 0 : ROOT_BYTES + tree->bytes + tree->count * (uint64_t)HOLT__ITEM_BYTES;
 }
 
-/* An index differs between members, so only its `listed_bytes` count exactly. */
+/* An index differs between members, so only its `listed_bytes` and `searched_bytes` count exactly. */
 void holt__quota_count(struct holt_collections *c, struct holt_object *object) {
   uint64_t bytes = HOLT__OBJECT_BYTES + object->options.len + holt__quota_tree_bytes(&object->tree) +
                    holt__quota_tree_bytes(&object->due);
   for (int side = 0; side < HOLT_SIDES; side++) bytes += holt__quota_tree_bytes(&object->sides[side]);
   if (object->type->has_indexed_side) bytes += object->sides[0].count * (uint64_t)HOLT__ITEM_BYTES;
   if (c->version >= 5) bytes += object->listed_bytes;
+  if (c->version >= 6) bytes += object->searched_bytes;
   c->bytes += bytes - object->counted_bytes;
   object->counted_bytes = bytes;
 }

@@ -7,7 +7,7 @@
  *               result.c, store.c, clash.c, name.c
  *   life cycle  tombstone.c, state.c, tombstone_reap.c, reply.c, options.c, park.c, end.c
  *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
- *   outside     queue.c has the descriptor and the data model; view.c and check.c read */
+ *   outside     queue.c has the descriptor and the data model; view.c, by_prefix.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
 #define HOLT_JOBS_JOBS_IMPL_H
 

@@ -1,4 +1,4 @@
-/* ended_run.c - see ended_run.h. It finds the borders of fields, and decodes no value. */
+/* ended_run.c - see ended_run.h. It finds the borders of fields, and decodes no value of a user. */
 #include "runs/ended_run.h"
 
 #include <string.h>
@@ -7,6 +7,7 @@
 
 /* The first bytes of MessagePack values. */
 enum { FIXMAP = 0x80, FIXARRAY = 0x90, FIXSTR = 0xa0, NIL = 0xc0, MAP16 = 0xde, NEGATIVE = 0xe0 };
+enum { BIN8 = 0xc4, BIN32 = 0xc6, FLOAT32 = 0xca, FLOAT64, UINT8, UINT64 = 0xcf, STR8 = 0xd9, STR32 = 0xdb };
 enum { FIELDS_MAX = 250 };
 
 /* The field `steps` with a packed empty list, and `trimmed` with true. */
@@ -59,9 +60,73 @@ static bool is_named(struct holt_buf field, const char *name) {
   return memcmp(field.data + 1, name, len) == 0;
 }
 
+static bool is_map(struct holt_buf value) {
+  return value.len > 0 && ((value.data[0] & 0xf0) == FIXMAP || value.data[0] == MAP16);
+}
+
+/* --- Reading ------------------------------------------------------------------------------------------- */
+
+static struct holt_buf after(struct holt_buf bytes, size_t count) {
+  return holt_buf(bytes.data + count, bytes.len - count);
+}
+
+/* The value of a field whose name is a short string. */
+static struct holt_buf value_of(struct holt_buf field) {
+  return after(field, 1U + field.data[0] - FIXSTR);
+}
+
+static struct holt_buf text_of(struct holt_buf value) {
+  uint8_t first = value.data[0];
+  if (first >= FIXSTR && first < NIL) return after(value, 1);
+  bool is_text = (first >= STR8 && first <= STR32) || (first >= BIN8 && first <= BIN32);
+  return is_text ? after(value, 1U + FORMS[first - NIL].length_bytes) : holt_buf(NULL, 0);
+}
+
+/* A negative integer gives 0. */
+static double number_of(struct holt_buf value) {
+  uint8_t first = value.data[0];
+  if (first < FIXMAP) return first;
+  if (first < FLOAT32 || first > UINT64) return 0;
+  uint64_t bits = 0;
+  for (size_t i = 1; i < value.len; i++) bits = bits << 8 | value.data[i];
+  if (first >= UINT8) return (double)bits;
+  float narrow;
+  double wide;
+  memcpy(&narrow, &(uint32_t){(uint32_t)bits}, sizeof narrow);
+  memcpy(&wide, &bits, sizeof wide);
+  return first == FLOAT32 ? (double)narrow : wide;
+}
+
+static void read_parent(struct holt_buf value, struct holt__ended_run *run) {
+  if (!is_map(value)) return;
+  struct holt_reader in = holt_reader(value);
+  for (uint64_t fields = skip_token(&in) / 2; fields > 0; fields--) {
+    struct holt_buf field = read_field(&in);
+    HOLT_ASSERT(!in.failed);
+    if (is_named(field, "workflow")) run->parent_workflow = text_of(value_of(field));
+    if (is_named(field, "id")) run->parent_id = text_of(value_of(field));
+  }
+}
+
+struct holt__ended_run holt__ended_run_read(struct holt_buf value) {
+  struct holt__ended_run run = {0};
+  if (!is_map(value)) return run;
+  struct holt_reader in = holt_reader(value);
+  for (uint64_t fields = skip_token(&in) / 2; fields > 0; fields--) {
+    struct holt_buf field = read_field(&in);
+    if (in.failed) return (struct holt__ended_run){0};
+    if (is_named(field, "state")) run.state = text_of(value_of(field));
+    if (is_named(field, "tenant")) run.tenant = text_of(value_of(field));
+    if (is_named(field, "ended")) run.ended = number_of(value_of(field));
+    if (is_named(field, "parent")) read_parent(value_of(field), &run);
+  }
+  return run;
+}
+
+/* --- Trimming ------------------------------------------------------------------------------------------ */
+
 bool holt__ended_run_is_whole(struct holt_buf value) {
-  if (value.len == 0) return false;
-  if ((value.data[0] & 0xf0) != FIXMAP && value.data[0] != MAP16) return false;
+  if (!is_map(value)) return false;
   struct holt_reader in = holt_reader(value);
   uint64_t fields = skip_token(&in) / 2;
   if (fields > FIELDS_MAX) return false;

@@ -11,4 +11,13 @@ bool holt__ended_run_is_whole(struct holt_buf value);
 /* Append such a value to `out`: without `input`, with an empty list of `steps`, and with `trimmed`. */
 void holt__ended_run_trim(struct holt_buf value, struct holt_writer *out);
 
+/* The fields that searches need. One that is missing, or has another type, is empty or 0. */
+struct holt__ended_run {
+  struct holt_buf state, tenant, parent_workflow, parent_id;
+  double ended;
+};
+
+/* The value may be any bytes. */
+struct holt__ended_run holt__ended_run_read(struct holt_buf value);
+
 #endif /* HOLT_RUNS_ENDED_RUN_H */

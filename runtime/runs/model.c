@@ -2,10 +2,12 @@
 #include "collections/model.h"
 
 #include "runs/admission.h"
+#include "runs/erasure.h"
 #include "runs/names.h"
 #include "runs/overdraft.h"
 #include "runs/reminder.h"
 #include "runs/runs.h"
+#include "runs/search.h"
 #include "runs/suspects.h"
 #include "runs/trimming.h"
 
@@ -14,6 +16,13 @@ static void trigger(struct holt_collections *c, struct holt_object *map, struct 
   switch (event) {
   case HOLT__KEY_INSERTED:
     holt__suspect_key(c, map, key);
+    break;
+  case HOLT__VALUE_ADDED:
+    holt__ended_index(c, map, key, true);
+    holt__erasure_heed(c, map, key);
+    break;
+  case HOLT__VALUE_ENDING:
+    holt__ended_index(c, map, key, false);
     break;
   case HOLT__EXPIRY_ADDED:
     holt__ended_add(c, map, key);

@@ -3,6 +3,8 @@
  *   admission.c             decides which run is leased next, so that a backlog drains near the quota
  *   overdraft.c             keeps the results of jobs from taking the room that runs need in order to end
  *   trimming.c, ended_run.c shrink ended runs near the quota
+ *   search.c                lists ended runs by state, tenant, time and parent
+ *   erasure.c               takes the values of a deleted run out of the retained changes
  *   suspects.c, reminder.c  make a worker search for runs that have lost their job or reply
  *   model.c                 gives these policies to the objects of workflows, which names.c recognizes
  *

@@ -18,12 +18,8 @@ enum { REVISION_BYTES = 8 };
 
 /* --- The index ----------------------------------------------------------------------------------------- */
 
-static bool begins_with(struct holt_buf key, const char *prefix) {
-  return key.len >= strlen(prefix) && memcmp(key.data, prefix, strlen(prefix)) == 0;
-}
-
 static const struct holt_item *find_ended(const struct holt_object *map, struct holt_buf key) {
-  if (!begins_with(key, "done:") && !begins_with(key, "failed:")) return NULL;
+  if (!holt__key_begins(key, HOLT__DONE_PREFIX) && !holt__key_begins(key, HOLT__FAILED_PREFIX)) return NULL;
   return holt_tree_get(&map->tree, key);
 }
 
@@ -61,7 +57,7 @@ static struct holt_object *find_oldest(struct holt_collections *c) {
   const struct holt_item *oldest = NULL;
   while ((map = holt_catalog_next(c, HOLT_KIND_MAP, HOLT__WORKFLOW_PREFIX, map)) != NULL) {
     const struct holt_item *first = holt_tree_first(&map->index);
-    if (!first) continue;
+    if (!first || first->bytes[0] == HOLT__SEARCH_KEY) continue;
     if (oldest && memcmp(first->bytes, oldest->bytes, REVISION_BYTES) >= 0) continue;
     oldest = first;
     found = map;
@@ -69,7 +65,7 @@ static struct holt_object *find_oldest(struct holt_collections *c) {
   return found;
 }
 
-/* The entry keeps its expiry. */
+/* The entry keeps its expiry, and the fields that search.c reads. */
 static void trim_first(struct holt__run *run, struct holt_object *map) {
   const struct holt_item *listed = holt_tree_first(&map->index);
   struct holt_buf key = holt_buf(listed->bytes + REVISION_BYTES, listed->key_len - REVISION_BYTES);

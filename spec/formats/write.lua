@@ -194,6 +194,16 @@ local function write_runs(place)
   flow:close()
 end
 
+-- The run has ended twice, and the queue of the stored option has both ends.
+local function write_ended(place)
+  local flow = node:workflow(place .. "ended", { archive = place .. "archive", keep = 1e9 }, function() return "kept" end)
+  assert(flow:start("r", "input", { tenant = "acme", key = "k", key_seed = "17" }))
+  await(flow, "r", "done")
+  assert(flow:rerun("r"))
+  await(flow, "r", "done")
+  flow:close()
+end
+
 -- The misfit "picked" has met code that fits, and "parked" still keeps its key from "later".
 local function write_misfits(place)
   local function deploy(names)
@@ -269,6 +279,7 @@ local function write_version_5(place, snapshot_threshold)
   write_snooze(place)
   write_ranges(place)
   write_runs(place)
+  write_ended(place)
   write_misfits(place)
   write_owned_jobs(place)
   write_purge(place, snapshot_threshold)

@@ -198,6 +198,20 @@ for language, driver in pairs(DRIVERS) do
       assert.same({ 0, 300, "invalid" }, { answers[3].value, answers[4].value, answers[5].code })
     end)
 
+    it("searches, reruns and deletes ended runs", function()
+      nodes.n1:eval([[
+        local old = node:workflow("old")
+        for _, id in ipairs { "a1", "a2", "b1" } do assert(old:start(id) and old:cancel(id, { force = true })) end
+        return true]])
+      local none = holt.json.array()
+      local answers = call("workflow", "old", { { "runs", none, { state = "ended", prefix = "a", since = 1, before = 1e10 } },
+        { "page", none, { state = "canceled", before = 1 } }, { "rerun", { "a1" }, {} }, { "rerun", { "a1" }, {} },
+        { "delete", { "a1" }, {} }, { "delete", { "a2" }, {} }, { "delete", { "a2" }, {} } })
+      assert.same({ 2, "a2", 0 }, { #answers[1].value, answers[1].value[2].id, #answers[2].value.runs })
+      assert.same({ true, false, "locked" }, { answers[3].value, answers[4].value, answers[5].code })
+      assert.same({ true, false }, { answers[6].value, answers[7].value })
+    end)
+
     it("goes on after a job that its member cannot decode", function()
       nodes.n1:eval([[
         local codec = { name = "picky", encode = function(value) return holt.json.encode(value) end,

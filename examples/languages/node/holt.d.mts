@@ -122,6 +122,16 @@ export class Workflow {
         force?: boolean;
     }): Promise<number>;
     /**
+     * Run an ended run again, with its input and with new idempotency keys. False: it is open.
+     * @param {string} id @returns {Promise<boolean>}
+     */
+    rerun(id: string): Promise<boolean>;
+    /**
+     * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
+     * @param {string} id @returns {Promise<boolean>}
+     */
+    delete(id: string): Promise<boolean>;
+    /**
      * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
      * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
      */
@@ -131,22 +141,30 @@ export class Workflow {
     /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
     get(id: string): Promise<Run | null>;
     /**
-     * The first 100 or `count` open runs, or those of one state and tenant.
-     * @param {{ state?: RunState | "failing", tenant?: string, count?: number }} [options] @returns {Promise<RunSummary[]>}
+     * The first 100 or `count` open runs, or those of one state and tenant. `prefix`, `since` and `before` select among ended runs.
+     * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+     *   count?: number }} [options] @returns {Promise<RunSummary[]>}
      */
     runs(options?: {
-        state?: RunState | "failing";
+        state?: RunState | "failing" | "ended";
         tenant?: string;
+        prefix?: string;
+        since?: number;
+        before?: number;
         count?: number;
     }): Promise<RunSummary[]>;
     /**
      * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
-     * @param {{ state?: RunState | "failing", tenant?: string, after?: string, count?: number }} [options]
+     * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+     *   after?: string, count?: number }} [options]
      * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
      */
     page(options?: {
-        state?: RunState | "failing";
+        state?: RunState | "failing" | "ended";
         tenant?: string;
+        prefix?: string;
+        since?: number;
+        before?: number;
         after?: string;
         count?: number;
     }): Promise<{
@@ -300,6 +318,7 @@ export type Run = RunSummary & {
     key?: string;
     priority?: number;
     is_trimmed?: boolean;
+    reruns?: number;
     attempted?: {
         name: string;
         kind: string;

@@ -101,6 +101,12 @@ local function select_runs(request, values, method)
   end
 end
 
+---@param values table
+---@return boolean
+local function is_search(values)
+  return (values.prefix or values.since or values.before) ~= nil
+end
+
 ---@type table<string, holt.VerbText>
 local texts = { pause = steering.pause, resume = steering.resume, options = steering.options }
 
@@ -130,17 +136,27 @@ texts.runs = {
   summary = "Print a workflow's open runs, or its runs in one state: start, state, version, id and error. Exit code 1 when there is none.",
   examples = {
     { "holt workflow runs booking --state stuck --node n1", "runs that need you, and why" },
+    { "holt workflow runs booking --state ended --tenant acme --prefix b-1 --node n1", "a tenant's ended runs whose ids begin with b-1" },
     { "holt workflow runs booking --state failed --json --node n1 | jq -r .id", "for programs: one object a run" },
   },
   flags = {
     { "state", value = "STATE", values = api.by_name.workflow_runs.request.properties.state.enum, help = "only runs in this state" },
     steering.TENANT,
+    { "prefix", value = "TEXT", help = "only ended runs whose ids begin with this" },
+    { "since", value = "SECONDS", help = "only runs that ended at this time or later, in seconds since 1970", kind = "seconds" },
+    { "before", value = "SECONDS", help = "only runs that ended before this time", kind = "seconds" },
     { "after", value = "CURSOR", help = "continue a list; a full page names its cursor on standard error" },
     { "limit", key = "count", value = "N", help = "the most runs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a run" },
   },
+  prepare = function(request, values)
+    if is_search(values) or values.state == "ended" then
+      request.method = api.by_name.workflow_runs.new_method
+    end
+    request.prefix, request.prefix_exact = request.prefix and show.utf8(request.prefix), jsonable.exact(request.prefix)
+  end,
   show = function(answer, values, request)
-    local is_narrowed = values.tenant or values.after
+    local is_narrowed = is_search(values) or values.tenant or values.after
     if answer.runs[1] and not answer.cursor and is_narrowed then
       term.say("this node or its member runs an older holt, which has no --tenant and --after; restart it with this release")
       return 1
@@ -281,6 +297,38 @@ texts.retry = {
   show = steering.show_count,
 }
 
+texts.rerun = {
+  summary = "Run an ended run again, from its first step, with its input. Its steps get new idempotency keys, so their effects happen "
+    .. "again. Exit code 1 when the run is open, or there is none.",
+  examples = { { "holt workflow rerun booking b-17 --node n1", "after you have fixed why it failed" } },
+  flags = { AS_OBJECT },
+  prepare = check,
+  show = function(answer, values, request)
+    if values.json then
+      print_json(answer)
+    elseif not answer.is_new then
+      term.say("%s is open, so nothing was started; see it: %s", run_of(request), runs.command("workflow get", request.name, request.run))
+    end
+    return answer.is_new and 0 or 1
+  end,
+}
+
+texts.delete = {
+  summary = "Delete an ended run with its children, and with the results, dead letters and archive jobs that it has left in queues. "
+    .. "Exit code 1 when the run, a child or a job is open, or there is no such run.",
+  examples = { { "holt workflow delete booking b-17 --node n1", "its id is free again" } },
+  flags = { AS_OBJECT },
+  prepare = check,
+  show = function(answer, values, request)
+    if values.json then
+      print_json(answer)
+    elseif not answer.was_kept then
+      term.say("there is no %s; anything that such a run had left is deleted", run_of(request))
+    end
+    return answer.was_kept and 0 or 1
+  end,
+}
+
 texts.result = {
   summary = "Print the result of a run, as JSON. Exit code 1 when the run has failed, is canceled, stuck or unknown, 4 while it runs.",
   examples = {
@@ -311,7 +359,7 @@ local verb = {
   name = "workflow",
   usage = "holt workflow VERB [WORKFLOW] [RUN] [options]",
   summary = "Inspect and manage the runs of workflows. Verbs: list, runs, get, start, signal, cancel, retry, result, "
-    .. "pause, resume, options, check; holt workflow VERB --help says more about one.",
+    .. "rerun, delete, pause, resume, options, check; holt workflow VERB --help says more about one.",
   examples = {
     { "holt workflow list --node n1", "how many runs are running, waiting and stuck, by workflow" },
     { "holt workflow start booking b-17 '{\"seat\": \"12A\"}' --node n1", "a run with the id b-17" },
@@ -321,7 +369,8 @@ local verb = {
   },
   flags = {},
   arguments = { min = 0, max = 1000, names = "VERB" },
-  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result", "pause", "resume", "options", "check" },
+  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result", "rerun", "delete", "pause", "resume", "options",
+    "check" },
 }
 
 ---@param word string

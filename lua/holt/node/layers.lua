@@ -61,6 +61,7 @@ end
 --- Workflows ----------------------------------------------------------------------------------------------------------
 
 txn.register("holt.workflow.txn", { "start", "signal" })
+questions.register("runs", "holt.workflow.admin.server")
 owners.register("workflow.", "holt.workflow.store.orphans")
 for _, question in ipairs({ "producers.start", "producers.signal", "producers.outcome" }) do
   questions.register(question, "holt.workflow.server")

@@ -640,6 +640,35 @@ function core.queue_first_of_key(node, name, key) end
 ---@return holt.Error? err
 function core.queue_remembers(node, name, id) end
 
+---The first positions of a list of ended runs, at a member: see runtime/runs/search.h.
+---@param node holt.Node
+---@param map string
+---@param state string
+---@param tenant string Empty for all runs.
+---@param is_by_time boolean
+---@param from string
+---@param most integer
+---@return string|nil positions Each is packed as "<s4".
+---@return holt.Error? err
+function core.runs_ended(node, map, state, tenant, is_by_time, from, most) end
+
+---The ended children of a run, at a member.
+---@param node holt.Node
+---@param workflow string
+---@param id string
+---@param most integer
+---@return string|nil children The name of its map and the id of each, packed as "<s4s4".
+---@return holt.Error? err
+function core.runs_children(node, workflow, id, most) end
+
+---The jobs (1), dead letters (2) and results (3) of all queues whose ids are this prefix and a name, at a member.
+---@param node holt.Node
+---@param prefix string
+---@param most integer
+---@return string|nil jobs The queue, id, form and number of each, packed as "<s4s4Bi8".
+---@return holt.Error? err
+function core.runs_jobs(node, prefix, most) end
+
 ---The histograms of a queue at a member.
 ---@param node holt.Node
 ---@param name string

@@ -11,6 +11,7 @@ local Txn = {}
 ---@class holt.WorkflowOptions
 ---@field version? integer This code's version. A run keeps its starting version, and older code leaves that run alone. Default 1.
 ---@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
+---@field archive? string|holt.Queue This queue gets each ended run and round as a job, whose body is an `ArchivedRun`.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
 ---@field strict? boolean Code that passes over an attempted step does not fit the run. By default that gets a warning.
 ---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
@@ -77,8 +78,11 @@ function Node:workflows(options) end
 ---@field id? string The child, the job, or the run that has the key.
 
 ---@class holt.RunListOptions: holt.ReadOptions
----@field state? holt.RunState|"failing" Without it, the open runs. `failing` selects runs whose last attempt failed.
+---@field state? holt.RunState|"failing"|"ended" Without it, the open runs. `failing` selects runs whose last attempt failed.
 ---@field tenant? string Only the runs of this tenant.
+---@field prefix? string Only the ended runs whose ids begin with this.
+---@field since? number Only the runs that ended at this time or later. With it or `before`, runs are sorted by their end, and else by id.
+---@field before? number Only the runs that ended before this time.
 
 ---@class holt.RunPageOptions: holt.RunListOptions
 ---@field after? string The `cursor` of the previous page.
@@ -111,6 +115,7 @@ function Node:workflows(options) end
 ---@field key? string While the run is open.
 ---@field priority? integer While the run is open.
 ---@field is_trimmed? boolean The run has ended, and its input and steps were dropped to make room.
+---@field reruns? integer How often it was run again.
 ---@field workflow string
 ---@field input any
 ---@field result? any
@@ -137,6 +142,13 @@ function Node:workflows(options) end
 ---@field began number
 ---@field ended? number
 ---@field has_failed? boolean This attempt has failed.
+
+---The body of a job in the queue of the option `archive`. Its steps have their values.
+---@class holt.ArchivedRun: holt.RunInfo
+---@field state "done"|"failed"|"canceled"|"again" With `again`, a round has ended, and the run goes on.
+---@field round integer How often the run had called `w:again` before.
+---@field reruns integer How often it was run again.
+---@field is_trimmed? boolean The run did not fit into one write, so the job lacks its inbox and the values of its steps.
 
 ---@class holt.StepInfo
 ---@field name string
@@ -189,6 +201,21 @@ function Workflow:cancel(id, options) end
 ---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:retry(id, options) end
 
+---Run an ended run again from its first step, with its input and with new idempotency keys. False if it is open.
+---@param id string
+---@param options? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err not_found, full, no_quorum, unknown, timeout, closed
+function Workflow:rerun(id, options) end
+
+---Delete an ended run, its children, and what they have left in queues. False if no such run was kept. Fails with `locked` while the
+---run, a child or a job is open. After any other error a part may be deleted: call it again.
+---@param id string
+---@param options? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err locked, contended, no_quorum, unknown, timeout, closed, wrong_version
+function Workflow:delete(id, options) end
+
 ---Returns true and the run's result, or false and why the run failed or was canceled. Fails with `timeout` if the run does not end within
 ---`wait` seconds.
 ---@param id string
@@ -204,7 +231,7 @@ function Workflow:result(id, options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:get(id, options) end
 
----Iterate over runs, by state and tenant.
+---Iterate over runs, by state and tenant; over ended runs also by the prefix of their ids and by time.
 ---@param options? holt.RunListOptions
 ---@return fun(): holt.RunSummary|nil
 function Workflow:runs(options) end

@@ -13,15 +13,18 @@
 --   txn.lua, server.lua            `t:start` and `t:signal`; what a member does for a client that only produces
 -- @module holt.workflow
 local adoption = require("holt.workflow.deploy.adoption")
+local archive = require("holt.workflow.store.archive")
 local arguments = require("holt.util.arguments")
 local attempted = require("holt.workflow.store.attempted")
 local attempts = require("holt.workflow.engine.steps.attempts")
 local audit = require("holt.workflow.deploy.audit")
 local callable = require("holt.util.callable")
+local checks = require("holt.workflow.checks")
 local closing = require("holt.util.closing")
 local controls = require("holt.workflow.admin.controls")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
+local deletion = require("holt.workflow.admin.deletion")
 local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -29,6 +32,7 @@ local queue_values = require("holt.jobs.option_values")
 local recall = require("holt.workflow.engine.steps.recall")
 local records = require("holt.script.records")
 local replies = require("holt.workflow.engine.replies")
+local rerun = require("holt.workflow.admin.rerun")
 local reserve = require("holt.jobs.reserve")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
@@ -39,10 +43,11 @@ local worker = require("holt.workflow.worker")
 
 local M = {}
 
-local NAME_MAX = 100
+local NAME_MAX, QUEUE_NAME_MAX = 100, 250
 local REPLY_WORKERS = 8
 local QUEUE_OPTIONS = controls.OPTIONS
 local RULES = { version = { "integer", min = 1 }, keep = { "seconds", min = 1 }, workers = { "integer", min = 1 } }
+RULES.archive = { "string|table" }
 for _, name in ipairs(QUEUE_OPTIONS) do
   RULES[name] = queue_values.RULES[name]
 end
@@ -56,6 +61,8 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field store holt.workflow.Store
 ---@field version integer Absent in a handle that has no function and names no version.
 ---@field keep number
+---@field archive? string The name of the queue.
+---@field declaration holt.workflow.Declaration Absent in a handle that has no function.
 ---@field f function
 ---@field workers holt.Workers[]
 ---@field adoption holt.workflow.Adoption Absent in a handle that has no function.
@@ -69,6 +76,7 @@ Workflow.__index = Workflow
 tables.assign(Workflow, (require("holt.workflow.starting")))
 tables.assign(Workflow, require("holt.workflow.admin.steering").methods)
 tables.assign(Workflow, controls.methods)
+Workflow.delete, Workflow.rerun = deletion.delete, rerun.rerun
 
 ---@return boolean|nil
 ---@return holt.Error? err
@@ -80,6 +88,7 @@ function Workflow:close(opts)
   if self.adoption then
     self.adoption:close()
     waits.close(self.wait_review)
+    self.declaration:close()
   end
   closing.complete(function()
     for _, workers in ipairs(self.workers) do
@@ -110,6 +119,7 @@ object.finish(Workflow, "workflow", "store")
 local function hire(self, count)
   self.adoption = adoption.new(self)
   self.wait_review = waits.review(self)
+  self.declaration = archive.declare(self)
   local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure, give_back = attempts.give_back }
   self.signature = attempted.signature(self.version, self.node.name)
   self.request = { attempts = 0, worker = recall.lease_name(self.version) }
@@ -122,6 +132,20 @@ local function hire(self, count)
     return replies.take(self, reply, job)
   end)
   audit.declare(self)
+end
+
+---@param node holt.Node
+---@param queue any The option `archive`.
+---@return string|nil name
+local function archive_name(node, queue)
+  if type(queue) == "table" then
+    checks.handle("node:workflow: option 'archive'", queue, "queue", node)
+    queue = queue.name
+  end
+  if queue and store.workflow_of(checks.name("node:workflow", "option 'archive'", queue, QUEUE_NAME_MAX)) then
+    arguments.refuse("node:workflow", "option 'archive' names a queue of your own, and '%s' belongs to a workflow", queue)
+  end
+  return queue
 end
 
 ---@param node holt.Node
@@ -144,6 +168,7 @@ function M.new(node, name, opts, f)
   arguments.refuse_if("node:workflow", queue_values.problem(name, of_queue))
   local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or defaults.workflow.keep, workers = {},
     version = math.tointeger(opts.version) or f and defaults.workflow.version,
+    archive = archive_name(node, opts.archive),
     store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
     self.is_strict = opts.strict

@@ -171,6 +171,7 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_txn(L);
   holt__binding_cluster_waits(L);
   holt__binding_jobs(L);
+  holt__binding_runs(L);
   holt__binding_renewals(L);
   holt__binding_constants(L);
   holt__binding_records(L);

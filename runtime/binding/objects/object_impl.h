@@ -96,6 +96,7 @@ void holt__binding_commands(lua_State *L);
 void holt__binding_txn(lua_State *L);
 void holt__binding_cluster_waits(lua_State *L);
 void holt__binding_jobs(lua_State *L);
+void holt__binding_runs(lua_State *L);
 void holt__binding_renewals(lua_State *L);
 void holt__binding_constants(lua_State *L);
 void holt__binding_records(lua_State *L);

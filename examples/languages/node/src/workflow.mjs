@@ -15,7 +15,7 @@ import { now, TICK, WAIT_MAX } from "./time.mjs";
  *   error?: string, due?: number, signals?: string[], signal?: string, target?: string, id?: string }} RunStep
  * @typedef {RunSummary & { workflow: string, version?: number, input?: any, result?: any, attempts?: number, is_canceled?: boolean,
  *   held_by?: { kind: string, text: string, tenant?: string, step?: string, target?: string, id?: string },
- *   key?: string, priority?: number, is_trimmed?: boolean,
+ *   key?: string, priority?: number, is_trimmed?: boolean, reruns?: number,
  *   attempted?: { name: string, kind: string, began: number, attempts: number, error?: string, version?: number, worker?: string }[],
  *   timeline?: { state: string, step?: string, began: number, ended?: number, has_failed?: boolean }[],
  *   parent?: { workflow: string, id: string }, inbox: { name: string, value?: any, at: number }[], steps: RunStep[] }} Run
@@ -89,6 +89,22 @@ export class Workflow {
   }
 
   /**
+   * Run an ended run again, with its input and with new idempotency keys. False: it is open.
+   * @param {string} id @returns {Promise<boolean>}
+   */
+  async rerun(id) {
+    return (await this.#ask("POST", "rerun", { run: id })).is_new;
+  }
+
+  /**
+   * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
+   * @param {string} id @returns {Promise<boolean>}
+   */
+  async delete(id) {
+    return (await this.#ask("POST", "delete", { run: id })).was_kept;
+  }
+
+  /**
    * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
    * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
    */
@@ -116,11 +132,12 @@ export class Workflow {
   }
 
   /**
-   * The first 100 or `count` open runs, or those of one state and tenant.
-   * @param {{ state?: RunState | "failing", tenant?: string, count?: number }} [options] @returns {Promise<RunSummary[]>}
+   * The first 100 or `count` open runs, or those of one state and tenant. `prefix`, `since` and `before` select among ended runs.
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   *   count?: number }} [options] @returns {Promise<RunSummary[]>}
    */
   async runs(options = {}) {
-    checkOptions(options, ["state", "tenant", "count"]);
+    checkOptions(options, ["state", "tenant", "prefix", "since", "before", "count"]);
     const count = options.count ?? 100;
     let page = await this.page({ ...options, count: Math.min(count, 1000) });
     const runs = page.runs;
@@ -133,11 +150,12 @@ export class Workflow {
 
   /**
    * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
-   * @param {{ state?: RunState | "failing", tenant?: string, after?: string, count?: number }} [options]
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   *   after?: string, count?: number }} [options]
    * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
    */
   async page(options = {}) {
-    checkOptions(options, ["state", "tenant", "after", "count"]);
+    checkOptions(options, ["state", "tenant", "prefix", "since", "before", "after", "count"]);
     return this.#ask("GET", "runs", options);
   }
 
@@ -156,11 +174,11 @@ export class Workflow {
   }
 
   /**
-   * A cancel or retry may be repeated, and works without an Idempotency-Key while the cluster's state is full.
+   * A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full.
    * @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields
    */
   #ask(method, verb, fields) {
     const path = `/workflows/${encodeURIComponent(this.name)}/${verb}`;
-    return this.client.request(method, path, fields, { once: ["runs", "signal"].includes(verb) });
+    return this.client.request(method, path, fields, { once: ["runs", "signal", "rerun"].includes(verb) });
   }
 }

@@ -74,6 +74,7 @@ class Run(RunSummary):
     key: NotRequired[str]
     priority: NotRequired[int]
     is_trimmed: NotRequired[bool]
+    reruns: NotRequired[int]
     workflow: str
     version: NotRequired[int]
     input: NotRequired[Any]
@@ -109,8 +110,8 @@ class _Workflow(Generic[_Client]):
                 return count
 
     async def _ask(self, method: str, verb: str, **fields: Any) -> Any:
-        """A cancel or retry may be repeated, and works without an Idempotency-Key while the cluster's state is full."""
-        return await self.client._request(method, f"{self._path}/{verb}", fields, once=verb in ("runs", "signal"))
+        """A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full."""
+        return await self.client._request(method, f"{self._path}/{verb}", fields, once=verb in ("runs", "signal", "rerun"))
 
 
 class AsyncWorkflow(_Workflow["AsyncClient"]):
@@ -158,6 +159,14 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
             return await self._steer("retry_page", state="stuck", skip=skip)
         return int((await self._ask("POST", "retry_all") if id is None else await self._ask("POST", "retry", run=id, skip=skip))["count"])
 
+    async def rerun(self, id: str) -> bool:
+        """Run an ended run again, with its input and with new idempotency keys. False: it is open."""
+        return bool((await self._ask("POST", "rerun", run=id))["is_new"])
+
+    async def delete(self, id: str) -> bool:
+        """Delete an ended run, its children and what its jobs have left. False: none was kept. Raises "locked" while any is open."""
+        return bool((await self._ask("POST", "delete", run=id))["was_kept"])
+
     async def result(self, id: str, *, wait: float = 0) -> Any:
         """What the run has returned. Raises "failed", "canceled", "stuck", or "timeout" after `wait`."""
         deadline, run = now() + wait, f"run '{id}' of workflow '{self.name}'"
@@ -181,23 +190,40 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
             return None
 
     async def runs(
-        self, *, state: RunState | Literal["failing"] | None = None, tenant: str | None = None, count: int = 100
+        self,
+        *,
+        state: RunState | Literal["failing", "ended"] | None = None,
+        tenant: str | None = None,
+        prefix: str | None = None,
+        since: float | None = None,
+        before: float | None = None,
+        count: int = 100,
     ) -> list[RunSummary]:
-        """The first `count` open runs, or those of one state and tenant."""
+        """The first `count` open runs, or those of one state and tenant. `prefix`, `since` and `before` select among ended runs."""
+        selection = {"state": state, "tenant": tenant, "prefix": prefix, "since": since, "before": before}
         runs: list[RunSummary] = []
         after = None
         while True:
-            page = await self._ask("GET", "runs", state=state, tenant=tenant, after=after, count=min(count - len(runs), 1000))
+            page = await self._ask("GET", "runs", after=after, count=min(count - len(runs), 1000), **selection)
             runs += page["runs"]
             after = page.get("cursor")
             if len(runs) >= count or not (page["has_more"] and after):
                 return runs
 
     async def page(
-        self, *, state: RunState | Literal["failing"] | None = None, tenant: str | None = None, after: str | None = None, count: int = 100
+        self,
+        *,
+        state: RunState | Literal["failing", "ended"] | None = None,
+        tenant: str | None = None,
+        prefix: str | None = None,
+        since: float | None = None,
+        before: float | None = None,
+        after: str | None = None,
+        count: int = 100,
     ) -> RunPage:
         """At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page."""
-        return cast(RunPage, await self._ask("GET", "runs", state=state, tenant=tenant, after=after, count=count))
+        selection = {"state": state, "tenant": tenant, "prefix": prefix, "since": since, "before": before}
+        return cast(RunPage, await self._ask("GET", "runs", after=after, count=count, **selection))
 
 
 class Workflow(_Workflow["Client"]):
@@ -209,6 +235,8 @@ class Workflow(_Workflow["Client"]):
     cancel_all = blocking(AsyncWorkflow.cancel_all)
     retry_all = blocking(AsyncWorkflow.retry_all)
     retry = blocking(AsyncWorkflow.retry)
+    rerun = blocking(AsyncWorkflow.rerun)
+    delete = blocking(AsyncWorkflow.delete)
     result = blocking(AsyncWorkflow.result)
     get = blocking(AsyncWorkflow.get)
     runs = blocking(AsyncWorkflow.runs)

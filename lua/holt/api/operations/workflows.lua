@@ -1,9 +1,11 @@
 --- The operations that start, read and steer the runs of workflows. An id may have slashes, so no path has one; its field is `run`,
 -- because `id` numbers the requests of the control socket.
 -- @module holt.api.operations.workflows
+local archive = require("holt.workflow.store.archive")
 local batches = require("holt.workflow.store.batches")
 local calls = require("holt.api.call")
 local controls = require("holt.workflow.admin.controls")
+local deletion = require("holt.workflow.admin.deletion")
 local listing = require("holt.workflow.admin.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
@@ -11,6 +13,7 @@ local once = require("holt.api.once")
 local options = require("holt.util.options")
 local producer = require("holt.workflow.store.producer")
 local queue_options = require("holt.api.operations.queue_options")
+local rerun = require("holt.workflow.admin.rerun")
 local schema = require("holt.api.schema")
 local selections = require("holt.workflow.admin.selection")
 local signalling = require("holt.workflow.signalling")
@@ -23,6 +26,7 @@ local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the ids and errors in one list; the run that passes it is the last
 local AT_MAX = 100000000000 -- seconds; a later time is one in milliseconds
 local READS, WRITES = { workflow = "read" }, { workflow = "write" }
+local WRITES_QUEUES = { workflow = "write", queue = "write" }
 local QUEUE = { kinds = { "queue" }, any_codec = true }
 local STATES = { "running", "waiting", "stuck", "done", "failed", "canceled" }
 
@@ -89,6 +93,7 @@ local HOLD = schema.object({
 
 local INFO = schema.object(tables.merged(SUMMARY, {
   held_by = HOLD, key = schema.bytes(""), priority = schema.integer(""),
+  reruns = schema.integer("How often it was run again."),
   is_trimmed = schema.boolean("Its input and steps were dropped to make room."),
   workflow = schema.text(""), input = { description = "As it was given." },
   result = RESULT, attempts = schema.integer("Of the current step."), is_canceled = schema.boolean("The run is undoing its steps."),
@@ -158,7 +163,12 @@ end
 ---@return holt.RunPage
 local function list_runs(call, request)
   local workflow = open(call, request) --[[@as any]]
-  local selection = { state = request.state, tenant = request.tenant, after = request.after, limit = request.count }
+  local selection = { state = request.state, tenant = request.tenant, after = request.after, limit = request.count,
+    prefix = request.prefix, since = request.since, before = request.before }
+  local problem = listing.problem(selection)
+  if problem then
+    fail("invalid", "%s", problem)
+  end
   return listing.read_page(workflow.store, tables.merged(call:reading(request), selection), ANSWER_BYTES)
 end
 
@@ -214,10 +224,21 @@ local function signal(call, request)
   end)
 end
 
+---A forced cancel puts the run into the archive of its workflow.
+---@param call holt.api.Call
+---@param request table
+local function reach_archive(call, request)
+  if request.force and call.caller.may then
+    local workflow = open(call, request) --[[@as any]]
+    call:reach("queue", (must(workflow.store.runs:get(archive.KEY))))
+  end
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
 local function cancel(call, request)
+  reach_archive(call, request)
   local parent = request.force and call.caller.may and find_run(call, request).parent
   if parent then -- a forced end is written into the parent's record
     call:reach_workflow(parent.workflow)
@@ -236,6 +257,33 @@ local function retry(call, request)
       find_run(call, request).state)
   end
   return { count = count }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function run_again(call, request)
+  local workflow = open(call, request) --[[@as any]]
+  local answer = {}
+  must(once.commit(call, workflow, answer, function(t)
+    answer.is_new = rerun.write(t, workflow, request.run)
+  end))
+  return answer
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function delete(call, request)
+  local workflow = open(call, request) --[[@as any]]
+  local how = { timeout = call.timeout }
+  function how.check_workflow(name)
+    call:reach_workflow(name)
+  end
+  function how.check_queue(name)
+    call:reach("queue", name)
+  end
+  return { was_kept = must(deletion.run(workflow.store, request.run, how)) }
 end
 
 ---@param call holt.api.Call
@@ -260,6 +308,7 @@ local function cancel_page(call, request)
   end
   local workflow = open(call, request) --[[@as any]]
   local how = { after = request.after }
+  reach_archive(call, request)
   if request.force and call.caller.may then -- A forced end is written into the parent's record.
     function how.check(id)
       local head = must(store.find(workflow.store, id))
@@ -327,11 +376,14 @@ return {
   },
   workflow_runs = {
     route = "GET /v1/workflows/{name}/runs", method = "workflow_runs", verb = "workflow runs WORKFLOW", rights = READS,
+    new_method = "workflow_runs_ended",
     errors = { "not_found" },
-    summary = "List a page of 100 or `count` open runs, or runs by state and tenant. Gives `runs`, `has_more` and `cursor`.",
+    summary = "List a page of 100 or `count` open runs, or runs by state, tenant, id and time. Gives `runs`, `has_more` and `cursor`.",
     request = schema.object({ name = NAME, count = schema.integer("At most this many.", 1, 1000), stale = schema.STALE,
-      tenant = TENANT, after = AFTER,
-      state = { type = "string", enum = lists.joined(STATES, { "failing" }), description = "Only runs in this state." } }, "name"),
+      tenant = TENANT, after = AFTER, prefix = schema.bytes("Only the ended runs whose ids begin with this.", 1024),
+      since = schema.seconds("Only the runs that ended at this time or later, in seconds since 1970.", 0, AT_MAX),
+      before = schema.seconds("Only those that ended before this time. With either, runs are sorted by their end.", 0, AT_MAX),
+      state = { type = "string", enum = listing.FILTERS, description = "Only runs in this state." } }, "name"),
     answer = schema.object({ runs = schema.list("", schema.object(SUMMARY, "id", "state", "started")), has_more = schema.boolean(""),
       cursor = CURSOR }, "runs", "has_more"),
     run = list_runs,
@@ -384,7 +436,8 @@ return {
     run = signal,
   },
   workflow_cancel = {
-    route = "POST /v1/workflows/{name}/cancel", method = "workflow_cancel", verb = "workflow cancel WORKFLOW [RUN]", rights = WRITES,
+    route = "POST /v1/workflows/{name}/cancel", method = "workflow_cancel", verb = "workflow cancel WORKFLOW [RUN]",
+    rights = WRITES_QUEUES,
     errors = { "not_found", "contended" },
     summary = "Have a run undo its steps and end. Gives `is_open`.",
     request = schema.object({ name = NAME, run = RUN, reason = REASON, force = FORCE }, "name", "run"),
@@ -396,8 +449,24 @@ return {
     summary = "Resume one stuck run. Gives `count`, which is 1.",
     request = schema.object({ name = NAME, run = RUN, skip = SKIP }, "name", "run"), answer = RETRIED, run = retry,
   },
+  workflow_rerun = {
+    route = "POST /v1/workflows/{name}/rerun", method = "workflow_rerun", verb = "workflow rerun WORKFLOW RUN", rights = WRITES,
+    errors = { "not_found", "contended" }, is_atomic = true,
+    summary = "Run an ended run again, with its input and with new idempotency keys. Gives `is_new`.",
+    request = schema.object({ name = NAME, run = RUN }, "name", "run"),
+    answer = schema.object({ is_new = schema.boolean("False: the run is open, and nothing has changed.") }, "is_new"),
+    run = run_again,
+  },
+  workflow_delete = {
+    route = "POST /v1/workflows/{name}/delete", method = "workflow_delete", verb = "workflow delete WORKFLOW RUN", rights = WRITES_QUEUES,
+    errors = { "not_found", "contended", "locked" },
+    summary = "Delete an ended run, with its children and what its jobs have left. Gives `was_kept`.",
+    request = schema.object({ name = NAME, run = RUN }, "name", "run"),
+    answer = schema.object({ was_kept = schema.boolean("False: the workflow had no such run. Its remains are deleted too.") }, "was_kept"),
+    run = delete,
+  },
   workflow_cancel_page = {
-    route = "POST /v1/workflows/{name}/cancel_page", method = "workflow_cancel_page", rights = WRITES,
+    route = "POST /v1/workflows/{name}/cancel_page", method = "workflow_cancel_page", rights = WRITES_QUEUES,
     errors = { "not_found", "contended" },
     summary = "Cancel a page of the open runs of a tenant or state. Gives `count`, `has_more` and `cursor`.",
     request = schema.object({ name = NAME, tenant = TENANT, after = AFTER, reason = REASON, force = FORCE,

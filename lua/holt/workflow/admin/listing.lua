@@ -1,12 +1,16 @@
 --- Lists of runs by state and tenant: the loop `workflow:runs`, and `workflow:page`.
 --
--- Open runs come from the indexes of their queue, one list of jobs after the other. Ended runs come from the map, in the order of
--- their ids. A cursor is the state, the number of the list, and the position in that list, joined by dots.
+-- Open runs come from the indexes of their queue, one list of jobs after the other. Ended runs come from ended.lua, where list 1
+-- is sorted by id, and list 2 by time. A cursor is the state, the number of the list, and the position in that list, joined by dots.
+-- A client has its member read each page (server.lua). If the member cannot or may not, the client reads the objects itself.
 -- @module holt.workflow.admin.listing
-local core = require("holt.core")
+local arguments = require("holt.util.arguments")
+local ask = require("holt.backend.client.ask")
+local ended = require("holt.workflow.admin.ended")
 local errors = require("holt.errors")
 local hex = require("holt.hex")
 local job_listing = require("holt.jobs.listing")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -17,7 +21,7 @@ local tenants = require("holt.jobs.tenants")
 local M = {}
 
 ---What a list can be limited to.
-M.FILTERS = { "running", "waiting", "stuck", "failing", "done", "failed", "canceled" }
+M.FILTERS = { "running", "waiting", "stuck", "failing", "done", "failed", "canceled", "ended" }
 
 ---The state of an open run, by the state of its job.
 M.STATES = { ready = "running", leased = "running", delayed = "waiting", waiting = "waiting", dead = "stuck" }
@@ -30,8 +34,9 @@ local JOB_LISTS = {
   stuck = { "dead" },
   failing = { "failing" },
 }
-local PAGE_RUNS, READ_ENTRIES = 100, 256
-local RUNS_RULES = tables.merged(object.READ_RULES, { state = { "string", values = M.FILTERS }, tenant = { "string" } })
+local PAGE_RUNS = 100
+local RUNS_RULES = tables.merged(object.READ_RULES, { state = { "string", values = M.FILTERS }, tenant = { "string" },
+  prefix = { "string" }, since = { "seconds" }, before = { "seconds" } })
 local PAGE_RULES = tables.merged(RUNS_RULES, { after = { "string" }, limit = { "integer", min = 1 } })
 local NO_CURSOR = "'after' is not the cursor of a page with this state; give the `cursor` of the previous page, and the same state"
 
@@ -47,13 +52,65 @@ function M.job_options(list, opts)
   return { state = list ~= "live" and list or nil, tenant = opts.tenant, linearizable = opts.linearizable, timeout = opts.timeout }
 end
 
+---@param opts holt.RunListOptions
+---@return boolean
+function M.is_of_ended(opts)
+  return ended.STATES[opts.state] ~= nil
+end
+
+---@param opts holt.RunListOptions
+---@return string|nil
+function M.problem(opts)
+  local needs_end = opts.prefix or ended.is_by_time(opts)
+  if needs_end and not M.is_of_ended(opts) then
+    return "a prefix or a time selects among ended runs; also give the state ended, done, failed or canceled"
+  end
+end
+
+-- Nil at a member, and if this client has to read for itself. Raises any other error.
 ---@param self holt.workflow.Store
+---@param timeout? number
+---@param question string
+---@return any answer
+local function ask_member(self, timeout, question, ...)
+  if self.node.backend.reads_locally then
+    return nil
+  end
+  local answer, err = ask.call(self.node, timeout or self.node.cluster_settings.request_timeout, question, self.name, ...)
+  if err and err.code ~= "wrong_version" and err.code ~= "denied" then
+    error(err, 0)
+  end
+  return answer
+end
+
+---@param self holt.workflow.Store
+---@param id string
+---@return integer|nil
+local function version_of(self, id)
+  local run = store.load(self, id)
+  return run and run.version
+end
+
+---@param self holt.workflow.Store
+---@param ids string[] Of open runs.
+---@return table<string, integer> versions By id.
+function M.versions(self, ids)
+  local versions = ask_member(self, nil, "runs.versions", ids)
+  if versions then
+    return versions
+  end
+  versions = {}
+  for _, id in ipairs(ids) do
+    versions[id] = version_of(self, id)
+  end
+  return versions
+end
+
 ---@param job holt.JobInfo
+---@param version? integer
 ---@return holt.RunSummary
-local function summary_of(self, job)
-  local run = store.load(self, job.id)
-  return { id = job.id, state = M.STATES[job.state], tenant = job.tenant, started = job.body, error = job.error,
-    version = run and run.version }
+local function summary_of(job, version)
+  return { id = job.id, state = M.STATES[job.state], tenant = job.tenant, started = job.body, error = job.error, version = version }
 end
 
 --- Loops --------------------------------------------------------------------------------------------------------------
@@ -66,47 +123,41 @@ local function open_runs(self, opts)
   for i, list in ipairs(JOB_LISTS[opts.state or "open"]) do
     loops[i] = self.jobs:jobs(M.job_options(list, i == 1 and opts or { tenant = opts.tenant }))
   end
-  return function()
-    while loops[place] do
+  local batch_max = self.node.backend.reads_locally and 1 or PAGE_RUNS
+  local batch, versions, at = {}, {}, 0
+  local function read_batch()
+    batch, at = {}, 0
+    while loops[place] and #batch < batch_max do
       local job = loops[place]()
-      if job then
-        return summary_of(self, job)
-      end
-      place = place + 1
+      batch[#batch + 1] = job
+      place = job and place or place + 1
     end
+    versions = batch[1] and M.versions(self, lists.pluck(batch, "id")) or {}
+  end
+  return function()
+    if at >= #batch then
+      read_batch()
+    end
+    at = at + 1
+    return batch[at] and summary_of(batch[at], versions[batch[at].id])
   end
 end
 
--- It reads the map in pages, so a loop that is left holds nothing.
 ---@param self holt.workflow.Store
 ---@param opts holt.RunListOptions
----@param after? string An id.
----@param yields? boolean Other tasks run between two pages.
 ---@return fun(): holt.RunSummary|nil
-local function ended_runs(self, opts, after, yields)
-  local prefix = store.prefix_of(opts.state)
-  local range = { prefix = prefix, limit = READ_ENTRIES, after = after and prefix .. after, timeout = opts.timeout }
-  local page, at = must(self.runs:page(tables.merged(range, { linearizable = opts.linearizable }))), 0
-  local function next_entry()
-    if at == #page.entries and page.has_more then
-      if yields then
-        core.sleep(0)
-      end
-      range.after = page.entries[at].key
-      page, at = must(self.runs:page(range)), 0
+local function ended_runs(self, opts)
+  if self.node.backend.reads_locally then
+    local next_run = ended.runs(self, opts)
+    return function() return (next_run()) end
+  end
+  local page, at = M.read_page(self, opts --[[@as holt.RunPageOptions]], math.huge), 0
+  return function()
+    if at == #page.runs and page.has_more then
+      page, at = M.read_page(self, tables.merged(opts, { after = page.cursor, linearizable = false }), math.huge), 0
     end
     at = at + 1
-    return page.entries[at]
-  end
-  return function()
-    for entry in next_entry do
-      local head = entry.value
-      local is_of_tenant = not opts.tenant or head.tenant == opts.tenant
-      if head.state == opts.state and is_of_tenant then
-        return { id = entry.key:sub(#prefix + 1), state = head.state, tenant = head.tenant, started = head.started, ended = head.ended,
-          error = head.error, version = head.version }
-      end
-    end
+    return page.runs[at]
   end
 end
 
@@ -140,7 +191,7 @@ end
 local function fill_with_open(self, opts, filling, first, position)
   local state, page = opts.state or "open", filling.page
   local function take(job)
-    add(filling, summary_of(self, job))
+    add(filling, summary_of(job, version_of(self, job.id)))
     return is_full(filling)
   end
   for place = first, #JOB_LISTS[state] do
@@ -163,17 +214,43 @@ end
 ---@param self holt.workflow.Store
 ---@param opts holt.RunPageOptions
 ---@param filling holt.workflow.Filling
----@param position? string
-local function fill_with_ended(self, opts, filling, position)
-  local after = position and (hex.decode(position) or M.refuse_cursor())
-  for run in ended_runs(self, opts, after, true) do
+---@param place integer
+---@param digits? string Of a position.
+local function fill_with_ended(self, opts, filling, place, digits)
+  local after = digits and (hex.decode(digits) or M.refuse_cursor())
+  for run, position in ended.runs(self, opts, after, true) do
     if is_full(filling) then
       filling.page.has_more = true
       return
     end
     add(filling, run)
-    filling.page.cursor = ("%s.1.%s"):format(opts.state, hex.encode(run.id))
+    filling.page.cursor = ("%s.%d.%s"):format(opts.state, place, hex.encode(position --[[@as string]]))
   end
+end
+
+-- False: this node has to read for itself. One answer has a limited size, so a large page takes several.
+---@param self holt.workflow.Store
+---@param opts holt.RunPageOptions
+---@param filling holt.workflow.Filling
+---@return boolean
+local function fill_by_member(self, opts, filling)
+  if self.node.backend.reads_locally then
+    return false
+  end
+  must(object.prepare(self.runs, "page", { linearizable = opts.linearizable, timeout = opts.timeout }))
+  local page, selection = filling.page, tables.merged(opts, { linearizable = false })
+  repeat
+    selection.after, selection.limit = page.cursor, filling.runs_left
+    local found = ask_member(self, opts.timeout, "runs.page", selection, filling.bytes_left)
+    if not found then
+      return page.runs[1] ~= nil
+    end
+    for _, run in ipairs(found.runs) do
+      add(filling, run)
+    end
+    page.has_more, page.cursor = found.has_more, found.cursor
+  until is_full(filling) or not page.has_more
+  return true
 end
 
 ---Read one page, or raise an error table. A page of open runs from a member of release 0.3 has no cursor.
@@ -186,16 +263,22 @@ function M.read_page(self, opts, bytes_max)
   local job_lists = JOB_LISTS[state]
   local digit, position = (opts.after or ""):match("^%s*" .. state .. "%.([12])%.(%S+)%s*$")
   local place = digit == "2" and 2 or 1
-  local has_list = place == 1 or job_lists and job_lists[place]
+  local ended_place = ended.is_by_time(opts) and 2 or 1
+  local has_list = place == ended_place
+  if job_lists then
+    has_list = job_lists[place] ~= nil
+  end
   if opts.after and not (position and has_list) then
     M.refuse_cursor()
   end
   local page = { runs = {}, has_more = false, cursor = opts.after }
   local filling = { page = page, runs_left = opts.limit or PAGE_RUNS, bytes_left = bytes_max }
-  if job_lists then
+  if fill_by_member(self, opts, filling) then
+    return page
+  elseif job_lists then
     fill_with_open(self, opts, filling, place, position)
   else
-    fill_with_ended(self, opts, filling, position)
+    fill_with_ended(self, opts, filling, ended_place, position)
   end
   return page
 end
@@ -212,7 +295,14 @@ function M.check(call, opts, rules)
   if opts.tenant then
     tenants.check(call, opts.tenant)
   end
+  arguments.refuse_if(call, M.problem(opts))
   return opts
+end
+
+---@param opts any
+---@return holt.RunPageOptions
+function M.check_page(opts)
+  return M.check("workflow:page", opts, PAGE_RULES)
 end
 
 ---@param self holt.workflow.Handle
@@ -231,8 +321,7 @@ end
 ---@return holt.RunPage|nil
 ---@return holt.Error? err
 function M.page(self, opts)
-  opts = M.check("workflow:page", opts, PAGE_RULES)
-  local page, err = object.caught(pcall(M.read_page, self.store, opts, math.huge))
+  local page, err = object.caught(pcall(M.read_page, self.store, M.check_page(opts), math.huge))
   if page and page.has_more and not page.cursor then
     return errors.fail("wrong_version", job_listing.NO_PAGES)
   end

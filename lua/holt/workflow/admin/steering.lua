@@ -2,6 +2,7 @@
 --
 -- One transaction changes a run, and its outcome is the answer. So any error but `unknown` means that nothing was done.
 -- @module holt.workflow.admin.steering
+local archive = require("holt.workflow.store.archive")
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
@@ -67,12 +68,12 @@ end
 -- End a run without its function. The transaction depends on all entries of the run. If a busy worker overtakes it several times, it
 -- depends only on the head, and a second one removes what the worker has added.
 ---@param self holt.workflow.Handle
----@param id string
----@param reason string
----@param timeout? number
+---@param order { id: string, reason: string, timeout?: number }
+---@param is_too_large? boolean For the archive.
 ---@return boolean|nil was_open
 ---@return holt.Error? err
-local function terminate(self, id, reason, timeout)
+local function terminate(self, order, is_too_large)
+  local id, reason, timeout = order.id, order.reason, order.timeout
   local key, tries = store.head_key(id), 0
   local run, removal ---@type any, any
   local was_open, err = change(self, timeout, function(t)
@@ -86,7 +87,12 @@ local function terminate(self, id, reason, timeout)
       drop_entries(t, self, id)
     end
     local job = lookup.locate(self.node, self.store.jobs.name, id)
-    store.finish(t, run, { state = "canceled", error = reason, tenant = (job or run.head).tenant }, run.keep or self.keep)
+    local ending = { state = "canceled", error = reason, tenant = (job or run.head).tenant }
+    local archive_name = self.archive or t:get(self.store.runs, archive.KEY)
+    store.finish(t, run, ending, run.keep or self.keep)
+    if archive_name then
+      archive.put(t, archive_name, run, ending, is_too_large)
+    end
     removal = t:cancel(self.store.jobs, id)
     return true
   end)
@@ -126,7 +132,7 @@ end
 local function cancel(self, id, opts, is_once)
   local reason = store.text_of(opts.reason or "it was canceled")
   if opts.force then
-    return terminate(self, id, reason, opts.timeout)
+    return archive.fitting(terminate, self, { id = id, reason = reason, timeout = opts.timeout })
   end
   local was_stuck
   local was_open, err = change(self, opts.timeout, function(t)

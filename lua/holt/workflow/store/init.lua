@@ -8,6 +8,8 @@
 -- A large input or inbox has further entries: see layout.lua.
 -- "receipt:" ID says for a while that the request of a producer's client with this id is done.
 -- "code:" names the code that was last compared with the waiting runs: see deploy/waits.lua.
+-- "archive" is the name of the queue that gets ended runs: see archive.lua.
+-- "deleted:" ID exists for a moment after a delete: see admin/deletion.lua.
 -- "import:" ROLE exists during an import: see import_pause.lua.
 -- "outbox:" NAME says that an outbox feeds the workflow: see outbox_hold.lua.
 --
@@ -54,6 +56,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field begins? number The time that the run was started for.
 ---@field version? integer Absent if the starter knew none: then the first record has it.
 ---@field round? integer How often `w:again` was called.
+---@field reruns? integer How often the run was run again.
 ---@field parent? { workflow: string, id: string, name: string }
 ---@field inbox? holt.workflow.Signal[]
 ---@field may_split? boolean See layout.lua.
@@ -85,6 +88,12 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field value? string
 ---@field error? string
 ---@field lost? string
+
+---@class holt.workflow.Ending
+---@field state "done"|"failed"|"canceled"|"again"
+---@field value? string
+---@field error? string
+---@field tenant? string
 
 ---An open run, as it was read at one revision.
 ---@class holt.workflow.Run
@@ -128,7 +137,12 @@ end
 ---@return string
 function M.branch_id(run, name)
   local escaped = name:gsub("[%%/#~\0]", function(char) return ("%%%02X"):format(char:byte()) end)
-  return ("%s/%s/%s%s"):format(run.store.name, run.id, escaped, run.head.round and "#" .. run.head.round or "")
+  local head = run.head
+  local suffix = head.round and "#" .. head.round or ""
+  if head.reruns then -- A late reply to an earlier run must not count for this one.
+    suffix = ("#%d#%d"):format(head.round or 0, head.reruns)
+  end
+  return ("%s/%s/%s%s"):format(run.store.name, run.id, escaped, suffix)
 end
 
 ---@param branch_id string
@@ -347,7 +361,7 @@ function M.exists(t, store, id)
   return false
 end
 
----The same as a condition, without a read: if the run exists, the transaction gives `contended`.
+---The opposite of `exists` as a condition, without a read: if the run exists, the transaction gives `contended`.
 ---@param t holt.Txn
 ---@param store holt.workflow.Store
 ---@param id string
@@ -356,6 +370,14 @@ function M.expect_none(t, store, id)
   for i = 1, #keys do
     t:expect(store.runs, keys[i], false)
   end
+end
+
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+---@return holt.workflow.Head|nil head Nil unless the run has ended.
+function M.ended_head(t, store, id)
+  return t:get(store.runs, "done:" .. id) or t:get(store.runs, "failed:" .. id)
 end
 
 ---The options of a put. The queue knows the id as long as it has the job.
@@ -433,7 +455,7 @@ end
 ---Near the quota the cluster removes `input` and empties `steps`: see runtime/runs/trimming.c.
 ---@param t holt.Txn
 ---@param run holt.workflow.Run
----@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string, tenant?: string }
+---@param ending holt.workflow.Ending
 ---@param keep number
 function M.finish(t, run, ending, keep)
   local store, head, now = run.store, run.head, clock.now(run.store.node)
@@ -442,6 +464,7 @@ function M.finish(t, run, ending, keep)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,
     input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,
+    seed = head.seed, reruns = head.reruns, key = head.key, priority = head.priority,
     tenant = ending.tenant or run.tenant, steps = M.pack_steps(run, now) }, { ttl = keep })
   if head.parent then
     M.deliver(t, M.open(store.node, head.parent.workflow), head.parent, { target = store.name, id = run.id },

@@ -50,6 +50,16 @@ function M.of_branch(run, launch)
   return hash(string.pack("<zzi8", call_key, id or "", index or 0))
 end
 
+---The seed of a run that takes the place of an ended one. It follows from the seed of that run, or else from the time of its start.
+---@param workflow string
+---@param id string
+---@param former holt.workflow.Head
+---@param reruns integer
+---@return string
+function M.seed_of_rerun(workflow, id, former, reruns)
+  return hash(string.pack("<zzzzi8", "rerun", workflow, id, former.seed or ("%.3f"):format(former.started), reruns))
+end
+
 ---Note the call on whose behalf a transaction runs a function of the script.
 ---@param t any
 ---@param run holt.workflow.Run

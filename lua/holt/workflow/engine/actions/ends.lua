@@ -1,5 +1,6 @@
 --- What a worker does when the function of a run has come to an end, or to the end of a round.
 -- @module holt.workflow.engine.actions.ends
+local archive = require("holt.workflow.store.archive")
 local figures = require("holt.workflow.figures")
 local store = require("holt.workflow.store")
 local unread = require("holt.workflow.store.unread")
@@ -8,23 +9,45 @@ local writes = require("holt.workflow.engine.writes")
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = {}
 
+---@param run holt.workflow.LeasedRun
+---@param input string
+---@param is_too_large? boolean For the archive.
+---@return any ...
+local function end_round(run, input, is_too_large)
+  local changes = { input = input, version = run.workflow.version, round = (run.head.round or 0) + 1, attempted = false, lost = false }
+  return writes.change_head(run, changes, function(t)
+    store.drop_records(t, run, "again")
+    if run.workflow.archive then
+      archive.put(t, run.workflow.archive, run, { state = "again" }, is_too_large)
+    end
+    t:snooze(run.job, 0)
+  end)
+end
+
+---@param run holt.workflow.LeasedRun
+---@param ending any
+---@param is_too_large? boolean For the archive.
+---@return any ...
+local function end_run(run, ending, is_too_large)
+  return writes.commit(run, true, function(t)
+    store.finish(t, run, ending, run.workflow.keep)
+    if run.workflow.archive then
+      archive.put(t, run.workflow.archive, run, ending, is_too_large)
+    end
+    t:ack(run.job)
+  end)
+end
+
 function ACTIONS.again(run, call)
   local input, err = store.pack(call.input)
   if not input then
     return writes.stick_at(run, call, "its input: " .. assert(err).message)
   end
-  local changes = { input = input, version = run.workflow.version, round = (run.head.round or 0) + 1, attempted = false, lost = false }
-  return writes.change_head(run, changes, function(t)
-    store.drop_records(t, run, "again")
-    t:snooze(run.job, 0)
-  end)
+  return archive.fitting(end_round, run, input)
 end
 
 ACTIONS["end"] = function(run, call)
-  local ok, err = writes.commit(run, true, function(t)
-    store.finish(t, run, call --[[@as any]], run.workflow.keep)
-    t:ack(run.job)
-  end)
+  local ok, err = archive.fitting(end_run, run, call)
   if ok then
     figures.ended(run.store.node, run.store.name, call.state)
     unread.report(run)

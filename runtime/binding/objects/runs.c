@@ -1,0 +1,128 @@
+/* runs.c - searches for the ended runs of workflows, and for what a run has left in queues. At a member.
+ *
+ * A search collects its finds in the node's scratch space, packed, so that no Lua error can jump over
+ * it. */
+#include <string.h>
+
+#include "binding/cluster/hand_over.h"
+#include "binding/objects/object_impl.h"
+#include "collections/catalog.h"
+#include "jobs/by_prefix.h"
+#include "runs/search.h"
+
+struct finds {
+  struct holt_writer *out;
+  lua_Integer left;   /* How many more are wanted. */
+  const char *object; /* The one that is being searched. */
+  size_t prefix_len;
+};
+
+static struct holt_buf check_bytes(lua_State *L, int index) {
+  struct holt_buf bytes;
+  bytes.data = (const uint8_t *)luaL_checklstring(L, index, &bytes.len);
+  return bytes;
+}
+
+static void write_text(struct finds *finds, struct holt_buf text) {
+  holt_write_u32(finds->out, (uint32_t)text.len);
+  if (text.len > 0) holt_write_bytes(finds->out, text.data, text.len);
+}
+
+/* The state of the node at index 1, or NULL with `err`. The last argument is the most finds. */
+static struct holt_collections *begin(lua_State *L, int last, struct finds *finds, struct holt_err *err) {
+  struct lua_node *node = holt__node_of(L, 1);
+  *finds = (struct finds){.out = &node->scratch.parts[0], .left = luaL_checkinteger(L, last)};
+  luaL_argcheck(L, finds->left > 0, last, "out of range");
+  luaL_argcheck(L, !holt__has_readers(node), 1, "not a member");
+  struct holt_cluster *cluster = holt__open_cluster(node, err);
+  if (cluster == NULL) return NULL;
+  finds->out->len = 0;
+  return holt_cluster_collections(cluster);
+}
+
+static int push_finds(lua_State *L, const struct finds *finds) {
+  lua_pushlstring(L, finds->out->len > 0 ? (const char *)finds->out->data : "", finds->out->len);
+  return 1;
+}
+
+static bool position_cb(void *arg, struct holt_buf position) {
+  struct finds *finds = arg;
+  write_text(finds, position);
+  return --finds->left > 0;
+}
+
+/* runs_ended(node, map, state, tenant, is_by_time, from, most) -> positions, each "<s4" | nil, err */
+static int l_runs_ended(lua_State *L) {
+  const char *name = luaL_checkstring(L, 2);
+  struct holt_run_list list = {.state = luaL_checkoption(L, 3, NULL, holt_run_state_names),
+                               .tenant = check_bytes(L, 4),
+                               .is_by_time = lua_toboolean(L, 5)};
+  luaL_argcheck(L, list.tenant.len <= UINT8_MAX, 4, "too long");
+  struct holt_buf from = check_bytes(L, 6);
+  struct finds finds;
+  struct holt_err err;
+  struct holt_collections *all = begin(L, 7, &finds, &err);
+  if (all == NULL) return holt_lua_fail(L, &err);
+  const struct holt_object *map = holt_collections_find(all, name);
+  if (map != NULL && map->kind == HOLT_KIND_MAP) holt_runs_find(map, &list, from, position_cb, &finds);
+  return push_finds(L, &finds);
+}
+
+static bool child_cb(void *arg, struct holt_buf id) {
+  struct finds *finds = arg;
+  write_text(finds, holt_buf_text(finds->object));
+  return position_cb(finds, id);
+}
+
+/* runs_children(node, workflow, id, most) -> the map and id of each ended child, "<s4s4" | nil, err */
+static int l_runs_children(lua_State *L) {
+  struct holt_buf workflow = check_bytes(L, 2), id = check_bytes(L, 3);
+  struct finds finds;
+  struct holt_err err;
+  struct holt_collections *all = begin(L, 4, &finds, &err);
+  if (all == NULL) return holt_lua_fail(L, &err);
+  const struct holt_object *map = NULL;
+  while (finds.left > 0 && (map = holt_catalog_next(all, HOLT_KIND_MAP, "workflow.", map)) != NULL) {
+    finds.object = map->name;
+    holt_runs_find_children(map, workflow, id, child_cb, &finds);
+  }
+  return push_finds(L, &finds);
+}
+
+/* An id with a further slash is that of a child of `w:each`, or it belongs to a run with a longer id. The
+ * caller tells them apart, so they do not count. */
+static bool job_cb(void *arg, enum holt_job_form form, struct holt_buf id, uint64_t number) {
+  struct finds *finds = arg;
+  bool is_own = memchr(id.data + finds->prefix_len, '/', id.len - finds->prefix_len) == NULL;
+  if (!is_own && strncmp(finds->object, "workflow.", strlen("workflow.")) != 0) return true;
+  write_text(finds, holt_buf_text(finds->object));
+  write_text(finds, id);
+  holt_write_u8(finds->out, (uint8_t)(form + 1));
+  holt_write_u64(finds->out, number);
+  return !is_own || --finds->left > 0;
+}
+
+/* runs_jobs(node, prefix, most) -> the queue, id, form and number of each job, "<s4s4Bi8" | nil, err */
+static int l_runs_jobs(lua_State *L) {
+  struct holt_buf prefix = check_bytes(L, 2);
+  luaL_argcheck(L, prefix.len > 0, 2, "empty");
+  struct finds finds;
+  struct holt_err err;
+  struct holt_collections *all = begin(L, 3, &finds, &err);
+  if (all == NULL) return holt_lua_fail(L, &err);
+  finds.prefix_len = prefix.len;
+  const struct holt_object *queue = NULL;
+  while (finds.left > 0 && (queue = holt_catalog_next(all, HOLT_KIND_QUEUE, "", queue)) != NULL) {
+    finds.object = queue->name;
+    holt_queue_find_by_prefix(queue, prefix, job_cb, &finds);
+  }
+  return push_finds(L, &finds);
+}
+
+void holt__binding_runs(lua_State *L) {
+  static const luaL_Reg functions[] = {{"runs_ended", l_runs_ended},
+                                       {"runs_children", l_runs_children},
+                                       {"runs_jobs", l_runs_jobs},
+                                       {NULL, NULL}};
+  holt__object_functions(L, functions);
+}
