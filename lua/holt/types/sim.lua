@@ -158,7 +158,7 @@ function Scenario:history(name, options) end
 
 ---Answer in place of an outside server. Call it before the nodes run. `cut`, `heal`, `delay` and `drop` take the result like a node.
 ---@param server string A URL without user and path; or "http", "postgres", "redis", "mqtt" or "nats" for all servers of that kind.
----@param f? function Runs in the spec for each request, statement, command or message. A broker needs none.
+---@param f? function Runs in the spec for each request, statement, command or message. A broker or an outbox needs none.
 ---@return holt.StandIn
 function Scenario:stand_in(server, f) end
 
@@ -364,3 +364,49 @@ function StandIn:request(subject, payload, options) end
 ---@param channel string
 ---@param payload? string
 function StandIn:notify(channel, payload) end
+
+---Commit rows into the outbox of PostgreSQL, as one transaction of an application. `f` may wait; the relay sees the rows when it returns.
+---@param f fun(outbox: holt.StandInOutbox)
+function StandIn:commit(f) end
+
+---The committed rows that the outbox of PostgreSQL keeps, in the order of relaying.
+---@return holt.StandInRow[]
+function StandIn:outbox() end
+
+---The SQL functions of the outbox. Their further parameters are options here, with times in seconds. Each returns the id of its row.
+---@class holt.StandInOutbox
+local StandInOutbox = {}
+
+---As `holt.put` in SQL.
+---@param queue string
+---@param body any
+---@param options? { id?: string, key?: string, tenant?: string, priority?: integer, delay?: number, at?: number, expires?: number }
+---@return string id
+function StandInOutbox:put(queue, body, options) end
+
+---As `holt.start` in SQL.
+---@param workflow string
+---@param id string
+---@param input? any
+---@param options? { key?: string, tenant?: string, priority?: integer, delay?: number, at?: number, key_seed?: string }
+---@return string id
+function StandInOutbox:start(workflow, id, input, options) end
+
+---As `holt.signal` in SQL.
+---@param workflow string
+---@param run string
+---@param name string
+---@param value? any
+---@param options? { id?: string }
+---@return string id
+function StandInOutbox:signal(workflow, run, name, value, options) end
+
+---A row of the table `holt.outbox`. It also has the other arguments of its call.
+---@class holt.StandInRow
+---@field id string
+---@field kind "put"|"start"|"signal"
+---@field target string The queue or workflow.
+---@field body? string JSON.
+---@field number? integer The order of relaying. Absent until the relay has seen the row.
+---@field dated? number The cluster's time when the row got its number.
+---@field error? string Why the row is not relayed.

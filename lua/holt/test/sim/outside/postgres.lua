@@ -1,10 +1,14 @@
---- A stand-in for PostgreSQL. It knows transactions, savepoints and LISTEN; the function of the spec gets every other statement.
+--- A stand-in for PostgreSQL. It knows transactions, savepoints, LISTEN and the outbox; the spec's function gets every other statement.
 -- It answers in the parts that `conn:next` of runtime/modules/postgres/libpq.c gives.
 -- @module holt.test.sim.outside.postgres
+local callable = require("holt.util.callable")
+local calls = require("holt.test.sim.outside.postgres_calls")
 local core = require("holt.core")
 local json = require("holt.json")
+local outboxes = require("holt.test.sim.outside.postgres_outbox")
+local waiting = require("holt.test.waiting")
 
-local M = { needs_function = true, methods = {} }
+local M = { methods = {} }
 
 local BOOLEAN, BYTEA, BIGINT, TEXT, DOUBLE, JSON = 16, 17, 20, 25, 701, 3802
 local ABORTED = { sqlstate = "25P02", message = "current transaction is aborted, commands ignored until end of transaction block" }
@@ -107,6 +111,41 @@ function M.methods.notify(service, channel, payload)
   end
 end
 
+-- --- The outbox ---------------------------------------------------------------------------------------------------
+
+function M.start(service)
+  service.outbox = outboxes.new(service)
+end
+
+local function commit_rows(service, rows)
+  for _, row in ipairs(rows) do
+    service.outbox:commit(row)
+  end
+  if rows[1] then
+    M.methods.notify(service, outboxes.CHANNEL)
+  end
+end
+
+function M.methods.commit(service, f)
+  if not callable.is(f) then
+    waiting.fail("commit takes a function that adds rows to the outbox, got %s", type(f))
+  end
+  local rows, is_open = {}, true
+  f(calls.for_spec(function(columns)
+    if not is_open then
+      waiting.fail("this transaction is committed; add rows within the function that commit calls")
+    end
+    rows[#rows + 1] = service.outbox:draft(columns)
+    return rows[#rows].id
+  end))
+  is_open = false
+  commit_rows(service, rows)
+end
+
+function M.methods.outbox(service)
+  return service.outbox:rows()
+end
+
 -- --- Those of the spec --------------------------------------------------------------------------------------------
 
 local function ask_spec(line, sql, values, effects)
@@ -115,6 +154,12 @@ local function ask_spec(line, sql, values, effects)
   end
   if sql:lower():find("^%s*select%s+pg_notify%(%$1,%s*%$2%)") then
     return on_commit(function() M.methods.notify(line.service, values[1], values[2]) end)
+  elseif outboxes.knows(sql) then
+    return line.service.outbox:execute(sql, values, function(row)
+      on_commit(function() commit_rows(line.service, { row }) end)
+    end)
+  elseif not line.service.f then
+    error(("the stand-in for %s needs a function, to answer: %s"):format(line.service.name, sql), 0)
   end
   local words = sql:upper()
   local cursor, query_at = words:match("^%s*DECLARE%s+(%S+).-%sFOR%s+()")
