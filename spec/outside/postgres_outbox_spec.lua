@@ -7,7 +7,7 @@ local SCRIPT = [[
   local holt = require "holt"
   node = holt.node { cluster = { members = tonumber(os.getenv("MEMBERS")) } }
   db, mail, charges = holt.postgres(os.getenv("URL")), node:queue("mail"), {}
-  outbox = node:outbox(db, { poll = tonumber(os.getenv("POLL")), batch = 8, keep = tonumber(os.getenv("KEEP")) })
+  outbox = node:outbox(db, { poll = tonumber(os.getenv("POLL")), ttl = 1, batch = 8, keep = tonumber(os.getenv("KEEP")) })
   billing = node:workflow("billing", function(w, input)
     if w:wait("notice", "quit", { timeout = input.patience }) then
       return "quit"
@@ -282,6 +282,37 @@ describe("the outbox", function()
     assert.same({ 3 }, await_jobs(n1, 1))
   end)
 
+  it("waits in words while the state is full, and loses no row", function()
+    local n1 = start()
+    sql("select holt.put('mail', '0')")
+    await_jobs(n1, 1)
+    finished(test.holt("member", "quota", "--control=" .. n1.control, "1M"))
+    sql("select holt.put('mail', to_jsonb(repeat('x', 60000))) from generate_series(1, 30)")
+    n1:wait_for("outbox:status().problem_code == 'full'")
+    await_errors("")
+    finished(test.holt("member", "quota", "--control=" .. n1.control, "8M"))
+    n1:wait_for("mail:size() == 31 and not outbox:status().problem")
+  end)
+
+  it("needs only the rights of the manual, at a client and in the database", function()
+    local function keys(word, ...)
+      return "--keys=" .. finished(test.holt("keys", word, "--dir", test.folder() .. "/keys", ...)):gsub("\n$", "")
+    end
+    keys("init")
+    sql([[grant usage on schema holt to guarded; grant insert on holt.outbox to guarded; set local role guarded;
+      select holt.put('secret', '1'), holt.put('mail', '2'), holt.start('billing', 'r'), holt.signal('billing', 'r', 'quit'); reset role;
+      revoke insert on holt.outbox from guarded; grant select, update, delete on all tables in schema holt to guarded]])
+    local hub = test.start { name = "hub", flags = { keys("issue", "hub") },
+      script = "node = require('holt').node { cluster = { members = 1 } }" }
+    local url = server.url:gsub("holt@", "guarded:open%%20sesame@")
+    local script = ("local holt = require 'holt'; holt.node { cluster = { client = true } }:outbox(holt.postgres(%q))"):format(url)
+    local rights = keys("issue", "relay", "--allow=use default", "--allow=write holt.outbox", "--allow=write lock:holt.outbox.main",
+      "--allow=write mail", "--allow=write workflow.billing.>")
+    test.start { name = "relay", script = script, listen = false, flags = { "--connect", hub:address(), rights } }
+    await_errors("failed")
+    assert.same({ 2, "quit" }, hub:eval("{ node:queue('mail'):peek(), node:workflow('billing'):get('r').inbox[1].name }"))
+  end)
+
   it("relays each row once through changes of the relay, and needs no database after an election", function()
     local nodes = test.up({ script = test.write("node.lua", SCRIPT), nodes = { "n1", { name = "n2", connect = { "n1" } },
       { name = "n3", connect = { "n1", "n2" } }, { name = "c", connect = { "n1", "n2", "n3" }, client = true } } },
@@ -297,14 +328,22 @@ describe("the outbox", function()
         end
       end)
       sql("select holt.put('mail', to_jsonb(n)) from generate_series($1::int, $2) n", #expected + 1, round * 200)
-      relay:eval("outbox:close(); outbox = node:outbox(db, { batch = 8 })")
       for n = #expected + 1, round * 200 do
         expected[n] = n
+      end
+      if round == 1 then
+        finished(relay:holt("reload"))
+      elseif round == 2 then -- A frozen relay comes back with an old position.
+        relay:pause()
+        await_jobs(relay == nodes.n1 and nodes.n2 or nodes.n1, #expected)
+        relay:resume()
+      else
+        relay:eval("outbox:close(); outbox = node:outbox(db, { batch = 8 })")
       end
     end
     assert.same(expected, await_jobs(nodes.n1, 600))
     hide()
-    local leader = nodes[nodes.n1:status().leader]
+    local leader = nodes[nodes.n1:wait_for("node:status().leader")]
     leader:stop()
     leader:restart()
     nodes.c:eval("for n = 1, 20 do assert(billing:start('r' .. n, { patience = 0 }, { timeout = 10 })) end")

@@ -101,27 +101,31 @@ local function body_of(row)
 end
 
 ---@param row holt.outbox.Row
----@return table options Those that a put and a start share.
-local function options_of(row)
-  return { key = row.key, tenant = row.tenant, priority = row.priority, at = row.delay and row.dated + row.delay or row.at }
+---@return number|nil at
+local function time_of(row)
+  if row.delay then
+    return row.dated + row.delay
+  end
+  return row.at
 end
 
 ---@type table<string, fun(t: holt.Txn, row: holt.outbox.Row, targets: holt.outbox.Targets): holt.Error|nil>
 local EFFECTS = {}
 
 function EFFECTS.put(t, row, targets)
-  local opts = options_of(row)
-  opts.id = row.given_id or row.id
+  local opts = { id = row.given_id or row.id, key = row.key, tenant = row.tenant, priority = row.priority, at = time_of(row) }
   if not row.given_id then
     opts.remember = 0 -- No second row has this id.
   end
-  opts.expires_at = row.expires and row.dated + row.expires
+  if row.expires then
+    opts.expires_at = row.dated + row.expires
+  end
   t:put(targets.queues[row.target], body_of(row), opts)
 end
 
 function EFFECTS.start(t, row, targets)
-  local workflow, opts = targets.workflows[row.target], options_of(row)
-  opts.key_seed = row.key_seed or row.id
+  local workflow = targets.workflows[row.target]
+  local opts = { key_seed = row.key_seed or row.id, key = row.key, tenant = row.tenant, priority = row.priority, at = time_of(row) }
   if t:start(workflow, row.run, body_of(row), opts) then
     local runs, key = workflow.store.runs, store.head_key(row.run)
     t:set(runs, key, tables.merged(t:get(runs, key), { started = row.dated, is_relayed = true }))

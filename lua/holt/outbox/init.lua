@@ -38,8 +38,7 @@ local M = {}
 
 local NAME_MAX = 100
 local RULES = { name = { "string" }, keep = { "seconds", min = 1 }, poll = { "seconds", min = 0.01 },
-  batch = { "integer", min = 1, max = 10000 } }
-local LOCKING = { wait = math.huge, ttl = 5 }
+  ttl = { "seconds", min = 0.05 }, batch = { "integer", min = 1, max = 10000 } }
 local KEEP_MAX = 100 * 365 * 86400 -- seconds; PostgreSQL cannot go back much further
 local WITNESS_AGAIN = 1 -- seconds between two looks at a hold
 local LACKS_SCHEMA = lists.set({ "3F000", "42P01", "42883" }) -- no such schema, table or function
@@ -51,6 +50,7 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field name string
 ---@field keep number
 ---@field poll number
+---@field ttl number
 ---@field batch integer
 ---@field limit integer Rows of the next batch.
 ---@field relayed integer
@@ -148,7 +148,7 @@ end
 
 ---@param self holt.outbox.Handle
 local function lead(self)
-  local lock <close> = must(self.node:lock(states.lock_name(self.name), LOCKING))
+  local lock <close> = must(self.node:lock(states.lock_name(self.name), { wait = math.huge, ttl = self.ttl }))
   local listening = core.go_uncounted(pcall, listen, self)
   local _ <close> = defer(function()
     listening:cancel()
@@ -265,7 +265,7 @@ function M.new(node, db, opts)
   end
   local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),
     poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
-    marks_changed = wait_queue.new(), tasks = {} }, Outbox)
+    ttl = opts.ttl or defaults.outbox.ttl, marks_changed = wait_queue.new(), tasks = {} }, Outbox)
   scope.add(OUTBOX, self, node)
   return self --[[@as holt.Outbox]]
 end

@@ -285,7 +285,7 @@ function M.run(outbox, lock)
     outbox:note_progress()
     if is_idle then
       outbox.oldest = nil
-      notification:wait(math.min(core.now() + outbox.poll, self.lanes.due))
+      notification:wait(core.now() + outbox.poll)
       outbox.oldest = core.now()
     end
   end

@@ -27,7 +27,7 @@ return {
   result = { wait = 0 },
   schedule = { limit = 100 },
   workflow = { keep = DAY, workers = 16, version = 1 },
-  outbox = { keep = 7 * DAY, poll = 0.5, batch = 1000 },
+  outbox = { keep = 7 * DAY, poll = 0.5, ttl = 5, batch = 1000 },
   each = { limit = 100, failures = 0 },
 
   -- HTTP and sockets
