@@ -90,6 +90,16 @@ describe("the outbox of a stand-in", function()
     assert.same(sent, wait_jobs(s, 30))
   end)
 
+  scenario("lets a quiet month pass with few statements, if its times are long", {}, function(s)
+    local db = s:stand_in("postgres://db")
+    s:eval("n1", [[outbox:close(); db:close()
+      db = holt.postgres("postgres://db/shop", { timeout = 86400 })
+      outbox = node:outbox(db, { poll = 86400, ttl = 86400 })]])
+    s:run(30 * 86400)
+    db:commit(function(outbox) outbox:put("mails", "a month later") end)
+    assert.same({ "a month later" }, wait_jobs(s, 1))
+  end)
+
   it("fails a spec that passes a wrong option, or lacks the function for other SQL", function()
     for words, f in pairs {
       ["holt.put has no parameter dealy"] = function(_, db) db:commit(function(outbox) outbox:put("mails", 1, { dealy = 5 }) end) end,

@@ -15,6 +15,7 @@ end
 local LANES = 16 -- seeds that run at a time
 
 local OF_WORKFLOWS = "a workflow is a script on maps and queues, and its runs change by themselves"
+local OF_OUTBOXES = "an outbox needs a database"
 local NO_MODEL = {
   event_emit = "events are not shared objects",
   event_subscribe = "events are not shared objects",
@@ -24,6 +25,9 @@ local NO_MODEL = {
   object_lift_hold = "it is about the members, not about an object",
   job_watch = "it only waits for the end of a lease, which `extend` shows too",
   schedule_list = "it is about times of day",
+  outbox_list = OF_OUTBOXES,
+  outbox_release = OF_OUTBOXES,
+  outbox_resume = OF_OUTBOXES,
   workflows = OF_WORKFLOWS,
   workflow_runs = OF_WORKFLOWS,
   workflow_run = OF_WORKFLOWS,
