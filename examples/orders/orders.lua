@@ -1,5 +1,5 @@
--- An order service on three members. A signed webhook becomes a job; its worker stores the order in PostgreSQL and charges it
--- through a payment API. Members, database and API may fail at any moment: each accepted order is stored once and charged once.
+-- An order service on three members. A signed webhook stores an order in PostgreSQL, and the same transaction starts the workflow that
+-- charges it through a payment API. Members, database and API may fail at any moment: each accepted order is charged once.
 -- README.md says how to run it.
 local config = require "config"
 local database = require "database"
@@ -9,40 +9,37 @@ local webhook = require "webhook"
 
 local node = holt.node { cluster = { name = "orders", members = 3 } }
 
--- The job of a dead member goes to another one after 5 s. Twelve attempts take about 20 minutes; then the job is a dead letter.
-local orders = node:queue("orders", { visibility = 5, timeout = 60, attempts = 12, backoff = { min = 1, max = 300 } })
-
 local webhooks = holt.metric("orders_webhooks", "counter", { help = "Webhooks, by what became of them." })
 local settled = holt.metric("orders_settled", "counter", { help = "Orders that were paid or declined." })
 
--- --- The worker ---------------------------------------------------------------------------------------------------
+-- --- The payments -------------------------------------------------------------------------------------------------
 
--- A job may run again from its start after any line, so each step does no harm when it is repeated.
-orders:work({ workers = 4 }, function(order)
-  local row, store_error = database.store(order)
-  if not row then
-    return nil, store_error
-  elseif row.state ~= "open" then
-    return -- an earlier attempt has done it all
-  end
+-- One member at a time relays what transactions have committed with holt.start.
+node:outbox(database.client)
 
-  local payment, payment_error = payments.charge(row)
-  if not payment then
-    return nil, payment_error
-  end
+-- The run of a dead member goes to another one after 5 s. Twelve attempts of a step take about 20 minutes; then the run is stuck.
+local PAYMENT = { visibility = 5, timeout = 60, attempts = 12, backoff = { min = 1, max = 300 }, workers = 4, archive = "payment-runs" }
 
-  local count, settle_error = database.settle(row.id, payment.state, payment.charge)
-  if not count then
-    return nil, settle_error
-  end
-  settled:add(count, { state = payment.state })
+local payment = node:workflow("payment", PAYMENT, function(w, order)
+  local outcome = w:step("charge", function(step)
+    return payments.charge(order, step.key)
+  end)
+  w:step("settle", function()
+    local count, err = database.settle(order.id, outcome.state, outcome.charge)
+    settled:add(count or 0, { state = outcome.state })
+    return count, err
+  end)
+  return outcome.state
 end)
+
+-- The cluster forgets an ended run after a day. The database keeps it.
+node:queue("payment-runs"):work(database.archive)
 
 -- --- The routes ---------------------------------------------------------------------------------------------------
 
 local web = node:http { listen = config.listen, max_body_bytes = 64 * 1024, monitor = true, token = config.admin_token }
 
--- The answer is 2xx only when a majority of the members has the job. After 503 the sender repeats the webhook.
+-- The answer is 2xx only when the database has committed the order. After 503 the sender repeats the webhook.
 web:post("/webhooks/orders", function(request)
   local is_signed, why = webhook.verify(request, config.webhook_secret)
   if not is_signed then
@@ -56,14 +53,12 @@ web:post("/webhooks/orders", function(request)
     return 400, { error = problem }
   end
 
-  -- The queue remembers an id for a day. Later, the primary key of the table stops a repetition.
-  local is_new, err = orders:put(order, { id = order.id })
-  if is_new == nil then
-    webhooks:add(1, { outcome = "failed" })
+  local outcome, err = database.place(order)
+  webhooks:add(1, { outcome = outcome or "failed" })
+  if not outcome then
     return 503, { error = err.message }
   end
-  webhooks:add(1, { outcome = is_new and "accepted" or "repeated" })
-  return is_new and 202 or 200, { id = order.id }
+  return outcome == "accepted" and 202 or 200, { id = order.id }
 end)
 
 web:get("/orders/:id", function(request)
@@ -74,19 +69,21 @@ web:get("/orders/:id", function(request)
     return 404, { error = "no such order" }
   end
 
-  -- The queue comes first: a job ends only after its row is settled, so an accepted order is always in one of the two.
-  local job, queue_error = orders:get(id, { linearizable = true })
-  if job then
-    return { id = id, state = job.state == "dead" and "failed" or "pending", attempts = job.attempts, error = job.error }
-  elseif queue_error then
-    return 503, { error = queue_error.message }
-  end
-
   local row, database_error = database.find(id)
   if database_error then
     return 503, { error = database_error.message }
+  elseif not row then
+    return 404, { error = "no such order" }
+  elseif row.state ~= "open" then
+    return row
   end
-  return row and 200 or 404, row or { error = "no such order" }
+
+  local run, cluster_error = payment:get(id)
+  if cluster_error then
+    return 503, { error = cluster_error.message }
+  end
+  run = run or {} -- The relay has not started it yet.
+  return { id = id, state = run.state == "stuck" and "failed" or "pending", attempts = run.attempts, error = run.error }
 end)
 
 print(("%s takes orders at %s/webhooks/orders"):format(node.name, web.url))

@@ -7,14 +7,13 @@ local function options(more)
   return more
 end
 
--- The four statements of database.lua. Parameters come as texts; a write takes effect when its transaction commits.
+-- The statements of database.lua; the stand-in itself has the outbox. A write takes effect when its transaction commits.
 local function stand_in_for_database(s, rows)
-  local begun = {} -- the rows that transactions have inserted, and read back before their commit
   return s:stand_in("postgres://db", function(sql, values, on_commit)
     local id = values[1]
     if sql:find("^insert into orders .* on conflict %(id%) do nothing") then
-      begun[id] = { id = id, customer = values[2], total = tonumber(values[3]), state = "open" }
-      on_commit(function() rows[id] = rows[id] or begun[id] end)
+      local row = { id = id, customer = values[2], total = values[3], state = "open" }
+      on_commit(function() rows[id] = rows[id] or row end)
       return rows[id] and 0 or 1
     elseif sql:find("^insert into order_items") then
       on_commit(function() rows[id].sku = values[3] end)
@@ -25,9 +24,12 @@ local function stand_in_for_database(s, rows)
       end
       on_commit(function() rows[id].state, rows[id].charge = values[2], values[3] end)
       return 1
+    elseif sql:find("^insert into payment_runs") then
+      on_commit(function() rows[id].archived = values[3].result end)
+      return 1
     end
     assert(sql:find("^select .* from orders where id"), "the stand-in does not know: " .. sql)
-    return { rows[id] or begun[id] }
+    return { rows[id] }
   end)
 end
 
@@ -69,7 +71,6 @@ local function each_order_once(s)
   local rows, charged = {}, {}
   stand_in_for_database(s, rows)
   stand_in_for_payments(s, rows, charged)
-  s:history("orders")
   s:at(40, s.calm)
   for i = 1, 15 do
     send(s, "o" .. i, i)
@@ -80,31 +81,42 @@ local function each_order_once(s)
   s:calm()
   for i = 1, 15 do
     local id = "o" .. i
-    s:wait_until(id .. " is paid", function() return rows[id] and rows[id].state == "paid" end, { timeout = 600 })
-    assert.same({ id = id, customer = "ada", sku = "pear", total = 2 * i, state = "paid", charge = "charge-" .. id }, rows[id])
+    s:wait_until(id .. " is archived", function() return rows[id].archived end, { timeout = 600 })
+    assert.same({ id = id, customer = "ada", sku = "pear", total = 2 * i, state = "paid", charge = "charge-" .. id, archived = "paid" },
+      rows[id])
     assert.equal(2 * i, charged[id])
   end
 end
 
-test.sim("an order that fails twelve times is a dead letter, and is paid after a retry", options { seeds = 1 }, function(s)
+test.sim("an order that fails twelve times is stuck, and is paid after a retry", options { seeds = 1 }, function(s)
   local rows, charged = {}, {}
   stand_in_for_database(s, rows)
   local api = stand_in_for_payments(s, rows, charged)
   s:ready()
   api:stop()
   send(s, "late", 50)
-  for _ = 1, 12 do
-    s:run(0.5)
-    s:eval("o1", "node:queue('orders'):promote('late')") -- spares the 20 minutes
-  end
+  s:run(30 * 60)
   local failed = status(s, "late")
   assert.same({ "failed", 12 }, { failed.state, failed.attempts })
   assert.matches("connection refused", failed.error)
 
   api:start()
-  assert.equal(1, s:eval("o1", "node:queue('orders.dead'):retry()"))
+  assert.equal(1, s:eval("o1", "node:workflow('payment'):retry()"))
   s:run(2)
   assert.same({ "paid", 100 }, { status(s, "late").state, charged.late })
+end)
+
+test.sim("one member accepts an order while the others are away, and it is paid when they return", options { seeds = 1 }, function(s)
+  local rows, charged = {}, {}
+  stand_in_for_database(s, rows)
+  stand_in_for_payments(s, rows, charged)
+  s:ready()
+  s:crash("o1")
+  s:crash("o2")
+  send(s, "alone", 50)
+  assert.same({}, charged)
+  s:restart("o1")
+  s:eventually("it is charged", function() return charged.alone == 100 end)
 end)
 
 test.sim("each accepted order is stored once and charged once", options { faults = "all", seeds = 5 }, each_order_once)

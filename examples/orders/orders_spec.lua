@@ -13,7 +13,10 @@ describe("the orders example", function()
 
   before_each(function()
     server = postgres.start()
-    server:psql(assert(holt.file.read("examples/orders/schema.sql")) .. "grant all on orders, order_items to guarded")
+    local outbox = test.holt("outbox", "sql")
+    assert.equal(0, outbox:wait())
+    server:psql(assert(holt.file.read("examples/orders/schema.sql")) .. outbox:output("stdout"))
+    server:psql("grant usage on schema holt to guarded; grant all on all tables in schema public, holt to guarded")
     api = test.run("examples/orders/mock_payments.lua", { name = "payments", args = { "127.0.0.1:0" }, env = { PAYMENTS_KEY = "key" } })
     local topology = dofile("examples/orders/topology.lua")
     topology.script, urls = "examples/orders/orders.lua", {}
@@ -55,6 +58,12 @@ describe("the orders example", function()
     end)
   end
 
+  local function wait_archived(count)
+    test.wait_until(count .. " runs are archived", function()
+      return server:psql("select count(*) from payment_runs") == tostring(count)
+    end, { timeout = 60 })
+  end
+
   local function charges()
     local lines = {}
     for line in api:output():gmatch("charged (%S+)") do
@@ -85,12 +94,13 @@ describe("the orders example", function()
     assert.same({ "A-1|245|" .. paid.charge }, charges())
     assert.equal("A-1|245|paid\nA-2|120005|declined", server:psql("select id, total, state from orders order by id"))
 
-    -- An order whose id the queue has forgotten, with other items.
-    members.o1:eval [[node:queue("orders"):put { id = "A-1", customer = "bob", total = 7, items = { {}, {}, {} } }]]
-    members.o1:wait_for [[not node:queue("orders"):jobs { linearizable = true }()]]
     assert.equal("1|pear|2|120\n2|bag|1|5",
       server:psql("select position, sku, quantity, price from order_items where order_id = 'A-1' order by position"))
     assert.not_matches("repeated", api:output())
+
+    wait_archived(2)
+    assert.equal(("A-1|done|paid|%s\nA-2|done|declined|"):format(paid.charge),
+      server:psql("select order_id, run->>'state', run->>'result', run#>>'{steps,0,value,charge}' from payment_runs order by order_id"))
 
     local function get(path, options) return assert(holt.http.request(urls[1] .. path, options)) end
     assert.same({ 401, 401, 404 }, { get("/orders/A-1").status, get("/metrics").status, get("/orders/bad", ADMIN).status })
@@ -116,8 +126,10 @@ describe("the orders example", function()
 
     -- The worst moment: each worker has charged an order, and has not recorded that.
     test.wait_until("the first orders are charged", function() return #charges() >= 20 end)
-    api:eval("is_holding = true")
-    members.o1:wait_for(("node:queue('orders'):counts().leased == %d"):format(WORKERS))
+    api:eval("is_holding = true print('holds its answers')")
+    test.wait_until("each worker waits for the API", function()
+      return select(2, (api:output():match("holds its answers.*") or ""):gsub("charged", "")) >= WORKERS
+    end)
     local leader = members[members.o1:wait_for("node:leader()")]
     leader:kill()
     server:kill()
@@ -127,7 +139,7 @@ describe("the orders example", function()
     last = sent + 30
 
     assert(shop:join { timeout = 60 })
-    leader:wait_for([[node:ready { timeout = 1 } and node:barrier { timeout = 1 } and not node:queue("orders"):jobs()()]], { timeout = 60 })
+    wait_archived(last)
     assert.matches("repeated", api:output())
     local expected = {}
     for i = 1, last do

@@ -6,15 +6,15 @@ local M = {}
 
 local durations = holt.metric("orders_charge_duration_seconds", "histogram", { help = "Calls of the payment API." })
 
----Charge an order. After an error the API may have charged it all the same. The key is the same in each attempt and on each member,
----so the API answers a repetition with its first result.
+---Charge an order. After an error the API may have charged it all the same. It answers a repetition with its first result.
 ---@param order { id: string, customer: string, total: integer }
+---@param key string The same in each attempt.
 ---@return { state: "paid"|"declined", charge?: string }|nil payment
 ---@return holt.Error|string|nil err Try again.
-function M.charge(order)
+function M.charge(order, key)
   local began = holt.now()
   local response, err = holt.http.request(config.payments_url .. "/charges", {
-    headers = { ["Authorization"] = "Bearer " .. config.payments_key, ["Idempotency-Key"] = "order-" .. order.id },
+    headers = { ["Authorization"] = "Bearer " .. config.payments_key, ["Idempotency-Key"] = key },
     body = { order = order.id, customer = order.customer, amount = order.total },
     timeout = 20,
     redirects = 0,

@@ -1,4 +1,4 @@
--- Amounts are cents.
+-- Amounts are cents. `holt outbox sql` prints the tables of the outbox.
 create table orders (
   id        text primary key,
   customer  text not null,
@@ -15,4 +15,12 @@ create table order_items (
   quantity integer not null,
   price    bigint not null,
   primary key (order_id, position)
+);
+
+-- The ended runs of the workflow `payment`.
+create table payment_runs (
+  order_id text not null references orders,
+  reruns   integer not null,
+  run      jsonb not null,
+  primary key (order_id, reruns)
 );

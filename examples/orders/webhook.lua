@@ -33,7 +33,7 @@ local function is_within(value, least, most)
   return math.type(value) == "integer" and value >= least and value <= most
 end
 
----The order in a body, with its total in cents. Bad input is refused here: as a job it would fail twelve times.
+---The order in a body, with its total in cents. Bad input is refused here, so the sender gets 400 and does not repeat it.
 ---@param body string
 ---@return table|nil order
 ---@return string? problem
