@@ -9,7 +9,7 @@ M.METRICS = {
   { "outbox_relaying", "is_relaying", "Whether this node is the relay of the outbox." },
   { "outbox_lag_seconds", "lag", "Age of the oldest row that the relay has not reached, or the time since it last read the table." },
   { "outbox_relayed_rows_total", "relayed", "Rows that this node has relayed." },
-  { "outbox_waiting_rows", "waiting", "Signals that wait for their run, or for room in its inbox." },
+  { "outbox_waiting_rows", "waiting", "Rows that wait, such as a signal whose run does not exist." },
   { "outbox_failed_rows", "failed", "Rows that cannot be relayed as they are." },
   { "outbox_blocked_rows", "blocked", "Rows behind a waiting or failed row of their run or key." },
 }
@@ -39,7 +39,7 @@ function M.alert(add, outboxes)
       add("warning", "outbox_rows", "Outbox '%s' has %d failed row%s", name, failed, failed > 1 and "s" or "")
     end
     if (outbox.oldest_waiting or 0) >= LONG_WAIT then
-      add("warning", "outbox_rows", "Outbox '%s' has a signal that has waited for %.0f minutes", name, outbox.oldest_waiting // 60)
+      add("warning", "outbox_rows", "Outbox '%s' has a row that has waited for %.0f minutes", name, outbox.oldest_waiting // 60)
     end
   end
 end

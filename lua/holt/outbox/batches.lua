@@ -56,9 +56,6 @@ local function note_relayed(relay, t, draft, row)
   if row.number > (state.last_number or 0) then
     state.last_number, state.last_id = row.number, row.id
   end
-  if row.kind == "start" then
-    table.insert(draft.started, row)
-  end
   if row.kind ~= "put" and not lists.find(state.feeds, row.target) then
     state.feeds = lists.joined(state.feeds, { row.target })
     t:set(relay.targets.workflows[row.target].store.runs, hold.PREFIX .. relay.name, relay.has_caught_up and relay.era or hold.BEHIND)
@@ -81,9 +78,11 @@ local function attempt(relay, t, draft, row, lane)
   elseif row.failure then
     return "failed", "failed: " .. row.failure
   end
-  local reason = effects.apply(t, row, relay.targets)
-  if reason then
-    return "waiting", "waiting: " .. reason.message
+  local effect, reason = effects.apply(t, row, relay.targets)
+  if effect == "waiting" then
+    return "waiting", "waiting: " .. reason
+  elseif effect == "started" then
+    table.insert(draft.started, row)
   end
   note_relayed(relay, t, draft, row)
   return "relayed"
@@ -97,6 +96,9 @@ local function add(relay, t, draft, row)
   local known = relay.lanes.by_number[row.number]
   local lane = known and known.lane or effects.lane(row)
   local outcome, text = attempt(relay, t, draft, row, lane)
+  if outcome == "waiting" and not known then -- Later signals are meant for the run of a start that waits.
+    lane = effects.run_lane(row)
+  end
   if text then
     lane, text = lane or tostring(row.number), show.utf8(show.cut(text, ERROR_MAX)):gsub("\0", " ")
     draft.is_blocked[lane] = true
@@ -170,6 +172,9 @@ local function note(relay, draft)
   end
   for _, row in ipairs(draft.started) do
     lanes:hurry(effects.run_lane(row))
+    if not row.has_started then
+      table.insert(relay.started, row.number)
+    end
   end
 end
 

@@ -25,6 +25,7 @@ local M = {}
 ---@field tenant? string
 ---@field priority? integer
 ---@field key_seed? string
+---@field has_started? boolean It has started a run, which the cluster may have forgotten.
 ---@field dated number
 ---@field delay? number
 ---@field at? number
@@ -109,7 +110,10 @@ local function time_of(row)
   return row.at
 end
 
----@type table<string, fun(t: holt.Txn, row: holt.outbox.Row, targets: holt.outbox.Targets): holt.Error|nil>
+---A row may be relayed without an effect, as is a start whose run exists.
+---@alias holt.outbox.Effect "started"|"relayed"|"waiting"
+
+---@type table<string, fun(t: holt.Txn, row: holt.outbox.Row, targets: holt.outbox.Targets): holt.outbox.Effect, string?>
 local EFFECTS = {}
 
 function EFFECTS.put(t, row, targets)
@@ -121,6 +125,7 @@ function EFFECTS.put(t, row, targets)
     opts.expires_at = row.dated + row.expires
   end
   t:put(targets.queues[row.target], body_of(row), opts)
+  return "relayed"
 end
 
 function EFFECTS.start(t, row, targets)
@@ -129,7 +134,14 @@ function EFFECTS.start(t, row, targets)
   if t:start(workflow, row.run, body_of(row), opts) then
     local runs, key = workflow.store.runs, store.head_key(row.run)
     t:set(runs, key, tables.merged(t:get(runs, key), { started = row.dated, is_relayed = true }))
+    return "started"
   end
+  -- When this row was first relayed, an earlier run with its id had expired or was deleted. A restore has brought that run back.
+  local existing = row.has_started and store.read_head(t, workflow.store, row.run)
+  if existing and existing.started < row.dated then
+    return "waiting", "an earlier run has this id; the row starts its run when that one has expired, or is deleted"
+  end
+  return "relayed"
 end
 
 function EFFECTS.signal(t, row, targets)
@@ -138,14 +150,18 @@ function EFFECTS.signal(t, row, targets)
   local inbox = inboxes.open(t, targets.workflows[row.target].store, row.run)
   local _, refusal = inbox:add(message)
   inbox:save()
-  return refusal
+  if refusal then
+    return "waiting", refusal.message
+  end
+  return "relayed"
 end
 
 ---Add the effect of a row to a transaction. Raises, or aborts the transaction, if the row is wrong.
 ---@param t holt.Txn
 ---@param row holt.outbox.Row
 ---@param targets holt.outbox.Targets
----@return holt.Error|nil reason Why the row has to wait; nothing was written then.
+---@return holt.outbox.Effect
+---@return string? reason Why the row has to wait; nothing was written then.
 function M.apply(t, row, targets)
   local effect = EFFECTS[row.kind] or error(errors.new("invalid", ("its kind is '%s', not put, start or signal"):format(row.kind)), 0)
   return effect(t, row, targets)

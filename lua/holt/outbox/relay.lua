@@ -3,9 +3,9 @@
 -- - has the database number the next committed rows, and reads them; while it commits a full batch, it reads the next one;
 -- - tries those rows again that are set aside and due;
 -- - lifts the hold of the workflows, once it has reached the rows that had a number when it began;
--- - copies the errors of rows into the table, and deletes the rows that were kept long enough.
+-- - marks in the table which rows have errors or have started a run, and deletes the rows that were kept long enough.
 --
--- The cluster alone knows what is relayed. Of the columns that the relay writes, only `number` and `dated` matter for that.
+-- The cluster alone knows what is relayed, so a mark that is lost in a crash neither repeats nor skips a row.
 -- @module holt.outbox.relay
 local batches = require("holt.outbox.batches")
 local clock = require("holt.cluster.clock")
@@ -50,6 +50,7 @@ local TRIMMED = "this cluster has read the rows up to %d, but the database has d
 ---@field lanes holt.outbox.Lanes
 ---@field targets holt.outbox.Targets
 ---@field marks table<integer, string> By number: the errors that the table does not have yet. An empty one is to be removed.
+---@field started integer[] The rows that lack their mark `has_started`.
 ---@field goal? integer The hold ends at this position.
 ---@field has_caught_up? boolean
 ---@field ahead? holt.Task It reads the next batch.
@@ -161,6 +162,10 @@ function Relay:write_marks()
     must(self.db:execute(sql.MARK, numbers, texts))
     self.marks = {}
   end
+  if self.started[1] then
+    must(self.db:execute(sql.MARK_STARTED, self.started))
+    self.started = {}
+  end
 end
 
 ---A former relay may have ended between a commit and its marks.
@@ -265,7 +270,7 @@ function M.run(outbox, lock)
   must(core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout))
   local targets <close> = effects.targets(node)
   local self = setmetatable({ outbox = outbox, node = node, db = outbox.db, name = name, map = states.map(node), era = hold.era(node),
-    state = states.read(node, name), targets = targets, marks = {}, trim_at = 0 }, Relay)
+    state = states.read(node, name), targets = targets, marks = {}, started = {}, trim_at = 0 }, Relay)
   local _ <close> = defer(function()
     if self.ahead then
       self.ahead:cancel()

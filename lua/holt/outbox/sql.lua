@@ -37,6 +37,7 @@ do $install$ begin
       number bigint, -- the order of relaying
       dated timestamptz, -- the cluster's time when the row got its number
       kept_since timestamptz, -- the option `keep` counts from here
+      has_started boolean, -- it has started a run, so it does that again after a restore, even if the id was used before
       error text -- why the row is not relayed
     );
     create index outbox_order on holt.outbox (number, serial);
@@ -146,7 +147,7 @@ end $$;
 M.NUMBER = [[select last, trimmed, (select id from holt.outbox where number = $4 limit 1) as last_id
   from holt.outbox_number($1, $2, $3)]]
 
-local SELECT = [[select number, id, kind, target, run, signal, body::text, given_id, key, tenant, priority, key_seed,
+local SELECT = [[select number, id, kind, target, run, signal, body::text, given_id, key, tenant, priority, key_seed, has_started,
   date_part('epoch', dated) as dated, date_part('epoch', delay) as delay, date_part('epoch', at) as at,
   date_part('epoch', expires) as expires from holt.outbox ]]
 
@@ -162,6 +163,9 @@ M.AGE = [[select date_part('epoch', clock_timestamp() - created) as age from hol
 ---Give the rows with the numbers $1 the errors $2. An empty text removes the error.
 M.MARK = [[update holt.outbox o set error = nullif(m.error, ''), kept_since = now()
   from unnest($1::int8[], $2::text[]) m (number, error) where o.number = m.number and o.error is distinct from nullif(m.error, '')]]
+
+---Note that the rows with the numbers $1 have started their runs.
+M.MARK_STARTED = "update holt.outbox set has_started = true where number = any($1::int8[])"
 
 ---Remove the errors of all rows but those with the numbers $1.
 M.UNMARK_OTHERS = "update holt.outbox set error = null, kept_since = now() where error is not null and number <> all($1::int8[])"

@@ -23,7 +23,7 @@ function Node:outbox(db, options) end
 ---@field is_relaying boolean Whether this node is the relay. Only the relay has `lag` and the counts of rows that are set aside.
 ---@field relayed integer Rows that this handle has relayed.
 ---@field lag? number Seconds: the age of the oldest row that the relay has not reached, or the time since it last read the table.
----@field waiting? integer Signals that wait for their run, or for room in its inbox.
+---@field waiting? integer Signals that wait for their run or for room in its inbox, and repeated starts that wait for their id.
 ---@field oldest_waiting? number Seconds for which the oldest of them has waited.
 ---@field failed? integer Rows that cannot be relayed as they are.
 ---@field blocked? integer Rows behind a waiting or failed row of their run or key.

@@ -348,17 +348,27 @@ function M.not_found(store, id)
     :format(store.name, id))
 end
 
+---The head of a run that is open or has ended.
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+---@return holt.workflow.Head|nil
+function M.read_head(t, store, id)
+  for _, key in ipairs(keys_of(id)) do
+    local head = t:get(store.runs, key)
+    if head then
+      return head
+    end
+  end
+  return nil
+end
+
 ---@param t holt.Txn
 ---@param store holt.workflow.Store
 ---@param id string
 ---@return boolean
 function M.exists(t, store, id)
-  for _, key in ipairs(keys_of(id)) do
-    if t:get(store.runs, key) then
-      return true
-    end
-  end
-  return false
+  return M.read_head(t, store, id) ~= nil
 end
 
 ---The opposite of `exists` as a condition, without a read: if the run exists, the transaction gives `contended`.

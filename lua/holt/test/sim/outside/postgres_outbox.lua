@@ -141,6 +141,14 @@ STATEMENTS[sql.MARK] = function(self, numbers, texts)
   return count
 end
 
+STATEMENTS[sql.MARK_STARTED] = function(self, numbers)
+  local rows = lists.filter(numbers, function(number) return self.numbered[number] ~= nil end)
+  for _, number in ipairs(rows) do
+    self.numbered[number].has_started = true
+  end
+  return #rows
+end
+
 STATEMENTS[sql.UNMARK_OTHERS] = function(self, numbers)
   local count, is_spared = 0, lists.set(numbers)
   for number, row in pairs(self.numbered) do
