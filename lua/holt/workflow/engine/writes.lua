@@ -213,9 +213,12 @@ end
 ---@return holt.workflow.Record
 function M.new_record(run, call)
   local now = clock.now(run.store.node)
-  local record = { kind = call.kind, place = run.count + 1, began = now, signals = call.signals, undo = call.undo }
-  if run.count == 0 then
-    record.version, record.keep = run.version, run.workflow.keep
+  local record
+  if run.count == 0 then -- The constructor makes room for all fields of a step.
+    record = { kind = call.kind, place = 1, began = now, signals = call.signals, undo = call.undo, version = run.version,
+      keep = run.workflow.keep, is_sorted = true, by = nil }
+  else
+    record = { kind = call.kind, place = run.count + 1, began = now, signals = call.signals, undo = call.undo }
   end
   if not run.is_sorted then
     record.is_sorted = true

@@ -9,7 +9,10 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-local NONE = {}
+---The kinds of calls that run a function of the script.
+M.IS_WORK = { step = true, txn = true, undo = true }
+
+local IS_WORK, NONE = M.IS_WORK, {}
 local ERROR_MAX = 200 -- bytes
 local SPANS_MAX = 5
 local FUNCTION_NOTES_MAX = 5
@@ -161,16 +164,29 @@ function M.skip(head, name)
   return true
 end
 
+---@param run holt.workflow.Run
+---@return table<integer, string>
+local function workers_of(run)
+  local workers = {}
+  for _, record in pairs(run.records) do
+    workers[record.place] = record.by
+  end
+  return workers
+end
+
 ---What a run keeps of its attempts beside its steps, also after its end.
 ---@param run holt.workflow.Run
----@return table<integer, string> workers By the place of the record.
+---@return string|table<integer, string> workers The one that has done all steps, or each by the place of its record.
 ---@return holt.workflow.Note[]|nil notes
 ---@return number|nil since When the run was first ready, if that is not its start. The start of a later round is not known.
 function M.facts(run)
-  local head, workers = run.head, {}
+  local head, only, is_shared = run.head, nil, false
   local notes = head.attempted and M.notes(run)
   for _, record in pairs(run.records) do
-    workers[record.place] = record.by
+    local by = record.by or ""
+    if by ~= only and IS_WORK[record.kind] then
+      only, is_shared = by, only ~= nil
+    end
     if record.failed then
       notes = notes or {}
       notes[#notes + 1] = record.failed
@@ -182,7 +198,8 @@ function M.facts(run)
       notes[i] = { name = notes[i].name, kind = notes[i].kind, began = notes[i].began, count = notes[i].count }
     end
   end
-  return workers, notes, head.round and math.huge or head.begins
+  local workers = is_shared and workers_of(run) or only
+  return workers or "", notes, head.round and math.huge or head.begins
 end
 
 return M

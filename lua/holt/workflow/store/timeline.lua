@@ -7,17 +7,17 @@ local M = {}
 
 local NONE = {}
 local GAP_MIN = 0.05 -- seconds; a shorter gap between two steps is the write of a record
-local IS_WORK = { step = true, txn = true, undo = true }
+local IS_WORK = attempted.IS_WORK
 
 ---@param steps holt.StepInfo[]
----@param workers table<integer, string>
+---@param workers string|table<integer, string>
 ---@param notes holt.workflow.Note[]
 ---@return holt.AttemptedStep[]
 local function attempted_steps(steps, workers, notes)
   local list, by_name = {}, {}
   for place, step in ipairs(steps) do
     if IS_WORK[step.kind] then
-      local version, worker = attempted.signer(workers[place])
+      local version, worker = attempted.signer(type(workers) == "string" and workers or workers[place])
       by_name[step.name] = { name = step.name, kind = step.kind, began = step.began, attempts = 1, version = version, worker = worker }
       table.insert(list, by_name[step.name])
     end
@@ -133,7 +133,7 @@ end
 ---@param info holt.RunInfo
 ---@param job holt.JobInfo|nil
 ---@param now number
----@param workers? table<integer, string>
+---@param workers? string|table<integer, string>
 ---@param notes? holt.workflow.Note[]
 ---@param since? number
 function M.complete(info, job, now, workers, notes, since)

@@ -380,7 +380,7 @@ local function each(run, call)
   local has_failed = true -- The script's functions may also raise their errors.
   local _ <close> = defer(function()
     if has_failed then
-      run.job.call = call
+      run.job.call, call.began = call, clock.now(run.store.node)
       note_backoff(run, call)
     end
   end)

@@ -242,6 +242,7 @@ end
 ---@type holt.workflow.Action
 local function undo(run, call)
   local record = attempts.begin(run, call)
+  call.began = record.began
   local outcome, why = undoing.call(run, call, function() return attempt(call_step, run, call, record) end)
   if outcome == "left" then
     return nil, why

@@ -27,8 +27,8 @@ local OUTSIDE = { kind = "function", name = "" }
 ---@field excused? integer Number of its attempts that do not count. See holt.workflow.engine.steps.crashes.
 
 ---@class holt.workflow.Call
----@field began? number When its attempt began.
----@field failure? any Why that attempt has failed.
+---@field began? number Of an undo or fan-out: when its attempt began. For a step, the worker has that as `step_began`.
+---@field failure? any Why the attempt has failed.
 
 ---@class holt.workflow.Handle
 ---@field signature string Of its workers: see holt.workflow.store.attempted.
@@ -67,7 +67,7 @@ function M.begin(run, call)
   if note and note.count > 0 then
     record.failed = note
   end
-  record.by, call.began, run.job.call = run.workflow.signature, record.began, call
+  record.by, run.worker.step_began, run.job.call = run.workflow.signature, record.began, call
   return record
 end
 
@@ -109,7 +109,8 @@ end
 ---@param delay? number Seconds until the next attempt. Absent if the run gets stuck.
 function M.note_failure(t, run, why, delay)
   local call, now = run.job.call or OUTSIDE, clock.now(run.store.node)
-  local span = { began = call.began or now, ended = now, due = delay and now + delay }
+  local began = call.began or run.worker.step_began
+  local span = { began = call == OUTSIDE and now or began, ended = now, due = delay and now + delay }
   local note = M.note_of(run, call, span, errors.is(why) and why.message or store.text_of(why))
   attempted.change(t, run, function(head) attempted.add(head, run, note) end)
 end

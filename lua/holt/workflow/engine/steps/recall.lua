@@ -23,7 +23,6 @@ local M = {}
 local NONE = {}
 local LEASE_NAME_MAX = 64 -- bytes
 local MARK_BYTES = 3
-local IS_ATTEMPT = { step = true, txn = true, undo = true }
 
 ---@class holt.workflow.Head
 ---@field lost? { position: string, attempt: integer, lease?: holt.Attempt } The last lost lease; `lease` until its step has a note.
@@ -193,7 +192,7 @@ function M.attribute(run)
   run.replay, call = replay_lost(run, lease)
   if call.kind == "stuck" or call.kind == "raised" then -- Other code may know the step.
     return nil
-  elseif IS_ATTEMPT[call.kind] then
+  elseif attempted.IS_WORK[call.kind] then
     local version = version_of(lease)
     note = attempts.note_of(run, call, span_of(run, lease), crashes.LEASE_ENDED)
     note.by = version and attempted.signature(version, lease.node or "")
