@@ -182,6 +182,7 @@ function M.work(workflow, job)
       err = failure
     end
   until err or job.is_over
+  job.run = err and run -- Only the report of a failure needs it, and the job may stay referenced.
   return nil, err
 end
 

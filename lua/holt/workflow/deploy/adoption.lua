@@ -212,7 +212,7 @@ function Adoption:examine(job)
   if not run or self.rejected[job.id] == position_of(run) then
     return
   end
-  local verdict = audit.judge(self.workflow, run, job.tenant)
+  local verdict = audit.judge(self.workflow, run, job)
   local has_stale_reason = (verdict == "misfit" or verdict == "passes") and fit.awaited(job.error) == "version"
   if verdict == "fits" or has_stale_reason then
     self:add(job)

@@ -1,21 +1,26 @@
 --- Whether code fits the open runs, by replays that do no step: before a reload, after a start, and for `holt workflow check`.
 -- @module holt.workflow.deploy.audit
+local attempted = require("holt.workflow.store.attempted")
 local base64 = require("holt.base64")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local fit = require("holt.workflow.deploy.fit")
 local must = require("holt.util.must")
 local passing = require("holt.workflow.engine.replay.passing")
+local recall = require("holt.workflow.engine.steps.recall")
 local reload = require("holt.script.reload")
 local replays = require("holt.workflow.engine.replay")
 local scope = require("holt.script.scope")
+local show = require("holt.util.show")
 local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
 
 local M = {}
 
 local SAMPLE, SAMPLE_SECONDS = 1000, 3
 local TOP_LEVEL_SECONDS = 5 -- The check of a start waits this long for a top level that does not return.
 local READY_WAIT, READY_PAUSE = 3600, 0.2 -- seconds
+local ERROR_BYTES = 220 -- enough for the name of a step
 local FINDINGS = { "misfit", "passed", "newer", "partial" }
 local EXPORT_BYTES = 256 << 10
 local REMEDY = ". Keep the old steps for such runs, with `if w:began(NAME)`, or with `if w.version <= %d` and a higher option 'version'"
@@ -34,18 +39,23 @@ M.on_declared = nil
 
 ---@param workflow holt.workflow.Handle
 ---@param run any It was loaded for this replay.
----@param tenant? string
+---@param job { tenant?: string, error?: string }
 ---@return holt.workflow.Verdict verdict
 ---@return string? problem
 ---@return string? warning The code passes over an attempted step.
-function M.judge(workflow, run, tenant)
+function M.judge(workflow, run, job)
+  local inferred = recall.infer(run, job, 0)
+  if inferred then
+    run.head = tables.merged(run.head)
+    attempted.add(run.head, run, inferred)
+  end
   if (run.version or 0) > workflow.version then
     local text = "workflow '%s': run '%s' has version %d; this code, with version %d, leaves such runs to newer code"
     return "newer", text:format(workflow.name, run.id, run.version, workflow.version)
   elseif run.count == 0 and not run.head.attempted then
     return "fits"
   end
-  run.tenant, run.workflow, run.version = tenant, workflow, run.version or workflow.version
+  run.tenant, run.workflow, run.version = job.tenant, workflow, run.version or workflow.version
   local replay = replays.new(workflow.f, run)
   local call = replay:next()
   local text = "%s: run '%s' of workflow '%s' would be stuck: %s"
@@ -94,7 +104,7 @@ function M.page(self, state, after)
   return { jobs = all, has_more = false }
 end
 
----For another process: a page with the ids and tenants of open runs.
+---For another process: a page with the ids, tenants and errors of open runs.
 ---@param node holt.Node
 ---@param name string
 ---@param state "dead"|nil
@@ -104,7 +114,7 @@ function M.export_ids(node, name, state, after)
   must(core.cluster_wait(node, "barrier", SAMPLE_SECONDS))
   local page = M.page(store.open(node, name), state, after) --[[@as table]]
   for i, job in ipairs(page.jobs) do
-    page.jobs[i] = { id = job.id, tenant = job.tenant }
+    page.jobs[i] = { id = job.id, tenant = job.tenant, error = job.error and show.cut(job.error, ERROR_BYTES) }
   end
   return base64.encode(assert(core.msgpack_encode(page)))
 end
@@ -181,7 +191,7 @@ local function replay_sample(workflow, sample)
     local job = sample[checked]
     local run = must(store.load(workflow.store, job.id))
     if run then
-      local verdict, problem, warning = M.judge(workflow, run, job.tenant)
+      local verdict, problem, warning = M.judge(workflow, run, job)
       found.passed = found.passed or warning
       if verdict == "newer" then
         found.newer = problem
@@ -212,8 +222,8 @@ local function replay_stuck(workflow, found)
   local deadline, checked = core.now() + SAMPLE_SECONDS, 0
   for job in workflow.store.jobs:jobs({ state = "dead" }) do
     local run = not fit.is_misfit(job) and must(store.load(workflow.store, job.id))
-    if run and run.head.attempted then
-      local verdict, problem, warning = M.judge(workflow, run, job.tenant)
+    if run then
+      local verdict, problem, warning = M.judge(workflow, run, job)
       found.passed = found.passed or warning
       if verdict == "passes" then
         found.misfit = found.misfit or problem

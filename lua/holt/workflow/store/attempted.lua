@@ -37,6 +37,7 @@ local DETAILED_MAX = 100 -- The last notes keep their errors and spans. An ended
 ---@field error? string The last error.
 ---@field spans? holt.workflow.Span[] The last attempts.
 ---@field is_announced? boolean It was written before the step began: see holt.workflow.engine.steps.recall.
+---@field is_inferred? boolean It comes from the error of the run's job, which does not tell whether an undo has called the step.
 ---@field is_skipped? boolean An operator lets code pass over it.
 
 ---@class holt.workflow.Head

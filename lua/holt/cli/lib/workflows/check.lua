@@ -54,7 +54,7 @@ end
 
 ---@param read holt.AuditReader
 ---@param name string
----@param visit fun(run: table, tenant?: string)
+---@param visit fun(run: table, job: table)
 local function each_run(read, name, visit)
   local is_seen = {}
   for _, state in ipairs({ "dead", false, "dead" }) do -- A run may get stuck, or go on, during the check.
@@ -67,7 +67,7 @@ local function each_run(read, name, visit)
           local job = table.remove(jobs, 1)
           is_seen[job.id] = true
           if run then
-            visit(run, job.tenant)
+            visit(run, job)
           end
         end
       end
@@ -80,10 +80,10 @@ end
 ---@return { workflow: string, checked: integer, misfits: table[], warnings?: table[] }
 local function check(read, workflow)
   local report = { workflow = workflow.name, checked = 0, misfits = json.array({}), warnings = {} }
-  each_run(read, workflow.name, function(run, tenant)
+  each_run(read, workflow.name, function(run, job)
     run.store = workflow.store
     report.checked = report.checked + 1
-    local _, problem, warning = audit.judge(workflow, run, tenant)
+    local _, problem, warning = audit.judge(workflow, run, job)
     if problem then
       table.insert(report.misfits, { id = show.utf8(run.id), error = show.utf8(problem) })
     elseif warning then

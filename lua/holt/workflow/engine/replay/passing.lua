@@ -22,9 +22,11 @@ end
 ---@param only_announced? boolean
 ---@return holt.workflow.Note|nil
 function M.step(replay, only_announced)
+  local has_undo_ahead = replay.ending and replay.undos[1]
   for _, note in ipairs(all_passed(replay)) do
     local is_wanted = note.is_announced or not only_announced
-    if is_wanted and note.place >= replay.run.count then
+    local may_be_inner = note.is_inferred and has_undo_ahead
+    if is_wanted and not may_be_inner and note.place >= replay.run.count then
       return note
     end
   end

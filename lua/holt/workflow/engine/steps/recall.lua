@@ -128,6 +128,19 @@ local function keep_lost_lease(run)
   end)
 end
 
+---The note that the head of a run lacks for the error of its job, if any.
+---@param run holt.workflow.Run
+---@param job { error?: string, attempts?: integer }
+---@param now number
+---@return holt.workflow.Note|nil
+function M.infer(run, job, now)
+  local name = (job.error or ""):match("^step '(.-)': ")
+  if not name or run.records[name] or attempted.knows_next(run) then
+    return nil
+  end
+  return { name = name, kind = "step", began = now, count = math.max(1, (job.attempts or 0) - 1), error = job.error, is_inferred = true }
+end
+
 ---Find out what the job's error says of attempts that the head lacks.
 ---@param run holt.workflow.LeasedRun Its version may still be open.
 ---@return any err
@@ -136,11 +149,10 @@ function M.review(run)
   if job.error == crashes.LEASE_ENDED then
     return keep_lost_lease(run)
   end
-  local name = job.error:match("^step '(.-)': ")
-  if not name or run.records[name] or attempted.knows_next(run) then
+  local note = M.infer(run, job, clock.now(run.store.node))
+  if not note then
     return nil
   end
-  local note = { name = name, kind = "step", began = clock.now(run.store.node), count = math.max(1, job.attempts - 1), error = job.error }
   local _ <close> = quota.spare_reserve()
   return write(run, function(head) attempted.add(head, run, note) end)
 end
