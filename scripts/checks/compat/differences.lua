@@ -24,4 +24,6 @@ return {
     reason = "a private name: the table of operations has a row for lifting a hold" },
   { spec = "a data directory whose identity is of a newer version", failure = "(layout 7, this program knows up to 3)",
     reason = "a reworded message: it names the newest layout" },
+  { spec = "says why a run is stuck, retries it, and cancels it", failure = "Z  stuck  %- +a",
+    reason = "a corrected wrong result: a first attempt that fails fixes the run's version, so the list shows it" },
 }
