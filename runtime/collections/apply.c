@@ -22,6 +22,11 @@ static bool is_dead(struct holt__run *run, const struct holt_object *object,
   return kind->is_dead && kind->is_dead(run->c, object, condition->key, condition->revision);
 }
 
+static bool knows_job(struct holt__run *run, const struct holt_object *object, struct holt_buf id) {
+  if (!object || !object->type->has_job) return false;
+  return object->type->has_job(run->c, object, id);
+}
+
 static bool holds(struct holt__run *run, const struct holt__condition *condition) {
   const struct holt_object *object = run->objects[condition->object];
   if (condition->type == HOLT_IF_UNCHANGED) return (object ? object->revision : 0) == condition->revision;
@@ -29,6 +34,7 @@ static bool holds(struct holt__run *run, const struct holt__condition *condition
     return !object || holt__fence_admits(run->c, object, condition->revision);
   if (condition->type == HOLT_IF_LEASED) return is_leased(run, object, condition);
   if (condition->type == HOLT_IF_NOT_DEAD) return !is_dead(run, object, condition);
+  if (condition->type == HOLT_IF_NO_JOB) return !knows_job(run, object, condition->key);
   if (condition->type == HOLT_IF_RANGE)
     return holt_range_read_holds(object ? &object->tree : &(struct holt_tree){0}, condition->value);
   int64_t sum;

@@ -260,6 +260,7 @@ enum holt_condition {
   HOLT_IF_FITS,       /* revision: this signed number can be added to the counter; from version 4 on */
   HOLT_IF_RANGE,      /* value: a range of keys is as it was read, see range_read.h; from version 5 on */
   HOLT_IF_NOT_DEAD,   /* key: id; revision: number: the job is no dead letter; from version 5 on */
+  HOLT_IF_NO_JOB,     /* key: id: the queue has no such job, nor its dead letter; from version 6 on */
   HOLT_CONDITIONS
 };
 

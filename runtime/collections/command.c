@@ -24,6 +24,7 @@ static const uint8_t CONDITION_FIELDS[HOLT_CONDITIONS] = {
     [HOLT_IF_FITS] = HAS_REVISION,
     [HOLT_IF_RANGE] = HAS_VALUE,
     [HOLT_IF_NOT_DEAD] = HAS_KEY | HAS_REVISION,
+    [HOLT_IF_NO_JOB] = HAS_KEY,
 };
 
 /* One of the kind's operations, or the one that all kinds have; NULL: neither. */
@@ -92,11 +93,9 @@ static void begin_ops(struct holt_command *command) {
 }
 
 uint8_t holt_condition_version(uint8_t type) {
-  static const uint8_t VERSIONS[HOLT_CONDITIONS] = {[HOLT_IF_FENCE] = 2,
-                                                    [HOLT_IF_LEASED] = 3,
-                                                    [HOLT_IF_FITS] = 4,
-                                                    [HOLT_IF_RANGE] = 5,
-                                                    [HOLT_IF_NOT_DEAD] = 5};
+  static const uint8_t VERSIONS[HOLT_CONDITIONS] = {
+      [HOLT_IF_FENCE] = 2, [HOLT_IF_LEASED] = 3,   [HOLT_IF_FITS] = 4,
+      [HOLT_IF_RANGE] = 5, [HOLT_IF_NOT_DEAD] = 5, [HOLT_IF_NO_JOB] = 6};
   return type < HOLT_CONDITIONS && VERSIONS[type] ? VERSIONS[type] : 1;
 }
 

@@ -69,6 +69,8 @@ struct holt__kind {
   /* The opposite of the condition HOLT_IF_NOT_DEAD. NULL: the kind has no dead letters. */
   bool (*is_dead)(struct holt_collections *c, const struct holt_object *object, struct holt_buf id,
                   uint64_t number);
+  /* The opposite of the condition HOLT_IF_NO_JOB. NULL: the kind has no jobs. */
+  bool (*has_job)(struct holt_collections *c, const struct holt_object *object, struct holt_buf id);
   /* The item was in the object `name` when that was cleared or destroyed. */
   void (*finalize)(struct holt__run *run, const char *name, const struct holt_item *item);
   /* The object is about to be destroyed: put what must outlast it into a batch. NULL: nothing. */

@@ -547,6 +547,8 @@ void holt__job_readmit(struct holt__run *run, struct holt_object *queue, struct 
 /* Whether `queue` lacks the job, and some queue holds its dead letter. */
 bool holt__job_is_dead(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id,
                        uint64_t number);
+/* Whether `queue` has the job, or some queue holds its dead letter. */
+bool holt__job_exists(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id);
 /* End a leased job as a dead letter. False: it has no dead letter queue, and nothing was done. */
 bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 /* A lease has ended, and the job is not done: it comes again after `delay_ms`, or is a dead letter. */

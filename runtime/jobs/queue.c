@@ -205,6 +205,7 @@ const struct holt__kind holt__queue = {
     .estimate = holt__growth_estimate,
     .is_leased = is_leased,
     .is_dead = holt__job_is_dead,
+    .has_job = holt__job_exists,
     .finalize = holt__purge_finalize,
     .destroying = destroying,
     .is_orphan = is_tombstone,

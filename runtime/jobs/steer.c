@@ -19,16 +19,29 @@ static void search_holder(void *arg, const struct holt_object *holder) {
     search->is_found = true;
 }
 
-bool holt__job_is_dead(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id,
-                       uint64_t number) {
-  if (id.len > HOLT_JOB_TEXT_MAX) return false;
+static bool has_job(const struct holt_object *queue, struct holt_buf id, uint64_t number) {
   struct holt__job job;
   bool is_there = holt__job_find(queue, id, number, &job);
   holt__job_close(&job);
-  if (is_there) return false;
+  return is_there;
+}
+
+static bool has_letter(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id,
+                       uint64_t number) {
   struct letter_search search = {.from = holt_buf_text(queue->name), .id = id, .number = number};
   holt_queues_holding(c, search.from, search_holder, &search);
   return search.is_found;
+}
+
+bool holt__job_is_dead(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id,
+                       uint64_t number) {
+  if (id.len > HOLT_JOB_TEXT_MAX) return false;
+  return !has_job(queue, id, number) && has_letter(c, queue, id, number);
+}
+
+bool holt__job_exists(struct holt_collections *c, const struct holt_object *queue, struct holt_buf id) {
+  if (id.len > HOLT_JOB_TEXT_MAX) return false;
+  return has_job(queue, id, HOLT_JOB_NONE) || has_letter(c, queue, id, HOLT_JOB_NONE);
 }
 
 /* The id of a canceled job is forgotten, so that the job can be put again. */

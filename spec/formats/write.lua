@@ -246,6 +246,25 @@ local function write_owned_jobs(place)
   assert(prints:reserve():nack({ error = "no paper" }))
 end
 
+-- A run with a seed waits in a fan-out that knows its cursors.
+local function write_pages(place)
+  if tonumber(arg[1]) < 7 then
+    return
+  end
+  local items = node:queue(place .. "items")
+  local function pages(w)
+    w:each("all", items, function(number) return { true }, (number or 0) + 1 end, { limit = 1 })
+  end
+  local flow = node:workflow(place .. "pages", pages)
+  assert(flow:start("r", nil, { key_seed = "17" }))
+  await(flow, "r", "waiting")
+  flow:close()
+  assert(node:txn(function(t) -- Only clients use this condition by themselves.
+    require("holt.jobs.txn").expect_no_job(t, items, "free")
+    t:put(items, true, { id = "free" })
+  end))
+end
+
 -- An entry of the log sends 256 replies of a purge, so a snapshot that the purge triggers still owes the others.
 local function write_purge(place, snapshot_threshold)
   local queue, replies = node:queue(place .. "purged"), node:queue(place .. "replies")
@@ -282,6 +301,7 @@ local function write_version_5(place, snapshot_threshold)
   write_ended(place)
   write_misfits(place)
   write_owned_jobs(place)
+  write_pages(place)
   write_purge(place, snapshot_threshold)
   node:close()
 end

@@ -18,7 +18,7 @@ local OP, QUEUE, enter, is_job = object.ops("queue"), objects.QUEUE, objects.ent
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local ACK_RULES = { result = { "any" } }
 local PUT_AT_VERSION, RESULT_VERSION, TERMS_VERSION = 3, 4, 5
-local PARK_VERSION, NOT_DEAD_VERSION = 5, 5
+local PARK_VERSION, NOT_DEAD_VERSION, NO_JOB_VERSION = 5, 5, 6
 
 --- Jobs that wait -----------------------------------------------------------------------------------------------------
 
@@ -112,6 +112,21 @@ function Txn.cancel(t, handle, id)
   local receipt = steer(draft, letters_place, OP.cancel, letter.number)
   draft:operate(place, OP.remember, nil, nil, 0, 0, lookup.given_id(letter) or "")
   return receipt
+end
+
+---Require, without a read, that the queue has no job with this id and no dead letter of one. Otherwise the commit gives `contended`.
+---@param t any
+---@param handle table
+---@param id string
+---@return boolean is_required False: a member is too old for this condition.
+local function expect_no_job(t, handle, id)
+  if objects.version(t) < NO_JOB_VERSION then
+    return false
+  end
+  objects.want(t, NO_JOB_VERSION)
+  local draft, place = enter(t, handle, "put", QUEUE)
+  draft:depend_on(place, object.IF.no_job, id, nil, id)
+  return true
 end
 
 --- Leased jobs --------------------------------------------------------------------------------------------------------
@@ -236,7 +251,7 @@ end
 ---@param t holt.TxnRun
 ---@param handle table
 ---@param item any
----@param opts holt.PutOptions With the name of a queue as `reply`.
+---@param opts holt.PutOptions With the option `reply`.
 ---@param terms holt.QueueValues Its attempts, back-off and dead letter queue.
 ---@param idempotency_key string
 ---@return boolean has_terms
@@ -247,11 +262,12 @@ local function put_owned(t, handle, item, opts, terms, idempotency_key)
   end
   objects.want(t, TERMS_VERSION)
   local draft, place = enter(t, handle, "put", QUEUE)
-  enter(t, puts.check(handle, "t:put", opts), "put", QUEUE)
+  local replies = puts.check(handle, "t:put", opts)
+  enter(t, replies, "put", QUEUE)
   draft:put(place, handle[1], item, puts.operation(handle, opts))
   local has_backoff = terms.backoff_min and 1 or 0
   local min, max = terms.backoff_min or 0, terms.backoff_max or 0
-  draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, opts.reply, terms.dead or "", idempotency_key)
+  draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, replies.name, terms.dead or "", idempotency_key)
   return true
 end
 
@@ -278,4 +294,4 @@ for _, name in ipairs({ "put", "ack", "progress" }) do
   options.count_as_own(methods[name])
 end
 
-return { methods = methods, park = park, put_owned = put_owned }
+return { methods = methods, park = park, put_owned = put_owned, expect_no_job = expect_no_job }

@@ -21,6 +21,7 @@ static const struct {
     {"condition", "fits", HOLT_IF_FITS},
     {"condition", "range", HOLT_IF_RANGE},
     {"condition", "not_dead", HOLT_IF_NOT_DEAD},
+    {"condition", "no_job", HOLT_IF_NO_JOB},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"job", "rate_slack_ms", HOLT_RATE_SLACK_MS},
     {"job", "remember_ms", HOLT_REMEMBER_USUAL_MS},

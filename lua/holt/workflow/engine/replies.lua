@@ -2,6 +2,7 @@
 -- settle their dead letters, and reminders.
 -- @module holt.workflow.engine.replies
 local admin = require("holt.jobs.admin")
+local awaited_jobs = require("holt.workflow.engine.branches.awaited")
 local core = require("holt.core")
 local links = require("holt.workflow.store.links")
 local lookup = require("holt.jobs.lookup")
@@ -56,7 +57,13 @@ local function deliver(self, reply, job)
   if not (id and name) then
     return
   end
-  return self.node:txn(function(t)
+  local key = store.head_key(id) .. name
+  local known = awaited_jobs.take(self, key)
+  local function body(t)
+    if known then -- The reads that follow find this write, and do not ask the member.
+      t:expect(self.runs, key, known.revision)
+      t:set(self.runs, key, known.record)
+    end
     local record = record_of(t, self, branch)
     local may_have_letter = reply.state ~= "done" and reply.error ~= CANCELED
     store.deliver(t, self, { id = id, name = name }, branch, outcome_of(reply, record))
@@ -67,7 +74,13 @@ local function deliver(self, reply, job)
       links.settle(t, store.replies(self), branch --[[@as any]], "promote")
     end
     t:ack(job)
-  end, writes.OPTIMISTIC)
+  end
+  local ok, err = self.node:txn(body, writes.OPTIMISTIC)
+  if known and not ok and err.code == "contended" then
+    known = nil
+    return self.node:txn(body, writes.OPTIMISTIC)
+  end
+  return ok, err
 end
 
 -- Cancel a job whose time-out is over. Only its reply ends its record, so a job that was done first counts as done.

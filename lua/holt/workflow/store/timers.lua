@@ -43,7 +43,8 @@ end
 ---@param self holt.workflow.Store
 ---@param job holt.workflow.Record
 ---@param opts holt.BranchJobOptions
-function M.start(t, self, job, opts)
+---@param is_id_free? boolean The transaction checks that there is no timer with its id.
+function M.start(t, self, job, opts, is_id_free)
   local replies, timer = store.replies(self), { id = M.id_of(job), remember = 0 }
   if opts.at and not opts.delay then
     timer.at = math.max(opts.at, job.began) + job.timeout
@@ -51,7 +52,9 @@ function M.start(t, self, job, opts)
     timer.delay = (opts.delay or 0) + job.timeout
   end
   job.times_out = timer.at or clock.now(self.node) + timer.delay
-  t:cancel(replies, timer.id) -- An earlier job may have had the same id.
+  if not is_id_free then
+    t:cancel(replies, timer.id) -- An earlier job may have had the same id.
+  end
   t:put(replies, job.timeout, timer)
 end
 

@@ -1,5 +1,6 @@
 --- What a worker does for the children and jobs of a run: it starts, awaits and cancels them.
 -- @module holt.workflow.engine.actions.branches
+local awaited_jobs = require("holt.workflow.engine.branches.awaited")
 local canceling = require("holt.workflow.engine.branches.canceling")
 local clock = require("holt.cluster.clock")
 local deadlock = require("holt.workflow.engine.branches.deadlock")
@@ -20,18 +21,48 @@ local ACTIONS = {}
 
 local REASONS = { failed = "its parent has failed", canceled = "its parent was canceled" }
 
+-- The first try to begin a branch. For `w:job` the same transaction makes the run wait. False: it was refused.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param launch holt.workflow.Launch
+---@return any ...
+local function try_to_begin(run, call, launch)
+  local record
+  launch = tables.merged(launch, { record = tables.merged(launch.record, { is_awaited = call.is_awaited }) })
+  local revision, err, abortion = writes.commit(run, true, function(t)
+    record = launches.begin(t, run, launch)
+    if call.is_awaited then
+      writes.snooze(t, run)
+    end
+  end)
+  if abortion then
+    return false
+  elseif revision and call.is_awaited then
+    awaited_jobs.remember(run.store, run.key .. call.name, record, revision)
+  end
+  return writes.noted(run, call, record, revision, err)
+end
+
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@param record holt.workflow.Record
 ---@return any ...
 local function begin(run, call, record)
   local launch = { name = call.name, record = record, target = call.target, input = call.input, options = call.options }
-  local problem = launches.prepare(run, launch, record.id or store.branch_id(run, call.name))
+  local problem = launches.check(run, launch, record.id or store.branch_id(run, call.name))
   if problem then
     return writes.stick_at(run, call, problem)
   end
-  local ok, err = writes.insist(run, function(t, is_again)
-    record = launches.begin(t, run, launch, is_again)
+  launches.assume_or_choose_id(run, launch)
+  local ok, err = try_to_begin(run, call, launch)
+  if ok ~= false then
+    return ok, err
+  elseif launch.is_id_assumed then
+    launch.is_id_assumed = nil
+    launches.choose_job_ids(run, { launch })
+  end
+  ok, err = writes.commit(run, false, function(t) -- No signal and no cancel can make this wrong.
+    record = launches.begin(t, run, launch, true)
   end)
   return writes.noted(run, call, record, ok, err)
 end

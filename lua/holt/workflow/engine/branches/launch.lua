@@ -17,6 +17,10 @@ local writes = require("holt.workflow.engine.writes")
 local M = {}
 
 local ID_MAX = core.constants.limit.job_text - 10 -- This leaves room for the suffix of `free_id`.
+local RETRY_ASSUMING = 60 -- seconds after which a client tries again whether the cluster can check an id
+
+---@class holt.workflow.Handle
+---@field reads_ids_until? number
 
 ---@class holt.workflow.Launch
 ---@field name string Of its record.
@@ -25,6 +29,7 @@ local ID_MAX = core.constants.limit.job_text - 10 -- This leaves room for the su
 ---@field input any That of a child is packed by `check`.
 ---@field options table
 ---@field terms? holt.QueueValues Of a job.
+---@field is_id_assumed? boolean The transaction must check that the job's id is free.
 
 -- An earlier run with the id of this run may have left a child or job with the same id.
 ---@param id string
@@ -96,6 +101,23 @@ function M.choose_job_ids(run, launches)
   end
 end
 
+---A client saves the reads of `choose_job_ids`: it assumes that the id is free, and has the transaction check that.
+---@param run holt.workflow.LeasedRun
+---@param launch holt.workflow.Launch It has passed `check`.
+function M.assume_or_choose_id(run, launch)
+  local node = run.store.node
+  if launch.record.kind ~= "job" then
+    return
+  end
+  local is_client = not node.backend.reads_locally
+  local may_check = is_client and not node.backend.only_produces(node, launch.target.name, "write")
+  if may_check and core.now() >= (run.workflow.reads_ids_until or 0) then
+    launch.is_id_assumed = true
+  else
+    M.choose_job_ids(run, { launch })
+  end
+end
+
 ---`check` and `choose_job_ids` for one branch.
 ---@param run holt.workflow.LeasedRun
 ---@param launch holt.workflow.Launch
@@ -109,19 +131,38 @@ function M.prepare(run, launch, id)
   return problem
 end
 
+-- The conditions for what `choose_job_ids` and `timers.start` would read. It aborts the transaction if the cluster is too old for them.
+---@param t any
+---@param run holt.workflow.LeasedRun
+---@param queue holt.Queue
+---@param record holt.workflow.Record
+local function expect_free_id(t, run, queue, record)
+  if not txn_jobs.expect_no_job(t, queue, record.id) then
+    run.workflow.reads_ids_until = core.now() + RETRY_ASSUMING
+    t:abort("the cluster cannot check the id of a job")
+  end
+  txn_jobs.expect_no_job(t, store.replies(run.store), record.id)
+  if record.timeout then
+    txn_jobs.expect_no_job(t, store.replies(run.store), timers.id_of(record))
+  end
+end
+
 ---@param t any
 ---@param run holt.workflow.LeasedRun
 ---@param launch holt.workflow.Launch
 ---@param record holt.workflow.Record
 local function put_job(t, run, launch, record)
+  if launch.is_id_assumed then
+    expect_free_id(t, run, launch.target, record)
+  end
   local opts = store.put_options(record.id, launch.options)
-  opts.reply = store.names(run.store.name).replies
+  opts.reply = store.replies(run.store)
   local has_terms = txn_jobs.put_owned(t, launch.target, launch.input, opts, launch.terms, keys.of_branch(run, launch))
   if not has_terms and next(launch.terms) then
     error(("job '%s': the options 'attempts' and 'backoff' work once all members are upgraded"):format(record.id), 0)
   end
   if record.timeout then
-    timers.start(t, run.store, record, launch.options)
+    timers.start(t, run.store, record, launch.options, launch.is_id_assumed)
   end
 end
 

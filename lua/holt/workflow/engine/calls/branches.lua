@@ -31,6 +31,7 @@ local EACH_RULES = {
 }
 
 ---@class holt.workflow.Call
+---@field is_awaited? boolean The join of this job follows at once.
 ---@field is_joined? boolean A join has told the function how this branch ended.
 ---@field joins? integer Number of the joins so far that had this branch as their first.
 ---@field is_again? boolean The last turn of this fan-out was refused.
@@ -83,7 +84,8 @@ for _, method in ipairs({ "put", "job" }) do
     checks.handle(what, queue, "queue", history.enter(self, method).run.store.node)
     arguments.refuse_if(what, body == nil and "the body of the job is nil; for an empty body, pass holt.null")
     opts = check_options(what, opts, JOB_RULES)
-    local begun = branch(self, method, { kind = "job", name = name, target = queue, input = body, options = opts })
+    local call = { kind = "job", name = name, target = queue, input = body, options = opts, is_awaited = method == "job" or nil }
+    local begun = branch(self, method, call)
     if method == "put" then
       return begun
     end
