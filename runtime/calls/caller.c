@@ -410,6 +410,7 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   call->deadline_ms = holt_env_now_ms(calls->env) + wire->left_ms;
   holt_map_set(&calls->open, call->wire.id, call);
   holt_timer_init(&call->timer, calls->env, on_deadline, call);
+  call->timer.name = "the timeout of a call";
   holt_timer_start(&call->timer, wire->left_ms);
   holt_post_init(&call->post, begin, call);
   return call;

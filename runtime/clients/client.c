@@ -480,7 +480,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   c->dialer.silence_ms = 2 * c->election_ms;
   holt__dialer_init(&c->dialer, env, links);
   holt_timer_init(&c->pump, env, flush, c);
-  c->upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .arg = c};
+  c->upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .arg = c, .name = "a request of a client"};
   holt_upkeep_start(&c->upkeep, env);
   holt_list_init(&c->opening);
   holt_list_init(&c->questions);

@@ -39,6 +39,7 @@ static void skipped(void *arg, uint64_t skipped_ms) {
 }
 
 void holt__idle_start(struct holt_cluster *c, struct holt_upkeep *upkeep) {
-  *upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .skipped = skipped, .arg = c};
+  *upkeep = (struct holt_upkeep){
+      .idle_ms = idle_ms, .skipped = skipped, .arg = c, .name = "a request or a deadline of the cluster"};
   holt_upkeep_start(upkeep, c->env);
 }

@@ -77,6 +77,8 @@ struct holt_timer {
   holt_timer_cb cb;
   void *arg;
   uint64_t slack_ms; /* a simulation may run it so much later (see Upkeep); 0 until the owner sets it */
+  const char
+      *name; /* for a simulation that it keeps from skipping time; static, NULL until the owner sets it */
 };
 
 void holt_timer_init(struct holt_timer *timer, struct holt_env *env, holt_timer_cb cb, void *arg);
@@ -115,6 +117,7 @@ struct holt_upkeep {
   /* The clock has jumped: no peer was silent in that time. May be NULL. */
   void (*skipped)(void *arg, uint64_t skipped_ms);
   void *arg;
+  const char *name; /* Its work, for a simulation that cannot skip time; static. */
 };
 
 void holt_upkeep_start(struct holt_upkeep *upkeep, struct holt_env *env);

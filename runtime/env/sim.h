@@ -49,6 +49,15 @@ void holt_sim_script(struct holt_env *host, bool is_running);
  * `until_us`; `is_stepwise`: only a part of the way, and the next call goes on. Returns the time by which
  * upkeep will have caught up, before which no fault should come; 0: no time was skipped. */
 uint64_t holt_sim_skip(struct holt_sim *sim, uint64_t until_us, bool is_stepwise);
+
+/* Something that keeps time from being skipped now. The pointers are borrowed until the next event. */
+struct holt_sim_blocker {
+  const struct holt_env *host;    /* NULL: it is about the whole room */
+  const struct holt_timer *timer; /* NULL: it is no timer */
+  const char *name;               /* NULL for a timer without a name */
+};
+/* The most likely one: a recent fault, else the nearest deadline if it is near, else traffic. */
+struct holt_sim_blocker holt_sim_blocker(struct holt_sim *sim);
 uint64_t holt_sim_now_ms(const struct holt_sim *sim);
 uint64_t holt_sim_now_us(const struct holt_sim *sim);
 /* Make these bytes a part of the hash. */

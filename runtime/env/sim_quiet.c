@@ -53,14 +53,19 @@ static uint64_t skip_min_ms(uint64_t now_ms) {
   return now_ms < LONG_RUN_MS ? SKIP_MIN_MS : LONG_RUN_SKIP_MIN_MS;
 }
 
+/* How much later than now the timer may run. */
+static uint64_t timer_idle_ms(const struct holt_timer *timer, uint64_t now_ms) {
+  uint64_t left_ms = timer->node.key > now_ms ? timer->node.key - now_ms : 0;
+  return left_ms + least(holt__timer_slack_ms(timer), UINT64_MAX - left_ms);
+}
+
 /* How much time this host can miss. */
 static uint64_t host_idle_ms(const struct sim_host *host, uint64_t now_ms) {
   const struct holt_env *env = &host->env;
   uint64_t idle_ms = holt_list_is_empty(&env->posts) ? UINT64_MAX : 0;
   for (size_t i = 0; i < env->timers.count && idle_ms > skip_min_ms(now_ms); i++) {
     const struct holt_timer *timer = HOLT_CONTAINER(env->timers.slots[i].node, struct holt_timer, node);
-    uint64_t left_ms = timer->node.key > now_ms ? timer->node.key - now_ms : 0;
-    idle_ms = least(idle_ms, left_ms + least(holt__timer_slack_ms(timer), UINT64_MAX - left_ms));
+    idle_ms = least(idle_ms, timer_idle_ms(timer, now_ms));
   }
   HOLT_LIST_EACH(&env->upkeeps, node, next) {
     const struct holt_upkeep *upkeep = HOLT_CONTAINER(node, struct holt_upkeep, node);
@@ -110,4 +115,41 @@ uint64_t holt_sim_skip(struct holt_sim *sim, uint64_t until_us, bool is_stepwise
   move_clock(sim, is_stepwise ? least(by_ms, step_ms) : by_ms);
   quiet->look_ms = sim->now_us / 1000 + LEAD_MS;
   return quiet->look_ms * 1000;
+}
+
+/* --- What prevents a skip ------------------------------------------------------------------------------ */
+
+struct nearest {
+  uint64_t idle_ms;
+  struct holt_sim_blocker blocker;
+};
+
+static void consider(struct nearest *nearest, uint64_t idle_ms, struct holt_sim_blocker blocker) {
+  if (idle_ms < nearest->idle_ms) *nearest = (struct nearest){idle_ms, blocker};
+}
+
+static void consider_host(struct nearest *nearest, struct sim_host *host, uint64_t now_ms) {
+  struct holt_env *env = &host->env;
+  env->now_ms = now_ms;
+  for (size_t i = 0; i < env->timers.count; i++) {
+    const struct holt_timer *timer = HOLT_CONTAINER(env->timers.slots[i].node, struct holt_timer, node);
+    consider(nearest, timer_idle_ms(timer, now_ms), (struct holt_sim_blocker){env, timer, timer->name});
+  }
+  HOLT_LIST_EACH(&env->upkeeps, node, next) {
+    const struct holt_upkeep *upkeep = HOLT_CONTAINER(node, struct holt_upkeep, node);
+    uint64_t idle_ms = upkeep->idle_ms(upkeep->arg, now_ms - host->sim->quiet.disturbed_ms);
+    consider(nearest, idle_ms, (struct holt_sim_blocker){env, NULL, upkeep->name});
+  }
+}
+
+struct holt_sim_blocker holt_sim_blocker(struct holt_sim *sim) {
+  uint64_t now_ms = sim->now_us / 1000;
+  if (now_ms < sim->quiet.disturbed_ms + CALM_MS)
+    return (struct holt_sim_blocker){.name = "faults, or nodes and listeners that come and go"};
+  struct nearest nearest = {SKIP_MIN_MS, {.name = "messages or writes, or a link that is slow or throttled"}};
+  HOLT_LIST_EACH(&sim->hosts, node, next) {
+    struct sim_host *host = HOLT_CONTAINER(node, struct sim_host, node);
+    if (!host->is_paused) consider_host(&nearest, host, now_ms);
+  }
+  return nearest.blocker;
 }

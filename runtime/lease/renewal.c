@@ -207,6 +207,7 @@ struct holt_renewal *holt_renewal_new(const struct holt_renewal_config *config) 
   renewal->request.cb = on_answer;
   renewal->request.arg = renewal;
   holt_timer_init(&renewal->timer, holt_script_env(config->script), on_timer, renewal);
+  renewal->timer.name = "the renewal of the lease of a job or a lock";
   holt_list_init(&renewal->urgent.node);
   renewal->replacements = count_replacements(renewal);
   return renewal;

@@ -23,6 +23,7 @@ static void skipped(void *arg, uint64_t skipped_ms) {
 }
 
 void holt__links_idle_init(struct holt_links *links) {
-  links->upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .skipped = skipped, .arg = links};
+  links->upkeep = (struct holt_upkeep){
+      .idle_ms = idle_ms, .skipped = skipped, .arg = links, .name = "a link that is silent or holds events"};
   holt_upkeep_start(&links->upkeep, links->env);
 }

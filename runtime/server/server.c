@@ -320,7 +320,8 @@ int holt_server_new(struct holt_env *env, struct holt_links *links, const struct
   holt_list_init(&s->dirty);
   holt_list_init(&s->behind);
   holt_timer_init(&s->pump, env, holt__connections_flush, s);
-  s->upkeep = (struct holt_upkeep){.idle_ms = holt__expiry_idle_ms, .arg = s};
+  s->upkeep = (struct holt_upkeep){
+      .idle_ms = holt__expiry_idle_ms, .arg = s, .name = "the session of an absent client"};
   holt_upkeep_start(&s->upkeep, env);
   holt_cluster_set_proxy(end.cluster, &proxy, s);
   *out = &s->end;

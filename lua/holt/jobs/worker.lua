@@ -145,19 +145,22 @@ local function release(self, worker)
 end
 
 -- Cancel the functions that wait beyond the option `timeout`; core.limit_run does it for those that compute.
+-- It looks once in each time-out, so a job need not wake it. After a look that finds no job, it rests until the next one begins.
 local function limit_runs(self)
+  local was_woken = false
   while self.running > 0 do
     local now, next_due = core.now(), core.now() + (self.timeout or math.huge)
+    self.is_limit_resting = not was_woken
     for _, worker in ipairs(self.list) do
       if worker.is_inside and worker.due <= now then
         worker.due, worker.is_overdue = now + CANCEL_AGAIN, true
         interrupt(worker)
       end
       if worker.is_inside then
-        next_due = math.min(next_due, worker.due)
+        next_due, self.is_limit_resting = math.min(next_due, worker.due), false
       end
     end
-    self.limit_changed:wait(next_due - now)
+    was_woken = self.limit_changed:wait(self.is_limit_resting and NEVER or next_due - now)
     self.limit_changed:shut()
   end
 end
@@ -244,6 +247,9 @@ local function call(self, worker, job)
   if timeout then
     worker.timeout, worker.due = timeout, worker.began + timeout
     core.limit_run(worker.due)
+    if self.is_limit_resting then
+      self.limit_changed:open()
+    end
   end
   by_task[worker.current] = job
   local outcome, first, second = invoke.try(self.record, self.f, job.body, job)

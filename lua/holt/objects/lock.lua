@@ -497,7 +497,9 @@ local function claim(door, ticket, asked, deadline, opts, place)
     if lock or is_gone or core.now() >= deadline then
       break
     end
-    may_have_come = gate:wait(math.max(0, math.min(pause, deadline - core.now()))) or may_have_come
+    local left = math.max(0, deadline - core.now())
+    local limit = may_have_come and math.min(pause, left) or left -- A simulation may skip the looks that have nothing to ask.
+    may_have_come = core.doze(pause, limit, gate) or may_have_come
   end
   door.waiting[key] = nil
   waiter:close()

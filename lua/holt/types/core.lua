@@ -21,6 +21,7 @@ function core.sleep(seconds) end
 ---@param period number
 ---@param limit number
 ---@param gate? holt.Gate
+---@return boolean is_woken The gate has ended the round.
 function core.doze(period, limit, gate) end
 
 ---Call `f`, which must not wait, after the first turn of the loop that comes so many seconds from now. It does not keep the process alive.

@@ -42,6 +42,7 @@
 ---@field faults table<string, integer> How many were drawn of each kind.
 ---@field changes table<string, integer> How many were made of each kind.
 ---@field marks table<string, { count: integer, seeds: integer }> How often each was met, and in how many seeds.
+---@field warning? string What kept a long wait from skipping quiet time. It is also printed at once.
 ---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
 
 ---The `s` of a scenario. A node is given by its name, or by its place in `nodes`. Times are seconds.

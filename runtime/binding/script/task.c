@@ -61,6 +61,10 @@ static struct waiter *waiter_new(lua_State *L, int (*finish)(lua_State *, struct
   return waiter;
 }
 
+const struct holt_task *holt__task_of_timer(const struct holt_timer *timer) {
+  return timer->cb == waiter_due ? ((const struct waiter *)timer->arg)->wait.task : NULL;
+}
+
 static uint64_t check_timeout(lua_State *L, int index) {
   return lua_isnoneornil(L, index) ? UINT64_MAX : holt_lua_check_seconds(L, index);
 }
@@ -537,15 +541,25 @@ static int l_gate_wait(lua_State *L) {
   return holt_wait_park(L, &waiter->wait);
 }
 
-/* doze(period, limit, gate?): one round of a wait of `limit` seconds. A simulation may skip the other rounds.
- */
+static int doze_finish(lua_State *L, struct holt_wait *wait) {
+  bool is_timed_out = HOLT_CONTAINER(wait, struct waiter, wait)->is_timed_out;
+  waiter_cancel(wait);
+  lua_pushboolean(L, !is_timed_out);
+  return 1;
+}
+
+/* doze(period, limit, gate?) -> whether the gate has ended it: one round of a wait of `limit` seconds. A
+ * simulation may skip the other rounds. */
 static int l_doze(lua_State *L) {
   uint64_t period_ms = holt_lua_check_seconds(L, 1), limit_ms = holt_lua_check_seconds(L, 2);
   struct lua_gate *gate = lua_isnoneornil(L, 3) ? NULL : holt__check_gate(L, 3);
-  if (gate != NULL && gate->is_open) return 0;
+  if (gate != NULL && gate->is_open) {
+    lua_pushboolean(L, 1);
+    return 1;
+  }
   if (period_ms > limit_ms) period_ms = limit_ms;
   holt_wait_check(L);
-  struct waiter *waiter = waiter_new(L, sleep_finish, period_ms);
+  struct waiter *waiter = waiter_new(L, doze_finish, period_ms);
   waiter->timer.slack_ms = limit_ms - period_ms;
   if (gate != NULL) holt_list_push(&gate->waiters, &waiter->node);
   return holt_wait_park(L, &waiter->wait);

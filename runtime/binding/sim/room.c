@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/rand.h"
 #include "binding/binding.h"
+#include "binding/sim/blocker.h"
 #include "binding/sim/guest.h"
 #include "binding/sources.h"
 #include "history/history_file.h"
@@ -203,6 +204,19 @@ static int l_run(lua_State *L) {
   return 5;
 }
 
+/* blocker() -> events so far, what keeps time from being skipped, the name of its node or nil */
+static int l_blocker(lua_State *L) {
+  struct room *room = check_room(L);
+  struct holt_sim_blocker blocker = holt_sim_blocker(room->guests.sim);
+  const struct holt_guest *guest = blocker.host ? find_guest(room, blocker.host, "") : NULL;
+  char text[256];
+  holt__blocker_describe(&blocker, text, sizeof text);
+  lua_pushinteger(L, (lua_Integer)holt_sim_events(room->guests.sim));
+  lua_pushstring(L, text);
+  lua_pushstring(L, guest ? guest->name : NULL);
+  return 3;
+}
+
 /* result() -> events, hash, trace */
 static int l_result(lua_State *L) {
   const struct room *room = check_room(L);
@@ -262,23 +276,15 @@ static struct holt_writer *compile_modules(lua_State *L) {
 /* sim_room(seed, longest delay of the network, of a disk, trace) -> room. `trace`: true, or the one to expect
  */
 static int l_sim_room(lua_State *L) {
-  static const luaL_Reg methods[] = {{"start", l_start},
-                                     {"ask", l_ask},
-                                     {"crash", l_crash},
-                                     {"pause", l_pause},
-                                     {"skew", l_skew},
-                                     {"way", l_way},
-                                     {"drop", l_drop},
-                                     {"run", l_run},
-                                     {"result", l_result},
-                                     {"throttle", l_throttle},
-                                     {"bytes", l_bytes},
-                                     {"close", l_close},
-                                     {"delay_disk", l_delay_disk},
-                                     {"wipe", l_wipe},
-                                     {"keys", l_keys},
-                                     {"__gc", l_close},
-                                     {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"start", l_start},       {"ask", l_ask},
+                                     {"crash", l_crash},       {"pause", l_pause},
+                                     {"skew", l_skew},         {"way", l_way},
+                                     {"drop", l_drop},         {"run", l_run},
+                                     {"result", l_result},     {"blocker", l_blocker},
+                                     {"throttle", l_throttle}, {"bytes", l_bytes},
+                                     {"close", l_close},       {"delay_disk", l_delay_disk},
+                                     {"wipe", l_wipe},         {"keys", l_keys},
+                                     {"__gc", l_close},        {NULL, NULL}};
   struct holt_sim_config config = {.seed = (uint64_t)luaL_checkinteger(L, 1), .turn_us = TURN_US};
   config.delay_max_us = (uint32_t)luaL_checkinteger(L, 2);
   config.disk_max_us = (uint32_t)luaL_checkinteger(L, 3);

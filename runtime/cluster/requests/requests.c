@@ -119,10 +119,11 @@ void holt__requests_tick(struct holt_cluster *c) {
   holt_cluster_stir(c);
 }
 
-/* An operation without a caller waits for a leader, however long that takes. */
+/* An operation without a caller waits for a leader, however long that takes. One that is answered only keeps
+ * its outcome. */
 bool holt__requests_are_idle(const struct holt_cluster *c) {
   const struct holt__requests *r = c->requests;
-  if (c->leader != 0 ? r->op_count > 0 : holt__ops_have_caller(c)) return false;
+  if (c->leader != 0 ? holt__outbox_lowest(c) < r->next_seq : holt__ops_have_caller(c)) return false;
   if (!holt_list_is_empty(&r->ready) || !holt_list_is_empty(&r->awaiting_state)) return false;
   return holt_list_is_empty(&r->outcomes) && holt_list_is_empty(&r->reads);
 }

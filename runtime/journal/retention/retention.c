@@ -286,6 +286,7 @@ static void on_timer(void *arg) {
 void holt__retention_init(struct holt_journal *j, const struct holt_journal_config *config) {
   j->retention = holt_alloc(sizeof *j->retention);
   holt_timer_init(&j->retention->timer, j->all->env, on_timer, j);
+  j->retention->timer.name = "the retention of a journal";
   take_limits(j, config);
 }
 

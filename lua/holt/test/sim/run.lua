@@ -1,5 +1,6 @@
 --- One run of a scenario: its nodes, the coroutines of the spec that act on them, its checks and its story. Times are microseconds.
 -- @module holt.test.sim.run
+local blockers = require("holt.test.sim.blockers")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local incidents = require("holt.test.incidents")
@@ -44,6 +45,7 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field visits integer
 ---@field busy_lanes table<string, true> The lanes in which a change is under way.
 ---@field skipped table<table, true> The changes that were not possible at their time.
+---@field blockers holt.test.sim.Blockers
 ---@field failure? { kind: string, message: string, at: integer } Failures of one kind count as the same while a schedule is shrunk.
 local Run = {}
 Run.__index = Run
@@ -428,6 +430,7 @@ function Run:play(main)
       return machines:advance(machines.now, true) -- for what the last look at the nodes has reported
     elseif not self.failure and not act(self) then
       machines:advance(math.min(self.due, deadline), self.checks[1] ~= nil)
+      self.blockers:sample(math.min(actor.due, deadline))
     end
     if core.now() > breathed + BREATH then
       core.sleep(0)
@@ -443,6 +446,7 @@ function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
     starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, visits = 0,
     marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {} }, Run)
+  self.blockers = blockers.new(machines, settings.on_busy)
   self.ledger = ledger.new(self.histories, machines.began)
   for _, plan in ipairs(settings.plans) do
     self:add(plan)

@@ -150,6 +150,12 @@ function M.run(settings, f)
   end
   local report = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, changes = {}, marks = {} }
   local show = progress(count)
+  function settings.on_busy(text)
+    if not report.warning then
+      report.warning = text
+      io.stderr:write("warning: ", text, "\n")
+    end
+  end
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}
   local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
   for seed = first, first + count - 1 do

@@ -61,6 +61,7 @@ local RULES = {
 ---@field next_files? table<string, { script: string, source: string }> By the path of the script that each replaces.
 ---@field allowed table<string, true>
 ---@field on_story? fun(time: number, text: string)
+---@field on_busy fun(text: string) A long wait cannot skip time.
 
 local refuse = waiting.fail
 

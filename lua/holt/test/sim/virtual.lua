@@ -48,7 +48,7 @@ function Machines:keys(grant)
   return grant.file, issued[id]
 end
 
-for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes", "wipe" } do
+for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes", "wipe", "blocker" } do
   Machines[verb] = function(self, ...)
     return self.room[verb](self.room, ...)
   end
