@@ -79,6 +79,7 @@ static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   holt__machine_apply(&c->machine, entry, &drive->applied);
   drive->deadlines += drive->applied.deadlines;
   holt__clock_applied(c);
+  if (c->machine.scrub_index == entry->index) holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);
   if (c->state == STATE_FAILED) return; /* the state can only be read */
   if (entry->type == HOLT_RAFT_CONF)
     holt__membership_applied(c);
@@ -255,6 +256,7 @@ static void tick(struct holt_cluster *c) {
   holt__quota_tick(c);
   holt__checkup_tick(c);
   holt__recall_tick(c);
+  holt__scrubber_tick(c);
   if (c->proxy) c->proxy->tick(c->proxy_arg);
 }
 

@@ -7,7 +7,8 @@
  * - whether the rules of the receiver's certificate keep the receiver from voting u8 (default 0);
  * - the size of the state that it allows u64 (default 0);
  * - its load u32, see holt__serving_load (default 0);
- * - the version that a hold keeps the cluster from u8, see version.c (default 0). */
+ * - the version that a hold keeps the cluster from u8, see version.c (default 0);
+ * - the index of the last scrub that it has finished u64, see scrub.h (left out while it is 0). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 #include "cluster/agreed.h"
 #include "cluster/hello.h"
 #include "cluster/serving.h"
+#include "cluster/storage/storage.h"
 
 enum { HELLO_EVERY_MS = 500, NEIGHBOURS_TOLD = 32 };
 
@@ -89,6 +91,7 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
   holt_write_u8(&body, holt__version_barred(c));
+  if (holt__scrubber_done(c) != 0) holt_write_u64(&body, holt__scrubber_done(c));
   if (holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len)) == 0)
     to->head_hash = head_hash;
   holt_writer_free(&body);
@@ -160,4 +163,8 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
   next->load = holt_reader_left(in) >= 4 ? holt_read_u32(in) : 0;
   next->barred_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
   holt__version_note(c, next);
+  uint64_t scrubbed = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
+  bool has_scrubbed = scrubbed != next->scrubbed;
+  next->scrubbed = scrubbed;
+  if (has_scrubbed) holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);
 }

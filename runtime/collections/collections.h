@@ -323,6 +323,8 @@ uint8_t holt_collections_version(const struct holt_collections *c);
 uint32_t holt_collections_advance(struct holt_collections *c, uint64_t revision, uint64_t now_ms);
 /* The next deadline, by those time stamps; UINT64_MAX: none. */
 uint64_t holt_collections_due_ms(const struct holt_collections *c);
+/* Whether the state still has items of cleared objects, which later entries will finalize. */
+bool holt_collections_is_finalizing(const struct holt_collections *c);
 uint64_t holt_collections_now_ms(const struct holt_collections *c);
 
 /* Apply one committed command at log index `revision` and append its answer to `answer`. Never fails: what is

@@ -133,3 +133,7 @@ uint32_t holt__finalizer_run(struct holt__run *run) {
   }
   return done;
 }
+
+bool holt_collections_is_finalizing(const struct holt_collections *c) {
+  return c->batches != NULL;
+}

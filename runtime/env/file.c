@@ -33,17 +33,17 @@ const char *holt_dir_path(const struct holt_dir *dir) {
   return dir->path;
 }
 
-static bool is_idle(const struct holt_dir *dir) {
+bool holt_dir_is_idle(const struct holt_dir *dir) {
   return !dir->is_closing && dir->running == NULL;
 }
 
 int holt_dir_list(struct holt_dir *dir, char ***names, size_t *count, struct holt_err *err) {
-  HOLT_ASSERT(is_idle(dir));
+  HOLT_ASSERT(holt_dir_is_idle(dir));
   return dir->ops->list(dir, names, count, err);
 }
 
 int holt_dir_size(struct holt_dir *dir, const char *name, uint64_t *size_bytes, struct holt_err *err) {
-  HOLT_ASSERT(is_idle(dir));
+  HOLT_ASSERT(holt_dir_is_idle(dir));
   return dir->ops->size(dir, name, size_bytes, err);
 }
 

@@ -79,6 +79,9 @@ const char *holt_dir_path(const struct holt_dir *dir);
 /* The disk behind it (env/sim_disk.h), for a library that does its own I/O. NULL on the real machine. */
 struct holt_sim_disk *holt_dir_simulated(const struct holt_dir *dir);
 
+/* Whether no job is under way. */
+bool holt_dir_is_idle(const struct holt_dir *dir);
+
 /* These four hold the loop up: for start, recovery and small things; the first three with no job under way.
  */
 

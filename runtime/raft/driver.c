@@ -181,9 +181,13 @@ static void apply(struct holt_raft_driver *d) {
   }
 }
 
+static bool may_take_snapshot(const struct holt_raft_driver *d) {
+  return d->taking.index == 0 && !d->is_storing && !d->has_failed && d->applied > d->snapshot_index;
+}
+
 static bool wants_snapshot(const struct holt_raft_driver *d) {
   uint64_t last = d->snapshot_index > d->tried_index ? d->snapshot_index : d->tried_index;
-  if (d->taking.index != 0 || d->is_storing || d->has_failed || d->applied <= last) return false;
+  if (!may_take_snapshot(d) || d->applied <= last) return false;
   if (d->io.wants_snapshot != NULL) return d->io.wants_snapshot(d->arg, d->applied - last, d->bytes_since);
   if (d->options.snapshot_entries != 0 && d->applied - last >= d->options.snapshot_entries) return true;
   return d->options.snapshot_bytes != 0 && d->bytes_since >= d->options.snapshot_bytes;
@@ -195,6 +199,10 @@ static void begin_snapshot(struct holt_raft_driver *d) {
       d->io.snapshot_take(d->arg, &d->taking) != 0)
     d->taking.index = 0;
   d->bytes_since = 0;
+}
+
+void holt_raft_driver_snapshot(struct holt_raft_driver *driver) {
+  if (driver->fatal == NULL && may_take_snapshot(driver)) begin_snapshot(driver);
 }
 
 static int finish_taken(struct holt_raft_driver *d, uint64_t now_ms) {

@@ -108,6 +108,8 @@ int holt_raft_driver_receive(struct holt_raft_driver *driver, struct holt_buf by
 int holt_raft_driver_persisted(struct holt_raft_driver *driver, uint64_t seq, uint64_t now_ms);
 /* Nothing can be written any more: messages that wait are thrown away. */
 int holt_raft_driver_disk_failed(struct holt_raft_driver *driver, uint64_t now_ms);
+/* Begin a snapshot of what is applied, unless one is under way or the newest one has it all. */
+void holt_raft_driver_snapshot(struct holt_raft_driver *driver);
 /* The snapshot under way is durable (`size_bytes` of it), or `code` says why not. */
 int holt_raft_driver_snapshot_taken(struct holt_raft_driver *driver, int code, uint64_t size_bytes,
                                     uint64_t now_ms);

@@ -120,6 +120,21 @@ struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint6
   return found->seq == seq ? holt_buf(found->data, found->len) : holt_buf(NULL, 0);
 }
 
+void holt_sessions_erase_answers(struct holt_sessions *sessions) {
+  size_t cursor = 0;
+  uint64_t id;
+  void *value;
+  while (holt_map_next(&sessions->clients, &cursor, &id, &value)) {
+    struct holt__session *session = value;
+    for (size_t i = 0; i < session->count; i++) {
+      struct answer *answer = &session->answers[session->head + i];
+      sessions->hash -= answer_hash(id, answer);
+      answer->len = 0;
+      sessions->hash += answer_hash(id, answer);
+    }
+  }
+}
+
 static void make_room(struct holt__session *session) {
   if (session->head + session->count < session->cap) return;
   if (session->head > session->cap / 2) {

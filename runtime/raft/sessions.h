@@ -45,6 +45,8 @@ enum holt_session_verdict holt_sessions_begin(struct holt_sessions *sessions, ui
 void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq, struct holt_buf result);
 /* The answer that is kept for an operation, borrowed until the next change. It is empty if there is none. */
 struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint64_t client, uint64_t seq);
+/* Empty all answers that are kept. A repeat of such an operation is still a duplicate, without a result. */
+void holt_sessions_erase_answers(struct holt_sessions *sessions);
 /* The number of clients open. */
 size_t holt_sessions_count(const struct holt_sessions *sessions);
 

@@ -271,6 +271,18 @@ static const struct holt_store_ops disk_ops = {.forget = forget,
                                                .drop = drop,
                                                .read = read_entries};
 
+void holt_store_rotate(struct holt_store *store) {
+  HOLT_ASSERT(store->ops == &disk_ops);
+  struct disk_store *d = (struct disk_store *)store;
+  holt_wal_rotate(d->wal);
+  if (!d->store.activity.is_busy) holt_env_post(store->env, &d->flush);
+}
+
+struct holt_wal_segments holt_store_segments(const struct holt_store *store, uint64_t drop_index) {
+  HOLT_ASSERT(store->ops == &disk_ops);
+  return holt_wal_segments(((const struct disk_store *)store)->wal, drop_index);
+}
+
 static int files_list(void *arg, char ***names, size_t *count, struct holt_err *err) {
   return holt_dir_list(arg, names, count, err);
 }

@@ -69,6 +69,9 @@ struct holt_store_activity holt_store_activity(const struct holt_store *store);
 void holt_store_probe(struct holt_store *store);
 /* See holt_wal_drop. */
 int holt_store_drop(struct holt_store *store, uint64_t index);
+/* See holt_wal_rotate and holt_wal_segments. Only for a store on disk. */
+void holt_store_rotate(struct holt_store *store);
+struct holt_wal_segments holt_store_segments(const struct holt_store *store, uint64_t drop_index);
 
 /* `entries` are borrowed until return, `count` may be less than asked for, but not 0 when status is 0.
  * HOLT_ENOTFOUND: the first is not there; HOLT_ECORRUPT, HOLT_EIO; HOLT_ECANCELED: the store was closed. */

@@ -245,12 +245,21 @@ void holt_wal_probe(struct holt_wal *wal) {
   wal->needs_repair = wal->wants_probe = true;
 }
 
+void holt_wal_rotate(struct holt_wal *wal) {
+  wal->wants_rotation = wal->number != 0;
+}
+
+struct holt_wal_segments holt_wal_segments(const struct holt_wal *wal, uint64_t drop_index) {
+  uint64_t kept = drop_index + 1 > wal->state.first ? drop_index + 1 : wal->state.first;
+  uint64_t needed = kept > wal->state.last ? wal->number : holt__wal_place(wal, kept)->segment;
+  return (struct holt_wal_segments){.oldest = wal->oldest, .newest = wal->number, .needed = needed};
+}
+
 int holt_wal_drop(struct holt_wal *wal, uint64_t index) {
   if (!wal->is_open) return HOLT_ECLOSED;
   if (index > wal->state.snapshot.index) return HOLT_EINVAL;
   if (wal->number == 0) return 0;
-  uint64_t needed = index + 1 > wal->state.first ? index + 1 : wal->state.first;
-  uint64_t below = needed > wal->state.last ? wal->number : holt__wal_place(wal, needed)->segment;
+  uint64_t below = holt_wal_segments(wal, index).needed;
   if (below > wal->drop_below) wal->drop_below = below;
   return 0;
 }
@@ -428,15 +437,16 @@ static void plan_batch(struct holt_wal *wal) {
 size_t holt_wal_flush(struct holt_wal *wal, const struct holt_file_op **ops) {
   HOLT_ASSERT(wal->job == WAL_JOB_NONE);
   bool has_batch = wal->filling.records > 0 || wal->wants_note;
+  bool has_write = has_batch || wal->wants_rotation;
   if (!wal->is_open || wal->failed != 0) return 0;
-  if (wal->wants_probe || (wal->needs_repair && (has_batch || wal->is_opening || wal->wiping_for != 0))) {
+  if (wal->wants_probe || (wal->needs_repair && (has_write || wal->is_opening || wal->wiping_for != 0))) {
     wal->wants_probe = false;
     wal->job = WAL_JOB_REPAIR;
     plan_repair(wal);
   } else if (wal->drop_below > wal->oldest) {
     wal->job = WAL_JOB_DROP;
     plan_drop(wal);
-  } else if (has_batch && (!has_room(wal) || is_outdated(wal))) {
+  } else if (wal->wants_rotation || (has_batch && (!has_room(wal) || is_outdated(wal)))) {
     wal->job = WAL_JOB_ROTATE;
     plan_rotate(wal);
   } else if (has_batch) {
@@ -468,6 +478,7 @@ static void finish_rotate(struct holt_wal *wal) {
     wal->oldest = 1;
   }
   wal->number++;
+  wal->wants_rotation = false;
   wal->version = WAL_VERSION;
   wal->tail = wal->preamble.len;
   wal->capacity = wal->new_capacity;
@@ -522,6 +533,8 @@ static int finish(struct holt_wal *wal, enum wal_job job) {
 
 /* The job failed with a shortage. */
 static int give_way(struct holt_wal *wal, enum wal_job job, int code) {
+  bool was_requested = wal->wants_rotation;
+  wal->wants_rotation = false;
   switch (job) {
   case WAL_JOB_DROP:
     wal->drop_below = wal->oldest; /* tried again with the next drop */
@@ -534,6 +547,7 @@ static int give_way(struct holt_wal *wal, enum wal_job job, int code) {
   case WAL_JOB_ROTATE:
     wal->needs_repair = wal->drop_next = true;
     wal->wipe_to = wal->number == 0 ? 0 : wal->tail + WAL_SEAL_BYTES;
+    if (was_requested && (wal->filling.records == 0 || has_room(wal))) return 0;
     if (wal->number == 0 || !is_outdated(wal) || !has_room(wal)) break;
     wal->keeps_version = true; /* the present segment has enough room */
     wal->wants_note = false;

@@ -95,6 +95,16 @@ void holt_wal_probe(struct holt_wal *wal);
 /* Drop whole segments that hold nothing but entries up to `index`, as soon as nothing else is to be written.
  * HOLT_EINVAL when `index` is beyond the durable snapshot. */
 int holt_wal_drop(struct holt_wal *wal, uint64_t index);
+/* The next flush begins a new segment, so that the present one can be dropped. After a shortage it does not.
+ */
+void holt_wal_rotate(struct holt_wal *wal);
+
+/* Numbers of segments. */
+struct holt_wal_segments {
+  uint64_t oldest, newest;
+  uint64_t needed; /* The oldest one that holt_wal_drop would keep. */
+};
+struct holt_wal_segments holt_wal_segments(const struct holt_wal *wal, uint64_t drop_index);
 
 /* The operations that must be run next, in order; their count, 0 when there is nothing to do. Everything they
  * point to is borrowed until holt_wal_done, which must be called before the next flush. Adding meanwhile is

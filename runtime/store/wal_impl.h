@@ -139,8 +139,9 @@ struct holt_wal {
 
   /* The next batch stores these if they have changed. */
   uint64_t commit, rolled_back;
-  bool wants_probe; /* see holt_wal_probe */
-  bool wants_note;  /* store them even if there is nothing else to write */
+  bool wants_probe;    /* see holt_wal_probe */
+  bool wants_rotation; /* see holt_wal_rotate */
+  bool wants_note;     /* store them even if there is nothing else to write */
 
   enum wal_job job;
   struct holt_file_op *ops;

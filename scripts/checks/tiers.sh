@@ -17,6 +17,7 @@ slow=(
   'spec/cluster/strangers_spec.lua'
   'spec/cli/(top|planted_problems)_spec.lua' 'spec/http/handler_metrics_spec.lua'
   'spec/compat/workflow_(ended|steps)_upgrade_spec.lua'
+  'spec/cluster/scrub_spec.lua' 'spec/kit/sim_quiet_month_spec.lua'
   'spec/cluster/hold_spec.lua' 'spec/compat/held_upgrade_spec.lua'
   'spec/cli/up_stop_spec.lua' 'spec/project/guide_launch_spec.lua'
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'

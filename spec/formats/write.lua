@@ -330,8 +330,18 @@ local function write_waiter(place)
   end
 end
 
+-- The snapshots that follow have the index of this scrub, and the folder has the file `scrubbed`.
+local function write_scrub()
+  if tonumber(arg[1]) >= 7 then
+    node = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1 } }
+    assert(node:ready(20) and node:scrub())
+    node:close()
+  end
+end
+
 write_sales()
 write_waiter("snapshot-")
+write_scrub()
 write_version_5("snapshot-", 250)
 write_version_5("log-")
 write_waiter("log-")

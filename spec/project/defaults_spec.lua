@@ -9,6 +9,7 @@ local UNITS = { KiB = 1 << 10, MiB = 1 << 20 }
 local DESCRIBED_BY = {
   node = { "NodeOptions" },
   ready = { "ReadyOptions" },
+  scrub = { "ScrubOptions" },
   on = { "Node.on" },
   journal = { "JournalOptions" },
   codec = { "CustomCodec" },

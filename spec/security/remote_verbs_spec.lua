@@ -94,6 +94,8 @@ describe("remote verbs", function()
     assert_fails("--admin", as("guest", "member", "held", "lift-hold"))
     assert.is_true(ask("status", "held", "--json").cluster.version_held)
     assert.same({ version = 6 }, ask("member", "held", "lift-hold", "--json"))
+    assert_fails("--admin", as("guest", "member", "held", "scrub"))
+    assert.same({ members = { "held" } }, ask("member", "held", "scrub", "--json"))
   end)
 
   it("bring a backup that is larger than a frame #slow", function()

@@ -102,7 +102,8 @@ describe("a node whose certificate has rules", function()
       rules = { "--allow", "join shop" },
     })
     viewer:eval("assert(node:ready(20))", 30)
-    for _, call in ipairs { "lift_hold({ timeout = 3 })", "remove_member('hub', { timeout = 3 })", "transfer(nil, { timeout = 3 })" } do
+    for _, call in ipairs { "lift_hold({ timeout = 3 })", "remove_member('hub', { timeout = 3 })", "transfer(nil, { timeout = 3 })",
+      "scrub({ timeout = 3 })" } do
       local code, message = viewer:eval("return fails(node:" .. call .. ")")
       assert.equal("denied", code, call)
       assert.matches("node 'viewer' does not allow 'write >'", message, 1, true)

@@ -1,5 +1,6 @@
---- holt member: the members of a running node's cluster, its quota and its hold. The exit codes are those of holt.cli.lib.objects.
+--- holt member: the members of a running node's cluster, its quota, hold and scrub. The exit codes are those of holt.cli.lib.objects.
 local asking = require("holt.cli.lib.ask")
+local defaults = require("holt.util.defaults")
 local json = require("holt.json")
 local settings = require("holt.cluster.settings")
 local sizes = require("holt.util.sizes")
@@ -68,23 +69,38 @@ local function run_lift_hold(values, extra)
   return 0
 end
 
-local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true, ["lift-hold"] = true }
+local function run_scrub(values, extra)
+  if extra then
+    term.say("member scrub: '%s' is one argument too many; all members scrub their folders", extra)
+    return 2
+  end
+  values.timeout = values.timeout or defaults.scrub.timeout
+  local answer, code = ask(values, { op = "object", method = "scrub" }, true)
+  if not answer then
+    return code
+  end
+  term.print(values.json and assert(json.encode(answer)) or ("scrubbed: " .. table.concat(answer.members, ", ")))
+  return 0
+end
+
+local MEMBER_ACTIONS = { remove = true, transfer = true, quota = true, ["lift-hold"] = true, scrub = true }
 
 return {
   name = "member",
-  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE] | lift-hold] [options]",
+  usage = "holt member [NODE] [remove NAME | transfer [NAME] | quota [SIZE] | lift-hold | scrub] [options]",
   summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state; "
-    .. "end a held upgrade.",
+    .. "end a held upgrade; take deleted data off the disks.",
   examples = {
     { "holt member --node n1", "one line a member" },
     { "holt member remove n3 --node n1", "stop n3 first: a running node rejoins at once, under a new id" },
     { "holt member transfer n2 --node n1", "n2 leads from now on" },
     { "holt member quota 2GiB --node n1", "the shared objects may take this much memory; auto returns to what the voters allow" },
     { "holt member lift-hold --node n1", "after --hold-version: the new features begin, and the way back ends" },
+    { "holt member scrub --node n1", "all members rewrite their snapshot and drop their older log; it waits up to 60 s for them" },
     { "holt member n1 remove n3 --connect office:7001 --keys ops.keys", "ask n1 from another machine; NODE goes with --connect" },
   },
   flags = asking.operator_flags(JSON),
-  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE] | lift-hold]" },
+  arguments = { min = 0, max = 3, names = "[remove NAME | transfer [NAME] | quota [SIZE] | lift-hold | scrub]" },
   run = function(values, arguments)
     asking.check_operator(values)
     if values.via and not (values.node or MEMBER_ACTIONS[arguments[1]]) then
@@ -98,8 +114,10 @@ return {
       return run_quota(values, arguments[2])
     elseif action == "lift-hold" then
       return run_lift_hold(values, arguments[2])
+    elseif action == "scrub" then
+      return run_scrub(values, arguments[2])
     elseif action and not MEMBER_ACTIONS[action] then
-      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold", action)
+      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold, scrub", action)
       return 2
     elseif action == "remove" and not arguments[2] then
       term.say("member remove: which one? give its name")

@@ -7,6 +7,7 @@ local membership = require("holt.cluster.membership")
 local quota = require("holt.cluster.quota")
 local settings = require("holt.cluster.settings")
 local tables = require("holt.util.tables")
+local scrub = require("holt.cluster.scrub")
 local version = require("holt.cluster.version")
 
 local M = {
@@ -14,6 +15,7 @@ local M = {
   check_member = membership.check_member,
 }
 M.methods.lift_hold = version.lift_hold
+M.methods.scrub = scrub.scrub
 M.methods.set_quota = quota.set
 M.methods.time = clock.time
 

@@ -148,6 +148,16 @@ function Node:set_quota(bytes, options) end
 ---@return holt.Error? err no_quorum, timeout, wrong_version, closed
 function Node:lift_hold(options) end
 
+---@class holt.ScrubOptions
+---@field timeout? number Seconds to wait for all members. Default 60.
+
+---Take deleted data off the disks: every member writes a new snapshot, and removes its older log and snapshots. The error `timeout` names
+---each member that is away or sick; such a member scrubs as soon as it can. See docs/run/workflows.md.
+---@param options? holt.ScrubOptions
+---@return string[]|nil names Of the members.
+---@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
+function Node:scrub(options) end
+
 ---All shared objects: `name`, `kind`, `size`, `bytes`, `state_bytes`, `revision`. A queue's `size` counts all jobs and remembered ids.
 ---`bytes` counts keys and values, and `state_bytes` what the quota counts.
 ---@param options? { timeout?: number }

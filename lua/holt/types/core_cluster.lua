@@ -66,6 +66,17 @@ function core.cluster_set_quota(node, bytes) end
 ---@return holt.Error? err again, wrong_version, closed
 function core.cluster_lift_hold(node) end
 
+---Propose a scrub. The proposal can be lost.
+---@param node holt.Node
+---@return true|nil ok
+---@return holt.Error? err again, wrong_version, denied, closed
+function core.cluster_scrub(node) end
+
+---@param node holt.Node
+---@return integer index Of the last scrub that this member has applied; 0 if there is none.
+---@return table<string, integer> finished By the id of each member, the index of the last scrub that it has finished.
+function core.cluster_scrubs(node) end
+
 ---@param node holt.Node
 ---@param is_wanted boolean
 function core.cluster_wants_commits(node, is_wanted) end

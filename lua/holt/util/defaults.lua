@@ -7,6 +7,7 @@ return {
   -- Nodes and scripts
   node = { handler_warning = 0.1, request_timeout = 5, start_timeout = 10 },
   ready = { timeout = 30 },
+  scrub = { timeout = 60 },
   on = { concurrency = 1 },
   journal = { max_entry_bytes = MIB },
   codec = { id = 16 },

@@ -6,6 +6,7 @@
 #include "binding/cluster/cluster.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/cluster/quota.h"
+#include "binding/cluster/scrub.h"
 #include "binding/script/determinism.h"
 #include "clients/clients.h"
 #include "collections/catalog.h"
@@ -350,5 +351,6 @@ void holt__binding_cluster(lua_State *L) {
   luaL_setfuncs(L, functions, 0);
   holt__binding_hand_over(L);
   holt__binding_quota(L);
+  holt__binding_scrub(L);
   holt__binding_questions(L);
 }

@@ -6,6 +6,7 @@
  *   formation/                      finds the other nodes, and begins a cluster
  *   membership/                     joining, leaving, and handing over the lead
  *   requests/                       this node's writes and reads, from the call to the answer
+ *   scrub.c                         asks for a scrub, and follows it at all members
  *   hello.c serving.c               what this member tells the others of itself
  *   checkup.c health.c              the health of this member, and of the others
  *   clock.c version.c quota.c       what the leader agrees on through the log
@@ -80,6 +81,7 @@ struct holt_cluster {
   struct holt__snapshot_files *snapshot_files;
   struct holt__disk *disk;
   struct holt__snapshots *snapshots;
+  struct holt__scrubber *scrubber;
   struct holt__quota *quota;
   struct holt__version *version;
   struct holt__time *time;

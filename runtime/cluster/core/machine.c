@@ -156,6 +156,14 @@ static void set_version(struct holt__machine *machine, struct holt_reader *in) {
   set_quota(machine, HOLT__QUOTA_OF_VOTERS, in);
 }
 
+/* An answer can hold a value that was deleted since, and an idle session keeps its last answers for good. */
+static void scrub(struct holt__machine *machine, uint64_t index) {
+  if (holt_collections_version(machine->collections) < HOLT__SCRUB_VERSION) return;
+  machine->scrub_index = index;
+  holt_sessions_erase_answers(&machine->sessions);
+  holt_sessions_erase_answers(&machine->roster.sessions);
+}
+
 /* --- Applying ------------------------------------------------------------------------------------------ */
 
 static int code_of(enum holt_session_verdict verdict) {
@@ -287,6 +295,8 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   else if (what == HOLT__ENTRY_OPERATION)
     operate(machine, entry->index, (struct named){&machine->sessions, entry->client, entry->seq, entry->low},
             holt_buf(in.at, holt_reader_left(&in)), applied);
+  else if (what == HOLT__ENTRY_SCRUB)
+    scrub(machine, entry->index);
   else if (what >= HOLT__ENTRY_CLIENT_OPEN && what <= HOLT__ENTRY_RELAYED &&
            holt_collections_version(machine->collections) >= 3)
     apply_for_client(machine, entry->index, what, &in, applied);
@@ -298,7 +308,7 @@ uint64_t holt__machine_hash(const struct holt__machine *machine) {
     hash += holt_hash_bytes(machine->labels[i].id, machine->labels[i].name, strlen(machine->labels[i].name));
   for (size_t i = 0; i < machine->client_count; i++)
     hash += holt_hash_u64(machine->clients[i].id ^ holt_hash_u64(machine->clients[i].member));
-  hash += machine->roster.hash + 3 * machine->roster.sessions.hash;
+  hash += machine->roster.hash + 3 * machine->roster.sessions.hash + machine->scrub_index;
   if (quota_bytes(machine) == 0) return hash;
   uint64_t found_bytes = holt_collections_quota(machine->collections).found_bytes;
   return hash + holt_hash_u64(machine->voters_bytes ^
@@ -315,7 +325,7 @@ struct holt__head {
 
 /* Head: its length u32, labels u32, each {id, name, address}, clients u32, each {id, member, boot}, sessions;
  * with a quota or a roster, the quota of the voters, that of an operator and its found_bytes, each u64; then
- * the roster, unless it is empty. */
+ * the roster, unless it is empty. After a scrub all of these are there, and then its index u64. */
 void holt__machine_freeze(const struct holt__machine *machine, struct holt__freeze *freeze) {
   memset(freeze, 0, sizeof *freeze);
   freeze->head = holt_alloc(sizeof *freeze->head);
@@ -335,13 +345,14 @@ void holt__machine_freeze(const struct holt__machine *machine, struct holt__free
     holt_write_u64(head, machine->clients[i].boot);
   }
   holt_sessions_encode(&machine->sessions, head);
-  bool has_roster = machine->roster.by_session.count > 0;
+  bool has_roster = machine->roster.by_session.count > 0 || machine->scrub_index != 0;
   if (quota_bytes(machine) != 0 || has_roster) {
     holt_write_u64(head, machine->voters_bytes);
     holt_write_u64(head, machine->set_bytes);
     holt_write_u64(head, holt_collections_quota(machine->collections).found_bytes);
   }
   if (has_roster) holt__roster_encode(&machine->roster, head);
+  if (machine->scrub_index != 0) holt_write_u64(head, machine->scrub_index);
   holt_put_u32(head->data, (uint32_t)(head->len - 4));
   freeze->frozen = holt_collections_freeze(machine->collections);
 }
@@ -397,6 +408,7 @@ static int read_head(struct holt__thaw *thaw, struct holt_buf bytes) {
     thaw->found_bytes = holt_read_u64(&in);
   }
   if (rc == 0 && holt_reader_left(&in) > 0) rc = holt__roster_decode(&machine->roster, &in);
+  if (rc == 0 && holt_reader_left(&in) > 0) machine->scrub_index = holt_read_u64(&in);
   return rc == 0 && !in.failed && holt_reader_left(&in) == 0 ? 0 : HOLT_EPROTOCOL;
 }
 

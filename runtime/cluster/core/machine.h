@@ -23,7 +23,9 @@ enum {
   HOLT__ENTRY_CLIENT_OPEN,  /* id u64, name; the answer is the session u64 */
   HOLT__ENTRY_CLIENT_CLOSE, /* sessions u64 */
   HOLT__ENTRY_RELAYED,      /* session, seq, low u64, then a command */
+  HOLT__ENTRY_SCRUB,        /* no data: see cluster/scrub.h */
 };
+enum { HOLT__SCRUB_VERSION = 6 };
 enum { HOLT__RELAYED_HEAD = 25 };
 enum { HOLT__QUOTA_OF_VOTERS, HOLT__QUOTA_SET };
 
@@ -48,6 +50,7 @@ struct holt__machine {
   struct holt_raft_conf conf; /* in force at the last index applied */
   uint64_t applied, applied_term;
   uint64_t voters_bytes, set_bytes; /* the quota of the voters, and that of an operator; 0: none */
+  uint64_t scrub_index;             /* of the last entry SCRUB; 0: none */
 };
 
 /* What applying one entry came to. */

@@ -57,6 +57,7 @@ struct holt__neighbour {
   uint8_t barred_version;   /* by a hold that it knows of; 0: none */
   uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
   uint32_t load;            /* see holt__serving_load; also 0 if it does not say */
+  uint64_t scrubbed;        /* see holt__scrubber_done */
   bool is_searching;        /* it is empty, and may still find a cluster at its seeds */
   bool awaits_search;       /* our hellos tell it the same of this node */
   bool can_lead, is_voter;

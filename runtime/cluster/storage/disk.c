@@ -307,6 +307,10 @@ uint64_t holt__disk_boot(const struct holt_cluster *c) {
   return c->disk->store ? holt_store_state(c->disk->store)->boot : 1;
 }
 
+struct holt_store *holt__disk_store(const struct holt_cluster *c) {
+  return c->disk->is_failed || is_waiting(c) ? NULL : c->disk->store;
+}
+
 bool holt__disk_names_snapshot(const struct holt_cluster *c) {
   return c->disk->snapshot_seq <= c->driver.durable;
 }
@@ -352,6 +356,7 @@ bool holt__disk_problem(const struct holt_cluster *c, char *out, size_t cap) {
 void holt__disk_init(struct holt_cluster *c) {
   c->disk = holt_alloc(sizeof *c->disk);
   holt_timer_init(&c->disk->full_timer, c->env, on_retry, c);
+  c->disk->full_timer.name = "the retry of a write to a full disk";
 }
 
 void holt__disk_free(struct holt_cluster *c) {

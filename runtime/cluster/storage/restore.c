@@ -333,6 +333,7 @@ static int write_log(struct holt_cluster_state *s, const struct holt_raft_snapsh
 
 static int write_state(struct holt_cluster_state *s, struct holt_err *err) {
   struct holt__freeze freeze;
+  s->machine.scrub_index = 0; /* The new member would remove the old files, which are the way back. */
   holt__machine_freeze(&s->machine, &freeze);
   struct holt_raft_snapshot meta = {.index = s->machine.applied,
                                     .term = s->machine.applied_term,

@@ -80,7 +80,7 @@ int holt__snapshot_file_error(const struct holt_cluster *c) {
   return c->snapshot_files->code;
 }
 
-static void file_name(uint64_t id, uint64_t index, char out[64]) {
+void holt__snapshot_file_name(uint64_t id, uint64_t index, char out[64]) {
   snprintf(out, 64, "snapshot-%016llx-%016llx", (unsigned long long)id, (unsigned long long)index);
 }
 
@@ -196,8 +196,8 @@ void holt__snapshot_file_begin(struct holt_cluster *c, const struct holt_raft_sn
   f->block_bytes = c->config.block_bytes ? c->config.block_bytes : BLOCK_BYTES;
   holt__freeze_share(freeze, &f->freeze);
   for (int i = 0; i < BLOCKS; i++) f->blocks[i].file = f;
-  file_name(c->self, meta->index, f->name);
-  file_name(c->self, files->previous, f->old);
+  holt__snapshot_file_name(c->self, meta->index, f->name);
+  holt__snapshot_file_name(c->self, files->previous, f->old);
   size_t count = 0;
   if (files->previous) f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_UNLINK, .name = f->old};
   f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_CREATE, .name = ASIDE};
@@ -283,7 +283,7 @@ int holt__snapshot_file_save(struct holt_dir *dir, uint64_t id, const struct hol
   struct holt_writer foot = {0};
   int rc = save_state(dir, freeze, &crc, err);
   if (rc != 0) return rc;
-  file_name(id, meta->index, name);
+  holt__snapshot_file_name(id, meta->index, name);
   write_foot(&foot, meta, crc);
   struct holt_file_op ops[] = {
       {.type = HOLT_FILE_WRITE,
@@ -350,7 +350,7 @@ int holt__snapshot_file_load(struct holt_dir *dir, uint64_t id, const struct hol
   char name[64];
   uint32_t crc;
   struct holt__thaw thaw;
-  file_name(id, meta->index, name);
+  holt__snapshot_file_name(id, meta->index, name);
   holt__thaw_init(&thaw);
   int rc = feed(dir, name, meta->size_bytes, &thaw, &crc, err);
   if (rc == 0) rc = check_foot(dir, name, meta, crc, err);
@@ -367,7 +367,7 @@ int holt__snapshot_file_load(struct holt_dir *dir, uint64_t id, const struct hol
 static bool is_leftover(const struct holt_cluster *c, const char *name) {
   char prefix[64], kept[64];
   int len = snprintf(prefix, sizeof prefix, "snapshot-%016llx-", (unsigned long long)c->self);
-  file_name(c->self, c->snapshot_files->newest, kept);
+  holt__snapshot_file_name(c->self, c->snapshot_files->newest, kept);
   if (strcmp(name, ASIDE) == 0 || strcmp(name, "aside") == 0) return true;
   return strncmp(name, prefix, (size_t)len) == 0 && strcmp(name, kept) != 0;
 }

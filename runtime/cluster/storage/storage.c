@@ -3,6 +3,7 @@
  *   identity            the id and the promises of this node (core/identity.h)
  *   log-ID/             the segment log of that id (store/)
  *   snapshot-ID-INDEX   see snapshot_file.c
+ *   scrubbed            see scrubber.c
  *
  * - The identity names the log, and the log names the snapshot. All three are read and checked.
  * - A file is damaged: it stays in place, and the caller gets HOLT_ECORRUPT.
@@ -20,15 +21,18 @@ void holt__storage_init(struct holt_cluster *c, holt__installed_cb installed_cb)
   holt__snapshot_files_init(c);
   holt__disk_init(c);
   holt__snapshots_init(c, installed_cb);
+  holt__scrubber_init(c);
 }
 
 void holt__storage_close(struct holt_cluster *c) {
   holt__deferred_stop(c);
+  holt__scrubber_close(c);
   holt__disk_close(c);
 }
 
 void holt__storage_free(struct holt_cluster *c) {
   HOLT_ASSERT(c->is_closed);
+  holt__scrubber_free(c);
   holt__snapshots_free(c);
   holt__disk_free(c);
   holt__snapshot_files_free(c);
@@ -129,6 +133,7 @@ int holt__storage_open(struct holt_cluster *c, struct holt_err *err, holt__resum
   if (rc != 0) return rc;
   rc = holt_dir_list(c->dir, &content.names, &content.count, err);
   if (rc != 0) return rc;
+  holt__scrubber_open(c);
   rc = load_identity(c, &content, err);
   if (rc == 0) rc = resume(c, &content, err, resume_cb);
   free(content.names);

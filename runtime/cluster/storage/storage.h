@@ -67,6 +67,13 @@ void holt__snapshot_discard(struct holt_cluster *c);
 /* The newest snapshot; its index is 0 if there is none. Borrowed until the loop turns. */
 const struct holt_raft_snapshot *holt__source_newest(const struct holt_cluster *c);
 
+/* --- scrubber.c ---------------------------------------------------------------------------------------- */
+
+/* Go on with this member's part of the last scrub in its state. */
+void holt__scrubber_tick(struct holt_cluster *c);
+/* The index of the last scrub that this member has finished; 0: none. */
+uint64_t holt__scrubber_done(const struct holt_cluster *c);
+
 /* --- deferred_free.c ----------------------------------------------------------------------------------- */
 
 /* Take the contents of `machine`, and free them on later turns. */

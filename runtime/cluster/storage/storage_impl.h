@@ -47,6 +47,7 @@ void holt__snapshot_file_turn(struct holt_cluster *c);
 bool holt__snapshot_file_has_work(const struct holt_cluster *c);
 /* Why the last file could not be written; 0: it was written. */
 int holt__snapshot_file_error(const struct holt_cluster *c);
+void holt__snapshot_file_name(uint64_t id, uint64_t index, char out[64]);
 /* The folder holds only the snapshot of this index under the present id; 0: none. */
 void holt__snapshot_file_reset(struct holt_cluster *c, uint64_t index);
 /* At the start: remove what a crash left behind, and snapshots that the log does not name. */
@@ -70,6 +71,8 @@ void holt__disk_log_name(const struct holt_cluster *c, char out[64]);
  */
 int holt__disk_open_log(struct holt_cluster *c, struct holt_store **store, struct holt_err *err,
                         holt__found_cb cb, void *arg);
+/* Borrowed until the log is closed; NULL: no log is open, or it cannot be written now. */
+struct holt_store *holt__disk_store(const struct holt_cluster *c);
 /* Whether the log on the disk names the newest snapshot. */
 bool holt__disk_names_snapshot(const struct holt_cluster *c);
 
@@ -80,6 +83,34 @@ void holt__snapshots_free(struct holt_cluster *c);
 /* At the start: `machine` (taken) is the state that `meta` stands for. */
 void holt__snapshot_adopt(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
                           struct holt__machine *machine);
+
+/* --- scrubber.c ---------------------------------------------------------------------------------------- */
+
+void holt__scrubber_init(struct holt_cluster *c);
+/* At the start: read how far the folder was scrubbed. */
+void holt__scrubber_open(struct holt_cluster *c);
+void holt__scrubber_close(struct holt_cluster *c);
+void holt__scrubber_free(struct holt_cluster *c);
+
+/* --- sweep.c ------------------------------------------------------------------------------------------- */
+
+struct holt__sweep;
+
+struct holt__sweep_plan {
+  uint64_t snapshot_index; /* This member's snapshots below it are removed. */
+  bool removes_former;     /* So are the logs and snapshots of other ids. */
+  const char *note_name;   /* The file that gets `note` when all is removed; static. */
+  struct holt_buf note;    /* Copied. */
+};
+
+/* Runs once, on a later turn, unless the sweep is forgotten. The sweep is freed by then.
+ * HOLT_EAGAIN: a part is removed, and the rest needs another sweep. */
+typedef void (*holt__swept_cb)(struct holt_cluster *c, int status);
+
+/* The data folder must be idle. Errors: those of holt_dir_open and holt_dir_list; `cb` will not run. */
+int holt__sweep_start(struct holt_cluster *c, const struct holt__sweep_plan *plan, struct holt__sweep **out,
+                      holt__swept_cb cb);
+void holt__sweep_forget(struct holt__sweep *sweep);
 
 /* --- backup.c ------------------------------------------------------------------------------------------ */
 

@@ -427,6 +427,7 @@ function M.simulated.nodes(node)
     end,
     ["Node:set_quota"] = plain(node, "set_quota", 1 << 30),
     ["Node:lift_hold"] = plain(node, "lift_hold"),
+    ["Node:scrub"] = plain(node, "scrub"),
   }
 end
 

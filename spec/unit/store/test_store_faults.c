@@ -118,6 +118,26 @@ static void a_full_disk_keeps_what_was_saved_until_room_comes_back(void **state)
   life_end(&life);
 }
 
+static void a_rotation_on_request_that_finds_no_room_fails_no_write(void **state) {
+  (void)state;
+  static struct life life;
+  for (uint64_t seed = 1; seed <= 50; seed++) {
+    life_begin(&life, seed);
+    for (int i = 0; i < 5; i++) live_once(&life, seed, false);
+    uint64_t before = holt_wal_segments(life.wal, 0).newest;
+    holt_sim_disk_fail(life.disk, seed % 2 ? HOLT_FILE_ALLOCATE : HOLT_FILE_SYNC_DIR, 0, HOLT_ENOSPC, 0);
+    holt_wal_rotate(life.wal);
+    assert_int_equal(holt_wal_save(life.wal, &life.files, NULL), 0);
+    assert_int_equal(holt_wal_segments(life.wal, 0).newest, before);
+    holt_wal_rotate(life.wal);
+    assert_int_equal(holt_wal_save(life.wal, &life.files, NULL), 0);
+    assert_int_equal(holt_wal_segments(life.wal, 0).newest, before + 1);
+    holt_sim_disk_crash(life.disk, &life.rand, HOLT_SIM_LOSS_ALL);
+    reopen(&life, seed);
+    life_end(&life);
+  }
+}
+
 static void after_any_other_failure_the_log_is_never_written_again(void **state) {
   (void)state;
   static struct life life;
@@ -156,6 +176,7 @@ int main(void) {
       T(without_room_nothing_of_a_batch_counts_and_the_log_goes_on_when_there_is_some),
       T(a_shortage_that_lasts_holds_the_log_up_until_it_ends),
       T(a_full_disk_keeps_what_was_saved_until_room_comes_back),
+      T(a_rotation_on_request_that_finds_no_room_fails_no_write),
       T(after_any_other_failure_the_log_is_never_written_again),
   };
   return cmocka_run_group_tests(tests, setup, NULL);

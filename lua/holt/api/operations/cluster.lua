@@ -54,6 +54,14 @@ return {
       return { version = (node:status().cluster or fail("closed", "node '%s' is closed", node.name)).version }
     end,
   },
+  object_scrub = {
+    method = "scrub", is_remote = true, rights = {}, errors = { "wrong_version" },
+    summary = "Take deleted data off the disks: every member writes a new snapshot, and removes its older log and snapshots.",
+    request = schema.object({}), answer = schema.object({ members = schema.list("", schema.text("")) }),
+    run = function(call)
+      return { members = must(member_for(call, "holt member scrub"):scrub({ timeout = call.timeout })) }
+    end,
+  },
   cluster_backup = {
     is_remote = true, rights = {}, errors = { "not_found" },
     summary = "`copy` opens a snapshot of the whole state, and `read` gives the next piece of that `view`.",
