@@ -17,7 +17,7 @@ static bool is_of_run(const void *arg, struct holt_buf key) {
   size_t end = strlen(OPEN) + id->len;
   if (holt__key_begins(key, OPEN) && key.len > end && key.data[end] == 0)
     found = holt_buf(key.data + strlen(OPEN), id->len);
-  return found.len == id->len && memcmp(found.data, id->data, id->len) == 0;
+  return found.len > 0 && found.len == id->len && memcmp(found.data, id->data, id->len) == 0;
 }
 
 void holt__erasure_heed(struct holt_collections *c, const struct holt_object *map, struct holt_buf key) {
