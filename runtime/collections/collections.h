@@ -39,7 +39,7 @@ enum holt_kind {
 const char *holt_kind_name(uint8_t kind);
 
 /* numbers[HOLT_FENCE] of every object: the highest fencing token of any write to it. */
-enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 9 };
+enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 11 };
 /* The side of a map or record with the keys that HOLT_OP_INITIAL has seen; their values are empty. */
 enum { HOLT_SIDE_INITIAL = 1 };
 
@@ -192,6 +192,14 @@ enum holt_op {
    * With a ticket it returns to that position in the queue; REFUSED with ticket 0: no such one was given. */
   HOLT_OP_WAIT,
   HOLT_OP_KEEP_WAITING, /* ticket, ttl -> DONE: the lease of the waiter is renewed, or REFUSED: it has none */
+  HOLT_OP_PUT_UNTIL, /* as HOLT_OP_PUT_FOR, with a further number: the time of day at which the job expires */
+  /* As HOLT_OP_IDENTIFY, with two further numbers, each 0 for none: the nonce of the first job, from which
+   * the others count on, and the time of day at which the first job expires. `job` may be HOLT_JOB_NONE. */
+  HOLT_OP_DESCRIBE,
+  /* As the operations without _MORE, for enum holt_more_option. They take no text for `dead`. */
+  HOLT_OP_CONFIGURE_MORE,
+  HOLT_OP_DECLARE_MORE,
+  HOLT_OP_DECLARE_BACK_MORE,
   HOLT_OPS
 };
 
@@ -215,6 +223,7 @@ enum holt_touch {
 enum holt_nack {
   HOLT_NACK_BACKOFF = 1, /* the delay is the back-off of the lease, doubled with each attempt */
   HOLT_NACK_UNTRIED = 2, /* the attempt does not count: the job was not run */
+  HOLT_NACK_EXPIRED = 4, /* the worker's time of day is past the job's expiry: the job ends */
 };
 
 /* The fields of an operation on the wire, in this order: key, value, expected, then its numbers, then its

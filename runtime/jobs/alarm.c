@@ -1,4 +1,4 @@
-/* alarm.c - jobs that wait for a time of day.
+/* alarm.c - jobs that wait for a time of day, or expire at one.
  *
  * The machine reads no wall clock: the leader compares the cluster's time of day with
  * holt_collections_alarm_ms, and says by an entry of the log that a time has come. A queue's index has such
@@ -6,12 +6,15 @@
  * first time: time, name.
  *
  * From version 5 on such a wait can have a limit in the time stamps of the log. BY_LIMIT and `limits` order
- * those in the same way. Unlike a deadline of due.c, a limit causes no entry before it is reached. */
+ * those in the same way. Unlike a deadline of due.c, a limit causes no entry before it is reached.
+ *
+ * From version 6 on, BY_EXPIRY and `expiries` order the jobs that can expire, by that time of day. */
 #include <string.h>
 
 #include "jobs/jobs_impl.h"
 
 static struct holt_tree *tree_of(struct holt_collections *c, uint8_t order) {
+  if (order == HOLT__BY_EXPIRY) return &holt__queues(c)->expiries;
   return order == HOLT__BY_TIME ? &holt__queues(c)->alarms : &holt__queues(c)->limits;
 }
 
@@ -33,10 +36,10 @@ static void set_alarm(struct holt_collections *c, const struct holt_object *queu
 }
 
 static void count_job(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
-                      uint8_t order, int step) {
+                      uint8_t order, uint64_t time_ms, int step) {
   uint8_t room[17] = {order};
   struct holt_buf key = holt_buf(room, sizeof room);
-  holt__position_key(room + 1, order == HOLT__BY_TIME ? job->at_ms : job->due_ms);
+  holt__position_key(room + 1, time_ms);
   holt__position_key(room + 9, job->number);
   set_alarm(c, queue, order, false);
   holt_item_drop(step > 0 ? holt_tree_put(&queue->index, holt_item_new(key, holt_buf(NULL, 0), 0))
@@ -46,13 +49,19 @@ static void count_job(struct holt_collections *c, struct holt_object *queue, con
 
 void holt__alarm_count(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                        int step) {
-  count_job(c, queue, job, HOLT__BY_TIME, step);
-  if (job->has_limit) count_job(c, queue, job, HOLT__BY_LIMIT, step);
+  count_job(c, queue, job, HOLT__BY_TIME, job->at_ms, step);
+  if (job->has_limit) count_job(c, queue, job, HOLT__BY_LIMIT, job->due_ms, step);
+}
+
+void holt__alarm_count_expiry(struct holt_collections *c, struct holt_object *queue,
+                              const struct holt__job *job, int step) {
+  count_job(c, queue, job, HOLT__BY_EXPIRY, job->expires_ms, step);
 }
 
 void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue) {
   set_alarm(c, queue, HOLT__BY_TIME, false);
   set_alarm(c, queue, HOLT__BY_LIMIT, false);
+  set_alarm(c, queue, HOLT__BY_EXPIRY, false);
 }
 
 static uint64_t first_ms(const struct holt_tree *alarms) {
@@ -61,7 +70,8 @@ static uint64_t first_ms(const struct holt_tree *alarms) {
 }
 
 uint64_t holt_collections_alarm_ms(const struct holt_collections *c) {
-  return first_ms(&holt__queues(c)->alarms);
+  uint64_t wakes_ms = first_ms(&holt__queues(c)->alarms), expires_ms = first_ms(&holt__queues(c)->expiries);
+  return wakes_ms < expires_ms ? wakes_ms : expires_ms;
 }
 
 uint64_t holt_collections_limit_ms(const struct holt_collections *c) {

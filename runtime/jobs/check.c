@@ -1,9 +1,10 @@
 /* check.c - the invariants of a whole queue. state.c checks those of one job after each move. */
+#include "jobs/park.h"
 #include "jobs/tenant.h"
 
 /* What the jobs and tombstones that were seen so far must have in the queue. */
 struct sums {
-  uint64_t records[HOLT_JOB_STATES], keys, deadlines, replies, blocking;
+  uint64_t records[HOLT_JOB_STATES], keys, deadlines, replies, blocking, expiries, tombstones;
   uint64_t of_tenants[HOLT_JOB_STATES];
 };
 
@@ -35,6 +36,7 @@ static const char *check_record(const struct holt_object *queue, const struct ho
   sums->keys += holt__job_is_ordered(&job);
   sums->deadlines += job.armed_ms != 0;
   sums->replies += job.reply.len > 0;
+  sums->expiries += holt__job_can_expire(&job);
   sums->blocking += holt__job_blocks_others(&job);
   holt__job_load_any(queue, job.number, &found);
   job.ready = found.ready;
@@ -67,6 +69,7 @@ static const char *check_tombstone(const struct holt_object *queue, const struct
   struct holt__tombstone tombstone;
   if (!holt__tombstone_read(item, &tombstone)) return NULL;
   sums->deadlines++;
+  sums->tombstones += tombstone.fence != HOLT__PARKED_FENCE;
   if (tombstone.key.len == 0) return NULL;
   sums->keys++;
   return holt__key_owner(queue, tombstone.key) == HOLT_JOB_NONE ? NULL : "a job has the key of a tombstone";
@@ -104,7 +107,11 @@ static const char *check_sums(const struct holt_object *queue, const struct sums
   if (sums->keys != queue->sides[HOLT__KEYS].count) return "the keys do not match the jobs and tombstones";
   if (sums->replies != queue->to_finalize.count) return "the owed replies do not match the jobs";
   if (sums->blocking != count_marked(&queue->index, 0, HOLT__BLOCKING)) return "the index of leases is wrong";
-  return holt_queue_available(queue) <= queue->tree.count ? NULL : "more jobs are held back than are ready";
+  if (sums->expiries != count_marked(&queue->index, 0, HOLT__BY_EXPIRY))
+    return "the index of expiries is wrong";
+  if (sums->tombstones != queue->tallies[HOLT__TOMBSTONES]) return "the count of tombstones is wrong";
+  return queue->tallies[HOLT__HELD_BACK] <= queue->tree.count ? NULL
+                                                              : "more jobs are held back than are ready";
 }
 
 const char *holt_queue_check(const struct holt_object *queue) {

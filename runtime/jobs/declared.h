@@ -27,5 +27,7 @@ bool holt_queue_has_declaration(const struct holt_object *queue, const struct ho
 /* For an export: the digests of the options that scripts have stored last, valid until the queue changes.
  * Empty if the queue still has these values. */
 struct holt_buf holt_queue_declared(const struct holt_object *queue);
+/* The same for enum holt_more_option. */
+struct holt_buf holt_queue_declared_more(const struct holt_object *queue);
 
 #endif /* HOLT_JOBS_DECLARED_H */

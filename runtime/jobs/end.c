@@ -3,10 +3,12 @@
  *
  * A clear, an import and a destroy drop the trees of a queue in constant time, with all keys, ids, tenants
  * and results. A job that owes a reply comes here afterwards, from collections/finalizer.c. */
-#include "jobs/jobs_impl.h"
 #include "jobs/park.h"
+#include "jobs/tenant.h"
 
 enum { ANY_STATE = HOLT__WAITING | HOLT__DELAYED | HOLT__READY | HOLT__LEASED };
+
+static const char EXPIRED[] = "it expired before it could begin";
 
 static const struct ending {
   const char *error;             /* NULL: the caller gives it. */
@@ -24,6 +26,7 @@ static const struct ending {
                           .outcome = HOLT_JOB_FAILED,
                           .error = "it was canceled",
                           .is_forced = true},
+    [HOLT__END_EXPIRE] = {.from = ANY_STATE, .outcome = HOLT_JOB_FAILED, .error = EXPIRED},
     [HOLT__END_PURGE] = {.from = ANY_STATE, .outcome = HOLT_JOB_FAILED, .error = "it was purged"},
 };
 
@@ -77,5 +80,12 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
     holt__tombstone_begin(run, queue, job);
   }
   remove_job(run, queue, job);
+  if (job->state == HOLT_JOB_LEASED) holt__queue_note_free_place(run, queue);
   if (job->origin != 0) holt__park_end(run, queue, job);
+}
+
+void holt__job_expire(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  job->error = holt_buf_text(EXPIRED);
+  holt__index_failure(run->c, queue, job, run->revision);
+  holt__job_end(run, queue, job, (struct holt__end){.how = HOLT__END_EXPIRE});
 }

@@ -1,7 +1,7 @@
 /* expiry.c - what happens in a queue when a deadline expires, or a time of day comes. */
 #include "jobs/tenant.h"
 
-enum { PIECE = 1024 }; /* jobs that one entry makes ready. All members must use the same number */
+enum { PIECE = 1024 }; /* jobs that one entry ends or makes ready. All members must use the same number */
 
 static void job_due(struct holt__run *run, struct holt_object *queue, uint64_t number) {
   struct holt__job job;
@@ -64,9 +64,23 @@ static bool ring(struct holt__run *run, uint8_t order, uint64_t now_ms) {
   return true;
 }
 
+/* End the first job whose time is over. False: there is none. */
+static bool expire(struct holt__run *run, uint64_t wall_ms) {
+  uint64_t number;
+  struct holt_object *queue = holt__alarm_next(run->c, HOLT__BY_EXPIRY, wall_ms, &number);
+  if (!queue) return false;
+  struct holt__job job;
+  bool is_there = holt__job_load_any(queue, number, &job);
+  HOLT_ASSERT(is_there);
+  holt__job_expire(run, queue, &job);
+  holt__job_close(&job);
+  return true;
+}
+
 uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms) {
   struct holt__run run = {.c = c, .revision = revision};
   uint32_t count = 0;
+  while (count < PIECE && expire(&run, wall_ms)) count++;
   while (count < PIECE && ring(&run, HOLT__BY_TIME, wall_ms)) count++;
   while (count < PIECE && ring(&run, HOLT__BY_LIMIT, c->now_ms)) count++;
   return count;

@@ -31,6 +31,13 @@ static uint64_t letter_bytes(struct holt_buf from, struct holt_buf tenant) {
   return tenant.len > 0 ? bytes + count_bytes + tenant.len : bytes;
 }
 
+/* What a nonce or an expiry adds, at most. An imported job can have a nonce beside its id. */
+static uint64_t details_bytes(const struct holt__op *op, bool is_plain, bool is_back) {
+  bool may_have_nonce = is_back || op->texts[1].len == 0;
+  if (!may_have_nonce) return op->op == HOLT_OP_PUT_UNTIL ? HOLT__DETAILS_BYTES : 0;
+  return is_plain ? HOLT__NONCE_BYTES : HOLT__NONCE_BYTES + HOLT__DETAILS_BYTES;
+}
+
 static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
   struct holt_buf key = op->texts[0], id = op->texts[1];
   uint64_t known;
@@ -39,7 +46,9 @@ static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, c
   target->has_puts = e->is_put = true;
   uint64_t bytes = HOLT__ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
   for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
-  bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
+  bool is_plain =
+      text_bytes == 0 && op->numbers[0] == 0 && (op->numbers[3] | op->numbers[4]) == 0 && !is_back;
+  if (e->version >= 6) bytes += details_bytes(op, is_plain, is_back);
   if (!is_plain) bytes += 2 * HOLT__ITEM_BYTES + RECORD_BYTES + text_bytes;
   if (!is_plain && e->version >= 5) bytes += listed_bytes(op, is_back);
   if (is_back && e->version >= 5) bytes += letter_bytes(op->texts[4], op->texts[5]);
@@ -85,10 +94,13 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
   case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_BACK:
   case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_UNTIL:
   case HOLT_OP_PUT_BACK_FOR:
     return put_job(e, target, op);
   case HOLT_OP_REPLY_TO: /* the job may have had no record */
-    return e->follows_put ? 2 * HOLT__ITEM_BYTES + RECORD_BYTES + op->texts[0].len : 0;
+    if (!e->follows_put) return 0;
+    return 2 * HOLT__ITEM_BYTES + RECORD_BYTES + op->texts[0].len +
+           (e->version >= 6 ? HOLT__DETAILS_BYTES : 0);
   case HOLT_OP_OWN:
     if (!e->follows_put) return 0;
     return 2 * HOLT__ITEM_BYTES + RECORD_BYTES + HOLT__TERMS_BYTES + op->texts[0].len + op->texts[1].len +
@@ -98,6 +110,9 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
   case HOLT_OP_CONFIGURE:
   case HOLT_OP_DECLARE:
   case HOLT_OP_DECLARE_BACK:
+  case HOLT_OP_CONFIGURE_MORE:
+  case HOLT_OP_DECLARE_MORE:
+  case HOLT_OP_DECLARE_BACK_MORE:
     return holt__options_added_bytes(target->object, op);
   case HOLT_OP_PAUSE_TENANT:
     return op->numbers[0] != 0 ? 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 10) : 0;
@@ -113,6 +128,7 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
     ack(e, target, op);
     return 0;
   case HOLT_OP_IDENTIFY:
+  case HOLT_OP_DESCRIBE:
     if (op->numbers[2] == HOLT_JOB_NONE && op->texts[0].len + op->texts[1].len == 0) return 0;
     return HOLT__IDENTITY_BYTES + op->texts[0].len + op->texts[1].len;
   case HOLT_OP_CLEAR:
@@ -141,6 +157,7 @@ void holt__growth_note_first_failure(struct holt_collections *c) {
   uint64_t bytes = FAILURE_BYTES;
   if (c->version >= 4) bytes += HOLT__REQUEUED_BYTES;
   if (c->version >= 5) bytes += (uint64_t)2 * LISTED_BYTES;
+  if (c->version >= 6) bytes += HOLT__DETAILS_BYTES;
   holt__quota_raise_reserve(c, bytes);
 }
 

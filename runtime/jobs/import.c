@@ -4,6 +4,7 @@
  * number then serves as its position in the queue and among the jobs of its key. */
 #include "jobs/park.h"
 #include "jobs/tenant.h"
+#include "jobs/unique_key.h"
 
 /* Another job can have the number after a destroy or an import. */
 static bool is_free(const struct holt_object *queue, uint64_t number) {
@@ -49,20 +50,23 @@ static void reclaim_id(struct holt__run *run, struct holt_object *queue, struct 
 void holt__job_readmit(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                        bool is_retry) {
   if (is_retry || holt__job_was_reserved(job)) holt__job_pin_worker_id(run, job);
+  bool is_new = !is_retry && job->number == HOLT_JOB_NONE && job->worker_id.len == 0;
   if (is_free(queue, job->number))
     keep_number(run, queue, job, is_retry);
   else
     job->number = holt__job_number(run, queue);
+  if (is_new && job->nonce == 0) holt__job_draw_nonce(run, job);
   reclaim_id(run, queue, job);
   holt__job_admit(run, queue, job);
 }
 
 /* --- Operations ----------------------------------------------------------------------------------------- */
 
-enum { NUMBER, COUNT, ORIGIN, DELAY_MS }; /* The numbers of HOLT_OP_IDENTIFY. */
+enum { NUMBER, COUNT, ORIGIN, DELAY_MS, NONCE, EXPIRES_MS }; /* The numbers of HOLT_OP_DESCRIBE. */
 
 static void identify(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   run->prefix = *op;
+  run->prefix.op = HOLT_OP_IDENTIFY; /* That is a HOLT_OP_DESCRIBE whose last numbers are 0. */
   if (op->numbers[COUNT] == 0)
     holt__finalizer_reschedule(run, queue, 0);
   else
@@ -78,8 +82,12 @@ bool holt__import_identify(struct holt__run *run, const struct holt__op *op, str
   job->origin = identity->numbers[ORIGIN] + 1;
   job->worker_id = identity->texts[0];
   job->idempotency_key = identity->texts[1];
+  job->nonce = identity->numbers[NONCE];
+  job->expires_ms = identity->numbers[EXPIRES_MS];
+  if (job->nonce != 0) identity->numbers[NONCE] = (job->nonce + 1) & HOLT_NONCE_MAX;
   identity->numbers[COUNT]--;
-  identity->numbers[ORIGIN] = HOLT_JOB_NONE; /* These three belong to the first job. */
+  identity->numbers[ORIGIN] = HOLT_JOB_NONE; /* These four belong to the first job. */
+  identity->numbers[EXPIRES_MS] = 0;
   identity->texts[0].len = identity->texts[1].len = 0;
   return true;
 }
@@ -197,3 +205,5 @@ const struct holt__op_type holt__op_recall = {
     {.name = "recall", .op = HOLT_OP_RECALL, .numbers = 2, .texts = 3, .version = 4}, recall};
 const struct holt__op_type holt__op_identify = {
     {.name = "identify", .op = HOLT_OP_IDENTIFY, .numbers = 4, .texts = 2, .version = 5}, identify};
+const struct holt__op_type holt__op_describe = {
+    {.name = "describe", .op = HOLT_OP_DESCRIBE, .numbers = 6, .texts = 2, .version = 6}, identify};

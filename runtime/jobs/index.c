@@ -12,7 +12,7 @@
  *   BLOCKING    a number, big-endian    -> nothing: a leased job with a key or a tenant
  *   READY_LETTER a hash, a ready key    -> nothing: a ready dead letter, by its origin, in the queue's order
  *   LAST_ERROR                          -> number u64, u16 + id, the error
- *   BY_TIME, BY_LIMIT: see alarm.c
+ *   BY_TIME, BY_LIMIT, BY_EXPIRY: see alarm.c
  *
  * The items of dead letters and leased jobs follow from the records alone. So they are the same at all
  * members, and `listed_bytes` counts them for the quota. */
@@ -251,6 +251,7 @@ void holt__index_record(struct holt_collections *c, struct holt_object *queue, c
   }
   if (job->state == HOLT_JOB_READY) count_ready_age(queue, job, step);
   if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
+  if (holt__job_can_expire(job)) holt__alarm_count_expiry(c, queue, job, step);
   if (holt__job_blocks_others(job)) list_blocking(queue, job->number, step);
 }
 

@@ -27,7 +27,8 @@ enum {
   HOLT_JOB_FLAGS = 0xf0,
   HOLT_JOB_HAS_TENANT = 1,
   HOLT_JOB_IS_KEPT = 2,
-  HOLT_JOB_HAS_IDEMPOTENCY_KEY = 4
+  HOLT_JOB_HAS_IDEMPOTENCY_KEY = 4,
+  HOLT_JOB_HAS_DETAILS = 8 /* See holt_queues_add_details. */
 };
 #define HOLT_JOB_NONE UINT64_MAX /* as the number of a job, or as an age */
 
@@ -36,10 +37,12 @@ struct holt_job_info {
   enum holt_job_state state;
   int priority;
   uint32_t attempts;
-  uint64_t left_ms; /* of its lease, or of its delay */
-  uint64_t at_ms;   /* the time of day that it waits for, since 1970; 0: none */
-  uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
-  uint64_t holder;  /* the member that has its lease */
+  uint64_t left_ms;    /* of its lease, or of its delay */
+  uint64_t at_ms;      /* the time of day that it waits for, since 1970; 0: none */
+  uint64_t expires_ms; /* the time of day from which it must not begin; 0: none */
+  uint64_t nonce;      /* See unique_key.h. */
+  uint64_t age_ms;     /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
+  uint64_t holder;     /* the member that has its lease */
   struct holt_buf key, id, tenant, error, traceback, body;
   struct holt_buf from;            /* of a dead letter: the queue it was in */
   uint64_t origin_number;          /* and its number there; HOLT_JOB_NONE: not known */
@@ -86,6 +89,9 @@ enum holt_queue_option {
   HOLT_OPTION_TENANT_RATE,
   HOLT_OPTION_DEAD /* the only text */
 };
+/* The options from version 6 on. They are stored apart, in the same form, and have operations of their own.
+ */
+enum holt_more_option { HOLT_OPTION_CONCURRENCY, HOLT_MORE_OPTIONS };
 enum { HOLT_REMEMBER_USUAL_MS = 86400000 }; /* in a put it stands for the stored option, if there is one */
 enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each second: rate.c */
 
@@ -102,6 +108,10 @@ enum { HOLT_RESERVE_MORE_SHIFT = 32, HOLT_RESERVE_COUNT_MAX = 10000 };
 /* The top bit of that half is no part of the count. It says that the worker can read idempotency keys. */
 #define HOLT_RESERVE_KNOWS_KEYS (UINT64_C(1) << 63)
 
+/* End the answer to the last command, behind its revision, with the nonce and the expiry, both u64, of each
+ * job in it that has HOLT_JOB_HAS_DETAILS. Workers of older releases do not read so far. */
+void holt_queues_add_details(struct holt_collections *c, struct holt_writer *answer);
+
 struct holt_queue_settings {
   uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */
   struct holt_buf dead;
@@ -109,6 +119,8 @@ struct holt_queue_settings {
 };
 
 void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out);
+/* The most jobs that may run at once; 0: no limit. */
+uint64_t holt_queue_concurrency(const struct holt_object *queue);
 
 /* --- Attempts and results ------------------------------------------------------------------------------ */
 
@@ -179,7 +191,8 @@ bool holt_queue_has_one_origin(const struct holt_object *queue);
 /* How many dead letters of the queue `from` are in `queue`. */
 uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from);
 
-/* How many ready jobs workers may take now as far as their tenants go; a pause or rate of the queue aside. */
+/* How many ready jobs workers may take now as far as tenants and `concurrency` go; a pause or rate of the
+ * queue aside. */
 uint64_t holt_queue_available(const struct holt_object *queue);
 /* How many items there are for a command that takes one: those, or for a pop all that are ready. */
 uint64_t holt_queue_items_for(const struct holt_collections *c, const struct holt_object *queue,
@@ -272,12 +285,14 @@ enum holt_view_step holt_queue_view_result(struct holt_queue_view *view, struct 
 
 /* --- Times of day -------------------------------------------------------------------------------------- */
 
-/* The first time of day that a job may wait for, in milliseconds since 1970; UINT64_MAX: none. */
+/* The first time of day that a job may wait for or expire at, in milliseconds since 1970; UINT64_MAX: none.
+ */
 uint64_t holt_collections_alarm_ms(const struct holt_collections *c);
 /* The first time stamp of the log at which such a wait reaches its limit; UINT64_MAX: none. */
 uint64_t holt_collections_limit_ms(const struct holt_collections *c);
 /* The entry at log index `revision` says that the time of day `wall_ms` has come: a batch of the jobs that
- * wait for it, or have reached their limit, becomes ready. Returns how many. */
+ * expire by then ends, and those that wait for it, or have reached their limit, become ready. Returns how
+ * many. */
 uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms);
 
 #endif /* HOLT_JOBS_JOBS_H */

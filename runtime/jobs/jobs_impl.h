@@ -2,7 +2,7 @@
  *
  * A file calls only files that stand before it here:
  *
- *   bytes       record.c, history.c, settings.c, declared.c, rate.c
+ *   bytes       record.c, history.c, settings.c, declared.c, rate.c, unique_key.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c
  *   life cycle  tombstone.c, state.c, tombstone_reap.c, reply.c, options.c, park.c, end.c
@@ -26,6 +26,10 @@ enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued 
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
 enum { HOLT__FRONT = 0 }; /* The place of the ready jobs that go before all others of their line. */
 enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 21 };
+enum {
+  HOLT__DETAILS_BYTES = 17,
+  HOLT__NONCE_BYTES = 8
+}; /* what a nonce adds to a record, and to a ready item */
 /* The first byte of the reference of a deadline. The number of a job follows HOLT__DUE_JOB. */
 enum { HOLT__REF_TOMBSTONE = 'h', HOLT__REF_ID = 'i', HOLT__DUE_JOB = 'j', HOLT__REF_RESULT = 'k' };
 
@@ -40,10 +44,13 @@ enum {
 
 /* What all queues of a machine share. */
 struct holt__queues {
-  struct holt_tree origins; /* Which queues hold the dead letters of which: origins.c. */
-  struct holt_tree alarms;  /* Queues by their first time of day: alarm.c. */
-  struct holt_tree limits;  /* Queues by the first limit of such a wait. */
-  bool is_replaying;        /* See holt_collections_set_replaying. */
+  struct holt_tree origins;   /* Which queues hold the dead letters of which: origins.c. */
+  struct holt_tree alarms;    /* Queues by their first time of day: alarm.c. */
+  struct holt_tree limits;    /* Queues by the first limit of such a wait. */
+  struct holt_tree expiries;  /* Queues by the first time of day at which a job expires. */
+  struct holt_writer details; /* See holt_queues_add_details. */
+  uint64_t chance;            /* See holt_collections_set_chance. */
+  bool is_replaying;          /* See holt_collections_set_replaying. */
   holt_name_cb name_of;
   holt_dead_cb on_dead;
   holt_id_clash_cb on_id_clash;
@@ -65,7 +72,9 @@ struct holt__job {
   uint64_t due_ms, fence, holder, backoff_min_ms, backoff_max_ms;
   /* When it was first ready, plus HOLT__FAR_MS: an imported job can be older than the cluster. 0: never. */
   uint64_t since_ms;
-  uint64_t at_ms; /* the time of day that it waits for; 0: none */
+  uint64_t at_ms;      /* the time of day that it waits for; 0: none */
+  uint64_t expires_ms; /* the time of day from which it must not begin; 0: none */
+  uint64_t nonce;      /* See unique_key.h. */
   /* The place of a ready job that was requeued: behind the job with the number `behind`, and among the
    * others there by `requeued_at`, a revision. `requeued_at` 0: its place is its number. */
   uint64_t behind, requeued_at;
@@ -110,6 +119,16 @@ static inline bool holt__job_has_delay(const struct holt__job *job, uint64_t now
 /* Whether its record has the fields of version 5. */
 static inline bool holt__job_has_identity(const struct holt__job *job) {
   return (job->position | job->origin | job->worker_id.len | job->idempotency_key.len) != 0;
+}
+
+/* Whether its record has the fields of version 6. */
+static inline bool holt__job_has_details(const struct holt__job *job) {
+  return (job->nonce | job->expires_ms) != 0;
+}
+
+/* A job that runs is not interrupted, and a dead letter only keeps the time for its retry. */
+static inline bool holt__job_can_expire(const struct holt__job *job) {
+  return job->expires_ms != 0 && job->state != HOLT_JOB_LEASED && job->from.len == 0;
 }
 
 /* The deadline that its state needs; 0: none. alarm.c wakes a job that waits for a time of day. */
@@ -160,6 +179,17 @@ static inline struct holt_buf holt__tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX]
   if (tenant.len > 0) memcpy(out + HOLT__TENANT_KEY_HEAD, tenant.data, tenant.len);
   if (rest.len > 0) memcpy(out + len, rest.data, rest.len);
   return holt_buf(out, len + rest.len);
+}
+
+/* Places in tallies: the stored option `concurrency`, or 0; the tombstones of leases. */
+enum { HOLT__CONCURRENCY = HOLT_TALLIES - 2, HOLT__TOMBSTONES };
+
+/* How many more jobs the option `concurrency` lets begin. As for a tenant, a tombstone takes a place. */
+static inline uint64_t holt__queue_free_places(const struct holt_object *queue) {
+  uint64_t limit = queue->tallies[HOLT__CONCURRENCY];
+  if (limit == 0) return UINT64_MAX;
+  uint64_t taken = queue->tallies[HOLT_JOB_LEASED] + queue->tallies[HOLT__TOMBSTONES];
+  return taken < limit ? limit - taken : 0;
 }
 
 /* What a queue knows of an id. */
@@ -225,7 +255,8 @@ enum {
   HOLT__BY_LIMIT = 'l',
   HOLT__READY_LETTER = 'r',
   HOLT__BY_READY_AGE = 's',
-  HOLT__BY_TIME = 't'
+  HOLT__BY_TIME = 't',
+  HOLT__BY_EXPIRY = 'x'
 };
 
 /* Whether the job's last attempt failed, and it gets another one. */
@@ -271,11 +302,20 @@ void holt__flow_finished(const struct holt_collections *c, struct holt_object *q
 /* A job begins (`step` 1) or ends (-1) to wait for its time of day. */
 void holt__alarm_count(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                        int step);
-/* The queue and the number of the first job whose time has come, by HOLT__BY_TIME or _LIMIT; NULL: none. */
+/* The same for a job that can expire. */
+void holt__alarm_count_expiry(struct holt_collections *c, struct holt_object *queue,
+                              const struct holt__job *job, int step);
+/* The queue and number of the first job whose time has come, by HOLT__BY_TIME, _LIMIT or _EXPIRY; NULL: none.
+ */
 struct holt_object *holt__alarm_next(struct holt_collections *c, uint8_t order, uint64_t now_ms,
                                      uint64_t *number);
 /* All jobs of the queue are about to be removed. */
 void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue);
+
+/* --- unique_key.c --------------------------------------------------------------------------------------- */
+
+/* Give a nonce to a new job that has its number, unless it has an id. */
+void holt__job_draw_nonce(const struct holt__run *run, struct holt__job *job);
 
 /* --- rate.c --------------------------------------------------------------------------------------------- */
 
@@ -318,10 +358,11 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
 
 /* Workers that have jobs of this queue check their leases. */
 void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue);
-/* Whether the arguments of a HOLT_OP_DECLARE or HOLT_OP_DECLARE_BACK are valid. */
+/* Whether the arguments of a HOLT_OP_DECLARE or HOLT_OP_DECLARE_BACK are valid, also of those with _MORE. */
 bool holt__declaration_is_fitting(const struct holt__op *op);
 extern const struct holt__op_type holt__op_declare, holt__op_declare_back;
 extern const struct holt__op_type holt__op_configure, holt__op_pause_for;
+extern const struct holt__op_type holt__op_configure_more, holt__op_declare_more, holt__op_declare_back_more;
 
 /* --- terms.c -------------------------------------------------------------------------------------------- */
 
@@ -517,6 +558,7 @@ struct holt__end {
     HOLT__END_FAIL,  /* It has become a dead letter. */
     HOLT__END_RETRY, /* A dead letter has gone back. */
     HOLT__END_CANCEL,
+    HOLT__END_EXPIRE,
     HOLT__END_PURGE, /* By a clear, an import or a destroy. */
   } how;
   struct holt_buf value, error; /* borrowed */
@@ -526,6 +568,8 @@ struct holt__end {
 /* End a loaded job, which the caller closes. With HOLT__END_PURGE `queue` is NULL. */
 void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                    struct holt__end end);
+/* The same for a job whose time is over. The queue counts that as a failure. */
+void holt__job_expire(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 
 /* --- growth.c, purge.c, import.c, letter.c, work.c, expiry.c -------------------------------------------- */
 
@@ -563,8 +607,8 @@ void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct ho
 extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserve, holt__op_ack,
     holt__op_nack, holt__op_extend, holt__op_finish, holt__op_fail, holt__op_progress, holt__op_snooze_at,
     holt__op_snooze_within; /* work.c */
-extern const struct holt__op_type holt__op_identify, holt__op_put_back, holt__op_recall, holt__op_reply_to,
-    holt__op_own, holt__op_remember, holt__op_skip_to;                               /* import.c */
+extern const struct holt__op_type holt__op_identify, holt__op_describe, holt__op_put_back, holt__op_recall,
+    holt__op_reply_to, holt__op_own, holt__op_remember, holt__op_skip_to;            /* import.c */
 extern const struct holt__op_type holt__op_pause, holt__op_cancel, holt__op_promote; /* steer.c */
 extern const struct holt__op_type holt__op_retry, holt__op_retry_one;                /* letter.c */
 extern const struct holt__op_type holt__op_clear_queue, holt__op_replace;            /* purge.c */

@@ -61,6 +61,8 @@ static uint64_t send_back(struct holt__run *run, struct holt_object *queue, stru
   if (!origin) return HOLT_JOB_NONE;
   struct holt__job job = {.number = letter->origin - 1,
                           .rank = letter->rank,
+                          .nonce = letter->nonce,
+                          .expires_ms = letter->expires_ms,
                           .key = letter->key,
                           .id = letter->id,
                           .worker_id = letter->worker_id,
@@ -132,6 +134,7 @@ struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_ob
   struct holt_item *ready = NULL;
   struct holt_object *letters = load_picked(run, queue, &letter);
   bool may_begin = letters && holt__tenant_has_room(queue, letter.tenant, run->c->now_ms);
+  if (holt__queue_free_places(queue) == 0) may_begin = false;
   if (holt__queue_admits(run, queue, pace, may_begin) && letters) {
     uint64_t number = send_back(run, letters, &letter, letter.from);
     if (holt__job_load_any(queue, number, &job)) ready = job.ready;

@@ -39,33 +39,63 @@ static bool are_same(const struct holt_queue_settings *a, const struct holt_queu
   return a->dead.len == 0 || memcmp(a->dead.data, b->dead.data, a->dead.len) == 0;
 }
 
-static void store(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
-                  const struct holt_queue_settings *settings) {
-  struct holt_queue_settings before;
-  holt_queue_settings(queue, &before);
+/* One set of options: those of enum holt_queue_option, or of enum holt_more_option. */
+struct page {
+  struct holt_buf options_key, declared_key;
+  bool is_more;
+};
+
+static struct page page_of(uint8_t op) {
+  bool is_more =
+      op == HOLT_OP_CONFIGURE_MORE || op == HOLT_OP_DECLARE_MORE || op == HOLT_OP_DECLARE_BACK_MORE;
+  if (is_more) return (struct page){HOLT__MORE_OPTIONS_KEY, HOLT__MORE_DECLARED_KEY, true};
+  return (struct page){HOLT__OPTIONS_KEY, HOLT__DECLARED_KEY, false};
+}
+
+static void note_concurrency(struct holt_object *queue) {
+  struct holt_queue_settings more;
+  holt__settings_read(holt__settings_item(queue, HOLT__MORE_OPTIONS_KEY), &more);
+  uint64_t limit = more.numbers[HOLT_OPTION_CONCURRENCY];
+  queue->tallies[HOLT__CONCURRENCY] = limit != HOLT_JOB_NONE ? limit : 0;
+}
+
+static void put_settings(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
+                         struct holt_buf key, const struct holt_queue_settings *settings) {
   struct holt_writer out = {0};
   for (int i = 0; i < HOLT_OPTION_DEAD; i++) holt_write_u64(&out, settings->numbers[i]);
   if (settings->dead.len > 0) holt_write_bytes(&out, settings->dead.data, settings->dead.len);
-  put_item(run, queue, op, HOLT__OPTIONS_KEY, holt_buf(out.data, out.len));
+  put_item(run, queue, op, key, holt_buf(out.data, out.len));
   holt_writer_free(&out);
-  if (before.numbers[HOLT_OPTION_TENANT_WORKERS] != settings->numbers[HOLT_OPTION_TENANT_WORKERS] ||
-      before.numbers[HOLT_OPTION_TENANT_RATE] != settings->numbers[HOLT_OPTION_TENANT_RATE])
+}
+
+static void store(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
+                  const struct holt_queue_settings *settings) {
+  struct page page = page_of(op->op);
+  struct holt_queue_settings before;
+  holt_queue_settings(queue, &before);
+  if (page.is_more) put_settings(run, queue, op, HOLT__OPTIONS_KEY, &before); /* This changes the stamp. */
+  put_settings(run, queue, op, page.options_key, settings);
+  if (page.is_more)
+    note_concurrency(queue);
+  else if (before.numbers[HOLT_OPTION_TENANT_WORKERS] != settings->numbers[HOLT_OPTION_TENANT_WORKERS] ||
+           before.numbers[HOLT_OPTION_TENANT_RATE] != settings->numbers[HOLT_OPTION_TENANT_RATE])
     holt__tenants_review(run, queue);
   holt__flow_stir(run->c, queue);
   wake(run, queue);
 }
 
-static void load(const struct holt_object *queue, struct holt_queue_settings *settings,
+static void load(const struct holt_object *queue, struct page page, struct holt_queue_settings *settings,
                  struct holt__declared *declared) {
-  const struct holt_item *item = holt__settings_item(queue, HOLT__DECLARED_KEY);
-  holt_queue_settings(queue, settings);
+  const struct holt_item *item = holt__settings_item(queue, page.declared_key);
+  holt__settings_read(holt__settings_item(queue, page.options_key), settings);
   holt__declared_read(declared, item ? holt_item_value(item) : holt_buf(NULL, 0), settings);
 }
 
 static void configure(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_queue_settings before;
   struct holt__declared declared;
-  load(queue, &before, &declared);
+  struct page page = page_of(op->op);
+  load(queue, page, &before, &declared);
   struct holt_queue_settings settings = before;
   if (op->numbers[0] == HOLT_OPTION_DEAD)
     settings.dead = op->texts[0];
@@ -74,8 +104,8 @@ static void configure(struct holt__run *run, struct holt_object *queue, const st
   bool is_changed = !are_same(&settings, &before);
   if (is_changed) {
     /* Without the record the new value would count as that of a script. */
-    if (run->c->version >= 5 && !holt__settings_item(queue, HOLT__DECLARED_KEY))
-      put_item(run, queue, op, HOLT__DECLARED_KEY, holt__declared_bytes(&declared));
+    if (run->c->version >= 5 && !holt__settings_item(queue, page.declared_key))
+      put_item(run, queue, op, page.declared_key, holt__declared_bytes(&declared));
     store(run, queue, op, &settings);
   }
   holt__run_answer(run, is_changed, NULL);
@@ -84,7 +114,8 @@ static void configure(struct holt__run *run, struct holt_object *queue, const st
 /* --- The options of scripts ---------------------------------------------------------------------------- */
 
 bool holt__declaration_is_fitting(const struct holt__op *op) {
-  if (op->op == HOLT_OP_DECLARE_BACK) return op->texts[0].len == HOLT_DIGESTS_BYTES;
+  if (op->op == HOLT_OP_DECLARE_BACK || op->op == HOLT_OP_DECLARE_BACK_MORE)
+    return op->texts[0].len == HOLT_DIGESTS_BYTES;
   if (op->texts[0].len > UINT8_MAX || op->texts[1].len != HOLT_OPTION_NUMBERS_BYTES) return false;
   for (size_t at = 0; at < HOLT_OPTION_NUMBERS_BYTES; at += 8) {
     uint64_t number = holt_get_u64(op->texts[1].data + at);
@@ -98,10 +129,11 @@ static void declare(struct holt__run *run, struct holt_object *queue, const stru
       .dead = op->texts[0], .numbers = op->texts[1], .node = op->texts[2], .is_member = op->numbers[0] != 0};
   struct holt_queue_settings before;
   struct holt__declared declared;
-  load(queue, &before, &declared);
+  struct page page = page_of(op->op);
+  load(queue, page, &before, &declared);
   struct holt_queue_settings settings = before;
   bool is_news = holt__declared_add(&declared, &declaration, &settings);
-  if (is_news) put_item(run, queue, op, HOLT__DECLARED_KEY, holt__declared_bytes(&declared));
+  if (is_news) put_item(run, queue, op, page.declared_key, holt__declared_bytes(&declared));
   if (!are_same(&settings, &before)) store(run, queue, op, &settings);
   holt__run_answer(run, is_news, NULL);
 }
@@ -109,9 +141,10 @@ static void declare(struct holt__run *run, struct holt_object *queue, const stru
 static void declare_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_queue_settings settings;
   struct holt__declared declared;
-  load(queue, &settings, &declared);
+  struct page page = page_of(op->op);
+  load(queue, page, &settings, &declared);
   holt__declared_import(&declared, op->texts[0]);
-  put_item(run, queue, op, HOLT__DECLARED_KEY, holt__declared_bytes(&declared));
+  put_item(run, queue, op, page.declared_key, holt__declared_bytes(&declared));
   if (settings.stamp == 0) store(run, queue, op, &settings); /* An operator has removed all options. */
   holt__run_answer(run, true, NULL);
 }
@@ -119,17 +152,25 @@ static void declare_back(struct holt__run *run, struct holt_object *queue, const
 bool holt_queue_has_declaration(const struct holt_object *queue, const struct holt_declaration *declaration) {
   struct holt_queue_settings settings;
   struct holt__declared declared;
-  load(queue, &settings, &declared);
+  load(queue, page_of(HOLT_OP_DECLARE), &settings, &declared);
   return !holt__declared_add(&declared, declaration, &settings);
 }
 
-struct holt_buf holt_queue_declared(const struct holt_object *queue) {
+static struct holt_buf overridden_digests(const struct holt_object *queue, struct page page) {
   struct holt_queue_settings settings;
   struct holt__declared declared;
-  load(queue, &settings, &declared);
-  const struct holt_item *item = holt__settings_item(queue, HOLT__DECLARED_KEY);
+  load(queue, page, &settings, &declared);
+  const struct holt_item *item = holt__settings_item(queue, page.declared_key);
   if (!item || !holt__declared_is_overridden(&declared, &settings)) return holt_buf(NULL, 0);
   return holt_buf(holt_item_value(item).data, HOLT_DIGESTS_BYTES);
+}
+
+struct holt_buf holt_queue_declared(const struct holt_object *queue) {
+  return overridden_digests(queue, page_of(HOLT_OP_DECLARE));
+}
+
+struct holt_buf holt_queue_declared_more(const struct holt_object *queue) {
+  return overridden_digests(queue, page_of(HOLT_OP_DECLARE_MORE));
 }
 
 /* --- Pauses -------------------------------------------------------------------------------------------- */
@@ -164,6 +205,7 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
                             const struct holt_item *item) {
   if (item == holt__settings_item(queue, HOLT__PAUSE_KEY))
     holt__due_add(c, queue, holt__queue_resumes_ms(queue), PAUSE_REF);
+  if (holt__is_same(holt_item_key(item), HOLT__MORE_OPTIONS_KEY)) note_concurrency(queue);
 }
 
 /* --- Reserving ----------------------------------------------------------------------------------------- */
@@ -216,6 +258,12 @@ void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue) 
     run->c->on_change(run->c->arg, queue, HOLT_CHANGE_REVOKE, NULL, NULL, run->revision);
 }
 
+static void keep_item(struct holt__run *run, struct holt_object *queue, const struct holt_tree *before,
+                      struct holt_buf key) {
+  const struct holt_item *item = holt_tree_get(before, key);
+  if (item) holt__run_side_put(run, queue, HOLT__MORE, key, holt_item_value(item));
+}
+
 void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_item *options = holt__settings_item(queue, HOLT__OPTIONS_KEY);
   uint64_t until_ms = holt__queue_resumes_ms(queue);
@@ -223,8 +271,10 @@ void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, 
   struct holt_tree before = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__op_clear.run(run, queue, op);
   if (run->is_silent) holt__queue_tell_revoked(run, queue); /* Nobody has heard of the clear. */
-  const struct holt_item *declared = holt_tree_get(&before, HOLT__DECLARED_KEY);
-  if (declared) holt__run_side_put(run, queue, HOLT__MORE, HOLT__DECLARED_KEY, holt_item_value(declared));
+  keep_item(run, queue, &before, HOLT__DECLARED_KEY);
+  keep_item(run, queue, &before, HOLT__MORE_DECLARED_KEY);
+  keep_item(run, queue, &before, HOLT__MORE_OPTIONS_KEY);
+  note_concurrency(queue);
   holt__tenants_keep_pauses(run, queue, &before);
   holt_tree_bury(&before, &run->c->grave);
   if (options) holt__run_side_put(run, queue, HOLT__MORE, HOLT__OPTIONS_KEY, holt_item_value(options));
@@ -240,3 +290,9 @@ const struct holt__op_type holt__op_declare_back = {
     {.name = "declare_back", .op = HOLT_OP_DECLARE_BACK, .texts = 1, .version = 5}, declare_back};
 const struct holt__op_type holt__op_pause_for = {
     {.name = "pause_for", .op = HOLT_OP_PAUSE_FOR, .numbers = 1, .version = 4}, pause_for};
+const struct holt__op_type holt__op_configure_more = {
+    {.name = "configure_more", .op = HOLT_OP_CONFIGURE_MORE, .numbers = 2, .version = 6}, configure};
+const struct holt__op_type holt__op_declare_more = {
+    {.name = "declare_more", .op = HOLT_OP_DECLARE_MORE, .numbers = 1, .texts = 3, .version = 6}, declare};
+const struct holt__op_type holt__op_declare_back_more = {
+    {.name = "declare_back_more", .op = HOLT_OP_DECLARE_BACK_MORE, .texts = 1, .version = 6}, declare_back};

@@ -11,6 +11,7 @@ static bool adds_job(uint8_t op) {
   case HOLT_OP_PUT:
   case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_UNTIL:
     return true;
   default:
     return false;

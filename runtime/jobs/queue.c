@@ -4,6 +4,7 @@
 #include "collections/model.h"
 #include "jobs/park.h"
 #include "jobs/tenant.h"
+#include "jobs/unique_key.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
 
@@ -13,6 +14,7 @@ static void push(struct holt__run *run, struct holt_object *queue, const struct 
     holt__job_readmit(run, queue, &job, false);
   } else {
     job.number = holt__job_number(run, queue);
+    holt__job_draw_nonce(run, &job);
     holt__job_admit(run, queue, &job);
   }
   run->added = job.number;
@@ -37,11 +39,25 @@ static bool has_fitting_names(const struct holt__op *op) {
          (key.len == 0 || !memchr(key.data, 0, key.len));
 }
 
+static bool is_fitting_identity(const struct holt__op *op) {
+  bool lacks_number = op->op == HOLT_OP_DESCRIBE && op->numbers[0] == HOLT_JOB_NONE && op->numbers[1] == 1;
+  if (op->numbers[0] >= NUMBER_END && !lacks_number) return false;
+  if (op->numbers[2] >= NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
+  if (op->numbers[3] > HOLT__FAR_MS || op->texts[1].len > UINT8_MAX) return false;
+  return op->numbers[4] <= HOLT_NONCE_MAX && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
+}
+
 static bool is_fitting(const struct holt__op *op) {
   switch (op->op) {
   case HOLT_OP_DECLARE:
   case HOLT_OP_DECLARE_BACK:
+  case HOLT_OP_DECLARE_BACK_MORE:
     return holt__declaration_is_fitting(op);
+  case HOLT_OP_DECLARE_MORE:
+    return op->texts[0].len == 0 && holt__declaration_is_fitting(op);
+  case HOLT_OP_CONFIGURE_MORE:
+    return op->numbers[0] < HOLT_MORE_OPTIONS &&
+           (op->numbers[1] <= HOLT__FAR_MS || op->numbers[1] == HOLT_JOB_NONE);
   case HOLT_OP_CONFIGURE:
     return op->numbers[0] <= HOLT_OPTION_DEAD && op->texts[0].len <= UINT8_MAX &&
            (op->numbers[1] <= HOLT__FAR_MS || op->numbers[1] == HOLT_JOB_NONE);
@@ -49,6 +65,7 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_PUT_AT:
     return has_fitting_names(op);
   case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_UNTIL:
     return has_fitting_names(op) && op->texts[2].len <= HOLT_JOB_TENANT_MAX &&
            (op->numbers[0] == 0 || op->numbers[3] == 0);
   case HOLT_OP_PAUSE_TENANT:
@@ -65,9 +82,8 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_REPLACE:
     return op->numbers[0] <= HOLT__FAR_MS && op->numbers[1] < NUMBER_END;
   case HOLT_OP_IDENTIFY:
-    if (op->numbers[2] >= NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
-    if (op->numbers[3] > HOLT__FAR_MS || op->texts[1].len > UINT8_MAX) return false;
-    return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
+  case HOLT_OP_DESCRIBE:
+    return is_fitting_identity(op);
   case HOLT_OP_OWN:
     if (op->texts[2].len > UINT8_MAX) return false;
     if (op->numbers[0] > UINT32_MAX || op->texts[1].len > UINT8_MAX) return false;
@@ -148,6 +164,8 @@ static void bury_shared(struct holt_collections *c) {
   holt_tree_bury(&queues->origins, &c->grave);
   holt_tree_bury(&queues->alarms, &c->grave);
   holt_tree_bury(&queues->limits, &c->grave);
+  holt_tree_bury(&queues->expiries, &c->grave);
+  holt_writer_free(&queues->details);
 }
 
 const struct holt__kind holt__queue = {
@@ -157,11 +175,15 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_CONFIGURE] = &holt__op_configure,
             [HOLT_OP_DECLARE] = &holt__op_declare,
             [HOLT_OP_DECLARE_BACK] = &holt__op_declare_back,
+            [HOLT_OP_CONFIGURE_MORE] = &holt__op_configure_more,
+            [HOLT_OP_DECLARE_MORE] = &holt__op_declare_more,
+            [HOLT_OP_DECLARE_BACK_MORE] = &holt__op_declare_back_more,
             [HOLT_OP_PAUSE_FOR] = &holt__op_pause_for,
             [HOLT_OP_FENCE] = &holt__op_fence,
             [HOLT_OP_PUT] = &holt__op_put,
             [HOLT_OP_PUT_AT] = &holt__op_put_at,
             [HOLT_OP_PUT_FOR] = &holt__op_put_for,
+            [HOLT_OP_PUT_UNTIL] = &holt__op_put_until,
             [HOLT_OP_PUT_BACK_FOR] = &holt__op_put_back_for,
             [HOLT_OP_PAUSE_TENANT] = &holt__op_pause_tenant,
             [HOLT_OP_RESERVE] = &holt__op_reserve,
@@ -185,6 +207,7 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_RETRY_ONE] = &holt__op_retry_one,
             [HOLT_OP_REPLACE] = &holt__op_replace,
             [HOLT_OP_IDENTIFY] = &holt__op_identify,
+            [HOLT_OP_DESCRIBE] = &holt__op_describe,
             [HOLT_OP_CANCEL] = &holt__op_cancel,
             [HOLT_OP_PROMOTE] = &holt__op_promote,
             [HOLT_OP_PUT_BACK] = &holt__op_put_back,

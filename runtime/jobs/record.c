@@ -1,7 +1,8 @@
 /* record.c - the bytes of jobs and of ids. No other file knows them.
  *
  * A ready job is an item of the queue's tree, so that pop, peek and pairs see it. Its value is the body. Its
- * key is the rank u8 and the number (seven bytes, big-endian); from version 3 on since_ms u64 follows. Items
+ * key is the rank u8 and the number (seven bytes, big-endian); from version 3 on since_ms u64 follows, and
+ * from version 6 on the nonce u64 stands before that, if the job has one. Items
  * written by clusters of version 1 have rank 0, and are taken first. A requeued job (version 4) has `behind`
  * in place of its number, then eight bytes 0xff, which sort after every since_ms, then requeued_at and its
  * number (big-endian), and since_ms.
@@ -17,6 +18,9 @@
  * position, origin u64, the worker id and the idempotency key, each u16 + bytes. And the queue for the reply
  * may be empty: then the terms and that queue follow, each u16 + bytes.
  *
+ * From version 6 on, WITH_DETAILS may stand in place of the state. Then these come before all of the above:
+ * what else would stand there u8; nonce, expires_ms u64.
+ *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
 
@@ -25,8 +29,10 @@
 enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
 enum { STATE_BITS = 0x07 };
 enum { WITH_IDENTITY = 6, DELAYED_WITH_LIMIT }; /* They stand in place of the state, from version 5 on. */
+enum { WITH_DETAILS = 5 };
 enum { TEXTS = 6, ID_BYTES = 16 };
-enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
+enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, NONCE_PLACE_BYTES = 24 };
+enum { REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
 /* The offsets of a record's fields. Its texts begin at AT_SINCE, AT_BEHIND or AT_END, by its flags. */
 enum {
@@ -68,6 +74,15 @@ static inline bool read_text(const uint8_t **at, const uint8_t *end, struct holt
   return true;
 }
 
+static bool read_details(const uint8_t **at, const uint8_t *end, struct holt__job *job) {
+  if (end - *at < HOLT__DETAILS_BYTES) return false;
+  job->state = **at;
+  job->nonce = holt_get_u64(*at + 1);
+  job->expires_ms = holt_get_u64(*at + 9);
+  *at += HOLT__DETAILS_BYTES;
+  return true;
+}
+
 static bool read_identity(const uint8_t **at, const uint8_t *end, struct holt__job *job) {
   if (end - *at < HOLT__IDENTITY_BYTES) return false;
   job->state = **at;
@@ -106,8 +121,9 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->behind = is_requeued ? holt_get_u64(at + AT_BEHIND) : 0;
   job->requeued_at = is_requeued ? holt_get_u64(at + AT_REQUEUED_AT) : 0;
   at += head_bytes_of(at[AT_STATE]);
-  job->position = job->origin = 0;
+  job->position = job->origin = job->nonce = job->expires_ms = 0;
   job->worker_id = job->idempotency_key = holt_buf(NULL, 0);
+  if (job->state == WITH_DETAILS && !read_details(&at, end, job)) return false;
   if (job->state == WITH_IDENTITY && !read_identity(&at, end, job)) return false;
   job->has_limit = job->state == DELAYED_WITH_LIMIT;
   if (job->has_limit) job->state = HOLT_JOB_DELAYED;
@@ -153,6 +169,9 @@ struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const stru
     memset(out + PLACE_BYTES, 0xff, 8);
     holt__position_key(out + TIMED_PLACE_BYTES, job->requeued_at);
     holt__position_key(out + REQUEUED_NUMBER_AT, job->number);
+  } else if (job->nonce != 0) { /* Its top bit is 0, so it sorts before the bytes 0xff of a requeued job. */
+    holt_put_u64(out + PLACE_BYTES, job->nonce);
+    len = NONCE_PLACE_BYTES;
   }
   if (len > PLACE_BYTES) holt_put_u64(out + len - 8, job->since_ms);
   return holt_buf(out, len);
@@ -164,6 +183,7 @@ static void add_ready(const struct holt_item *ready, struct holt__job *job) {
   job->rank = ready->bytes[0];
   job->body = holt_item_value(ready);
   if (ready->key_len >= TIMED_PLACE_BYTES) job->since_ms = holt_get_u64(ready->bytes + ready->key_len - 8);
+  if (ready->key_len == NONCE_PLACE_BYTES) job->nonce = holt_get_u64(ready->bytes + PLACE_BYTES);
 }
 
 bool holt__job_read_ready(const struct holt_tree *records, const struct holt_item *ready,
@@ -284,6 +304,13 @@ uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text) {
   return at + 2 + text.len;
 }
 
+static uint8_t *put_details(uint8_t *at, uint8_t state, const struct holt__job *job) {
+  at[0] = state;
+  holt_put_u64(at + 1, job->nonce);
+  holt_put_u64(at + 9, job->expires_ms);
+  return at + HOLT__DETAILS_BYTES;
+}
+
 static uint8_t *put_identity(uint8_t *at, uint8_t state, const struct holt__job *job) {
   at[0] = state;
   holt_put_u64(at + 1, job->position);
@@ -322,10 +349,13 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
   }
   bool has_identity = holt__job_has_identity(job);
   if (has_identity) text_bytes += HOLT__IDENTITY_BYTES + job->worker_id.len + job->idempotency_key.len;
+  bool has_details = holt__job_has_details(job);
+  if (has_details) text_bytes += HOLT__DETAILS_BYTES;
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
   bool is_timed = job->state == HOLT_JOB_DELAYED && job->at_ms != 0;
   uint8_t state = job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state;
-  at[AT_STATE] = (has_identity ? WITH_IDENTITY : state) | flags;
+  uint8_t state_or_identity = has_identity ? WITH_IDENTITY : state;
+  at[AT_STATE] = (has_details ? WITH_DETAILS : state_or_identity) | flags;
   at[AT_RANK] = job->rank;
   holt_put_u32(at + AT_ATTEMPTS, job->attempts);
   holt_put_u32(at + AT_ATTEMPTS_MAX, job->attempts_max);
@@ -343,6 +373,7 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
     holt_put_u64(at + AT_REQUEUED_AT, job->requeued_at);
   }
   at += head_bytes;
+  if (has_details) at = put_details(at, state_or_identity, job);
   if (has_identity) at = put_identity(at, state, job);
   for (int i = 0; i < TEXTS; i++) at = holt__job_put_text(at, texts[i]);
   if (job->tenant.len > 0) {

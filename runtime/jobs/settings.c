@@ -3,8 +3,7 @@
 
 #include "jobs/tenant.h"
 
-void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out) {
-  const struct holt_item *item = holt__settings_item(queue, HOLT__OPTIONS_KEY);
+void holt__settings_read(const struct holt_item *item, struct holt_queue_settings *out) {
   bool is_stored = item && item->value_len >= HOLT_OPTION_NUMBERS_BYTES;
   const uint8_t *bytes = is_stored ? holt_item_value(item).data : NULL;
   for (size_t i = 0; i < HOLT_OPTION_DEAD; i++)
@@ -13,6 +12,14 @@ void holt_queue_settings(const struct holt_object *queue, struct holt_queue_sett
                   ? holt_buf(bytes + HOLT_OPTION_NUMBERS_BYTES, item->value_len - HOLT_OPTION_NUMBERS_BYTES)
                   : holt_buf(NULL, 0);
   out->stamp = is_stored ? (uint32_t)(item->revision % HOLT__STAMP_MAX) + 1 : 0;
+}
+
+void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out) {
+  holt__settings_read(holt__settings_item(queue, HOLT__OPTIONS_KEY), out);
+}
+
+uint64_t holt_queue_concurrency(const struct holt_object *queue) {
+  return queue->tallies[HOLT__CONCURRENCY];
 }
 
 void holt__queue_options(const struct holt_object *queue, struct holt__queue_options *out) {
@@ -55,5 +62,7 @@ uint64_t holt__queue_resumes_ms(const struct holt_object *queue) {
 uint64_t holt__queue_lasting(const struct holt_object *queue) {
   return (uint64_t)(holt__settings_item(queue, HOLT__OPTIONS_KEY) != NULL) +
          (holt__settings_item(queue, HOLT__PAUSE_KEY) != NULL) +
+         (holt__settings_item(queue, HOLT__MORE_OPTIONS_KEY) != NULL) +
+         (holt__settings_item(queue, HOLT__MORE_DECLARED_KEY) != NULL) +
          (holt__settings_item(queue, HOLT__DECLARED_KEY) != NULL) + queue->tallies[HOLT__PAUSED_TENANTS];
 }

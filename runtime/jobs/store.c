@@ -9,6 +9,7 @@ static void count_out(struct holt__run *run, struct holt_object *queue, const st
 void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   HOLT_ASSERT(run->c->version >= 3 || (job->since_ms == 0 && job->at_ms == 0));
   HOLT_ASSERT(run->c->version >= 5 || !holt__job_has_identity(job));
+  HOLT_ASSERT(run->c->version >= 6 || !holt__job_has_details(job));
   HOLT_ASSERT(job->requeued_at == 0 || job->state == HOLT_JOB_READY);
   struct holt_writer out = {0};
   uint8_t place[8];

@@ -204,6 +204,13 @@ void holt__tenant_count_tombstone(struct holt__run *run, struct holt_object *que
   settle(run, queue, &tenant, &options);
 }
 
+void holt__queue_note_free_place(struct holt__run *run, struct holt_object *queue) {
+  uint64_t places = holt__queue_free_places(queue);
+  if (places == 0 || places > queue->tree.count - queue->tallies[HOLT__HELD_BACK]) return;
+  holt__flow_stir(run->c, queue);
+  holt__run_tell(run, queue, HOLT_CHANGE_INSERT, NULL, NULL);
+}
+
 uint64_t holt__tenant_growth(const struct holt_object *queue, struct holt_buf tenant, uint64_t item_bytes) {
   uint64_t each = item_bytes + HOLT__TENANT_KEY_HEAD + tenant.len + HOLT__READY_KEY_MAX;
   if (tenant.len == 0) return queue && holt__turn_has_rounds(queue) ? each : 0;
@@ -325,8 +332,8 @@ uint64_t holt_queue_items_for(const struct holt_collections *c, const struct hol
                               struct holt_buf command) {
   struct holt__command_view view;
   struct holt__op op;
-  if (queue->tallies[HOLT__HELD_BACK] == 0 || holt__command_view(&view, c->model, command) != 0 ||
-      view.condition_count > 0 || view.op_count != 1)
+  if (holt_queue_available(queue) == queue->tree.count) return queue->tree.count;
+  if (holt__command_view(&view, c->model, command) != 0 || view.condition_count > 0 || view.op_count != 1)
     return queue->tree.count;
   holt__ops_begin(&view);
   holt__op_next(&view, &op);

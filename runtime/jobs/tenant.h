@@ -7,7 +7,7 @@
 /* The first byte of a key in sides[HOLT__MORE], and of the deadline of that item. */
 enum { HOLT__FRONT_ROTATION = 'b', HOLT__TENANT_PAUSE = 'p', HOLT__TENANT = 't', HOLT__ROTATION = 'u' };
 /* Places in tallies: the ready jobs that the limits of their tenants hold back; the paused tenants. */
-enum { HOLT__HELD_BACK = HOLT_TALLIES - 2, HOLT__PAUSED_TENANTS };
+enum { HOLT__HELD_BACK = HOLT_TALLIES - 4, HOLT__PAUSED_TENANTS };
 
 /* --- turn.c ---------------------------------------------------------------------------------------- */
 
@@ -47,6 +47,8 @@ void holt__tenant_count_tombstone(struct holt__run *run, struct holt_object *que
                                   int step);
 /* Whether its pause and limits would let a further job of the tenant begin now. */
 bool holt__tenant_has_room(const struct holt_object *queue, struct holt_buf name, uint64_t now_ms);
+/* A lease or its tombstone has ended. If jobs have waited for that place, this wakes the workers. */
+void holt__queue_note_free_place(struct holt__run *run, struct holt_object *queue);
 /* The stored limits of tenants have changed. */
 void holt__tenants_review(struct holt__run *run, struct holt_object *queue);
 /* The queue was cleared: put back the pauses of `side`, which is what sides[HOLT__MORE] was before. */
@@ -61,6 +63,7 @@ void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue
                            const struct holt_item *item);
 
 extern const struct holt__op_type holt__op_pause_tenant;
-extern const struct holt__op_type holt__op_put_for, holt__op_put_back_for; /* work.c, import.c */
+extern const struct holt__op_type holt__op_put_for, holt__op_put_until,
+    holt__op_put_back_for; /* work.c, import.c */
 
 #endif /* HOLT_JOBS_TENANT_H */

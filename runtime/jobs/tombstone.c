@@ -1,8 +1,8 @@
 /* tombstone.c - what remains of a job that was canceled or purged while it ran. From version 5 on.
  *
- * Its worker may still be at work. So a tombstone takes the job's key, and its place in the tenant's limit,
- * until the worker reports on the job or the lease is over. No reader sees a tombstone as a job. In
- * sides[HOLT__MORE]:
+ * Its worker may still be at work. So a tombstone takes the job's key, and its place in the limits of tenant
+ * and queue, until the worker reports on the job or the lease is over. No reader sees a tombstone as a job.
+ * In sides[HOLT__MORE]:
  *
  *   'h' fence number, big-endian -> the end of the lease, its revision u64; key, tenant, each u16 + bytes
  *
@@ -12,6 +12,7 @@
  * The tombstones of a destroyed queue are orphans. They wait in a batch (collections/finalizer.c) that is due
  * when the last of their leases is over. A new queue of that name adopts them before it gets its first job.
  */
+#include "jobs/lists.h"
 #include "jobs/park.h"
 #include "jobs/tenant.h"
 
@@ -65,6 +66,7 @@ void holt__tombstone_store(struct holt__run *run, struct holt_object *queue,
   holt_item_drop(item);
   if (tombstone->key.len > 0) holt__key_hold(run, queue, tombstone->key, tombstone->number);
   if (tombstone->tenant.len > 0) holt__tenant_count_tombstone(run, queue, tombstone->tenant, 1);
+  queue->tallies[HOLT__TOMBSTONES] += tombstone->fence != HOLT__PARKED_FENCE;
 }
 
 static struct holt__tombstone tombstone_of(const struct holt__job *job) {
@@ -81,12 +83,28 @@ static struct holt__tombstone tombstone_of(const struct holt__job *job) {
   return tombstone;
 }
 
-/* The tombstone for the next job that blocks others. The cursor is in the queue's index. */
-static bool next_blocking(struct holt_cursor *cursor, const struct holt_tree *records,
+/* The running jobs that block others, in the index of a queue. Under the option `concurrency` all do. */
+struct blocking {
+  struct holt_cursor cursor;
+  uint8_t list; /* The first byte of their keys. */
+};
+
+static void seek_blocking(struct blocking *jobs, const struct holt_object *queue,
+                          const struct holt_tree *index) {
+  uint8_t room[HOLT__LIST_KEY_MAX];
+  struct holt_buf leased = holt__list_key(room, &(struct holt_job_filter){.state = HOLT_JOB_LEASED}, 0);
+  jobs->list = holt_queue_concurrency(queue) != 0 ? leased.data[0] : HOLT__BLOCKING;
+  holt_cursor_seek(&jobs->cursor, index, holt_buf(&jobs->list, 1));
+}
+
+/* The tombstone for the next of these jobs. */
+static bool next_blocking(struct blocking *jobs, const struct holt_tree *records,
                           struct holt__tombstone *tombstone) {
-  const struct holt_item *item = holt_cursor_next(cursor);
-  if (!item || item->bytes[0] != HOLT__BLOCKING) return false;
-  struct holt_item *record = holt_tree_get(records, holt_buf(item->bytes + 1, 8));
+  const struct holt_item *item = holt_cursor_next(&jobs->cursor);
+  if (!item || item->bytes[0] != jobs->list) return false;
+  uint8_t place[8];
+  holt__position_key(place, holt__list_number(item));
+  struct holt_item *record = holt_tree_get(records, holt_buf(place, sizeof place));
   struct holt__job job;
   bool is_there = record && holt__job_read(record, &job);
   HOLT_ASSERT(is_there);
@@ -155,8 +173,9 @@ void holt__tombstones_orphan(struct holt__run *run, struct holt_object *queue) {
   struct holt__tombstone tombstone;
   seek_leases(&cursor, &queue->sides[HOLT__MORE]);
   while (holt__tombstone_read(holt_cursor_next(&cursor), &tombstone)) add_orphan(run, queue, &tombstone);
-  holt_cursor_seek(&cursor, &queue->index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
-  while (next_blocking(&cursor, &queue->sides[HOLT__JOBS], &tombstone)) add_orphan(run, queue, &tombstone);
+  struct blocking jobs;
+  seek_blocking(&jobs, queue, &queue->index);
+  while (next_blocking(&jobs, &queue->sides[HOLT__JOBS], &tombstone)) add_orphan(run, queue, &tombstone);
 }
 
 void holt__tombstones_adopt(struct holt__run *run, struct holt_object *queue) {
@@ -173,7 +192,8 @@ void holt__tombstones_adopt(struct holt__run *run, struct holt_object *queue) {
 
 void holt__tombstone_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   if (run->c->version < 5) return;
-  if (!holt__job_blocks_others(job) && !holt__terms_await_worker(job)) return;
+  bool blocks_others = holt__job_blocks_others(job) || holt_queue_concurrency(queue) != 0;
+  if (!blocks_others && !holt__terms_await_worker(job)) return;
   struct holt__tombstone tombstone = tombstone_of(job);
   holt__tombstone_store(run, queue, &tombstone);
 }
@@ -181,10 +201,10 @@ void holt__tombstone_begin(struct holt__run *run, struct holt_object *queue, con
 void holt__tombstones_begin(struct holt__run *run, struct holt_object *queue, const struct holt_tree *index,
                             const struct holt_tree *records) {
   if (run->c->version < 5) return;
-  struct holt_cursor cursor;
+  struct blocking jobs;
   struct holt__tombstone tombstone;
-  holt_cursor_seek(&cursor, index, holt_buf((uint8_t[]){HOLT__BLOCKING}, 1));
-  while (next_blocking(&cursor, records, &tombstone)) holt__tombstone_store(run, queue, &tombstone);
+  seek_blocking(&jobs, queue, index);
+  while (next_blocking(&jobs, records, &tombstone)) holt__tombstone_store(run, queue, &tombstone);
 }
 
 void holt__tombstones_keep(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side) {
@@ -198,6 +218,7 @@ void holt__tombstones_keep(struct holt__run *run, struct holt_object *queue, con
 void holt__tombstone_restored(struct holt_collections *c, struct holt_object *queue,
                               const struct holt_item *item) {
   struct holt__tombstone tombstone;
-  if (holt__tombstone_read(item, &tombstone))
-    holt__due_add(c, queue, tombstone.until_ms, holt_item_key(item));
+  if (!holt__tombstone_read(item, &tombstone)) return;
+  holt__due_add(c, queue, tombstone.until_ms, holt_item_key(item));
+  queue->tallies[HOLT__TOMBSTONES] += tombstone.fence != HOLT__PARKED_FENCE;
 }

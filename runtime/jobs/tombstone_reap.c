@@ -1,5 +1,6 @@
 /* tombstone_reap.c - the ways in which a tombstone (tombstone.c) ends, so that the next job of its key or
  * tenant may run. */
+#include "jobs/park.h"
 #include "jobs/tenant.h"
 
 void holt__tombstone_end(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
@@ -9,12 +10,14 @@ void holt__tombstone_end(struct holt__run *run, struct holt_object *queue, struc
   holt_item_hold(item);
   holt__due_remove(run->c, queue, tombstone.until_ms, holt_item_key(item));
   holt__run_side_take(run, queue, HOLT__MORE, holt_item_key(item));
+  queue->tallies[HOLT__TOMBSTONES] -= tombstone.fence != HOLT__PARKED_FENCE;
   if (tombstone.tenant.len > 0) holt__tenant_count_tombstone(run, queue, tombstone.tenant, -1);
   if (tombstone.key.len > 0) {
     holt__key_release(run, queue, tombstone.key);
     holt__job_unblock_next(run, queue, tombstone.key);
   }
   if (tombstone.reply.len > 0) holt__reply_release(run, queue->name, tombstone.reply, tombstone.reply_id);
+  holt__queue_note_free_place(run, queue);
   holt_item_drop(item);
 }
 

@@ -188,7 +188,9 @@ struct holt_item *holt__turn_next(const struct holt_object *queue) {
 }
 
 uint64_t holt_queue_available(const struct holt_object *queue) {
-  return queue->tree.count - queue->tallies[HOLT__HELD_BACK];
+  uint64_t jobs = queue->tree.count - queue->tallies[HOLT__HELD_BACK],
+           places = holt__queue_free_places(queue);
+  return jobs < places ? jobs : places;
 }
 
 /* --- Jobs at the front of their lines ------------------------------------------------------------------ */

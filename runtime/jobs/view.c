@@ -47,6 +47,8 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .attempts = job->attempts,
       .left_ms = job->state != HOLT_JOB_READY && job->due_ms > now_ms ? job->due_ms - now_ms : 0,
       .at_ms = job->at_ms,
+      .expires_ms = job->expires_ms,
+      .nonce = job->nonce,
       .age_ms = job->since_ms != 0 ? holt__job_age_ms(job->since_ms, now_ms) : HOLT_JOB_NONE,
       .holder = job->holder,
       .key = job->key,

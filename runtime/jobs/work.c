@@ -4,6 +4,7 @@
 #include "jobs/park.h"
 #include "jobs/tenant.h"
 
+enum { DETAILS_BYTES = 16 };
 enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
 
 /* The number u64; then the id, if the queue has given one. */
@@ -22,6 +23,7 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
                           .id = op->texts[1],
                           .tenant = op->texts[2],
                           .at_ms = op->numbers[3],
+                          .expires_ms = op->numbers[4],
                           .body = op->value};
   if (holt__id_is_duplicate(queue, run->c->version, job.id, &job.number)) {
     holt__job_answer(run, false, job.number);
@@ -29,6 +31,7 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
   }
   holt__id_claim(run, queue, job.id);
   job.number = holt__job_number(run, queue);
+  holt__job_draw_nonce(run, &job);
   if (op->op == HOLT_OP_PUT_AT)
     job.at_ms = op->numbers[0];
   else if (op->numbers[0] > 0)
@@ -39,6 +42,19 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
   holt__job_admit(run, queue, &job);
   run->added = job.number;
   answer_put(run, &job);
+}
+
+static void note_details(struct holt__run *run, const struct holt__job *job) {
+  uint8_t *at = holt_writer_grow(&holt__queues(run->c)->details, DETAILS_BYTES);
+  holt_put_u64(at, job->nonce);
+  holt_put_u64(at + 8, holt__job_can_expire(job) ? job->expires_ms : 0);
+  run->leased_bytes += DETAILS_BYTES;
+}
+
+void holt_queues_add_details(struct holt_collections *c, struct holt_writer *answer) {
+  struct holt_writer *details = &holt__queues(c)->details;
+  if (details->len > 0) holt_write_bytes(answer, details->data, details->len);
+  details->len = 0;
 }
 
 /* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
@@ -58,6 +74,10 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, const
   if (has_key) {
     flags |= HOLT_JOB_HAS_IDEMPOTENCY_KEY;
     len += 2 + job->idempotency_key.len;
+  }
+  if ((op->numbers[1] & HOLT_RESERVE_KNOWS_KEYS) && holt__job_has_details(job)) {
+    flags |= HOLT_JOB_HAS_DETAILS;
+    note_details(run, job);
   }
   uint8_t *at = holt_writer_grow(&out, len);
   holt_put_u64(at, job->number);
@@ -92,6 +112,7 @@ static struct holt_item *choose(struct holt__run *run, struct holt_object *queue
   }
   struct holt_item *first = scheduler ? scheduler->next(run->c, queue) : holt__turn_next(queue);
   if (first && !fits_answer(run, first)) first = NULL;
+  if (holt__queue_free_places(queue) == 0) first = NULL;
   return holt__queue_admits(run, queue, op->numbers[4], first != NULL) ? first : NULL;
 }
 
@@ -155,6 +176,7 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
   job->holder = 0;
   if (run->c->version < 3) job->fence = 0; /* else it stays the newest fence of this job: fence.c */
   holt__job_move(run, queue, job, was_tried ? HOLT__MOVE_FAIL : HOLT__MOVE_GIVE_BACK);
+  holt__queue_note_free_place(run, queue);
 }
 
 static void ack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -187,7 +209,10 @@ static void nack(struct holt__run *run, struct holt_object *queue, const struct 
     job.traceback = op->texts[1];
     holt__growth_trim_failure(run->c, &job);
   }
-  holt__job_come_again(run, queue, &job, was_tried, delay_ms);
+  if ((op->numbers[3] & HOLT_NACK_EXPIRED) && job.expires_ms != 0)
+    holt__job_expire(run, queue, &job);
+  else
+    holt__job_come_again(run, queue, &job, was_tried, delay_ms);
   holt__job_close(&job);
 }
 
@@ -257,6 +282,14 @@ const struct holt__op_type holt__op_put_for = {{.name = "put_for",
                                                 .version = 4,
                                                 .result = HOLT_RESULT_BYTES},
                                                put};
+const struct holt__op_type holt__op_put_until = {{.name = "put_until",
+                                                  .op = HOLT_OP_PUT_UNTIL,
+                                                  .fields = HOLT_HAS_VALUE,
+                                                  .numbers = 5,
+                                                  .texts = 3,
+                                                  .version = 6,
+                                                  .result = HOLT_RESULT_BYTES},
+                                                 put};
 const struct holt__op_type holt__op_reserve = {{.name = "reserve",
                                                 .op = HOLT_OP_RESERVE,
                                                 .numbers = 6,

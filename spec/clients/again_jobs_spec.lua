@@ -18,6 +18,7 @@ again(_ENV, "job_replies", { ["has become a map"] = "it reads the leader's log" 
 again(_ENV, "job_life")
 again(_ENV, "queue_options")
 again(_ENV, "fences")
+again(_ENV, "job_limits")
 again(_ENV, "tenants")
 again(_ENV, "subscribers")
 again(_ENV, "emitters", {

@@ -67,6 +67,12 @@ if tonumber(arg[1]) >= 6 then
   local naps = node:queue("naps")
   assert(naps:put("nap") and naps:reserve():snooze({ at = 1e10, at_most = 2 }))
 end
+if tonumber(arg[1]) >= 7 then
+  local codes = node:queue("codes", { concurrency = 2 })
+  assert(codes:put("ready") and codes:put("mortal", { expires_at = 1e10 }) and codes:put("later", { delay = 1e9 }))
+  assert(codes:configure({ concurrency = 3 }))
+  assert(node:queue("codes-copy"):import(codes:export()))
+end
 local log = assert(node:journal("orders", { codec = "json" }))
 for i = 1, 20 do
   assert(log:emit("Ordered", { number = i }))

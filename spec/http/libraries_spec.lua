@@ -260,6 +260,20 @@ for language, driver in pairs(DRIVERS) do
       assert.matches("^" .. ("%x"):rep(32) .. "$", key)
     end)
 
+    it("gives a handler the unique key that Lua sees, and begins no job that has expired", function()
+      open("unique", "concurrency = 1")
+      local body = { tells_unique_key = true }
+      call("put", "unique", { { body = body, id = "timely", expires = 3600 } })
+      local key = nodes.n1:eval("local job = node:queue('unique'):reserve(); assert(job.expires_at and job:give_back()); "
+        .. "return job.unique_key")
+      call("put", "unique", { { body = body, id = "late", expires = 0 }, { body = body, id = "past", expires_at = 1e9 } })
+      start("work", "unique")
+      assert.equal(key, result("unique", "timely").value)
+      for _, id in ipairs({ "late", "past" }) do
+        assert.matches("has failed: it expired before it could begin", result("unique", id).message)
+      end
+    end)
+
     it("leaves the exit to a program that handles SIGTERM itself", function()
       put("own", "one", { size = 0 })
       local worker = start("work", "own", { listens = true })

@@ -14,7 +14,7 @@ local INSTANT = 0.001 -- seconds
 local function await(is_true)
   local deadline = holt.now() + 30
   repeat
-    assert(holt.now() < deadline, "the lease does not expire")
+    assert(holt.now() < deadline, "the lease or the job does not expire")
     holt.sleep(0.01)
     assert(node:barrier())
   until is_true()
@@ -32,6 +32,13 @@ function _G.cancel_and_expire(queue, job)
     t:cancel(queue, job.number)
   end))
   return await(function() return queue:first_of(job.key) ~= job.number end)
+end
+
+function _G.await_end(queue, is_put, number)
+  if is_put then
+    await(function() return (queue:get(number) or {}).queue ~= queue.name end)
+  end
+  return is_put, number
 end
 
 function _G.reimport(queue)
@@ -63,7 +70,7 @@ local function new_scope(id)
   function scope.hold(slot, lease, err)
     scope.held[slot] = lease
     return lease and { id = lease.id, key = lease.key, body = lease.body, attempts = lease.attempts, error = lease.error,
-      fence = lease.fence, tenant = lease.tenant, number = lease.number }, err
+      fence = lease.fence, tenant = lease.tenant, number = lease.number, unique_key = lease.unique_key }, err
   end
   ---The rounds of a loop, at most `count`.
   function scope.all(count, ...)

@@ -45,6 +45,7 @@ end
 ---@param reached table<string, true> Gets the name of each crossing in which a job ends.
 function M.new(declared, reached)
   local world = { objects = declared, by_name = {}, revisions = {}, fences = {}, leases = {}, turn = 0, reached = reached }
+  world.key_of, world.taken_keys = {}, {}
   for _, object in ipairs(declared) do
     world.by_name[object.name], object.changes = object, {}
     reset(object)
@@ -294,7 +295,16 @@ local function may_work_for(queue, tenant)
   return workers < limits.workers and not queue.paused_tenants[tenant]
 end
 
+local function is_at_limit(queue)
+  local leased = #filter(queue.jobs, function(job) return job.lease end)
+  local held = #filter(queue.holds, function(hold) return hold.takes_place end)
+  return leased + held >= (queue.options.concurrency or math.huge)
+end
+
 local function next_job(queue)
+  if is_at_limit(queue) then
+    return nil
+  end
   local best
   for _, job in ipairs(filter(ready_jobs(queue), function(job) return may_work_for(queue, job.tenant) end)) do
     if not best or job.priority == best.priority and queue.lines[line_of(job)] < queue.lines[line_of(best)] then
@@ -316,11 +326,24 @@ local function rename_rivals(queue)
   end
 end
 
+---A job has one key for life. No other job has it, unless that was put into the same queue with the same id.
+local function unique_key(world, queue, id)
+  local owner = id and queue.name .. "\0" .. id or {}
+  return values.pattern(function(_, got)
+    local is_free = world.key_of[owner] == nil and type(got) == "string" and not world.taken_keys[got]
+    if is_free then
+      world.key_of[owner], world.taken_keys[got] = got, true
+    end
+    return got ~= nil and world.key_of[owner] == got
+  end, function() return world.key_of[owner] or "<a new key>" end)
+end
+
 ---A job that comes back with its old `number` uses up a new number too.
 local function enter(world, queue, job, number)
   queue.next = math.max(queue.next, queue.floor)
   job.queue, job.number, job.turn = queue, number or queue.next, next_turn(world)
   job.worker_id = job.worker_id or job.id or tostring(job.number)
+  job.unique_key = job.unique_key or unique_key(world, queue, job.id)
   queue.results[given_id(job) or false], queue.results[job.number] = nil, nil
   queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
   rename_rivals(queue)
@@ -350,10 +373,13 @@ local function leave(world, job)
   job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
 end
 
----A job that is taken from its worker keeps its key and its place among the workers of its tenant.
+---A job that is taken from its worker keeps its key and its place among the workers of its tenant and of its queue.
 local function hold(job)
   if job.lease then
-    table.insert(job.queue.holds, { lease = job.lease, tenant = job.tenant, key = not job.from and job.key })
+    local key = not job.from and job.key
+    local blocks_others = key or job.tenant
+    table.insert(job.queue.holds, { lease = job.lease, tenant = job.tenant, key = key,
+      takes_place = blocks_others or job.queue.options.concurrency })
   end
 end
 
@@ -430,7 +456,7 @@ local function view(queue, job)
   return job and { id = given_id(job) or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
     from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply, worker_id = job.worker_id,
-    origin_number = job.from and job.origin_number }
+    origin_number = job.from and job.origin_number, unique_key = job.unique_key, expires_at = job.expires_at }
 end
 
 local function put(world, queue, given)
@@ -442,7 +468,8 @@ local function put(world, queue, given)
     return { is_duplicate = true, id = given.id, number = known.number }
   end
   local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
-    tenant = given.tenant, reply = given.reply, is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
+    tenant = given.tenant, reply = given.reply, expires_at = given.expires_at and given.expires_at + 0.0,
+    is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
   if job.id then
     queue.ids[job.id] = { number = job.number }
   end
@@ -514,6 +541,13 @@ end
 define("queue", "write", {
   put = put_all,
   push = put_all,
+  put_expired = function(world, queue, step) -- The step waits until the job has ended.
+    local outcome = put_all(world, queue, step)
+    if not outcome.jobs[1].is_duplicate then
+      finish(world, queue.jobs[#queue.jobs], { state = "failed", why = "it expired before it could begin" })
+    end
+    return outcome
+  end,
   pop = function(world, queue)
     local job = ready_jobs(queue)[1]
     if job then
@@ -601,7 +635,7 @@ define("queue", "write", {
   end,
   configure = function(_, queue, step)
     queue.exists = true
-    for _, name in ipairs({ "timeout", "remember", "keep", "per_tenant" }) do
+    for _, name in ipairs({ "timeout", "remember", "keep", "per_tenant", "concurrency" }) do
       if step.changes[name] ~= nil then
         queue.options[name] = step.changes[name] or nil
       end

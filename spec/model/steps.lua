@@ -159,7 +159,7 @@ local function job(d)
   local drawn = { body = value(d), id = dice:rarely(2, IDS), key = dice:rarely(3, { "k", "k", "é" }) }
   drawn.priority, drawn.delay = dice:rarely(4, { -100, 1, 100 }), dice:rarely(6, { M.HOUR })
   drawn.at = not drawn.delay and dice:rarely(8, { PAST, FUTURE }) or nil
-  drawn.tenant = dice:rarely(2, TENANTS)
+  drawn.tenant, drawn.expires_at = dice:rarely(2, TENANTS), dice:rarely(4, { FUTURE })
   drawn.reply = d.way.name == "script" and d.object.dead and dice:rarely(2, { d.object.dead }) or nil
   return drawn
 end
@@ -230,6 +230,11 @@ local DRAWS = {
   holders = { 1, plain },
   put = { 10, function(d) return batch(d, job) end },
   push = { 2, function(d) return batch(d, function() return { body = value(d) } end) end },
+  put_expired = { 5, function(d)
+    local drawn = job(d)
+    drawn.expires_at = PAST
+    return not d.owner.rules[1] and { jobs = { drawn } } -- The wait needs the right to read.
+  end },
   pop = { 2, plain },
   reserve = { 12, function(d) return (d.object.jobs[1] or d.dice:roll(6) == 1) and { count = d.dice:roll(d.way.batch or 1) } end },
   ack = { 8, acknowledged },
@@ -266,7 +271,7 @@ local DRAWS = {
     local times = { M.HOUR, 2 * M.HOUR, false }
     return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
       [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times), keep = d.dice:roll(5) > 1 and M.HOUR,
-      per_tenant = d.dice:roll(2) == 1 and { workers = d.dice:roll(2) } } }
+      per_tenant = d.dice:roll(2) == 1 and { workers = d.dice:roll(2) }, concurrency = d.dice:roll(2) == 1 and d.dice:roll(3) } }
   end },
   options = { 1, plain },
   pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },

@@ -19,6 +19,7 @@ export class Job<Body = any> {
     /** @param {Reserved} fields */
     constructor(fields: Reserved);
     id: string;
+    uniqueKey: string | undefined;
     idempotencyKey: string;
     /** @type {Body} */
     body: Body;
@@ -54,7 +55,7 @@ export class Queue {
      */
     put(body: unknown, options?: PutOptions): Promise<string>;
     /**
-     * What the job's handler has returned. Throws "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found".
+     * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
      * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
      */
     result(id: string, options?: {
@@ -74,10 +75,10 @@ export class Workflow {
     name: string;
     /**
      * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
-     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id"> & { key_seed?: string }} [options]
+     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
      * @returns {Promise<boolean>}
      */
-    start(id: string, input?: unknown, options?: Omit<PutOptions, "id"> & {
+    start(id: string, input?: unknown, options?: Omit<PutOptions, "id" | "expires" | "expires_at"> & {
         key_seed?: string;
     }): Promise<boolean>;
     /**
@@ -213,6 +214,7 @@ export type Reserved = {
     fence: number;
     error?: string;
     idempotency_key?: string;
+    unique_key?: string;
 };
 export type Settings = {
     access: Access;
@@ -238,6 +240,8 @@ export type PutOptions = {
     priority?: number;
     delay?: number;
     at?: number;
+    expires?: number;
+    expires_at?: number;
 };
 export type WorkOptions = {
     /**

@@ -673,7 +673,7 @@ class Batches {
  * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean }} Step An operation on a lease.
  *   `fields` is JSON text without its braces.
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
- *   error?: string, idempotency_key?: string }} Reserved
+ *   error?: string, idempotency_key?: string, unique_key?: string }} Reserved
  * @typedef {{ access: Access, queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
@@ -706,6 +706,7 @@ export class Job {
   /** @param {Reserved} fields */
   constructor(fields) {
     this.id = fields.id;
+    this.uniqueKey = fields.unique_key; // A member of release 0.4 gives none.
     this.idempotencyKey = fields.idempotency_key ?? fields.id;
     /** @type {Body} */
     this.body = fields.body;
@@ -1427,7 +1428,8 @@ export class Worker {
 // Puts jobs, waits for their results, and starts workers.
 
 /**
- * @typedef {{ id?: string, key?: string, tenant?: string, priority?: number, delay?: number, at?: number }} PutOptions
+ * @typedef {{ id?: string, key?: string, tenant?: string, priority?: number, delay?: number, at?: number,
+ *   expires?: number, expires_at?: number }} PutOptions
  *
  * @typedef {object} WorkOptions
  * @property {number} [workers] Handlers at a time. Default: 1.
@@ -1453,13 +1455,13 @@ export class Queue {
    * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
    */
   async put(body, options = {}) {
-    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
+    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
     const text = encodeFields({ ...options, body });
     return this.#batches.add("put", text, Buffer.byteLength(text), this.#put, this.client.timeout);
   }
 
   /**
-   * What the job's handler has returned. Throws "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found".
+   * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
    * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
    */
   async result(id, options = {}) {
@@ -1549,7 +1551,7 @@ export class Workflow {
 
   /**
    * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
-   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id"> & { key_seed?: string }} [options]
+   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
    * @returns {Promise<boolean>}
    */
   async start(id, input, options = {}) {

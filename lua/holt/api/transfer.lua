@@ -262,8 +262,9 @@ end
 
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
-  if job.number then
-    since(5, list, op.identify, false, false, queue_contents.identify(job, HOLD_REPLIES_MS))
+  local identify, identity = queue_contents.identify(job, HOLD_REPLIES_MS, list.version)
+  if identify then
+    table.move({ 1, identify, false, false, identity }, 1, 5, #list + 1, list)
   end
   local code, args = queue_contents.put_back(job, list.version, list.now)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
@@ -327,8 +328,8 @@ local function write(step, first, last)
     return last
   elseif ok ~= nil then
     return last
-  elseif err.code == "wrong_version" and step.version == 5 then -- The shell itself tries the versions before 4, and warns of them.
-    step.version = 4
+  elseif err.code == "wrong_version" and step.version >= 5 then -- The shell itself tries the versions before 4, and warns of them.
+    step.version = step.version - 1
     return write(step, first, last)
   elseif err.code == "too_large" and last > first then
     local middle = (first + last) // 2
@@ -351,7 +352,7 @@ local function write_all(node, request, conditions)
     conditions = conditions,
     is_guarded = request.revision ~= nil,
     steps_left = request.steps_left,
-    version = request.has_old_members and 2 or request.version or 5,
+    version = request.has_old_members and 2 or request.version or 6,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
   local finish
@@ -381,7 +382,7 @@ end
 ---A queue that would be replaced also gets its `revision`.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
-  answer.version = 5
+  answer.version = 6
   if request.kind == "queue" and not answer.code and not request.merges then
     local found, err = registry.find(node, request.name, true)
     if not err then

@@ -31,6 +31,7 @@ local HALF_DONE = "a part was imported, and the workflows of the input may be pa
 local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
 local NEW_SORTS = { settings = true, result = true, ["job with a history"] = true } -- version 3 does without what they add
 local NEEDS = { pause_tenant = "tenants", ["job of a tenant"] = "tenants", ["job with a reply"] = "replies" } -- version 3 has none
+local NEEDS_6 = { ["job with an expiry"] = "jobs that expire", ["settings with a concurrency"] = "option concurrency" }
 local NOTHING = passes.NOTHING
 
 ---@class holt.Import
@@ -58,14 +59,22 @@ function Import:end_step()
   self.items, self.lines, self.bytes = {}, {}, 0
 end
 
--- A job with a tenant, a reply or a history has operations that other jobs lack.
+-- A job with an expiry, a tenant, a reply or a history has operations that other jobs lack.
 ---@param item string
 ---@return string
 local function sort_of(item)
   local sort, fields = string.unpack("<s1s4", item)
   if sort == "job" then
     local _, job = core.msgpack_decode(fields)
+    if job.expires_at then
+      return "job with an expiry"
+    end
     return job.tenant and "job of a tenant" or job.reply and "job with a reply" or job.history and "job with a history" or sort
+  elseif sort == "settings" then
+    local _, given = core.msgpack_decode(fields)
+    if given.settings and given.settings.concurrency then
+      return "settings with a concurrency"
+    end
   end
   return sort
 end
@@ -241,16 +250,22 @@ local function try(carrier, of, sample)
   return answer.replaces
 end
 
--- A node of version 3 would leave out a tenant, a reply or a history without a word, so the shell asks which version the node has.
+-- An older node would leave out what it does not know without a word, so the shell asks which version the node has.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
 ---@param sort string
 ---@param line integer
 local function check_node(carrier, of, sort, line)
   local ok, answer = send(carrier, "try", of, NOTHING)
-  if ok and not answer.version and NEEDS[sort] then
+  local missing
+  if ok and not answer.version then
+    missing = NEEDS[sort] or NEEDS_6[sort]
+  elseif ok and answer.version < 6 then
+    missing = NEEDS_6[sort]
+  end
+  if missing then
     stop(1, "nothing was changed", "line %d: this node runs an older holt, which has no %s; "
-      .. "update all members [wrong_version]", line, NEEDS[sort])
+      .. "update all members [wrong_version]", line, missing)
   elseif ok and not answer.version then
     of.version = 3
   end
@@ -262,7 +277,7 @@ function Import:try(carrier, is_strict)
   for _, of in ipairs(self.objects) do
     local samples = {}
     for sort, sample in pairs(self.largest[of]) do
-      if NEW_SORTS[sort] or NEEDS[sort] then
+      if NEW_SORTS[sort] or NEEDS[sort] or NEEDS_6[sort] then
         check_node(carrier, of, sort, sample.line)
       end
       samples[#samples + 1] = sample

@@ -21,6 +21,7 @@ local PIECE = contents.PIECE
 local NUMBER_MAX = (1 << 55) - 1
 local AGES_MAX = 10000 -- jobs; beyond that plain items lose their age, so that many still fit into one entry of the log
 local NONE = {}
+local DESCRIBE_VERSION, MORE_OPTIONS_VERSION = 6, 6
 local NO_RESULTS = { results = function() end } -- in place of a view: an older member knows no such pages
 
 local ms, seconds, seconds_of = contents.ms, contents.seconds_rule, contents.seconds_of
@@ -35,6 +36,8 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field attempts? integer
 ---@field delay? number Seconds that are left.
 ---@field at? number Seconds since 1970.
+---@field expires_at? number Seconds since 1970.
+---@field nonce? string Of a job without an id: 16 hexadecimal digits, from which its `unique_key` derives.
 ---@field age? number Seconds since it was first ready.
 ---@field key? string
 ---@field id? string
@@ -106,6 +109,7 @@ M.RULES = {
   ttl = seconds("seconds"),
   resumes_in = seconds("seconds"),
   at = seconds("seconds since 1970"),
+  expires_at = seconds("seconds since 1970"),
   state = text(16),
   key = text(1024, true),
   id = text(1024),
@@ -146,6 +150,13 @@ local function fields_problem(given, needed, fields)
 end
 
 ---@type holt.FieldRule
+function M.RULES.nonce(value)
+  if type(value) ~= "string" or #value ~= 16 or not value:find("^[0-7]%x+$") then
+    return "is not as an export has written it; leave it out"
+  end
+end
+
+---@type holt.FieldRule
 function M.RULES.history(list)
   for _, attempt in pairs(type(list) == "table" and list or { list }) do
     if fields_problem(attempt, "started", { "started", "duration", "node", "worker", "error" }) then
@@ -156,7 +167,8 @@ end
 
 ---The fields of a job besides its body, in the order of an export.
 M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
-  "traceback", "origin_number", "worker_id", "idempotency_key", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead" }
+  "traceback", "origin_number", "worker_id", "idempotency_key", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead",
+  "expires_at", "nonce" }
 
 --- Reading -----------------------------------------------------------------------------------------------------------
 
@@ -211,6 +223,8 @@ function M.next_jobs(view, now)
       attempts = unless_zero(job.attempts),
       delay = seconds_of(job.delay_ms),
       at = seconds_of(job.at_ms),
+      expires_at = seconds_of(job.expires_ms),
+      nonce = job.nonce and ("%016x"):format(job.nonce),
       age = seconds_of(job.age_ms),
       key = job.key,
       id = job.id,
@@ -260,12 +274,23 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
----The arguments of the operation `identify`, by which the next job keeps its number and id. It needs version 5.
----@param job holt.ExportedJob With a number.
+---The operation by which the next job keeps its number, id, nonce and expiry; nil if the job needs none, or the cluster has none.
+---A cluster before version 6 goes without the nonce, and refuses an expiry.
+---@param job holt.ExportedJob
 ---@param hold_ms integer For how long the replies of the replaced jobs are held back from now on.
----@return table arguments The second counts the jobs, which get consecutive numbers.
-function M.identify(job, hold_ms)
-  return { job.number, 1, job.origin_number or core.constants.job.none, hold_ms, job.worker_id or "", job.idempotency_key or "" }
+---@param version integer Of the shared objects.
+---@return integer|nil op
+---@return table? arguments The second counts the jobs, which get consecutive numbers and nonces.
+function M.identify(job, hold_ms, version)
+  local op, none = object.ops("queue"), core.constants.job.none
+  local number, origin = job.number or none, job.origin_number or none
+  local worker_id, key = job.worker_id or "", job.idempotency_key or ""
+  if job.expires_at or (job.nonce and version >= DESCRIBE_VERSION) then
+    local expires_ms = job.expires_at and math.max(1, ms(job.expires_at))
+    return op.describe, { number, 1, origin, hold_ms, tonumber(job.nonce or "0", 16), expires_ms or 0, worker_id, key }
+  elseif job.number and version >= 5 then
+    return op.identify, { number, 1, origin, hold_ms, worker_id, key }
+  end
 end
 
 ---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
@@ -339,8 +364,16 @@ function M.settings_back(given, version)
   for i, args in ipairs(given.settings and queue_values.operations(queue_values.of(given.settings), true) or {}) do
     list[i] = { op = op.configure, args = args }
   end
-  if given.declared and version >= 5 then
-    list[#list + 1] = { op = op.declare_back, args = { queue_values.digests_of(given.declared) } }
+  local more = given.settings and queue_values.more_operation(queue_values.of(given.settings), version >= MORE_OPTIONS_VERSION)
+  if more then
+    list[#list + 1] = { op = op.configure_more, args = more }
+  end
+  local digests, more_digests = queue_values.digests_of(given.declared)
+  if digests and version >= 5 then
+    list[#list + 1] = { op = op.declare_back, args = { digests } }
+  end
+  if more_digests and version >= MORE_OPTIONS_VERSION then
+    list[#list + 1] = { op = op.declare_back_more, args = { more_digests } }
   end
   if given.resumes_in then
     list[#list + 1] = { op = op.pause, args = { 0 } }
@@ -478,26 +511,42 @@ end
 ---@return boolean
 local function is_plain(job)
   return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
-    or job.tenant or job.history or job.reply)
+    or job.tenant or job.history or job.reply or job.expires_at)
 end
 
--- Have the next job of `list` keep its number. Consecutive numbers share one operation, so that many jobs fit into a command.
+-- Whether the operation that identifies `previous` can cover `job` too.
+---@param job holt.ExportedJob
+---@param previous holt.ExportedJob
+---@return boolean
+local function is_consecutive(job, previous)
+  local has_names = job.origin_number or job.worker_id or job.idempotency_key
+  if has_names or job.expires_at then
+    return false
+  elseif not previous.number or job.number ~= previous.number + 1 then
+    return false
+  elseif job.nonce and previous.nonce then
+    return tonumber(job.nonce, 16) == tonumber(previous.nonce, 16) + 1
+  end
+  return job.nonce == previous.nonce
+end
+
+-- Have the next job of `list` keep its number. Consecutive jobs share one operation, so that many fit into a command.
 ---@param list table[]
 ---@param job holt.ExportedJob
----@param last? table What this function has returned for the previous job.
+---@param version integer
+---@param last? { job: holt.ExportedJob, args: table } What this function has returned for the previous job.
 ---@return table|nil
-local function add_identity(list, job, last)
-  if not job.number then
-    return nil
-  end
-  local is_consecutive = last and job.number == last[1] + last[2]
-  local needs_own = job.origin_number or job.worker_id or job.idempotency_key
-  if last and is_consecutive and not needs_own then
-    last[2] = last[2] + 1
+local function add_identity(list, job, version, last)
+  if last and is_consecutive(job, last.job) then
+    last.job, last.args[2] = job, last.args[2] + 1
     return last
   end
-  list[#list + 1] = { op = object.ops("queue").identify, args = M.identify(job, 0) }
-  return list[#list].args
+  local op, args = M.identify(job, 0, version)
+  if not op then
+    return nil
+  end
+  list[#list + 1] = { op = op, args = args }
+  return { job = job, args = args }
 end
 
 ---The operations that replace a queue's content by an export.
@@ -520,9 +569,7 @@ function M.import_jobs(queue, given, version)
   local jobs, expected = chosen_jobs(queue, given), 0
   local identity
   for _, job in ipairs(jobs) do
-    if version >= 5 then
-      identity = add_identity(list, job, identity)
-    end
+    identity = add_identity(list, job, version, identity)
     local code, args = op.push, false ---@type integer, table|false
     if not is_plain(job) or (job.age and #jobs <= AGES_MAX) then
       code, args = M.put_back(job, version, clock.now(queue.node))

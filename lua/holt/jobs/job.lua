@@ -347,6 +347,14 @@ function M.give_back(job, timeout, delay)
   return finish(job, "nack", OP.nack, { timeout = timeout }, { job.number, job.fence, M.ms(delay or 0), UNTRIED }, { "", "" })
 end
 
+---End a job that was leased after its time was over. If this fails, the job ends when its lease does.
+---@param job holt.Job
+---@return true|nil
+---@return holt.Error? err
+function M.expire(job)
+  return finish(job, "nack", OP.nack, nil, { job.number, job.fence, 0, UNTRIED | core.constants.nack.expired }, { "", "" })
+end
+
 local LATE_RESERVE = 3600 -- the most seconds to wait for a reserve that has no caller
 
 ---The job of a reserve whose outcome is unknown, if it comes in that time. A later job is given back: its lease may still hold, because

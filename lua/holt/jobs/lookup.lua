@@ -150,6 +150,7 @@ function M.info_of(job, name, holder, now)
     age = M.seconds(job.age_ms),
     delay = M.seconds(job.delay_ms),
     at = M.seconds(job.at_ms),
+    expires_at = M.seconds(job.expires_ms),
     lease = M.seconds(job.lease_ms),
     holder = running_at,
     history = contents.history_of(job, now, true),

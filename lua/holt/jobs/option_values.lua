@@ -8,15 +8,19 @@ local options = require("holt.util.options")
 local M = {}
 
 local PLACES = core.constants.queue_option
+local MORE_PLACES = core.constants.more_option
 local NAMES = lists.keys(PLACES)
+local DIGESTS_BYTES = 4 * #NAMES
 local NONE = core.constants.job.none
 local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX, FAR = 255, 0xFFFFFFFF, 1e12
 local TIMES = { "visibility", "timeout", "remember", "keep" }
+local IS_UNSCALED = { dead = true, attempts = true, tenant_workers = true, concurrency = true }
 
 M.BACKOFF_MIN, M.BACKOFF_MAX = defaults.backoff.min, defaults.backoff.max
 
----By the names of enum holt_queue_option. Times are milliseconds, and rates are jobs in a thousand seconds. False removes an option.
+---By the names of enum holt_queue_option and holt_more_option. Times are milliseconds, and rates are jobs in a thousand seconds.
+---False removes an option.
 ---@alias holt.QueueValues table<string, any>
 
 ---@type table<string, holt.OptionRule>
@@ -27,6 +31,7 @@ M.RULES = {
   backoff = { "seconds|table" },
   dead = { "string" },
   rate = { "number", min = 0.001 },
+  concurrency = { "integer", min = 1, max = 1000000000 },
   remember = { "seconds" },
   keep = { "seconds" },
   per_tenant = { "table", example = "{ workers = 4, rate = 10 }" },
@@ -98,6 +103,7 @@ end
 ---@return holt.QueueValues
 function M.of(given)
   local values = { attempts = given.attempts and math.tointeger(given.attempts), dead = given.dead, rate = rate_of(given.rate) }
+  values.concurrency = given.concurrency and math.tointeger(given.concurrency)
   for _, name in ipairs(TIMES) do
     values[name] = given[name] and M.ms(given[name])
   end
@@ -123,7 +129,7 @@ end
 ---@param values holt.QueueValues
 ---@return holt.StoredQueueOptions
 function M.options(values)
-  local given = { attempts = values.attempts, dead = values.dead, rate = thousandth(values.rate) }
+  local given = { attempts = values.attempts, dead = values.dead, rate = thousandth(values.rate), concurrency = values.concurrency }
   for _, name in ipairs(TIMES) do
     given[name] = thousandth(values[name])
   end
@@ -138,7 +144,7 @@ end
 ---@param value any
 ---@return any
 function M.shown(name, value)
-  if name == "dead" or name == "attempts" or name == "tenant_workers" then
+  if IS_UNSCALED[name] then
     return value
   end
   return thousandth(value)
@@ -159,6 +165,30 @@ function M.operations(values, is_whole)
   return list
 end
 
+---The arguments of the operation `configure_more` for these values; nil if they need none.
+---@param values holt.QueueValues
+---@param is_whole? boolean
+---@return table|nil
+function M.more_operation(values, is_whole)
+  if values.concurrency ~= nil or is_whole then
+    return { MORE_PLACES.concurrency, values.concurrency or NONE }
+  end
+end
+
+---The second text of the operation `declare_more`; nil if the values need none.
+---@param values holt.QueueValues
+---@return string|nil
+function M.more_declaration(values)
+  if not values.concurrency then
+    return nil
+  end
+  local numbers = {}
+  for place = 0, PLACES.dead - 1 do
+    numbers[place + 1] = string.pack("<i8", place == MORE_PLACES.concurrency and values.concurrency or NONE)
+  end
+  return table.concat(numbers)
+end
+
 ---The first two texts of the operation `declare`.
 ---@param values holt.QueueValues
 ---@return string dead
@@ -176,10 +206,13 @@ end
 ---The text of the operation `declare_back` for the field `declared` of an export; nil if that is invalid.
 ---@param declared any
 ---@return string|nil
+---@return string? more For `declare_back_more`.
 function M.digests_of(declared)
   local bytes = type(declared) == "string" and core.from_base64(declared)
-  if bytes and #bytes == 4 * #NAMES then
+  if bytes and #bytes == DIGESTS_BYTES then
     return bytes
+  elseif bytes and #bytes == 2 * DIGESTS_BYTES then
+    return bytes:sub(1, DIGESTS_BYTES), bytes:sub(DIGESTS_BYTES + 1)
   end
 end
 

@@ -134,6 +134,10 @@ local function write(queue, changes, deadline, fence)
   for _, args in ipairs(values.operations(changes)) do
     table.move({ 1, OP.configure, false, false, args }, 1, 5, #ops + 1, ops)
   end
+  local more = values.more_operation(changes)
+  if more then
+    table.move({ 1, OP.configure_more, false, false, more }, 1, 5, #ops + 1, ops)
+  end
   if not ops[1] then
     return true
   end
@@ -174,6 +178,23 @@ local function declare(queue)
   local ok, problem = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, OP.declare, false, false, args })
   if not ok then
     return nil, problem
+  end
+  return true
+end
+
+---Declare the options of version 6. They have a command of their own, so that an older cluster stores the others.
+---@param queue holt.Queue
+---@return true|nil
+---@return holt.Error? err
+local function declare_more(queue)
+  local node, numbers = queue.node, values.more_declaration(queue.settings.own)
+  if not numbers then
+    return true
+  end
+  local args = { node.backend.holds_state(node) and 1 or 0, "", numbers, node.name }
+  local ok, err = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, OP.declare_more, false, false, args })
+  if not ok then
+    return nil, err
   end
   return true
 end
@@ -220,10 +241,16 @@ local function store_own(queue)
   end
   local changes = differences(queue, figures)
   ok, err = declare(queue)
+  if err and err.code == "wrong_version" then
+    local older = tables.merged(changes)
+    older.concurrency = nil
+    ok, err = write(queue, older, core.now() + queue.timeout)
+  end
+  if ok then
+    ok, err = declare_more(queue)
+  end
   local code = err and err.code
-  if code == "wrong_version" then
-    ok, err = write(queue, changes, core.now() + queue.timeout)
-  elseif not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
+  if not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
     return true
   end
   if ok and next(changes) then
@@ -238,7 +265,8 @@ end
 local function persist(queue, run, release)
   local _ <close> = quota.use_reserve()
   local own, has_warned = queue.settings.own, false
-  local needs_store = own.keep or own.tenant_workers or own.tenant_rate
+  local has_limits = own.concurrency or own.tenant_workers or own.tenant_rate
+  local needs_store = own.keep or has_limits
   while queue.settings.run == run and not queue.closed and queue.node:is_open() do
     local ok, err = core.cluster_wait(queue.node, "ready", 60)
     if ok then

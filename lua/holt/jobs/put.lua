@@ -6,6 +6,7 @@ local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local jobs = require("holt.jobs.job")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
@@ -22,6 +23,8 @@ local ms = jobs.ms
 local PUT_RULES = {
   delay = { "seconds" },
   at = { "seconds" },
+  expires = { "seconds" },
+  expires_at = { "seconds" },
   priority = { "integer", min = -100, max = 100 },
   key = { "string" },
   id = { "string" },
@@ -33,12 +36,31 @@ local PUT_RULES = {
 }
 
 -- Warn of a time that is probably not what the script means, once for a handle.
+local function warn_once(queue, method, doubt)
+  if not queue.doubts[doubt] then
+    queue.doubts[doubt] = true
+    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, method, doubt))
+  end
+end
+
 local function doubt_time(queue, method, opts)
   local doubt = opts.delay and "option 'at' is ignored beside 'delay'; give one of them"
     or opts.at >= contents.AT_DOUBTFUL and "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds"
-  if doubt and not queue.doubts[doubt] then
-    queue.doubts[doubt] = true
-    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, method, doubt))
+  if doubt then
+    warn_once(queue, method, doubt)
+  end
+end
+
+local function check_expiry(queue, method, opts)
+  local expires, expires_at = opts.expires, opts.expires_at
+  if expires and expires_at then
+    error(method .. ": give 'expires' or 'expires_at', not both", options.script_level())
+  elseif expires_at and expires_at >= contents.AT_DOUBTFUL and expires_at < math.huge then
+    warn_once(queue, method, "option 'expires_at' is thousands of years ahead; give seconds since 1970, not milliseconds")
+  elseif expires and expires >= clock.EARLIEST and expires < math.huge then
+    warn_once(queue, method, "option 'expires' counts seconds from the put; for a time of day, give 'expires_at'")
+  elseif expires and opts.delay and expires <= opts.delay then
+    warn_once(queue, method, "the job expires before its delay is over, because 'expires' counts from the put")
   end
 end
 
@@ -88,6 +110,9 @@ function M.check(queue, method, opts)
   if opts.at then
     doubt_time(queue, method, opts)
   end
+  if opts.expires or opts.expires_at then
+    check_expiry(queue, method, opts)
+  end
   if opts.tenant then
     tenants.check(method, opts.tenant)
   end
@@ -113,7 +138,15 @@ local function start_of(queue, opts, has_old_members)
   return ms(delay)
 end
 
----The operation `put`, `put_at` or `put_for` for options that are checked.
+-- The time of day at which the job expires. It waits for the cluster's time, because the clock of this node may be wrong.
+---@param queue holt.Queue
+---@param opts table
+---@return integer
+local function expiry_ms(queue, opts)
+  return math.max(1, ms(opts.expires_at or (must(clock.time(queue.node)) + opts.expires)))
+end
+
+---The operation `put`, `put_at`, `put_for` or `put_until` for options that are checked.
 ---@param queue holt.Queue
 ---@param opts table
 ---@param has_old_members? boolean They know no times of day: `at` becomes a delay.
@@ -123,7 +156,10 @@ function M.operation(queue, opts, has_old_members)
   local delay_ms, at_ms = start_of(queue, opts, has_old_members)
   local priority, remember_ms = opts.priority or defaults.put.priority, queue_options.remember_ms(queue, opts.remember)
   local key, id = opts.key or "", opts.id or ""
-  if opts.tenant then
+  local expiry = opts.expires or opts.expires_at
+  if expiry and expiry < math.huge then
+    return OP.put_until, delay_ms, priority, remember_ms, at_ms or 0, expiry_ms(queue, opts), key, id, opts.tenant or ""
+  elseif opts.tenant then
     return OP.put_for, delay_ms, priority, remember_ms, at_ms or 0, key, id, opts.tenant
   elseif at_ms then
     return OP.put_at, at_ms, priority, remember_ms, key, id
@@ -171,8 +207,12 @@ function M.put(self, item, opts)
     opts = {}
   end
   local replies, timeout = M.check(self, "queue:put", opts), opts.timeout
-  if opts.at and clock.state(self.node) == "unknown" then
+  if (opts.at or opts.expires) and clock.state(self.node) == "unknown" then
     timeout = clock.await(self.node, timeout or core.cap_timeout(self.timeout))
+    if opts.expires and clock.state(self.node) == "unknown" then
+      local code = self.node:is_open() and "no_quorum" or "closed"
+      return object.fail(self, code, "the option 'expires' needs the cluster's time, and this node has not reached its cluster")
+    end
   end
   if self.is_beginning then
     timeout = queue_options.await(self, timeout)

@@ -2,7 +2,9 @@
 --
 -- - The caller is canceled, or its handle is closed: the jobs that the command gets are given back, and spend no attempt.
 -- - The answer does not come in time: `err:outcome` gives the list of jobs, or nil.
+-- - A job arrives after it has expired, as after an outage: it ends, and no caller sees it.
 -- @module holt.jobs.reserve_command
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local jobs = require("holt.jobs.job")
@@ -16,6 +18,8 @@ local OP = object.ops("queue")
 local RECALL_AFTER = 0.2 -- seconds for which a job may wait behind Lua that computes
 local LATE_ANSWER = 3600 -- the most seconds to wait for the answer to a reserve that has no caller
 
+local CLOCK_RETRY = 0.05 -- seconds until the next reserve, while the cluster's time is unknown
+
 local now = core.now
 
 ---@alias holt.ReserveOutcome
@@ -24,6 +28,7 @@ local now = core.now
 ---| "throttled" A pause or a rate holds the ready jobs back.
 ---| "recalled" The jobs came while other Lua computed, and the loop has given them back.
 ---| "outdated" The stored options have changed. `send` reads them and asks again.
+---| "expired" The time of all its jobs was over. `send` asks again.
 ---| "failed"
 
 ---The jobs that a reserve has leased, as a list, and its outcome.
@@ -34,6 +39,7 @@ local now = core.now
 ---@field err? holt.Error With "failed".
 ---@field is_acknowledged? boolean The acknowledgement before the reserve was accepted, or the `letter` was found.
 ---@field has_refusal? boolean The cluster has said that no further job follows those in the list.
+---@field has_expiry? boolean One of the jobs has `expires_at`.
 ---@field undecodable? { job: holt.Job, err: holt.Error }[] Leased jobs whose bodies the codec has refused.
 
 ---@class holt.ReserveRequest
@@ -81,6 +87,31 @@ local function reject_undecodable(answer)
   return failed(answer.undecodable[1].err)
 end
 
+---Take the jobs that must not begin out of an answer. Without the cluster's time, each job that can expire is given back.
+---@param queue holt.Queue
+---@param answer holt.ReserveAnswer
+local function drop_expired(queue, answer)
+  local is_time_known, time = clock.state(queue.node) ~= "unknown", clock.now(queue.node)
+  local count, kept = #answer, 0
+  for i = 1, count do
+    local job = answer[i]
+    answer[i] = nil
+    if job.expires_at and not is_time_known then
+      core.go_quiet(jobs.give_back, job)
+    elseif job.expires_at and job.expires_at <= time then
+      core.go_quiet(jobs.expire, job)
+    else
+      kept = kept + 1
+      answer[kept] = job
+    end
+  end
+  if kept == 0 and is_time_known then
+    answer.outcome = "expired"
+  elseif kept == 0 then
+    answer.outcome, answer.retry_after = "throttled", CLOCK_RETRY
+  end
+end
+
 ---The answer in the results of core.queue_reserve, which was called at `asked`.
 ---@param queue holt.Queue
 ---@param asked number
@@ -101,6 +132,9 @@ local function read(queue, asked, visibility, finished, bytes, err, is_recalled)
   local answer = jobs.of_answer(queue, bytes, asked, visibility, finished ~= nil, is_recalled)
   if finished then
     jobs.finished(finished, answer.is_acknowledged == true)
+  end
+  if answer.has_expiry then
+    drop_expired(queue, answer)
   end
   if answer.undecodable then
     return reject_undecodable(answer)
@@ -196,7 +230,7 @@ function M.send(queue, request, is_claim, finished, result)
       local deadline = now() + timeout
       versions.await_agreement(queue.node, deadline)
       timeout = math.max(0, deadline - now())
-    else
+    elseif answer.outcome ~= "expired" then
       return answer
     end
   end

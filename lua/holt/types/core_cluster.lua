@@ -553,6 +553,8 @@ function core.object_past(box, since, prefix) end
 ---@field own_dead? string
 ---@field worker_id? string
 ---@field idempotency_key? string
+---@field nonce? integer
+---@field expires_ms? integer
 ---@field delay_ms? integer
 ---@field at_ms? integer
 ---@field limit_ms? integer The longest time that it still waits for `at_ms`.

@@ -3,7 +3,7 @@
 -- Queues and their jobs. See docs/use/jobs.md.
 
 ---The options from `visibility` on are stored with the queue. A handle uses the stored value of each option that it does not name, and
----always the stored `rate`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
+---always the stored `rate`, `concurrency`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
 ---@class holt.QueueOptions
 ---@field codec? string|table As for a map.
 ---@field initial? any[] Items that are pushed in one step if the queue has never had a job.
@@ -16,6 +16,7 @@
 ---@field backoff? number|{ min?: number, max?: number } Seconds between attempts, doubling from `min` (default 1) to `max` (default 300).
 ---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
 ---@field rate? number The most jobs that all workers together reserve in any second, rounded up. About 96 % of this rate is sustained.
+---@field concurrency? integer The most jobs that all workers together have leased at once. Default: no limit.
 ---@field remember? number Seconds for which an id is remembered after its `put`; also as long as its job exists. Default 86400.
 ---@field keep? number Seconds for which a finished job keeps its result. Default: none.
 ---@field per_tenant? { workers?: integer, rate?: number } Limits for each tenant: leased jobs, and jobs a second.
@@ -28,6 +29,7 @@
 ---@field backoff? { min: number, max: number }
 ---@field dead? string
 ---@field rate? number
+---@field concurrency? integer
 ---@field remember? number
 ---@field keep? number
 ---@field per_tenant? { workers?: integer, rate?: number }
@@ -40,6 +42,7 @@
 ---@field backoff? number|{ min?: number, max?: number }|false Both ends are set together.
 ---@field dead? string|false
 ---@field rate? number|false
+---@field concurrency? integer|false
 ---@field remember? number|false
 ---@field keep? number|false
 ---@field per_tenant? { workers?: integer|false, rate?: number|false }|false A field that is not named stays.
@@ -47,6 +50,8 @@
 ---@class holt.PutOptions
 ---@field delay? number Seconds until the job is due.
 ---@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
+---@field expires? number Seconds from the put after which no attempt begins. The job has then failed.
+---@field expires_at? number In place of `expires`: that time of day, as `node:time()` gives it.
 ---@field priority? integer From -100 to 100; the highest go first. Default 0.
 ---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
 ---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.

@@ -322,6 +322,7 @@ local Run = {}
 ---@field attempts? integer Replaces the queue's option for this job.
 ---@field backoff? number|{ min?: number, max?: number } Replaces the queue's option for this job.
 ---@field timeout? number Seconds from when the job is due until it is canceled, and has failed. It covers all attempts.
+---@field expires? number Seconds from the put after which no attempt begins. The job has then failed.
 
 ---@class holt.JoinOptions
 ---@field timeout? number Seconds until the join returns `nil` and an error with the code `timeout`. The children and jobs continue.

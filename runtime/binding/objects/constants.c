@@ -38,7 +38,9 @@ static const struct {
     {"limit", "retries", HOLT_JOB_RETRIES_MAX},
     {"limit", "values", HOLT_CODEC_VALUES_MAX},
     {"limit", "version", HOLT_COLLECTIONS_VERSION},
+    {"more_option", "concurrency", HOLT_OPTION_CONCURRENCY},
     {"nack", "backoff", HOLT_NACK_BACKOFF},
+    {"nack", "expired", HOLT_NACK_EXPIRED},
     {"nack", "untried", HOLT_NACK_UNTRIED},
     {"place", "count", 1}, /* for object_number */
     {"queue_option", "visibility", HOLT_OPTION_VISIBILITY},

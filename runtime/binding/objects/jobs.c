@@ -1,7 +1,8 @@
 /* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
  *
  * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
- * tenant, reply, from, error, traceback, delay_ms, at_ms, limit_ms, age_ms, lease_ms, holder, history. */
+ * tenant, reply, from, error, traceback, delay_ms, at_ms, limit_ms, expires_ms, age_ms, lease_ms, holder,
+ * history, nonce. */
 #include <string.h>
 
 #include "binding/binding.h"
@@ -97,6 +98,8 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);
   set_history(L, job);
+  if (job->nonce != 0) set_integer(L, "nonce", job->nonce);
+  if (job->expires_ms != 0) set_integer(L, "expires_ms", job->expires_ms);
   if (job->age_ms != HOLT_JOB_NONE) set_integer(L, "age_ms", job->age_ms);
   if (job->state == HOLT_JOB_LEASED) {
     set_integer(L, "lease_ms", job->left_ms);
@@ -146,7 +149,17 @@ static void set_settings(lua_State *L, const struct holt_object *queue) {
   for (int i = 0; i < HOLT_OPTION_DEAD; i++)
     if (stored.numbers[i] != HOLT_JOB_NONE) set_integer(L, NAMES[i], stored.numbers[i]);
   set_text(L, "dead", stored.dead);
+  if (holt_queue_concurrency(queue) != 0) set_integer(L, "concurrency", holt_queue_concurrency(queue));
   lua_setfield(L, -2, "settings");
+}
+
+/* Add the digests of an export. Those of the further options follow the others, which may then be zeros. */
+static void set_declared(lua_State *L, const struct holt_object *queue) {
+  struct holt_buf first = holt_queue_declared(queue), more = holt_queue_declared_more(queue);
+  uint8_t both[2 * HOLT_DIGESTS_BYTES] = {0};
+  if (first.len > 0) memcpy(both, first.data, first.len);
+  if (more.len > 0) memcpy(both + HOLT_DIGESTS_BYTES, more.data, more.len);
+  set_text(L, "declared", holt_buf(both, more.len > 0 ? sizeof both : first.len));
 }
 
 /* Append { tenant, left_ms } to the list on top. */
@@ -611,7 +624,7 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "has_results");
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   set_settings(L, queue);
-  set_text(L, "declared", holt_queue_declared(queue));
+  set_declared(L, queue);
   set_pauses(L, queue, now_ms, SIZE_MAX);
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);

@@ -54,6 +54,7 @@ static int l_result_of(lua_State *L) {
   case HOLT_OP_PUT: /* the number, and the id if the queue has given one */
   case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_UNTIL:
     push_u64(L, &in);
     if (holt_reader_left(&in) == 0) return finish(L, &in, 1);
     push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));

@@ -4,6 +4,7 @@
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "jobs/jobs.h"
+#include "jobs/unique_key.h"
 
 /* The arguments of reserve_answer, and the table that it returns. */
 enum { BOX = 1, BYTES, CLASS, QUEUE, VISIBILITY, ENDS, HAS_ACK, IS_RECALLED, ANSWER };
@@ -19,6 +20,7 @@ enum name {
   TRACEBACK,
   TENANT,
   IDEMPOTENCY_KEY,
+  UNIQUE_KEY,
   NUMBER,
   FENCE,
   ATTEMPTS,
@@ -32,24 +34,10 @@ enum name {
   HAS_REFUSAL,
   NAME_COUNT
 };
-static const char *const NAMES[NAME_COUNT] = {"key",
-                                              "id",
-                                              "from",
-                                              "error",
-                                              "traceback",
-                                              "tenant",
-                                              "idempotency_key",
-                                              "number",
-                                              "fence",
-                                              "attempts",
-                                              "is_kept",
-                                              "body",
-                                              "queue",
-                                              "visibility",
-                                              "ends",
-                                              "outcome",
-                                              "is_acknowledged",
-                                              "has_refusal"};
+static const char *const NAMES[NAME_COUNT] = {
+    "key",        "id",     "from",    "error",           "traceback",  "tenant", "idempotency_key",
+    "unique_key", "number", "fence",   "attempts",        "is_kept",    "body",   "queue",
+    "visibility", "ends",   "outcome", "is_acknowledged", "has_refusal"};
 
 static void push_name(lua_State *L, int name) {
   lua_pushvalue(L, lua_upvalueindex(2 + name));
@@ -85,22 +73,60 @@ static void push_digits(lua_State *L, uint64_t number) {
   lua_pushlstring(L, digits + at, sizeof digits - at);
 }
 
-/* A job without a key of its own has its id as the key. */
-static void set_idempotency_key(lua_State *L, struct holt_reader *in, uint8_t flags) {
-  push_name(L, IDEMPOTENCY_KEY);
-  if (flags & HOLT_JOB_HAS_IDEMPOTENCY_KEY) {
-    struct holt_buf key = holt_read_bytes(in, holt_read_u16(in));
-    lua_pushlstring(L, (const char *)key.data, key.len);
-  } else {
-    push_name(L, ID);
-    lua_rawget(L, -3);
+/* What follows the results of an answer: see holt_queues_add_details. */
+struct details {
+  const struct holt_answer *answer;
+  struct holt_reader in;
+  bool is_open;
+};
+
+/* Returns the nonce of the job on top. */
+static uint64_t read_details(lua_State *L, struct details *details) {
+  if (!details->is_open) {
+    struct holt_answer rest = *details->answer;
+    for (struct holt_result skipped; rest.at < rest.count;) holt_answer_next(&rest, &skipped);
+    details->in = rest.rest;
+    details->is_open = true;
+    holt_read_u64(&details->in); /* the revision */
   }
+  uint64_t nonce = holt_read_u64(&details->in), expires_ms = holt_read_u64(&details->in);
+  luaL_argcheck(L, !details->in.failed, BYTES, "the details of a job are cut short");
+  if (expires_ms != 0) {
+    lua_pushnumber(L, (lua_Number)expires_ms / 1000);
+    lua_setfield(L, -2, "expires_at");
+    lua_pushboolean(L, true);
+    lua_setfield(L, ANSWER, "has_expiry");
+  }
+  return nonce;
+}
+
+/* The job of an owner has one key for both fields. */
+static void set_owner_keys(lua_State *L, struct holt_buf key) {
+  for (int name = IDEMPOTENCY_KEY; name <= UNIQUE_KEY; name++) {
+    push_name(L, name);
+    lua_pushlstring(L, (const char *)key.data, key.len);
+    lua_rawset(L, -3);
+  }
+}
+
+/* Any other job has its id as the idempotency key. */
+static void set_keys(lua_State *L, struct holt_buf queue, uint64_t nonce) {
+  char key[HOLT_UNIQUE_KEY_BYTES];
+  struct holt_buf id = {0};
+  push_name(L, IDEMPOTENCY_KEY);
+  push_name(L, ID);
+  lua_rawget(L, -3);
+  if (nonce == 0) id.data = (const uint8_t *)lua_tolstring(L, -1, &id.len);
+  holt_unique_key(key, queue, nonce, id);
+  lua_rawset(L, -3);
+  push_name(L, UNIQUE_KEY);
+  lua_pushlstring(L, key, sizeof key);
   lua_rawset(L, -3);
 }
 
 /* Push a job. 0, or a code with a sentence: the job has no body, because its codec has refused it. */
 static int push_job(lua_State *L, const struct lua_object *queue, struct holt_buf bytes,
-                    struct holt_err *err) {
+                    struct details *details, struct holt_err *err) {
   struct holt_reader in = holt_reader(bytes);
   uint64_t number = holt_read_u64(&in);
   lua_createtable(L, 0, JOB_FIELDS);
@@ -111,9 +137,11 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
   if (flags < HOLT_JOB_FLAGS) flags = 0; /* The byte is a rank. */
   set_if_true(L, IS_KEPT, flags & HOLT_JOB_IS_KEPT);
   int text_count = flags & HOLT_JOB_HAS_TENANT ? TENANT + 1 : TENANT;
+  struct holt_buf origin = holt_buf_text(queue->name);
   for (int i = 0; i < text_count; i++) {
     struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
     if (text.len == 0 && i != ID) continue;
+    if (i == FROM) origin = text;
     push_name(L, i);
     if (text.len > 0)
       lua_pushlstring(L, (const char *)text.data, text.len);
@@ -121,7 +149,11 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
       push_digits(L, number);
     lua_rawset(L, -3);
   }
-  set_idempotency_key(L, &in, flags);
+  uint64_t nonce = flags & HOLT_JOB_HAS_DETAILS ? read_details(L, details) : 0;
+  if (flags & HOLT_JOB_HAS_IDEMPOTENCY_KEY)
+    set_owner_keys(L, holt_read_bytes(&in, holt_read_u16(&in)));
+  else
+    set_keys(L, origin, nonce);
   luaL_argcheck(L, !in.failed, BYTES, "a job is cut short");
   set_argument(L, OF_QUEUE, QUEUE);
   set_argument(L, OF_VISIBILITY, VISIBILITY);
@@ -173,6 +205,7 @@ static int l_reserve_answer(lua_State *L) {
 
   struct holt_result result;
   if (has_ack && holt_answer_next(&answer, &result) == 0) set_if_true(L, IS_ACKNOWLEDGED, result.is_done);
+  struct details details = {.answer = &answer};
   const char *outcome = NULL;
   lua_Integer count = 0;
   while (holt_answer_next(&answer, &result) == 0) {
@@ -186,7 +219,7 @@ static int l_reserve_answer(lua_State *L) {
     outcome = is_recalled ? "recalled" : "leased";
     if (is_recalled) break;
     struct holt_err err;
-    if (push_job(L, queue, result.value, &err) == 0)
+    if (push_job(L, queue, result.value, &details, &err) == 0)
       lua_rawseti(L, ANSWER, ++count);
     else
       add_undecodable(L, &err);

@@ -9,6 +9,7 @@
 
 #include "cluster/core/machine.h"
 #include "cluster/quota.h"
+#include "jobs/unique_key.h"
 
 void holt__machine_init(struct holt__machine *machine) {
   memset(machine, 0, sizeof *machine);
@@ -186,6 +187,14 @@ static const char *name_of(void *arg, uint64_t id) {
   return label ? label->name : client ? client->name : "";
 }
 
+/* Each member draws the id of its session when it starts. So a cluster that is restored, also from copied
+ * folders, has other ids than the one that went on from that state. */
+static uint64_t chance_of(const struct holt__machine *machine) {
+  uint64_t chance = machine->applied_term << 40;
+  for (size_t i = 0; i < machine->client_count; i++) chance += machine->clients[i].id;
+  return chance;
+}
+
 /* An operation by its session. */
 struct named {
   struct holt_sessions *sessions;
@@ -202,9 +211,11 @@ static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t
   if (verdict == HOLT_SESSION_NEW) {
     applied->room.len = 0;
     holt_collections_name_by(machine->collections, name_of, machine);
+    holt_collections_set_chance(machine->collections, chance_of(machine));
     holt_collections_apply(machine->collections, index, command, &applied->room);
     size_t bare_len = applied->room.len;
     holt_answer_add_revision(&applied->room, index);
+    holt_queues_add_details(machine->collections, &applied->room);
     applied->answer = holt_buf(applied->room.data, applied->room.len);
     struct holt_buf keep = applied->answer;
     /* Sessions are part of the state, and members before version 4 keep no revision. */

@@ -29,6 +29,8 @@ def handle(job):
         raise ValueError(body["raise"] + "\0\ud800")
     if "wide" in body:
         return [2**64]
+    if "tells_unique_key" in body:
+        return job.unique_key
     if "tells_key" in body:
         return job.idempotency_key
     return handle.__code__ if "odd" in body else {"attempts": job.attempts, "tenant": job.tenant, "text": "x" * body.get("size", 0)}

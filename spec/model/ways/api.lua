@@ -119,7 +119,7 @@ for _, op in ipairs({ "put", "push" }) do
   form(op, "job_put", function(s)
     return post("queues", "jobs", s, { jobs = list(s.jobs, function(job)
       return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at,
-        tenant = job.tenant }, "body")
+        tenant = job.tenant, expires_at = job.expires_at }, "body")
     end) })
   end, function(o)
     local duplicates = list(o.jobs, function(job) return job.is_duplicate end)
@@ -129,7 +129,7 @@ end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)
   return ok({ jobs = list(o.jobs, function(job)
     return exactly({ lease = job.lease.text, fence = job.lease.fence, id = job.worker_id, key = job.key, body = job.body,
-      attempts = job.attempts, error = job.error, tenant = job.tenant }, "body", "key error tenant")
+      attempts = job.attempts, error = job.error, tenant = job.tenant, unique_key = job.unique_key }, "body", "key error tenant")
   end) })
 end)
 for _, op in ipairs({ "ack", "nack", "snooze", "fail", "extend" }) do
@@ -142,7 +142,8 @@ end
 
 local function info(job)
   return exactly({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "body", "key error from tenant")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant, expires_at = job.expires_at }, "body",
+    "key error from tenant expires_at")
 end
 
 local function steered(o)
@@ -166,7 +167,7 @@ for _, op in ipairs({ "cancel", "promote" }) do
 end
 
 local function stored(o)
-  return ok({ options = with({ timeout = o.timeout, remember = o.remember }, "timeout remember") })
+  return ok({ options = with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency }, "timeout remember concurrency") })
 end
 
 form("options", "queue_options", function(s) return { "GET", ("/queues/%s/options"):format(s.name), { stale = s.is_local } } end, stored,

@@ -41,7 +41,8 @@ local function range(s)
 end
 
 local function put_options(job)
-  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at, tenant = job.tenant, reply = job.reply }
+  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at, tenant = job.tenant, reply = job.reply,
+    expires_at = job.expires_at }
 end
 
 local function form(op, ask, answer)
@@ -101,7 +102,7 @@ form("holders", function(s) return ("assert(node:barrier()) and #assert(node:hol
 local function info(job)
   return job and with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
     attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant, reply = job.reply,
-    origin_number = job.origin_number }, "key error from tenant reply origin_number")
+    origin_number = job.origin_number, expires_at = job.expires_at }, "key error from tenant reply origin_number expires_at")
 end
 
 local function finished(o)
@@ -110,6 +111,9 @@ end
 
 form("put", function(s) return call(s, "put", s.jobs[1].body, put_options(s.jobs[1])) end,
   function(o) return { not o.jobs[1].is_duplicate, o.jobs[1].number } end)
+form("put_expired", function(s)
+  return ("await_end(queue(%q), %s)"):format(s.name, call(s, "put", s.jobs[1].body, put_options(s.jobs[1])))
+end, function(o) return { not o.jobs[1].is_duplicate, o.jobs[1].number } end)
 form("push", function(s) return call(s, "push", s.jobs[1].body) end, yes)
 form("pop", function(s) return call(s, "pop") end, function(o) return { o.body } end)
 form("peek", function(s) return call(s, "peek", read(s)) end, function(o) return { o.body } end)
@@ -118,7 +122,7 @@ form("reserve", function(s, o)
 end, function(o)
   local job = o.jobs[1]
   return { job and { id = job.worker_id, key = job.key, body = job.body, attempts = job.attempts, error = job.error,
-    fence = job.lease.fence, tenant = job.tenant, number = job.number } }
+    fence = job.lease.fence, tenant = job.tenant, number = job.number, unique_key = job.unique_key } }
 end)
 form("ack", function(s) return ("held[%d]:ack(%s)"):format(s.lease.slot, text({ result = s.result })) end, finished)
 form("txn_ack", function(s)
@@ -147,7 +151,8 @@ form("retry", function(s) return call(s, "retry", { id = s.id }) end, function(o
 form("pause", function(s) return call(s, s.is_paused and "pause" or "resume") end, yes)
 form("configure", function(s) return call(s, "configure", s.changes) end, yes)
 form("options", function(s) return call(s, "options", read(s)) end,
-  function(o) return { values.with({ timeout = o.timeout, remember = o.remember }, "timeout remember") } end)
+  function(o) return { values.with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency },
+    "timeout remember concurrency") } end)
 form("pause_tenant", function(s) return call(s, s.is_paused and "pause" or "resume", { tenant = s.tenant }) end, yes)
 form("tenant_counts", function(s) return call(s, "counts", read(s, { tenant = s.tenant })) end, function(o) return { o } end)
 form("purge", function(s) return call(s, "clear") end, yes)

@@ -41,7 +41,8 @@ end
 
 local function info(job)
   return with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = shown(job.body), priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "key error from tenant")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant, expires_at = job.expires_at },
+    "key error from tenant expires_at")
 end
 
 local function steered(o)
@@ -49,7 +50,7 @@ local function steered(o)
 end
 
 local function stored(o)
-  return with({ timeout = o.timeout, remember = o.remember }, "timeout remember")
+  return with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency }, "timeout remember concurrency")
 end
 
 form("set", "set", function(s) return { key = s.key, value = s.value } end, found("found"))

@@ -5,7 +5,7 @@
  * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean }} Step An operation on a lease.
  *   `fields` is JSON text without its braces.
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
- *   error?: string, idempotency_key?: string }} Reserved
+ *   error?: string, idempotency_key?: string, unique_key?: string }} Reserved
  * @typedef {{ access: Access, queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,

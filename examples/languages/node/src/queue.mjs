@@ -13,7 +13,8 @@ import { Worker } from "./worker.mjs";
 /** @import { Job } from "./job.mjs" */
 
 /**
- * @typedef {{ id?: string, key?: string, tenant?: string, priority?: number, delay?: number, at?: number }} PutOptions
+ * @typedef {{ id?: string, key?: string, tenant?: string, priority?: number, delay?: number, at?: number,
+ *   expires?: number, expires_at?: number }} PutOptions
  *
  * @typedef {object} WorkOptions
  * @property {number} [workers] Handlers at a time. Default: 1.
@@ -39,13 +40,13 @@ export class Queue {
    * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
    */
   async put(body, options = {}) {
-    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
+    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
     const text = encodeFields({ ...options, body });
     return this.#batches.add("put", text, Buffer.byteLength(text), this.#put, this.client.timeout);
   }
 
   /**
-   * What the job's handler has returned. Throws "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found".
+   * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
    * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
    */
   async result(id, options = {}) {

@@ -34,7 +34,7 @@ export class Workflow {
 
   /**
    * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
-   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id"> & { key_seed?: string }} [options]
+   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
    * @returns {Promise<boolean>}
    */
   async start(id, input, options = {}) {

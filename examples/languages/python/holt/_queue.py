@@ -37,15 +37,18 @@ class AsyncQueue(_Queue["AsyncClient"]):
         priority: int | None = None,
         delay: float | None = None,
         at: float | None = None,
+        expires: float | None = None,
+        expires_at: float | None = None,
     ) -> str:
         """Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again."""
         fields = {"body": body, "id": id, "key": key, "tenant": tenant, "priority": priority, "delay": delay, "at": at}
+        fields |= {"expires": expires, "expires_at": expires_at}
         text = encode(pack({name: value for name, value in fields.items() if value is not None}, self.client._text_keys))
         add = partial(self.client._batches.add, self._path, text, len(text), self._put, timeout=self.client.timeout)
         return str(await self.client._io.result(add))
 
     async def result(self, id: str, *, wait: float = 0) -> Any:
-        """What the job's handler has returned. Raises "failed" for a dead or canceled job, "timeout" after `wait`, or "not_found"."""
+        """What the job's handler has returned. Raises "failed" for a job that has failed, "timeout" after `wait`, or "not_found"."""
         deadline = now() + wait
         while True:
             results = (await self.client._poll("POST", self._path + "/results", {"ids": [id]}, deadline))["results"]

@@ -31,6 +31,7 @@ local JOB = schema.object({
   attempts = schema.integer("So far."), error = schema.bytes("Why the last attempt failed."), traceback = schema.bytes(""),
   from = schema.bytes("For a dead letter: its original queue."), age = { type = "number", description = "Seconds since it was put." },
   delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
+  expires_at = { type = "number", description = "The time from which it must not begin, in seconds since 1970." },
   lease = { type = "number", description = "Seconds until its lease ends." },
   tenant = schema.bytes(""), reply = schema.bytes("The queue that its end is reported to."),
   origin_number = schema.integer("For a dead letter: its number in its original queue."),

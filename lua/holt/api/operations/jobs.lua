@@ -31,6 +31,8 @@ local function put(call, request)
     local job = given[i]
     if job.at and job.delay then
       fail("invalid", "'jobs[%d]' has both 'at' and 'delay'; give one of them", i - 1)
+    elseif job.expires and job.expires_at then
+      fail("invalid", "'jobs[%d]' has both 'expires' and 'expires_at'; give one of them", i - 1)
     elseif job.id then
       ids[i], may_be_duplicate = job.id, true
     elseif is_recorded then
@@ -46,6 +48,7 @@ local function put(call, request)
       opts.id, opts.remember = ids[i], not job.id and 0 or nil
       opts.key, opts.tenant, opts.priority = job.key, job.tenant, job.priority
       opts.delay, opts.at = job.delay, job.at
+      opts.expires, opts.expires_at = job.expires, job.expires_at
       receipts[i] = t:put(queue, job.body, opts)
     end
     if may_be_duplicate and once.can_note_refusals(t) then
@@ -96,7 +99,8 @@ local function reserve(call, request)
       job:give_back()
     else
       list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
-        error = job.error, tenant = job.tenant, idempotency_key = job.idempotency_key ~= job.id and job.idempotency_key or nil }
+        error = job.error, tenant = job.tenant, idempotency_key = job.idempotency_key ~= job.id and job.idempotency_key or nil,
+        unique_key = job.unique_key }
     end
   end
   call:reach("dead_letters", dead)
@@ -187,7 +191,7 @@ end
 ---@type table<string, table>
 return {
   job_put = {
-    route = "POST /v1/queues/{name}/jobs", method = "queue_put", verb = "queue put QUEUE BODY",
+    route = "POST /v1/queues/{name}/jobs", method = "queue_put", verb = "queue put QUEUE BODY", new_method = "queue_put_until",
     rights = { name = "write" }, is_atomic = true,
     is_for_producers = true,
     summary = "Put jobs into a queue, all in one step.",
@@ -198,6 +202,8 @@ return {
       tenant = schema.text("Within a priority, tenants take turns.", 255),
       delay = schema.seconds("Seconds until it is ready.", 0),
       at = schema.seconds("In place of `delay`: when it is ready, in seconds since 1970.", 0, AT_MAX),
+      expires = schema.seconds("Seconds from now after which it must not begin. It then fails.", 0),
+      expires_at = schema.seconds("In place of `expires`: that time, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
     }, "body"), 1, BATCH_MAX) }, "name", "jobs"),
     answer = schema.object({ ids = schema.list("The id of each job.", schema.text(ID)),
@@ -218,6 +224,7 @@ return {
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("With this attempt."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
+      unique_key = schema.text("For other systems: the same at each attempt, and unlike that of any other job."),
       idempotency_key = schema.bytes("Of the job of a workflow's run, whose `id` can repeat. Where it is absent, use `id`."),
     }, "lease", "id", "body", "attempts", "fence")),
     visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },

@@ -23,6 +23,7 @@ local OPTIONS = schema.object({
   backoff = schema.object({ min = number("Seconds before the second attempt."), max = number("The longest wait, in seconds.") }),
   dead = schema.text("The queue for dead letters."),
   rate = number("The most jobs that are reserved in a second."),
+  concurrency = schema.integer("The most jobs that are leased at once."),
   remember = number("Seconds for which an id is remembered."),
   keep = number("Seconds for which the result of a job is kept."),
   per_tenant = schema.object({ workers = schema.integer("The most leased jobs of one tenant."), rate = number("Its jobs a second.") }),
@@ -75,7 +76,7 @@ return {
   },
   queue_configure = {
     route = "PATCH /v1/queues/{name}/options", method = "queue_configure", rights = { name = "write", dead_letters = "write" },
-    errors = { "not_found" },
+    new_method = "queue_configure_more", errors = { "not_found" },
     summary = "Change stored options of a queue, all in one step. `false` removes an option, and options that are not named stay.",
     request = schema.object({ name = NAME, options = removable(OPTIONS) }, "name", "options"), answer = STORED, run = configure,
   },

@@ -47,6 +47,8 @@ local function of_ready(run, job)
     return found
   elseif limits.workers and of_tenant.leased >= limits.workers then
     return hold("limit", "its tenant '%s' is at its limit of %d at once (per_tenant.workers)", job.tenant, limits.workers)
+  elseif stored.concurrency and counts.leased >= stored.concurrency then
+    return hold("limit", "the workflow is at its limit of %d at once (concurrency)", stored.concurrency)
   elseif lack_of_room then
     return hold("quota", "%s", lack_of_room)
   elseif job_counts.lacks_worker(counts) then

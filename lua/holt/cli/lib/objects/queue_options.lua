@@ -14,6 +14,7 @@ local FLAGS = {
   { "backoff-max", value = "SECONDS", help = "the longest wait (300); the two are set together", option = "backoff", field = "max" },
   { "dead", value = "QUEUE", help = "the queue for dead letters", option = "dead" },
   { "rate", value = "N", help = "the most jobs that are reserved in a second", option = "rate" },
+  { "concurrency", value = "N", help = "the most jobs that are leased at once", option = "concurrency" },
   { "remember", value = "SECONDS", help = "for how long an id is remembered", option = "remember" },
   { "keep", value = "SECONDS", help = "for how long the result of a job is kept", option = "keep" },
   { "tenant-workers", value = "N", help = "the most leased jobs of one tenant", option = "per_tenant", field = "workers" },
@@ -40,6 +41,9 @@ local function prepare(request, given)
   if next(changes) then
     request.method, request.options = "queue_configure", changes
   end
+  if changes.concurrency ~= nil then
+    request.method = "queue_configure_more" -- An older node refuses this method.
+  end
   return values.problem(request.name, changes, true)
 end
 
@@ -65,9 +69,9 @@ end
 
 ---@type holt.VerbText
 return {
-  summary = "Print a queue's stored options. A flag first changes its option; the value none removes it. The rate, keep and the limits of "
-    .. "tenants hold for all workers. For any other option, a script that names it goes on using its own value. A script stores its "
-    .. "value again only when that value changes.",
+  summary = "Print a queue's stored options. A flag first changes its option; the value none removes it. The rate, concurrency, keep and "
+    .. "the limits of tenants hold for all workers. For any other option, a script that names it goes on using its own value. A script "
+    .. "stores its value again only when that value changes.",
   examples = {
     { "holt queue options mail --node n1", "one option a line" },
     { "holt queue options mail --rate 10 --node n1", "at most ten jobs a second from now on" },

@@ -17,7 +17,8 @@ local verbs = require("holt.cli.lib.objects.verbs")
 local harmless, print_json = jobs.text, verbs.print_json
 local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "tenants", "finished", "waited",
   "ran", "workers", "error" }
-local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "tenant", "key", "attempts", "age", "from", "reply", "body", "error" }
+local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "tenant", "key", "attempts", "age", "expires", "from", "reply", "body",
+  "error" }
 local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "json", help = "print the job as it was before" }
 
 local TENANT = { "tenant", value = "NAME", help = "only the jobs of this tenant" }
@@ -84,6 +85,8 @@ M.put = {
     { "id", value = "ID", help = "the job's id (its number)" },
     { "delay", value = "SECONDS", help = "it is ready after this delay", kind = "seconds" },
     { "at", value = "SECONDS", help = "or at this time, in seconds since 1970", kind = "seconds" },
+    { "expires", value = "SECONDS", help = "it fails unless it begins within this time", kind = "seconds" },
+    { "expires-at", value = "SECONDS", help = "or before this time, in seconds since 1970", kind = "seconds" },
     { "key", value = "KEY", help = "jobs of one key run one after the other" },
     { "priority", value = "N", help = "from -100 to 100; the highest go first (0)" },
     { "tenant", value = "NAME", help = "within a priority, tenants take turns" },
@@ -92,9 +95,13 @@ M.put = {
   },
   prepare = function(request, values)
     local job = { body = request.body, id = values.id, delay = values.delay, at = values.at, key = values.key, tenant = values.tenant,
-      priority = tonumber(values.priority or 0) or values.priority }
+      priority = tonumber(values.priority or 0) or values.priority, expires = values.expires, expires_at = values.expires_at }
     if job.at and job.delay then
       return "queue put: give either --delay or --at"
+    elseif job.expires and job.expires_at then
+      return "queue put: give either --expires or --expires-at"
+    elseif job.expires or job.expires_at then
+      request.method = verbs.operations["queue put"].new_method
     end
     local problem = schema.problem(job, verbs.operations["queue put"].request.properties.jobs.items, "")
     if not problem and not values.text then
@@ -235,6 +242,7 @@ M.get = {
       return print_json(job)
     end
     job.state, job.body, job.age = jobs.state(job), assert(json.encode(job.body)), job.age and jobs.span(job.age)
+    job.expires = job.expires_at and os.date("!%Y-%m-%d %H:%M:%S UTC", math.floor(job.expires_at))
     for _, field in ipairs(JOB_FIELDS) do
       local value = job[field]
       if value then

@@ -157,6 +157,7 @@ local function put_job(t, run, launch, record)
   end
   local opts = store.put_options(record.id, launch.options)
   opts.reply = store.replies(run.store)
+  opts.expires = launch.options.expires
   local has_terms = txn_jobs.put_owned(t, launch.target, launch.input, opts, launch.terms, keys.of_branch(run, launch))
   if not has_terms and next(launch.terms) then
     error(("job '%s': the options 'attempts' and 'backoff' work once all members are upgraded"):format(record.id), 0)

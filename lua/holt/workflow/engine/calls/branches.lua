@@ -16,7 +16,8 @@ local Branch = {}
 
 local OF_QUEUE = queue_values.RULES
 local CHILD_RULES = tables.merged(checks.PUT_RULES, { id = { "string" } })
-local JOB_RULES = tables.merged(checks.PUT_RULES, { attempts = OF_QUEUE.attempts, backoff = OF_QUEUE.backoff, timeout = OF_QUEUE.timeout })
+local JOB_RULES = tables.merged(checks.PUT_RULES, { attempts = OF_QUEUE.attempts, backoff = OF_QUEUE.backoff, timeout = OF_QUEUE.timeout,
+  expires = { "seconds" } })
 local JOIN_RULES = { timeout = { "number" } }
 local FAN_RULES = {
   limit = { "integer", min = 1, max = 1000 },

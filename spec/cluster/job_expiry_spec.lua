@@ -1,0 +1,123 @@
+-- Jobs that expire, unique keys and `concurrency` through outages and wrong clocks, and beside the previous release.
+local lists = require("holt.util.lists")
+local releases = require("spec.helper.releases")
+local test = require("holt.test")
+
+local DAY = 86400
+local EXPIRED = "it expired before it could begin"
+local SCRIPT = [[
+  node = require("holt").node { request_timeout = 30, cluster = arg[1] == "client" and { client = true } or { members = %d } }
+  codes = node:queue("codes", { keep = 1e9, visibility = 1e6 })
+  function keys()
+    local list = {}
+    for i, job in ipairs(assert(codes:reserve_many(9, { wait = 30 }))) do
+      list[i] = job.unique_key or job.body
+      assert(job:give_back())
+    end
+    return list
+  end
+]]
+
+local function sim(name, f)
+  test.sim(name, { script = test.write("three.lua", SCRIPT:format(3)), nodes = 3, seeds = 2 }, function(s)
+    s:ready()
+    f(s)
+  end)
+end
+
+describe("a job that expires", function()
+  sim("does not begin after an outage, which keeps keys and limits", function(s)
+    s:eval("n1", "assert(codes:put('late', { id = 'late', expires = 600 }) and codes:push('a', 'b', 'c'))")
+    s:eval("n1", "assert(codes:configure { concurrency = 3 })")
+    local before = s:eval("n2", "return keys()")
+    s:eval("n1", "assert(codes:configure { concurrency = 2 })")
+    for _, name in ipairs(s.nodes) do
+      s:crash(name)
+    end
+    s:run(DAY)
+    for _, name in ipairs(s.nodes) do
+      s:restart(name)
+    end
+    local after = s:eval("n3", "return keys()")
+    assert.equal(before[2], after[1])
+    assert.same({ before[2], before[3] }, s:eval("n3", "return keys()"))
+    assert.equal(EXPIRED, s:eval("n1", "return (select(2, codes:result('late', { wait = 30 })))"))
+  end)
+
+  sim("finishes the attempt in progress, and gets no further one", function(s)
+    s:eval("n1", "for _, id in ipairs { 'good', 'bad', 'dead' } do assert(codes:put(id, { id = id, expires = 5 })) end")
+    s:eval("n2", "jobs = assert(codes:reserve_many(3))")
+    s:run(10)
+    s:eval("n2", "assert(jobs[1]:ack() and jobs[2]:nack { delay = 0 } and jobs[3]:fail('no') and not codes:reserve())")
+    s:run(1)
+    assert.is_true(s:eval("n2", "return (codes:result('good'))"))
+    assert.equal(EXPIRED, s:eval("n2", "return (select(2, codes:result('bad')))"))
+    assert.equal("dead", s:eval("n2", "return codes:get('dead').state"))
+    s:eval("n2", "assert(node:queue('codes.dead'):retry() == 1 and not codes:reserve())")
+    assert.equal(EXPIRED, s:eval("n2", "return (select(2, codes:result('dead', { wait = 5 })))"))
+  end)
+
+  sim("goes by the cluster's time, whatever the clocks of its producer and worker show", function(s)
+    s:skew("n1", -DAY)
+    s:run(10)
+    s:eval("n1", "assert(codes:put('a', { id = 'a', expires = 30 }))")
+    s:skew("n1", 2 * DAY)
+    s:run(10)
+    assert.equal(1, #s:eval("n1", "return keys()"))
+    s:run(25)
+    assert.equal(EXPIRED, s:eval("n1", "return (select(2, codes:result('a')))"))
+  end)
+end)
+
+describe("the unique key of a job", function()
+  local function start(program, name, given)
+    test.executable, given.name, given.script = program or test.executable, name, SCRIPT:format(1)
+    return test.start(given)
+  end
+
+  it("repeats in a cluster from a copied folder only if the job has an id", function()
+    local data, keys = test.folder() .. "/original", {}
+    local first = start(nil, "m", { flags = { "--data=" .. data } })
+    first:eval("assert(codes:push('shared'))")
+    first:stop()
+    assert(os.execute(("cp -r %s %s.copy"):format(data, data)))
+    for i, folder in ipairs({ data, data .. ".copy" }) do
+      local member = start(nil, "m", { flags = { "--data=" .. folder } })
+      keys[i] = member:eval("assert(codes:put('plain') and codes:put('named', { id = 'n-1' })); return keys()")
+      member:stop()
+    end
+    assert.equal(keys[1][1], keys[2][1])
+    assert.not_equal(keys[1][2], keys[2][2])
+    local named = "337b559ade76a0abfd358156632c367b" -- OpenSSL gives this SipHash-1-3 for "codes\0in-1". No release may change it.
+    assert.same({ named, named }, { keys[1][3], keys[2][3] })
+  end)
+
+  releases.one("HOLT_PREVIOUS", "lasts through an upgrade, and clients of either release work at members of the other", function(OLD, NEW)
+    local member = start(OLD, "m", { flags = { "--data=" .. test.folder() .. "/upgraded" } })
+    local old = start(OLD, "old", { args = { "client" }, connect = { member }, listen = false })
+    local new = start(NEW, "new", { args = { "client" }, connect = { member }, listen = false })
+    local before = new:eval("assert(codes:put('plain') and codes:put('named', { id = 'n-1' })); return keys()")
+    assert.equal("wrong_version", new:eval("return select(2, codes:put(1, { expires = 9 })).code"))
+    assert.equal("wrong_version", new:eval("return select(2, codes:configure { concurrency = 1 }).code"))
+    local file = test.write("late.jsonl", '{"object":"late","kind":"queue"}\n{"item":1,"expires_at":4000000000}\n')
+    local commands = { { "queue", "put", "codes", "1", "--expires", "9" }, { "queue", "options", "codes", "--concurrency", "1" },
+      { "import", file } }
+    local function count_successes()
+      local count = 0
+      for _, words in ipairs(commands) do
+        if test.program(lists.joined({ NEW, table.unpack(words) }, { "--control=" .. member.control })):wait() == 0 then
+          count = count + 1
+        end
+      end
+      return count
+    end
+    assert.equal(0, count_successes())
+    member:stop()
+    member:restart()
+    member:eval("assert(node:ready(30) and codes:put('mortal', { expires = 3600 }) and codes:push('drawn'))")
+    assert.same({ "plain", "named", "mortal", "drawn" }, old:eval("return keys()"))
+    assert.same(before, { table.unpack(new:eval("return keys()"), 1, 2) })
+    assert.equal(#commands, count_successes())
+    assert.same({ "plain" }, old:eval("return keys()"))
+  end)
+end)
