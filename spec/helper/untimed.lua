@@ -22,7 +22,7 @@ return {
     Schemas = "*", Codecs = "*", Metric = "*", Shapes = "*", Timer = "*", Emitter = "*", Peer = "*", HttpRequest = "*",
     holt = "now mark started go channel after every on_stop event array metric exit", Task = "cancel status", Channel = "close",
     Node = [[join members leader is_leader role on_leader map record emitter counter remote_map presence every http on once off
-      subscribe serve listen connect
+      outbox subscribe serve listen connect
       disconnect is_open peers stats status settings]],
     NodeEvents = "on", Service = "close", Subscription = "close", Office = "close", Schedule = "next close",
     Shared = "once off close", Map = "on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
@@ -31,13 +31,13 @@ return {
     Http = "escape", HttpResponse = "json close", Web = "get post put patch delete any before files websocket events",
     Mqtt = "status broker", MqttSubscription = "close", Nats = "subscribe broker status feed", NatsFeed = "status close",
     NatsSubscription = "close", Bridge = "status drop close",
-    Postgres = "status", PostgresListener = "close", Redis = "status",
+    Postgres = "status", PostgresListener = "close", Redis = "status", Outbox = "status close",
     Server = "connections close", Connection = "tls peer is_draining close", UdpSocket = "status close",
     Processes = "spawn", Child = "kill close", Pipe = "close", File = "seek close", Subscriptions = "on once off",
     Test = "group folder write free_port free_ports program holt lua sim real pedantic expect_error",
     TestProgram = "output is_running describe_end pause resume close_input",
     TestNode = "address holt", TestGroup = "pause resume",
-    Run = "has again start", History = "check", StandIn = "lose stop start publish notify",
+    Run = "has began again start", History = "check", StandIn = "lose stop start publish notify commit outbox", StandInOutbox = "*",
     Scenario = [[now at random note go output state address always history stand_in cut heal delay throttle throttle_uplink bytes drop
       crash pause resume skew set_clock slow_disk hang_disk heal_disk replace add]],
   },

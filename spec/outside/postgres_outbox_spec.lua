@@ -6,7 +6,7 @@ local test = require("holt.test")
 local SCRIPT = [[
   local holt = require "holt"
   node = holt.node { cluster = { members = tonumber(os.getenv("MEMBERS")) } }
-  db, mail, charges = holt.postgres(os.getenv("URL")), node:queue("mail"), {}
+  db, mail, charges = holt.postgres(os.getenv("URL")), node:queue("mail", { keep = 60 }), {}
   outbox = node:outbox(db, { poll = tonumber(os.getenv("POLL")), ttl = 1, batch = 8, keep = tonumber(os.getenv("KEEP")) })
   billing = node:workflow("billing", function(w, input)
     if w:wait("notice", "quit", { timeout = input.patience }) then
@@ -156,6 +156,14 @@ describe("the outbox", function()
     assert.same({ text, text, 3 }, { job.tenant, job.key, job.priority })
   end)
 
+  it("lets a job expire", function()
+    local n1 = start()
+    sql("select holt.put('mail', '1', id => 'brief', expires => '1 ms'), holt.put('mail', '2', expires => '1 day')")
+    n1:wait_for("outbox:status().relayed == 2")
+    assert.matches("expired", n1:eval("tostring(select(2, mail:result('brief', { wait = 5 })))"))
+    assert.same({ 2 }, n1:eval("bodies()"))
+  end)
+
   it("polls behind PgBouncer, and uses the stored codec of a queue", function()
     local n1 = start({ URL = server:bouncer("default_pool_size = 1").url })
     n1:eval("local texts <close> = node:queue('texts', { codec = 'json' }); assert(texts:put(1))")
@@ -215,7 +223,7 @@ describe("the outbox", function()
       sql([[select holt.signal('billing', 'ready', 'quit'), holt.start('billing', 'pays', '{"patience": 0}')]])
       n1:wait_for("state('pays')")
       n1:eval("assert(billing:resume())")
-      local key, job_id = n1:eval("result('pays'), mail:reserve().id")
+      local key, job_key = n1:eval("result('pays'), mail:reserve().unique_key")
       n1:stop()
       hide()
       if how == "a backup" then
@@ -230,7 +238,7 @@ describe("the outbox", function()
       n1:wait_for("outbox:status().problem_code == 'not_found' and alerts().outbox_stopped")
       reveal()
       assert.equal("quit", n1:eval("result('ready')"))
-      assert.same({ key, job_id, 20 }, n1:eval("{ result('pays'), mail:reserve().id, mail:size() + 1 }"))
+      assert.same({ key, job_key, 20 }, n1:eval("{ result('pays'), mail:reserve().unique_key, mail:size() + 1 }"))
       assert.same({ "pays" }, n1:eval("charges"))
     end)
   end

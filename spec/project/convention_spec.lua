@@ -70,6 +70,7 @@ describe("every call", function()
     local mqtt <close> = holt.mqtt("mqtt://" .. server.address)
     local nats <close> = holt.nats("nats://" .. server.address)
     local db <close> = holt.postgres("postgres://" .. server.address)
+    local outbox <close> = node:outbox(db)
     local redis <close> = holt.redis("redis://" .. server.address)
     local file <close> = assert(holt.file.open(test.write("file", "")))
     local process, web = test.start { name = "a" }, node:http { listen = "127.0.0.1:0" }
@@ -85,7 +86,7 @@ describe("every call", function()
       Udp = require("holt.net.udp"), UdpSocket = udp, Processes = holt.process, Child = child, Pipe = child.stdout,
       RemoteMap = node:remote_map("far", { store = store }), Workflow = node:workflow("w"), Test = test, TestProgram = process,
       Workers = node:queue("idle"):work(os.time), TestNode = process, TestGroup = test.group { process },
-      Channel = holt.channel(1),
+      Channel = holt.channel(1), Outbox = outbox,
       Web = web, Redis = redis, Files = holt.file, File = file, Subscriptions = node:emitter("e").subscriptions,
     }
     local by_name = { bytes = 1 << 20, rate = 0, address = server.address, url = web.url, command = { "true" }, ids = { "a" },

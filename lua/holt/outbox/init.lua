@@ -39,6 +39,7 @@ local M = {}
 local NAME_MAX = 100
 local RULES = { name = { "string" }, keep = { "seconds", min = 1 }, poll = { "seconds", min = 0.01 },
   ttl = { "seconds", min = 0.05 }, batch = { "integer", min = 1, max = 10000 } }
+local INSTALL_RULES = { timeout = { "seconds" } }
 local KEEP_MAX = 100 * 365 * 86400 -- seconds; PostgreSQL cannot go back much further
 local WITNESS_AGAIN = 1 -- seconds between two looks at a hold
 local LACKS_SCHEMA = lists.set({ "3F000", "42P01", "42883" }) -- no such schema, table or function
@@ -200,10 +201,12 @@ end
 
 --- The handle ---------------------------------------------------------------------------------------------------------
 
+---@param opts? { timeout?: number }
 ---@return true|nil
 ---@return holt.Error? err
-function Outbox:install()
-  local count, err = self.db:execute(sql.SCHEMA)
+function Outbox:install(opts)
+  local timeout = options.check("outbox:install", opts, INSTALL_RULES).timeout
+  local count, err = self.db:execute({ sql.SCHEMA, timeout = timeout })
   return count and true, err
 end
 

@@ -36,9 +36,10 @@ function Node:outbox(db, options) end
 local Outbox = {}
 
 ---Create the table and its functions, as the SQL of `holt outbox sql` does. It is safe to call at each start, on each node.
+---@param options? { timeout?: number } Default time-out: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err unknown, timeout, remote_error, permission, closed
-function Outbox:install() end
+function Outbox:install(options) end
 
 ---The state of the relay, as this node knows it.
 ---@return holt.OutboxStatus

@@ -410,4 +410,5 @@ function StandInOutbox:signal(workflow, run, name, value, options) end
 ---@field body? string JSON.
 ---@field number? integer The order of relaying. Absent until the relay has seen the row.
 ---@field dated? number The cluster's time when the row got its number.
+---@field has_started? boolean It has started a run.
 ---@field error? string Why the row is not relayed.
