@@ -81,6 +81,66 @@ describe("the option key_seed", function()
     assert.matches("older holt", shell:output())
     assert.is_nil(client:eval("bill:get('c')"))
   end)
+
+  releases.one("HOLT_PREVIOUS", "is refused by an old member, if the client only produces", function(old, new)
+    local function keys(...)
+      local program = test.holt("keys", ..., "--dir", test.folder() .. "/keys", select(2, ...))
+      assert.equal(0, program:wait(), program:output())
+      return "--keys=" .. program:output("stdout")
+    end
+    keys("init")
+    local member_keys = keys("issue", "m")
+    local client_keys = keys("issue", "c", "--allow", "use shop", "--allow", "produce workflow.bill.>")
+    local node = 'node = require("holt").node { request_timeout = 60, cluster = { name = "shop", %s } } assert(node:ready(60)) '
+    test.executable = old
+    local member = test.start { name = "m", flags = { member_keys },
+      script = node:format("members = 1") .. 'bill = node:workflow("bill", function() end) assert(bill:start("first")) is_up = true' }
+    member:wait_for("is_up")
+    test.executable = new
+    local client = test.start { name = "c", flags = { "--connect", member:address(), client_keys }, listen = false,
+      script = node:format("client = true") .. 'bill = node:workflow("bill")' }
+    client:wait_for("bill ~= nil")
+    assert.equal("wrong_version", client:eval("select(2, bill:start('r', nil, { key_seed = '17' })).code"))
+    assert.is_nil(member:eval("bill:get('r')"))
+    assert.is_true(client:eval("bill:start('r')"))
+  end)
+end)
+
+local BILL = [[
+  bill = node:workflow("bill")
+  function work(is_mended)
+    worker = node:workflow("bill", { attempts = 1 }, function(w)
+      w:step("charge", function() return is_mended, "away" end)
+      local sum = w:job("add", node:queue("sums"), 20)
+      w:wait("paid")
+      return sum
+    end)
+  end
+]]
+
+describe("runs with failed attempts, a job and a wait", function()
+  releases.one("HOLT_PREVIOUS", "are read and ended by an old member, after a new client has worked on them", function(old, new)
+    test.executable = old
+    local member = test.start { name = "m", script = MEMBER .. BILL .. "node:queue('sums'):work(function(n) return n + 1 end)" }
+    test.executable = new
+    local client = test.start { name = "c", script = CLIENT .. BILL, connect = { member }, listen = false }
+    client:wait_for("node:barrier(1)")
+    client:eval("work() for _, id in ipairs { 'a', 'b', 'c' } do assert(bill:start(id)) end")
+    client:wait_for("bill:counts().stuck == 3")
+    client:eval("worker:close() work(true) assert(bill:retry('a')) assert(bill:retry('b'))")
+    client:wait_for("bill:get('a').steps[3] and bill:get('b').steps[3]")
+    client:eval("worker:close() work(true)")
+    client:wait_for("node:map('workflow.bill.runs', { key_codec = 'raw' }):get('code:')")
+    client:eval("assert(bill:signal('a', 'paid'))")
+    assert.same({ true, 21 }, result_of(member, "bill", "a"))
+    assert.equal(3, member:eval("#bill:get('a').steps"))
+    client:eval("worker:close()")
+    member:eval("work(true) assert(bill:retry('c')) assert(bill:signal('b', 'paid')) assert(bill:signal('c', 'paid'))")
+    assert.same({ true, 21 }, result_of(client, "bill", "b"))
+    assert.same({ true, 21 }, result_of(client, "bill", "c"))
+    assert.equal(3, member:eval("#bill:page({ state = 'done' }).runs"))
+    assert.equal(2, client:eval("bill:get('a').attempted[1].attempts"))
+  end)
 end)
 
 -- Each step notes itself in the map `done`. Until `is_mended`, one step and one undo fail.
