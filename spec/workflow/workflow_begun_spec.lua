@@ -141,6 +141,39 @@ describe("a step whose answer is lost", function()
     end, QUIET)
   end)
 
+  for change, case in pairs({
+    ["an inserted step"] = { code = UNGUARDED, reached = "step 'tax'", is_noted = true },
+    ["a removed step"] = { code = 'step("open")', reached = "its end" },
+    ["the same code"] = { code = OLD },
+  }) do
+    it("is named in a warning after a crash, if the code has changed: " .. change, function()
+      flows.at_client("if not ... then return end " .. workflow(OLD), function(s, at)
+        s:restart(at, { args = { workflow(OLD) } })
+        s:ready()
+        start(s, "charge = 'hangs'")
+        s:crash(at)
+        restart(s, at, case.code)
+        local second = flows.await(s, at, "r", "done").attempted[2]
+        assert.equal(case.reached, s:output(at):match("run 'r' of workflow 'flow' lost its lease.- goes on with (.-)%."))
+        assert.equal(case.is_noted, second and second.error:find("other code") and true)
+      end, QUIET)
+    end)
+  end
+
+  it("takes the code of a reload for the same as that of a start", function()
+    local code = "if node.name:find('^n') then return end " .. workflow(OLD)
+    flows.at_member(code, function(s, at)
+      assert(reload(s, at, UNGUARDED))
+      assert(s:reload(at, { script = flows.script("next.lua", code) }))
+      start(s, "charge = 'hangs'")
+      s:crash(at)
+      s:restart(at)
+      s:ready()
+      s:eval(at, "is_mended = true")
+      assert.not_matches("other code", flows.await(s, at, "r", "done").attempted[2].error)
+    end, { errors = "ignore", clients = 1 })
+  end)
+
   it("keeps its run from older code, if a guard has chosen it", function()
     flows.at_client(workflow(INSERTED), function(s, at)
       start(s, "tax = 'hangs'")

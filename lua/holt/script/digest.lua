@@ -61,14 +61,15 @@ function M.conclude(is_accepted)
   loading, cached = running, nil
 end
 
+---@param code holt.LoadedCode
 ---@return string
-local function compute()
+local function compute(code)
   local sha256 = core.sha256_hex
-  local lines = { "script " .. sha256(running.script) }
-  for name, text in pairs(running.modules) do
+  local lines = { "script " .. sha256(code.script or "") }
+  for name, text in pairs(code.modules) do
     lines[#lines + 1] = ("module %s %s"):format(sha256(text), name)
   end
-  for bytes in pairs(running.schemas) do
+  for bytes in pairs(code.schemas) do
     lines[#lines + 1] = "schema " .. sha256(bytes)
   end
   table.sort(lines)
@@ -80,8 +81,16 @@ function M.status()
   if not running.script then
     return nil
   end
-  cached = cached or compute()
+  cached = cached or compute(running)
   return { digest = cached }
+end
+
+---The digest of a function, with the script and the modules that are loaded so far. While a reload prepares, those are the new ones.
+---@param f function It may come from `holt eval`, and is then part of no script.
+---@return string
+function M.of_function(f)
+  local is_lua, bytecode = pcall(string.dump, f, true)
+  return core.sha256_hex(compute(loading) .. (is_lua and bytecode or ""))
 end
 
 return M

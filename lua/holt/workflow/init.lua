@@ -122,7 +122,7 @@ local function hire(self, count)
   self.declaration = archive.declare(self)
   local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure, give_back = attempts.give_back }
   self.signature = attempted.signature(self.version, self.node.name)
-  self.request = { attempts = 0, worker = recall.lease_name(self.version) }
+  self.request = { attempts = 0, worker = recall.lease_name(self) }
   self.step_records, self.owner = {}, scope.current() or scope.process
   settings.workflow, settings.record = self.name, records.of(self.node, "workflow", self.name, self.f)
   self.workers[1] = reserve.hire(self.store.jobs, settings, self.request, function(_, job)

@@ -159,9 +159,11 @@ function M.work(workflow, job)
   elseif not outbox_hold.is_known_free(run) and is_held_by_outbox(workflow) then
     return nil, select(2, writes.give_back(job, 0))
   end
-  err = run.head.lost and crashes.admit(run) and recall.attribute(run)
-  if err then
-    return nil, err
+  if run.head.lost and crashes.admit(run) then
+    err = recall.attribute(run)
+    if err then
+      return nil, err
+    end
   end
   run.replay = replay_cache.take(run) or replays.new(workflow.f, run)
   local _ <close> = not run.head.cancel and defer(heed_late_cancel, run) or nil

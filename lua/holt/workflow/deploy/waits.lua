@@ -1,6 +1,6 @@
 --- Brings waiting runs in line with code whose `w:wait` listens for other signals than the code that made them wait.
 --
--- - A *pass* reads the heads of the open runs, and replays those that wait for a signal and have changed since the last pass.
+-- - A *pass* reads all open runs page by page, and replays those that wait for a signal and have changed since the last pass.
 -- - The signals differ: the pass writes the new ones, and wakes the run if its inbox has one. The deadline stays.
 -- - A pass only adds to `head.awaited`, so old and new code do not undo each other's work. The run's next worker drops the surplus.
 -- - The entry "code:" of the map says which code has made a pass, and at which revision. So only a deploy replays all waiting runs.
@@ -39,7 +39,7 @@ local REST_FACTOR = 10 -- An interval is at least this many times as long as the
 ---@field since? integer The heads up to this revision fit the code. Nil until the first pass has ended.
 ---@field is_deploy boolean The code is new, or has met a run that waited for other signals.
 ---@field raised table<string, true> The ids of the runs whose replay has raised an error.
----@field written table<string, integer> That of the last pass.
+---@field written table<string, integer> By id, the revisions of the heads that the last pass has written.
 ---@field task? holt.Task
 ---@field is_closed? boolean
 
@@ -168,15 +168,6 @@ local function make_pass(self, since, takes_sample)
   return pass
 end
 
----It changes with the script and its modules, and with a function that `holt eval` gives.
----@param workflow holt.workflow.Handle
----@return string
-local function digest_of(workflow)
-  local script = digest.status()
-  local is_lua, bytecode = pcall(string.dump, workflow.f, true)
-  return core.sha256_hex(("%s %d "):format(script and script.digest, workflow.version) .. (is_lua and bytecode or ""))
-end
-
 ---The revision up to which the heads fit this code, or 0. Raises the error of a read.
 ---@param workflow holt.workflow.Handle
 ---@param code string
@@ -196,7 +187,7 @@ end
 ---@return holt.workflow.WaitPass
 local function make_first_pass(self)
   local workflow = self.workflow
-  local code = digest_of(workflow)
+  local code = ("%d %s"):format(workflow.version, digest.of_function(workflow.f))
   local since = read_checkpoint(workflow, code)
   local pass = make_pass(self, since, true)
   if since == 0 then

@@ -116,10 +116,13 @@ local function phases_of(stretches, since, last, is_queued)
     if stretch.state then
       add(stretch.state, stretch.step, stretch.began, ended, failure and true)
     end
-    local resumed = failure and math.min(failure.due or math.huge, stretches[i + 1] and stretches[i + 1].began or math.huge)
-    if failure and resumed > ended then
-      add(failure.due and "backoff" or "stuck", stretch.step, ended, resumed)
-      ended = resumed
+    if failure then
+      local next_began = (stretches[i + 1] or NONE).began or math.huge
+      local resumed = math.min(failure.due or math.huge, next_began)
+      if resumed > ended then
+        add(failure.due and "backoff" or "stuck", stretch.step, ended, resumed)
+        ended = resumed
+      end
     end
     reached = math.max(reached, ended)
   end

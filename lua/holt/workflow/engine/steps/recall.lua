@@ -7,12 +7,16 @@
 --   code without that guard, and the step is the one for which the guard asks.
 -- - The worker may also have died just before its announcement. So the name of each lease lists the guards that its code has met,
 --   after its version. Those guards are answered by the notes alone.
+--
+-- Without such a guard, other code may come to another step than the one that had begun. So the name of a lease also has a digest of
+-- its code, and a worker with another digest says in the note and in its log that the step is a guess.
 -- @module holt.workflow.engine.steps.recall
 local attempted = require("holt.workflow.store.attempted")
 local attempts = require("holt.workflow.engine.steps.attempts")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local crashes = require("holt.workflow.engine.steps.crashes")
+local digest = require("holt.script.digest")
 local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.engine.replay")
 local tables = require("holt.util.tables")
@@ -22,7 +26,10 @@ local M = {}
 
 local NONE = {}
 local LEASE_NAME_MAX = 64 -- bytes
-local MARK_BYTES = 3
+local MARK_BYTES, CODE_DIGITS = 3, 6
+local GUESSED = crashes.LEASE_ENDED .. "; its worker may have had other code, and been at another step"
+local GUESS_WARNING = "%s: run '%s' of workflow '%s' lost its lease at a worker that may have had other code; this code goes on with %s. "
+  .. "If that worker had begun another step, the run does not know of it and will not undo it: check that step's effect"
 
 ---@class holt.workflow.Head
 ---@field lost? { position: string, attempt: integer, lease?: holt.Attempt } The last lost lease; `lease` until its step has a note.
@@ -32,10 +39,18 @@ local MARK_BYTES = 3
 
 --- The names of leases ------------------------------------------------------------------------------------------------
 
----@param version integer
+---The version and a digest of the code, such as "v2-5f0a3c".
+---@param workflow holt.workflow.Handle
 ---@return string
-function M.lease_name(version)
-  return "v" .. version
+function M.lease_name(workflow)
+  return ("v%d-%s"):format(workflow.version, digest.of_function(workflow.f):sub(1, CODE_DIGITS))
+end
+
+---@param lease holt.Attempt
+---@param workflow holt.workflow.Handle
+---@return boolean
+local function has_same_code(lease, workflow)
+  return (lease.worker or ""):match("^%S*") == assert(workflow.request.worker):match("^%S*")
 end
 
 ---@param lease holt.Attempt
@@ -89,7 +104,8 @@ local function position_of(run)
   return ("%d:%d:%s"):format(run.head.round or 0, run.count, run.head.canceled_at or "")
 end
 
--- The first of the last `most` leases that were lost in a row. The later ones have ended before their worker came to this point.
+-- The first of the last `most` leases that were lost in a row. The workers of the later ones died before they could store it in
+-- the head, so they have begun no step.
 ---@param history holt.Attempt[] The last one is the lease of this worker.
 ---@param most integer
 ---@return holt.Attempt|nil
@@ -167,7 +183,10 @@ end
 local function replay_lost(run, lease)
   local plain = replays.new(run.workflow.f, run)
   local call = plain:next()
-  for _, guard in ipairs(not attempted.knows_next(run) and plain.guards or NONE) do
+  if attempted.knows_next(run) then
+    return plain, call
+  end
+  for _, guard in ipairs(plain.guards or NONE) do
     if guard ~= call.name and not (lease.worker or ""):find(mark_of(guard), 1, true) then
       local trial = replays.new(run.workflow.f, run)
       trial.assumed = guard
@@ -204,9 +223,14 @@ function M.attribute(run)
   run.replay, call = replay_lost(run, lease)
   if call.kind == "stuck" or call.kind == "raised" then -- Other code may know the step.
     return nil
-  elseif attempted.IS_WORK[call.kind] then
+  end
+  local is_guess = not has_same_code(lease, run.workflow)
+  if is_guess then
+    core.log("warn", GUESS_WARNING:format(run.store.node.name, run.id, run.store.name, replays.words(call)))
+  end
+  if attempted.IS_WORK[call.kind] then
     local version = version_of(lease)
-    note = attempts.note_of(run, call, span_of(run, lease), crashes.LEASE_ENDED)
+    note = attempts.note_of(run, call, span_of(run, lease), is_guess and GUESSED or crashes.LEASE_ENDED)
     note.by = version and attempted.signature(version, lease.node or "")
   end
   return write(run, function(head)
