@@ -210,3 +210,23 @@ describe("the destroyed queue of a workflow", function()
     end)
   end
 end)
+
+describe("a forced cancel from a node without the workflow's code", function()
+  for moment, body in pairs {
+    ["a failed first step"] = [[w:step("charge", function() return nil, "the answer is lost" end)]],
+    ["w:again"] = [[if not is_later then w:again(true) end error("no step follows")]],
+  } do
+    it("keeps the run for the workers' `keep` after " .. moment, function()
+      local script = ([[flow = node:workflow("flow", { attempts = 1, keep = 20 }, function(w, is_later) %s end)]]):format(body)
+      flows.at_client(script, function(s, at)
+        s:eval(at, "flow:start('r')")
+        flows.await(s, at, "r", "stuck")
+        assert.is_true(s:eval("n1", "node:workflow('flow'):cancel('r', { force = true })"))
+        s:run(10)
+        assert.equal("canceled", s:eval(at, "flow:get('r').state"))
+        s:run(15)
+        assert.is_nil(s:eval(at, "flow:get('r')"))
+      end, { errors = "ignore" })
+    end)
+  end
+end)

@@ -89,7 +89,7 @@ local function terminate(self, order, is_too_large)
     local job = lookup.locate(self.node, self.store.jobs.name, id)
     local ending = { state = "canceled", error = reason, tenant = (job or run.head).tenant }
     local archive_name = self.archive or t:get(self.store.runs, archive.KEY)
-    store.finish(t, run, ending, run.keep or self.keep)
+    store.finish(t, run, ending, run.keep or run.head.keep or self.keep)
     if archive_name then
       archive.put(t, archive_name, run, ending, is_too_large)
     end

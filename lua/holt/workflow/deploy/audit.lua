@@ -44,6 +44,7 @@ M.on_declared = nil
 ---@return string? problem
 ---@return string? warning The code passes over an attempted step.
 function M.judge(workflow, run, job)
+  run.workflow = workflow
   local inferred = recall.infer(run, job, 0)
   if inferred then
     run.head = tables.merged(run.head)
@@ -55,7 +56,7 @@ function M.judge(workflow, run, job)
   elseif run.count == 0 and not run.head.attempted then
     return "fits"
   end
-  run.tenant, run.workflow, run.version = job.tenant, workflow, run.version or workflow.version
+  run.tenant, run.version = job.tenant, run.version or workflow.version
   local replay = replays.new(workflow.f, run)
   local call = replay:next()
   local text = "%s: run '%s' of workflow '%s' would be stuck: %s"

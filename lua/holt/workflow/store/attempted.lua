@@ -42,6 +42,7 @@ local DETAILED_MAX = 100 -- The last notes keep their errors and spans. An ended
 
 ---@class holt.workflow.Head
 ---@field attempted? holt.workflow.Note[]
+---@field keep? number The workers' option, for a forced cancel of a run that has begun and has no record.
 
 ---@class holt.workflow.Record
 ---@field by? string The worker that has done the step.
@@ -135,6 +136,7 @@ function M.add(head, run, given)
   head.attempted = notes
   if run.count == 0 and not is_of_function(note) then
     head.version = head.version or run.version
+    head.keep = (run --[[@as holt.workflow.LeasedRun]]).workflow.keep
   end
 end
 

@@ -14,7 +14,8 @@ local ACTIONS = {}
 ---@param is_too_large? boolean For the archive.
 ---@return any ...
 local function end_round(run, input, is_too_large)
-  local changes = { input = input, version = run.workflow.version, round = (run.head.round or 0) + 1, attempted = false, lost = false }
+  local changes = { input = input, version = run.workflow.version, keep = run.workflow.keep, round = (run.head.round or 0) + 1,
+    attempted = false, lost = false }
   return writes.change_head(run, changes, function(t)
     store.drop_records(t, run, "again")
     if run.workflow.archive then
