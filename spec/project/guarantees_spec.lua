@@ -1,5 +1,5 @@
 -- Each sentence of docs/reference/guarantees.md has its own line, which ends with the cases that assert it:
--- <!-- FILE: words of a case's name; FILE: words -->. Behind workflow_generated_spec stand promises of its model instead.
+-- <!-- FILE: words of a case's name; FILE: words -->. Behind a spec of MODELS stand promises of its model instead.
 -- A sentence that promises nothing ends with <!-- link --> or <!-- definition -->. The table only sums up the sentences.
 local shell = require("holt.test.folder").shell
 
@@ -15,8 +15,10 @@ for path in shell("find spec -name '*_spec.lua' -o -name 'test_*.c'"):gmatch("[^
   paths[path:match("([^/]+)%.%a+$")] = path
 end
 
-local function are_promises(words)
-  local model = read("spec/workflow/generated/model.lua") .. read("spec/workflow/generated/scenario.lua")
+local MODELS = { workflow_generated_spec = "spec/workflow/generated/", workflow_ledger_spec = "spec/workflow/generated/ledger/" }
+
+local function are_promises(folder, words)
+  local model = read(folder .. "model.lua") .. read(folder .. "scenario.lua")
   for promise in words:gmatch("%a+") do
     if not model:find('"' .. promise .. '"', 1, true) then
       return false
@@ -45,8 +47,8 @@ local function exists(reference)
   local name, words = reference:match("^ ?([%w_]+): (.*%S)")
   if not paths[name] then
     return false
-  elseif name == "workflow_generated_spec" then
-    return are_promises(words)
+  elseif MODELS[name] then
+    return are_promises(MODELS[name], words)
   end
   return case_names(paths[name]):find(words, 1, true) ~= nil
 end

@@ -1,14 +1,18 @@
--- The model of workflow_generated_spec.lua notices each fault of generated/planted.lua, and names the promise that it breaks.
+-- The models of workflow_generated_spec.lua and workflow_ledger_spec.lua notice each fault of generated/planted.lua, and name the promise
+-- that it breaks.
 local FAULTS = require("spec.workflow.generated.planted")
-local scenario = require("spec.workflow.generated.scenario")
+local generated = require("spec.workflow.generated.scenario")
+local ledger = require("spec.workflow.generated.ledger.scenario")
 local test = require("holt.test")
 
 local BATCH, SEEDS_MAX = 5, 100
 
 local function is_caught(number, fault)
+  local scenario = ledger.CONDITIONS[fault.under] and ledger or generated
   local conditions, complaint = scenario.CONDITIONS[fault.under or "stops"], nil
   local setup = ("require('spec.workflow.generated.planted')[%d].plant()"):format(number)
-  for first = 1, SEEDS_MAX, BATCH do
+  local start = fault.seed or 1
+  for first = start, start + SEEDS_MAX - 1, BATCH do
     local caught_in = math.huge
     local report = test.sim.run(scenario.options(conditions, { setup = setup, seed = first, seeds = BATCH }), function(s)
       if s.seed <= caught_in then -- The simulation runs the first seed twice, and compares the runs.

@@ -1,11 +1,11 @@
---- Faults for the engine, at least one for each promise of model.lua. `plant` runs in each node before its script, and wraps a function
--- of a module. `under` names the conditions that the fault needs.
+--- Faults for the engine, at least one for each promise of model.lua and ledger/model.lua. `plant` runs in each node before its script,
+-- and wraps a function of a module. `under` names the conditions that the fault needs, and `seed` is where the search for it begins.
 local tables = require("holt.util.tables")
 
 local FAULTS = {}
 
-local function fault(breaks, name, plant, under)
-  table.insert(FAULTS, { breaks = breaks, name = name, plant = plant, under = under })
+local function fault(breaks, name, plant, under, seed)
+  table.insert(FAULTS, { breaks = breaks, name = name, plant = plant, under = under, seed = seed })
 end
 
 -- `wrapper` gets the real function before the arguments.
@@ -126,5 +126,41 @@ fault("undos", "an undo is recorded without being called", function()
     return real(run, tables.merged(call, { f = function() end }))
   end)
 end)
+
+-- The provider's ledger
+
+fault("undone", "an attempt leaves no note", function()
+  wrap("workflow.store.attempted", "add", function(_, head, run) head.version = head.version or run.version end)
+end, "deploys", 13)
+
+fault("once", "only a record fixes the version", function()
+  wrap("workflow.store.attempted", "change", function(real, t, run, change)
+    return real(t, run, function(head)
+      local version = head.version
+      change(head)
+      head.version = version
+    end)
+  end)
+end, "deploys", 3)
+
+fault("once", "old code may pass over a step that new code has begun", function()
+  wrap("workflow.engine.replay.passing", "step", function() end)
+end, "rolling deploys", 5)
+
+fault("recipes", "w:began sees only records", function()
+  require("holt.workflow.engine.replay")
+  local Run = require("holt.workflow.engine.calls.history").Run
+  Run.began = Run.has
+end, "deploys", 8)
+
+fault("once", "a start ignores key_seed", function()
+  wrap("workflow.store.keys", "seed_of_option", function() end)
+end, "restores")
+
+fault("paid", "a run has the keys of the last run with its id", function()
+  wrap("workflow.store.keys", "of_step", function(real, run, name)
+    return real({ head = { seed = run.id, round = run.head.round } }, name)
+  end)
+end, "operators", 2)
 
 return FAULTS

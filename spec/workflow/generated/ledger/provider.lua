@@ -1,0 +1,90 @@
+--- A payment provider outside the cluster. It carries out the first request with each key, and only answers the repeats.
+--
+-- Its ledger has an entry for each payment that a request has named. `charges` counts how often it was taken, and `is_standing` says
+-- that no refund has followed the last charge.
+local CRASHES_MAX = 2 -- Each costs the start of a process, so later answers are lost by an error.
+
+local Provider = {}
+Provider.__index = Provider
+
+function Provider:entry(payment)
+  self.ledger[payment] = self.ledger[payment] or { charges = 0, is_standing = false, requests = {} }
+  return self.ledger[payment]
+end
+
+function Provider:carry_out(path, body)
+  if self.is_used[body.key] then
+    return
+  end
+  self.is_used[body.key] = true
+  local entry = self:entry(body.payment)
+  entry.is_standing = path == "/charges"
+  if entry.is_standing then
+    entry.charges = entry.charges + 1
+  end
+end
+
+function Provider:may_crash()
+  return self.is_crashing and self.crashes < CRASHES_MAX
+end
+
+function Provider:crash(worker)
+  local s = self.s
+  self.crashes, self.down = self.crashes + 1, self.down + 1
+  s:crash(worker)
+  s:at(s:now() + s:random(), function()
+    if s:state(worker) == "down" then
+      s:restart(worker)
+    end
+    self.down = self.down - 1
+  end)
+end
+
+---Crash no more workers, and wait until all are up.
+function Provider:spare_workers()
+  self.is_crashing = false
+  self.s:wait_until("the workers are up", function() return self.down == 0 end)
+end
+
+-- What happens to this request. See generator.lua.
+function Provider:fate(path, payment)
+  local call, requests = self.calls[payment], self:entry(payment).requests
+  requests[path] = (requests[path] or 0) + 1
+  if path == "/refunds" then
+    return requests[path] <= call.undo_failures and "lost" or "answered"
+  elseif call.fate == "crash" and self:may_crash() then
+    return requests[path] == 1 and "crash" or "answered"
+  elseif call.fate and requests[path] <= call.failures then
+    return call.fate
+  end
+  return "answered"
+end
+
+function Provider:answer(request)
+  local body = request:json()
+  local fate = self:fate(request.path, body.payment)
+  self.s:note("%s posts %s for %s with the key %s: %s", body.worker, request.path, body.payment, body.key:sub(1, 12), fate)
+  if fate ~= "refused" then
+    self:carry_out(request.path, body)
+  end
+  if fate == "crash" then
+    self:crash(body.worker)
+  end
+  return fate == "answered" and 200 or 503
+end
+
+---@param s holt.Scenario
+---@param orders table
+---@return table provider It crashes workers only while `is_crashing`, and counts those `crashes`.
+return function(s, orders)
+  local provider = setmetatable({ s = s, calls = {}, ledger = {}, is_used = {}, crashes = 0, down = 0, is_crashing = true }, Provider)
+  for _, order in ipairs(orders) do
+    for _, calls in ipairs(order.rounds) do
+      for _, call in ipairs(calls) do
+        provider.calls[call.id] = call
+      end
+    end
+  end
+  s:stand_in("http://pay.example", function(request) return provider:answer(request) end)
+  return provider
+end

@@ -1,0 +1,247 @@
+--- Starts and cancels the orders of a seed, and meanwhile deploys, rolls back or restores. An operator retries the runs that the provider
+-- has made stuck. Only a run whose deploy ignores the manual gets a skip or a forced cancel.
+local RECIPES = require("spec.workflow.generated.ledger.recipes")
+local generate = require("spec.workflow.generated.ledger.generator")
+local judge = require("spec.workflow.generated.ledger.model")
+local lists = require("holt.util.lists")
+local new_provider = require("spec.workflow.generated.ledger.provider")
+local tables = require("holt.util.tables")
+
+local FOLDER = "spec/workflow/generated/ledger/"
+local SCRIPTS = { FOLDER .. "node.lua", FOLDER .. "deploy.lua", FOLDER .. "rollback.lua" }
+local POLL = 0.7 -- Seconds between two looks at a run.
+local OVERLAP = 3 -- Seconds in which a rolling deploy has old and new workers.
+local TAKEOVER = 3 -- Seconds in which a lost lease ends, and another worker takes its run.
+local KEEP = 3 -- Seconds after which an id is free again, where ids are reused.
+local TIMEOUT = 60 -- Seconds in which a run must end after the last change.
+
+local M = {}
+
+---With `is_rolling`, old and new workers run side by side. `has_operator` adds unguarded deploys, forced cancels and reused ids.
+M.CONDITIONS = {
+  deploys = { members = 1 },
+  ["rolling deploys"] = { members = 1, is_rolling = true },
+  elections = { members = 3, is_rolling = true, faults = { "crash", "drop", every = 3 } },
+  operators = { members = 1, has_operator = true },
+  restores = { members = 1, restores = true },
+}
+
+---The options of `test.sim` under these conditions, with `more` added.
+function M.options(conditions, more)
+  local env = { MEMBERS = tostring(conditions.members), KEEP = conditions.has_operator and tostring(KEEP) or nil }
+  return tables.merged({ script = SCRIPTS[1], nodes = conditions.members, clients = 2, env = env, faults = conditions.faults }, more)
+end
+
+local Play = {}
+Play.__index = Play
+
+-- Ask random nodes of a list until one answers. A script sets `CODE` at its end, when it has its `workflows`.
+function Play:insist(names, code, ...)
+  local s = self.s
+  local answer, err
+  for _ = 1, 500 do
+    answer, err = s:eval(names[s:random(#names)], "if CODE then " .. code .. " end", ...)
+    if answer ~= nil then
+      return answer
+    end
+    s:run(0.2)
+  end
+  error(("no node answers %s: %s"):format(code, err))
+end
+
+-- The callers
+
+local REQUEST = "local name, method = ... local workflow = workflows[name] return workflow[method](workflow, select(3, ...))"
+
+local GET = [[
+  local name, id = ...
+  local run, err = workflows[name]:get(id, { linearizable = true })
+  if err then return nil, err end
+  if not run then return {} end
+  return { order = run.input.order.id, round = run.input.round, state = run.state, error = run.error, ended = run.ended }]]
+
+local SKIP = [[
+  local name, id, skip = ...
+  local count, err = workflows[name]:retry(id, { skip = skip })
+  return count or err.code == "not_found" and 0 or nil, err]]
+
+-- The node c2 has no code, so a run that it starts gets its version from its first worker.
+function Play:start(order, run)
+  local starters = self.s:random(2) == 1 and { "c2" } or self.workers
+  local options = { key_seed = order.has_key_seed and order.id or nil }
+  run.started, run.only_script, run.crashes = self.s:now(), self.final_script, self.provider.crashes
+  self:insist(starters, REQUEST, order.workflow, "start", order.run_id, { order = order, round = 1 }, options)
+end
+
+function Play:cancel(order, run, is_forced)
+  self.s:note("%s is canceled%s", order.id, is_forced and " by force" or "")
+  run.is_canceled, run.is_forced = true, is_forced
+  self:insist(self.members, REQUEST, order.workflow, "cancel", order.run_id, { force = is_forced })
+end
+
+-- A skip of the changed payment is tried first.
+function Play:rescue(order, run)
+  if run.is_skipped then
+    return self:cancel(order, run, true)
+  end
+  self.s:note("%s gets a skip", order.id)
+  run.is_skipped = true
+  self:insist(self.members, SKIP, order.workflow, order.run_id, "edited")
+end
+
+function Play:steer(order, run, found)
+  local is_cancel_due = order.cancel_after and self.s:now() >= run.started + order.cancel_after
+  if is_cancel_due and not run.is_canceled then
+    self:cancel(order, run, order.is_forced)
+  elseif found.state ~= "stuck" or not self.has_deployed then
+    return
+  elseif found.error:find("the provider has failed") and not found.error:find("^waits for code") then
+    self:insist(self.members, REQUEST, order.workflow, "retry", order.run_id)
+  elseif RECIPES[order.recipe].is_unguarded and self.settled then
+    self:rescue(order, run)
+  end
+end
+
+-- See an order to its end. Like an outbox, this starts it again if a restore has forgotten it.
+function Play:drive(order)
+  local s, run = self.s, {}
+  self.seen.runs[order.id] = run
+  while s:now() < (self.settled or math.huge) + TIMEOUT do
+    local is_final = self.settled or not self.conditions.restores
+    local found = self:insist(self.members, GET, order.workflow, order.run_id)
+    run.error = found.error or found.state
+    if not found.order then
+      self:start(order, run)
+    elseif found.order == order.id and not found.ended then
+      self:steer(order, run, found)
+    elseif found.order == order.id and is_final then
+      s:note("%s is %s", order.id, found.state)
+      run.state, run.round, run.has_met_crash = found.state, found.round, self.provider.crashes > run.crashes
+      return order.successor and self:drive(self.orders[order.successor])
+    end
+    s:run(POLL)
+  end
+end
+
+-- The changes
+
+-- The provider or a fault may crash a worker at any time, so its script is checked afterwards.
+function Play:install(name, number, by)
+  local s = self.s
+  local _, err = s:deploy(SCRIPTS[number], { by = by, nodes = name })
+  if err and err.code == "stuck" and not self.conditions.has_operator then
+    self.seen.refusal = ("the reload of script %d is refused: %s"):format(number, err.message)
+  end
+  if self:insist({ name }, "return CODE") ~= number then
+    self:install(name, number, "restart")
+  end
+end
+
+function Play:roll_out(number)
+  local s, names = self.s, lists.joined(self.workers)
+  while names[1] do
+    self:install(table.remove(names, s:random(#names)), number, s:random(2) == 1 and "reload" or "restart")
+    if names[1] then
+      s:run(OVERLAP / (#self.workers - 1))
+    end
+  end
+end
+
+-- The client stops first, so no two scripts work at the same time.
+function Play:switch(number)
+  local s = self.s
+  self.provider:spare_workers()
+  s:stop("c1")
+  self:install("n1", number, s:random(2) == 1 and "reload" or "restart")
+  assert(s:deploy(SCRIPTS[number], { by = "restart", nodes = "c1" }))
+  s:restart("c1")
+  self.provider.is_crashing = true
+end
+
+local BACK_UP = [[
+  local core = require("holt.core")
+  local copy <close> = assert(core.cluster_copy(node))
+  return core.from_base64(copy:read(copy:size()))]]
+
+-- What `holt restore --replace` does, which cannot run on a simulated disk.
+local RESTORE = [[
+  local folder = require("holt.test.sim.inside.first_node").settings.data
+  local state <close> = require("holt.core").state_new()
+  node:close()
+  assert(state:feed(...))
+  assert(state:finish())
+  return assert(state:settle(folder, state:about().cluster, true))]]
+
+-- The backup follows the deploy, because it cannot tell newer code what an older script has done since.
+function Play:restore()
+  local s = self.s
+  s:run(2 * s:random())
+  local backup = self:insist(self.members, "assert(node:ready()) " .. BACK_UP)
+  s:note("the backup is taken")
+  s:run(0.5 + 3 * s:random())
+  self.provider:spare_workers()
+  assert(s:eval("n1", RESTORE, backup))
+  s:note("the backup is restored")
+  s:restart("n1")
+  self.provider.is_crashing = true
+end
+
+function Play:deploy(number)
+  self.s:run(0.5 + 2 * self.s:random())
+  if self.conditions.is_rolling then
+    self:roll_out(number)
+  else
+    self:switch(number)
+  end
+  self.has_deployed = true
+end
+
+-- As the manual says, the rollback waits until the deployed code has taken the runs whose workers have died before.
+function Play:roll_back()
+  self.provider:spare_workers()
+  self.s:run(TAKEOVER)
+  self.provider.is_crashing = true
+  self:deploy(3)
+end
+
+function Play:change()
+  local s = self.s
+  self:deploy(2)
+  if self.orders.last_script == 3 then
+    self:roll_back()
+  end
+  self.final_script = self.orders.last_script
+  if self.conditions.restores then
+    self:restore()
+  end
+  s:calm()
+  self.settled = s:now()
+end
+
+---@param s holt.Scenario
+---@param conditions table One of `CONDITIONS`.
+---@return table<string, string> broken See model.lua.
+function M.play(s, conditions)
+  local orders, busy = generate(s.seed, conditions), 0
+  local play = setmetatable({ s = s, conditions = conditions, orders = orders, provider = new_provider(s, orders) }, Play)
+  play.seen = { runs = {}, ledger = play.provider.ledger }
+  play.members = lists.filter(s.nodes, function(name) return name:find("^n") end)
+  play.workers = lists.joined(play.members, { "c1" })
+  for _, order in ipairs(orders) do
+    if order.starts then
+      busy = busy + 1
+      s:at(order.starts, function()
+        play:drive(order)
+        busy = busy - 1
+      end)
+    end
+  end
+  s:run(1.5)
+  play:change()
+  while busy > 0 do
+    s:run(POLL)
+  end
+  return judge(orders, play.seen)
+end
+
+return M
