@@ -1,4 +1,5 @@
 /* expiry.c - what happens in a queue when a deadline expires, or a time of day comes. */
+#include "collections/model.h"
 #include "jobs/tenant.h"
 
 enum { PIECE = 1024 }; /* jobs that one entry ends or makes ready. All members must use the same number */
@@ -83,5 +84,6 @@ uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, ui
   while (count < PIECE && expire(&run, wall_ms)) count++;
   while (count < PIECE && ring(&run, HOLT__BY_TIME, wall_ms)) count++;
   while (count < PIECE && ring(&run, HOLT__BY_LIMIT, c->now_ms)) count++;
+  if (c->deferred.count > 0) c->model->check_deferred(&run); /* No snapshot has these checks. */
   return count;
 }

@@ -17,8 +17,7 @@ void holt__job_draw_nonce(const struct holt__run *run, struct holt__job *job) {
   if (job->id.len == 0) job->nonce = (chance + job->number) & HOLT_NONCE_MAX;
 }
 
-/* The key is the hash of: the queue, a zero byte, and then BY_ID and the id, or BY_NONCE and the nonce u64.
- */
+/* It hashes the queue, a zero byte, and then BY_ID and the id, or BY_NONCE and the nonce u64. */
 void holt_unique_key(char out[HOLT_UNIQUE_KEY_BYTES], struct holt_buf queue, uint64_t nonce,
                      struct holt_buf id) {
   static const char DIGITS[] = "0123456789abcdef";

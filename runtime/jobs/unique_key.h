@@ -18,8 +18,9 @@ enum { HOLT_UNIQUE_KEY_BYTES = 32 }; /* hexadecimal digits */
 void holt_unique_key(char out[HOLT_UNIQUE_KEY_BYTES], struct holt_buf queue, uint64_t nonce,
                      struct holt_buf id);
 
-/* The chance from which the next commands draw nonces. All members must give the same at the same entry, and
- * no other history of the cluster may have it. While it is 0, jobs get no nonces. */
+/* The chance from which the next entry draws nonces. Give it before every entry: a deadline can put a job
+ * too, and no snapshot has the chance. All members must give the same at the same entry, and no other history
+ * of the cluster may have it. While it is 0, jobs get no nonces. */
 void holt_collections_set_chance(struct holt_collections *c, uint64_t chance);
 
 #endif /* HOLT_JOBS_UNIQUE_KEY_H */

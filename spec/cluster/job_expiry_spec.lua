@@ -57,6 +57,30 @@ describe("a job that expires", function()
     assert.equal(EXPIRED, s:eval("n2", "return (select(2, codes:result('dead', { wait = 5 })))"))
   end)
 
+  -- The scrub makes n2 start from a snapshot that has the last write.
+  local function assert_agreement_after_snapshot(s)
+    s:eval("n1", "assert(node:scrub())")
+    s:crash("n2")
+    s:restart("n2")
+    s:run(90)
+    s:eval("n1", "assert(codes:push('next'))")
+    s:run(1)
+    local hash = "return node:status().cluster.state_hash"
+    assert.equal(s:eval("n1", hash), s:eval("n2", hash))
+  end
+
+  sim("sends the same reply at a member that has started from a snapshot", function(s)
+    s:eval("n1", "replies = node:queue('replies'); assert(codes:put('late', { expires = 60, reply = replies }))")
+    assert_agreement_after_snapshot(s)
+    assert.equal(EXPIRED, s:eval("n1", "return replies:pop().error"))
+  end)
+
+  sim("in the queue of a workflow leaves no check for later, which a snapshot would lack", function(s)
+    s:eval("n1", "assert(node:workflow('w'):start('r') and node:queue('workflow.w.replies'):put(1, { expires = 0 }))")
+    s:run(1)
+    assert_agreement_after_snapshot(s)
+  end)
+
   sim("goes by the cluster's time, whatever the clocks of its producer and worker show", function(s)
     s:skew("n1", -DAY)
     s:run(10)

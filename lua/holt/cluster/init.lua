@@ -5,9 +5,9 @@ local clock = require("holt.cluster.clock")
 local events = require("holt.cluster.events")
 local membership = require("holt.cluster.membership")
 local quota = require("holt.cluster.quota")
+local scrub = require("holt.cluster.scrub")
 local settings = require("holt.cluster.settings")
 local tables = require("holt.util.tables")
-local scrub = require("holt.cluster.scrub")
 local version = require("holt.cluster.version")
 
 local M = {

@@ -211,7 +211,6 @@ static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t
   if (verdict == HOLT_SESSION_NEW) {
     applied->room.len = 0;
     holt_collections_name_by(machine->collections, name_of, machine);
-    holt_collections_set_chance(machine->collections, chance_of(machine));
     holt_collections_apply(machine->collections, index, command, &applied->room);
     size_t bare_len = applied->room.len;
     holt_answer_add_revision(&applied->room, index);
@@ -288,6 +287,7 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   applied->answer = holt_buf(NULL, 0);
   machine->applied = entry->index;
   machine->applied_term = entry->term;
+  holt_collections_set_chance(machine->collections, chance_of(machine));
   applied->deadlines = holt_collections_advance(machine->collections, entry->index, entry->stamp_ms);
   if (entry->type == HOLT_RAFT_CONF) change_conf(machine, entry);
   if (entry->type != HOLT_RAFT_COMMAND) return;

@@ -4,8 +4,7 @@
  *   earlier entries, or entries that a leader has overwritten.
  * - A snapshot replaces all entries of the older segments, and the log drops those.
  * - Older snapshots are removed, and so are the logs and snapshots of this node's former ids.
- * - The file `scrubbed` notes the result: the ids of cluster and member, and the index of the entry, each
- * u64.
+ * - The file `scrubbed` notes the result: the ids of cluster and member, and the entry's index, each u64.
  * - The process ends before that, or the file is lost: the scrub begins again at the next start.
  * - A step fails, as on a full disk: it is tried again once a second.
  * - The node takes a new id: it may get old entries from the leader, so it scrubs its new log. The files of
