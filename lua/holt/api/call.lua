@@ -107,7 +107,8 @@ function Call:reach(role, name)
     fail("denied", "'%s' is one of holt's own names", name)
   elseif not self:may(role, name) then
     local other = is_open_to_producers(self.operation, role, name) and (", or 'produce %s'"):format(name) or ""
-    fail("denied", "this token lacks the right '%s %s'%s", self.operation.rights[role], name, other)
+    local right = ("%s %s"):format(self.operation.rights[role], name)
+    fail("denied", "this token lacks the right '%s'%s; it needs the rule: allow %s", right, other, right)
   end
 end
 

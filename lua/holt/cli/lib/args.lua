@@ -11,7 +11,7 @@ local M = {}
 ---@field value? string What stands for the value in the help; a flag without one is a switch.
 ---@field help string
 ---@field key? string The key of its value. Default: the long name, with underscores.
----@field kind? "seconds"|"integer" How its value is read; a text when not said.
+---@field kind? "seconds"|"integer"|"time" How its value is read; a text when not said.
 ---@field values? string[] The only values it may have.
 ---@field is_repeatable? boolean Gathered in a list.
 ---@field is_single? boolean A second one is refused; without this, the last one counts.
@@ -75,8 +75,24 @@ local function unknown(verb, shown, name)
   return ("unknown option %s (see: holt %s --help); there are: %s"):format(shown, verb.name, all)
 end
 
+local EARLIEST_TIME = 1e8 -- seconds since 1970; a smaller number is meant as a duration
+
+---@param shown string The flag, for the message.
+---@param text string
+---@return number|nil seconds Since 1970.
+---@return string? problem
+local function convert_time(shown, text)
+  local seconds = tonumber(text) or require("holt.time").parse(text)
+  if seconds and seconds >= EARLIEST_TIME and seconds < math.huge then
+    return seconds
+  end
+  return nil, ("%s takes a time such as 2026-05-01T09:30:00Z, or seconds since 1970, not '%s'"):format(shown, text)
+end
+
 local function convert(flag, shown, text)
-  if flag.kind then
+  if flag.kind == "time" then
+    return convert_time(shown, text)
+  elseif flag.kind then
     local number = tonumber(text)
     if not number or number ~= number or number < 0 or (flag.kind == "integer" and number % 1 ~= 0) then
       local words = flag.kind == "integer" and "a whole number" or "a number of seconds"
