@@ -64,7 +64,7 @@ texts.release = {
     { "holt outbox release --node n1", "all members were started, nothing was restored, and the database is away" },
     { "holt outbox release billing --forget --node n1", "the outbox 'billing' is not used any more" },
   },
-  flags = { { "forget", help = "do not hold them again, until the outbox relays another row to them" } },
+  flags = { { "forget", help = "do not hold them again, and raise no alert that no node relays, until the outbox is used again" } },
   show = verbs.silent,
 }
 

@@ -1,8 +1,19 @@
 --- The outboxes of a node for its status, metrics and alerts.
 -- @module holt.monitor.outboxes
+local codec = require("holt.codec")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local lists = require("holt.util.lists")
+
 local M = {}
 
 local LATE, LONG_WAIT = 60, 900 -- seconds
+local MAP, STATE, LOCK = "holt.outbox", "state:", "lock:holt.outbox." -- See holt.outbox.state, which a node without an outbox never loads.
+local CODECS = string.char(codec.ids.raw, codec.ids.msgpack) -- The stored options of that map.
+local NO_RELAY = "no node is its relay; start one that calls node:outbox, or give the outbox up with: holt outbox release %s --forget"
+
+---@class holt.Node
+---@field package relays_missed? table<string, { fence: integer, since: number }> By outbox: the last relay, and since when it is missed.
 
 ---Of each outbox: the name without holt_, the field that has the value, the help.
 M.METRICS = {
@@ -15,12 +26,64 @@ M.METRICS = {
 }
 
 ---@param node holt.Node
+---@param name string
+---@return table|nil about
+local function find(node, name)
+  return (core.cluster_objects(node, name) or {})[1]
+end
+
+---The outboxes whose lock no node holds or waits for, as the state of this member has them. It does not wait.
+---@param node holt.Node
+---@return table<string, integer> fences By name: that of the last relay.
+local function without_relay(node)
+  local fences = {}
+  local is_member = core.cluster_self(node) and node.backend.holds_state(node)
+  local map = is_member and find(node, MAP)
+  if not map or map.kind ~= "map" or map.options ~= CODECS then
+    return fences
+  end
+  local box = core.object_new(node, core.object_kinds().map.number, MAP, CODECS, codec.ids.raw, codec.ids.msgpack)
+  local _ <close> = defer(core.object_close, box)
+  local next_entry, _, _, view = core.object_pairs(box, false, STATE)
+  local _ <close> = view
+  for key, state in next_entry or function() end do
+    local name = key:sub(#STATE + 1)
+    if type(state) == "table" and not find(node, LOCK .. name) then
+      fences[name] = state.fence
+    end
+  end
+  return fences
+end
+
+---@param node holt.Node
+---@param list holt.OutboxStatus[]
+local function add_missed(node, list)
+  local former, missed = node.relays_missed or {}, {}
+  for name, fence in pairs(without_relay(node)) do
+    missed[name] = former[name]
+    if not missed[name] or missed[name].fence ~= fence then
+      missed[name] = { fence = fence, since = core.now() }
+    end
+    local status = lists.find_by(list, "name", name)
+    if not status then
+      status = { name = name, is_relaying = false, relayed = 0 }
+      table.insert(list, status)
+    end
+    status.problem = status.problem or NO_RELAY:format(name)
+    status.lag = status.lag or core.now() - missed[name].since
+  end
+  node.relays_missed = next(missed) and missed
+end
+
+---The outboxes of this node, and at a member those that no node relays.
+---@param node holt.Node
 ---@return holt.OutboxStatus[]
 function M.of(node)
   local list = {}
   for i, outbox in ipairs(node.outboxes or list) do
     list[i] = outbox:status()
   end
+  add_missed(node, list)
   return list
 end
 

@@ -103,6 +103,7 @@ function Node:status()
     peer.number = nil
   end
   local records, handler_count = handlers.of(self)
+  local outbox_list = outboxes.of(self)
   return add_cluster(self, {
     name = self.name,
     id = self.id,
@@ -122,7 +123,7 @@ function Node:status()
     drain_timeout = drain.timeout_of(self),
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),
-    outboxes = self.outboxes and codec.array(outboxes.of(self)),
+    outboxes = outbox_list[1] and codec.array(outbox_list),
     limits = limits.of(self),
     journals = codec.array(journals_of(self)),
   })

@@ -31,6 +31,7 @@ local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but t
 ---@field set holt.outbox.Aside[]
 ---@field removed integer[] The numbers of rows that had been set aside.
 ---@field started holt.outbox.Row[]
+---@field overtaken string[] The ids of the rows whose receipts are removed.
 ---@field passed table<string, integer> By lane: how many of its rows have left it.
 ---@field is_blocked table<string, true> By lane.
 
@@ -46,6 +47,14 @@ local function is_behind(relay, draft, name, number)
   return draft.is_blocked[name] or (first ~= nil and first.number < number)
 end
 
+---@param state holt.outbox.State
+---@param row holt.outbox.Row
+local function note_last(state, row)
+  if row.number > (state.last_number or 0) then
+    state.last_number, state.last_id = row.number, row.id
+  end
+end
+
 ---@param relay holt.outbox.Relay
 ---@param t holt.Txn
 ---@param draft holt.outbox.Draft
@@ -53,9 +62,6 @@ end
 local function note_relayed(relay, t, draft, row)
   local state = draft.state
   draft.relayed = draft.relayed + 1
-  if row.number > (state.last_number or 0) then
-    state.last_number, state.last_id = row.number, row.id
-  end
   if row.kind ~= "put" and not lists.find(state.feeds, row.target) then
     state.feeds = lists.joined(state.feeds, { row.target })
     t:set(relay.targets.workflows[row.target].store.runs, hold.PREFIX .. relay.name, relay.has_caught_up and relay.era or hold.BEHIND)
@@ -84,6 +90,7 @@ local function attempt(relay, t, draft, row, lane)
   elseif effect == "started" then
     table.insert(draft.started, row)
   end
+  note_last(draft.state, row)
   note_relayed(relay, t, draft, row)
   return "relayed"
 end
@@ -93,6 +100,11 @@ end
 ---@param draft holt.outbox.Draft
 ---@param row holt.outbox.Row
 local function add(relay, t, draft, row)
+  if relay.receipts[row.id] then
+    t:discard(relay.map, states.receipt_key(relay.name, row.id))
+    table.insert(draft.overtaken, row.id)
+    return note_last(draft.state, row)
+  end
   local known = relay.lanes.by_number[row.number]
   local lane = known and known.lane or effects.lane(row)
   local outcome, text = attempt(relay, t, draft, row, lane)
@@ -116,6 +128,29 @@ end
 
 ---Raises what the transaction returns or raises.
 ---@param relay holt.outbox.Relay
+---@param fill fun(t: holt.Txn, draft: holt.outbox.Draft): boolean Returns whether it has changed anything.
+---@return holt.outbox.Draft
+local function transact(relay, fill)
+  local draft ---@type holt.outbox.Draft
+  local ok, err = relay.node:txn(function(t)
+    local stored = t:get(relay.map, states.key(relay.name))
+    if not stored or stored.stamp ~= relay.state.stamp then
+      return t:abort(M.OVERTAKEN)
+    end
+    draft = { state = tables.merged(relay.state), relayed = 0, set = {}, removed = {}, started = {}, overtaken = {}, passed = {},
+      is_blocked = {} }
+    if fill(t, draft) then
+      draft.state.started = lists.joined(relay.started, lists.pluck(draft.started, "number"))
+      states.write(t, relay.map, relay.name, draft.state)
+    end
+  end, txn.OPTIMISTIC)
+  if not ok then
+    error(err, 0)
+  end
+  return draft
+end
+
+---@param relay holt.outbox.Relay
 ---@param rows holt.outbox.Row[]
 ---@param position integer
 ---@return holt.outbox.Draft
@@ -128,25 +163,29 @@ local function send(relay, rows, position)
     end
   end
   local _ <close> = may_use_reserve and quota.use_reserve() or nil
-  local draft ---@type holt.outbox.Draft
-  local ok, err = relay.node:txn(function(t)
-    local stored = t:get(relay.map, states.key(relay.name))
-    if not stored or stored.stamp ~= relay.state.stamp then
-      return t:abort(M.OVERTAKEN)
-    end
-    local state = tables.merged(relay.state, { position = position })
-    draft = { state = state, relayed = 0, set = {}, removed = {}, started = {}, passed = {}, is_blocked = {} }
+  return transact(relay, function(t, draft)
+    draft.state.position = position
     for _, row in ipairs(rows) do
       add(relay, t, draft, row)
     end
-    if position > relay.state.position or draft.set[1] or draft.removed[1] then
-      states.write(t, relay.map, relay.name, state)
+    return position > relay.state.position or #draft.set + #draft.removed > 0
+  end)
+end
+
+---@param relay holt.outbox.Relay
+---@param row holt.outbox.Row
+---@return holt.outbox.Draft
+local function send_early(relay, row)
+  relay.targets:open(row)
+  local _ <close> = quota.use_reserve()
+  return transact(relay, function(t, draft)
+    if effects.apply(t, row, relay.targets) == "waiting" then
+      return false
     end
-  end, txn.OPTIMISTIC)
-  if not ok then
-    error(err, 0)
-  end
-  return draft
+    note_relayed(relay, t, draft, row)
+    t:set(relay.map, states.receipt_key(relay.name, row.id), true)
+    return true
+  end)
 end
 
 ---Bring the relay's memory up to a committed draft.
@@ -159,6 +198,9 @@ local function note(relay, draft)
   end
   relay.state = draft.state
   relay.outbox.relayed = relay.outbox.relayed + draft.relayed
+  for _, id in ipairs(draft.overtaken) do
+    relay.receipts[id] = nil
+  end
   for _, number in ipairs(draft.removed) do
     lanes:remove(number)
     relay.marks[number] = ""
@@ -178,6 +220,12 @@ local function note(relay, draft)
   end
 end
 
+---@param raised any
+---@return boolean
+local function is_fault_of_row(raised)
+  return not errors.is(raised) or OF_ROW[raised.code] ~= nil -- A wrong argument raises a string.
+end
+
 ---Commit rows, and move the position. Raises error tables.
 ---@param relay holt.outbox.Relay
 ---@param rows holt.outbox.Row[] In the order of their numbers.
@@ -187,9 +235,8 @@ function M.commit(relay, rows, position)
   if ok then
     return note(relay, result)
   end
-  local code = errors.is(result) and result.code
-  local is_of_row = not code or OF_ROW[code] -- A wrong argument raises a string.
-  if #rows > 1 and (is_of_row or OF_SIZE[code]) then
+  local is_of_row = is_fault_of_row(result)
+  if #rows > 1 and (is_of_row or OF_SIZE[result.code]) then
     local half = #rows // 2
     M.commit(relay, table.move(rows, 1, half, 1, {}), math.max(relay.state.position, rows[half].number))
     return M.commit(relay, table.move(rows, half + 1, #rows, 1, {}), position)
@@ -199,6 +246,22 @@ function M.commit(relay, rows, position)
     return M.commit(relay, rows, position)
   end
   error(result, 0)
+end
+
+---Commit a signal that is after the position, with its receipt. Raises error tables.
+---@param relay holt.outbox.Relay
+---@param row holt.outbox.Row
+---@return boolean is_relayed False if it has to wait, or is wrong.
+function M.commit_early(relay, row)
+  local ok, result = pcall(send_early, relay, row) ---@type boolean, any
+  if not ok and not is_fault_of_row(result) then
+    error(result, 0)
+  elseif not ok or result.relayed == 0 then
+    return false
+  end
+  note(relay, result)
+  relay.receipts[row.id] = true
+  return true
 end
 
 return M

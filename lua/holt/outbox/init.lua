@@ -7,6 +7,7 @@
 --   lanes.lua      the rows that are set aside
 --   effects.lua    what one row does
 --   batches.lua    rows and position in one entry of the log
+--   overtaking.lua the signals that go ahead while the state is full
 --   relay.lua      the turns of the node that holds the lock
 --
 -- This file has the handle. It waits for the lock, and begins the relay anew after each error. The hold of the workflows is
@@ -38,7 +39,7 @@ local M = {}
 
 local NAME_MAX = 100
 local RULES = { name = { "string" }, keep = { "seconds", min = 1 }, poll = { "seconds", min = 0.01 },
-  ttl = { "seconds", min = 0.05 }, batch = { "integer", min = 1, max = 10000 } }
+  ttl = { "seconds", min = 0.05 }, batch = { "integer", min = 1, max = 10000 }, feeds = { "list" } }
 local INSTALL_RULES = { timeout = { "seconds" } }
 local KEEP_MAX = 100 * 365 * 86400 -- seconds; PostgreSQL cannot go back much further
 local WITNESS_AGAIN = 1 -- seconds between two looks at a hold
@@ -53,6 +54,7 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field poll number
 ---@field ttl number
 ---@field batch integer
+---@field feeds string[]
 ---@field limit integer Rows of the next batch.
 ---@field relayed integer
 ---@field news holt.WaitQueue Woken by each notification.
@@ -61,6 +63,7 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field tasks holt.Task[]
 ---@field lock? holt.Lock While this node relays.
 ---@field lanes? holt.outbox.Lanes
+---@field scan? holt.outbox.Scan While the state is full.
 ---@field oldest? number The `core.now()` from which rows may not be relayed yet. Nil while the relay is idle.
 ---@field problem? holt.Error
 ---@field logged_code? string Of the last problem in the log.
@@ -153,7 +156,7 @@ local function lead(self)
   local listening = core.go_uncounted(pcall, listen, self)
   local _ <close> = defer(function()
     listening:cancel()
-    self.lock, self.lanes, self.oldest, self.problem = nil, nil, nil, nil
+    self.lock, self.lanes, self.scan, self.oldest, self.problem = nil, nil, nil, nil, nil
   end)
   self.lock, self.oldest = lock, core.now()
   while lock:is_held() do
@@ -263,12 +266,15 @@ function M.new(node, db, opts)
   end
   opts = options.check("node:outbox", opts, RULES)
   local name, batch = opts.name or "main", math.tointeger(opts.batch) or defaults.outbox.batch
-  if #name > NAME_MAX or not name:find("^[%w_-]+$") then
-    arguments.refuse("node:outbox", "option 'name' has 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, name)
+  local feeds = lists.joined(opts.feeds or {}, {})
+  for _, given in ipairs(lists.joined({ name }, feeds)) do
+    if #given > NAME_MAX or not given:find("^[%w_-]+$") then
+      arguments.refuse("node:outbox", "a name in 'name' or 'feeds' has 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, given)
+    end
   end
   local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),
     poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
-    ttl = opts.ttl or defaults.outbox.ttl, marks_changed = wait_queue.new(), tasks = {} }, Outbox)
+    ttl = opts.ttl or defaults.outbox.ttl, feeds = feeds, marks_changed = wait_queue.new(), tasks = {} }, Outbox)
   scope.add(OUTBOX, self, node)
   return self --[[@as holt.Outbox]]
 end

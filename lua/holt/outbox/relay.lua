@@ -5,6 +5,8 @@
 -- - lifts the hold of the workflows, once it has reached the rows that had a number when it began;
 -- - marks in the table which rows have errors or have started a run, and deletes the rows that were kept long enough.
 --
+-- A full state ends the turn, after the signals have gone ahead: see overtaking.lua.
+--
 -- The cluster alone knows what is relayed, so a mark that is lost in a crash neither repeats nor skips a row.
 -- @module holt.outbox.relay
 local batches = require("holt.outbox.batches")
@@ -18,6 +20,7 @@ local json = require("holt.json")
 local lanes = require("holt.outbox.lanes")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local overtaking = require("holt.outbox.overtaking")
 local quota = require("holt.cluster.quota")
 local sql = require("holt.outbox.sql")
 local states = require("holt.outbox.state")
@@ -51,6 +54,7 @@ local TRIMMED = "this cluster has read the rows up to %d, but the database has d
 ---@field targets holt.outbox.Targets
 ---@field marks table<integer, string> By number: the errors that the table does not have yet. An empty one is to be removed.
 ---@field started integer[] The rows that lack their mark `has_started`.
+---@field receipts table<string, true> By id: the rows after the position that are relayed already.
 ---@field goal? integer The hold ends at this position.
 ---@field has_caught_up? boolean
 ---@field ahead? holt.Task It reads the next batch.
@@ -67,7 +71,8 @@ end
 
 ---Change fields of the state. False removes a field.
 ---@param fields table
-function Relay:update(fields)
+---@param also? fun(t: holt.Txn) Makes further writes, which a former relay must not make.
+function Relay:update(fields, also)
   local changed ---@type holt.outbox.State
   local _ <close> = quota.use_reserve()
   must(self.node:txn(function(t)
@@ -80,6 +85,9 @@ function Relay:update(fields)
       changed[field] = value or nil
     end
     states.write(t, self.map, self.name, changed)
+    if also then
+      also(t)
+    end
   end))
   self.state = changed
 end
@@ -149,7 +157,8 @@ function Relay:resume()
     end
   end
   self:update({ position = position, skipped = found.trimmed, last_number = false, last_id = false, may_resume = false,
-    is_stopped = false })
+    is_stopped = false, started = lists.filter(self.state.started or {}, function(number) return number <= position end) })
+  self.outbox.scan = nil
   self:log("warn", "an operator has resumed it after row %d", position)
 end
 
@@ -190,7 +199,8 @@ end
 --- The turns ----------------------------------------------------------------------------------------------------------
 
 ---Try the due rows again, as the table has them now. An operator may have corrected or deleted them.
-function Relay:retry()
+---@param only_signals? boolean
+function Relay:retry(only_signals)
   local numbers, found, rows = self.lanes:take_due(core.now(), self.outbox.limit), {}, {}
   if not numbers[1] then
     return
@@ -206,6 +216,9 @@ function Relay:retry()
       rows[i] = { number = number, id = aside.id, dated = aside.dated, is_gone = true }
     end
   end
+  if only_signals then
+    rows = lists.filter(rows, function(row) return row.is_gone or row.kind == "signal" end)
+  end
   batches.commit(self, rows, self.state.position)
   for _, row in ipairs(rows) do
     if row.is_gone and not self.lanes.by_number[row.number] then
@@ -214,13 +227,60 @@ function Relay:retry()
   end
 end
 
-function Relay:lift_hold()
-  local _ <close> = quota.use_reserve()
-  for _, workflow in ipairs(self.state.feeds) do
-    must(store.open(self.node, workflow).runs:set(hold.PREFIX .. self.name, self.era))
+---@param maps holt.Map[] The runs of workflows.
+---@return boolean
+function Relay:lacks_marks(maps)
+  for _, runs in ipairs(maps) do
+    if must(runs:get(hold.PREFIX .. self.name)) ~= self.era then
+      return true
+    end
+  end
+  return false
+end
+
+---Lift the hold, if nothing that the cluster may have forgotten is left. The workflows of the option `feeds` get their first mark here.
+---@param reached integer The signals up to this number are relayed, or have to wait.
+function Relay:lift_hold(reached)
+  if self.has_caught_up or reached < self.goal or self.lanes:is_hurried() then
+    return
+  end
+  local feeds, maps = lists.joined(self.state.feeds, {}), {}
+  for _, workflow in ipairs(self.outbox.feeds) do
+    if not lists.find(feeds, workflow) then
+      table.insert(feeds, workflow)
+    end
+  end
+  for i, workflow in ipairs(feeds) do
+    maps[i] = store.open(self.node, workflow).runs
+  end
+  if self:lacks_marks(maps) then
+    self:update({ feeds = feeds }, function(t)
+      for _, runs in ipairs(maps) do
+        t:set(runs, hold.PREFIX .. self.name, self.era)
+      end
+    end)
   end
   self.has_caught_up = true
   self.outbox.marks_changed:wake_all()
+end
+
+---@param batch holt.outbox.Batch
+function Relay:commit(batch)
+  local outbox = self.outbox
+  if batch.position > self.state.position then
+    batches.commit(self, batch.rows, batch.position)
+    outbox.limit = math.min(outbox.batch, outbox.limit + outbox.limit // 4 + 1)
+  end
+  self:retry()
+end
+
+---Do what needs no room in a full state. A held workflow could not make room.
+function Relay:relay_signals()
+  repeat
+    self:retry(true)
+  until not self.lanes:is_hurried()
+  self:lift_hold(overtaking.run(self))
+  self:write_marks()
 end
 
 ---@return boolean is_idle
@@ -234,16 +294,18 @@ function Relay:turn()
   if not self.goal then
     self.goal = batch.last
     self:renew_marks()
+    self:write_marks()
   end
-  if batch.position > self.state.position then
-    batches.commit(self, batch.rows, batch.position)
-    outbox.limit = math.min(outbox.batch, outbox.limit + outbox.limit // 4 + 1)
+  local is_committed, err = pcall(self.commit, self, batch)
+  if not is_committed then
+    if quota.is_refusal(err) then
+      self:relay_signals()
+    end
+    error(err, 0)
   end
-  self:retry()
+  outbox.scan = nil
   local is_settled = not self.lanes:is_hurried()
-  if not self.has_caught_up and is_settled and self.state.position >= self.goal then
-    self:lift_hold()
-  end
+  self:lift_hold(self.state.position)
   self:write_marks()
   self:trim()
   if self.state.problem then
@@ -270,7 +332,7 @@ function M.run(outbox, lock)
   must(core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout))
   local targets <close> = effects.targets(node)
   local self = setmetatable({ outbox = outbox, node = node, db = outbox.db, name = name, map = states.map(node), era = hold.era(node),
-    state = states.read(node, name), targets = targets, marks = {}, started = {}, trim_at = 0 }, Relay)
+    state = states.read(node, name), targets = targets, marks = {}, receipts = states.receipts(node, name), trim_at = 0 }, Relay)
   local _ <close> = defer(function()
     if self.ahead then
       self.ahead:cancel()
@@ -282,6 +344,7 @@ function M.run(outbox, lock)
   if self.state.may_resume then
     self:resume()
   end
+  self.started = lists.joined(self.state.started or {}, {})
   self.lanes = lanes.new(states.asides(node, name))
   outbox.lanes = self.lanes
   while lock:is_held() and not self:is_outdated() do

@@ -10,10 +10,22 @@ M.SCHEMA = [[
 -- The outbox of holt, for PostgreSQL 13 or later. This script is safe to run again.
 -- An application needs USAGE on the schema holt and INSERT on holt.outbox.
 -- The relay needs USAGE, and SELECT, UPDATE and DELETE on both tables.
-do $install$ begin
+do $install$ declare path text; begin
   perform pg_advisory_xact_lock(hashtext('holt.outbox'));
   if to_regnamespace('holt') is null then
     create schema holt;
+    -- By "$user" in its search path, a role named holt would create its own tables in this schema. Keep its path as it was.
+    if session_user = 'holt' then
+      select regexp_replace(reset_val, '"\$user", *', '') into path
+      from pg_settings where name = 'search_path' and reset_val like '%"$user"%,%';
+    elsif to_regrole('holt') is not null then
+      raise warning 'holt: the role holt may create its own tables in the new schema holt'
+        using hint = 'Run: alter role holt set search_path = public';
+    end if;
+    if path is not null then
+      execute format('alter role holt in database %I set search_path = %s', current_database(), path);
+      perform set_config('search_path', regexp_replace(current_setting('search_path'), '"\$user", *', ''), false);
+    end if;
   end if;
   if to_regclass('holt.outbox') is null then
     create table holt.outbox (
@@ -165,7 +177,7 @@ M.MARK = [[update holt.outbox o set error = nullif(m.error, ''), kept_since = no
   from unnest($1::int8[], $2::text[]) m (number, error) where o.number = m.number and o.error is distinct from nullif(m.error, '')]]
 
 ---Note that the rows with the numbers $1 have started their runs.
-M.MARK_STARTED = "update holt.outbox set has_started = true where number = any($1::int8[])"
+M.MARK_STARTED = "update holt.outbox set has_started = true where number = any($1::int8[]) and has_started is null"
 
 ---Remove the errors of all rows but those with the numbers $1.
 M.UNMARK_OTHERS = "update holt.outbox set error = null, kept_since = now() where error is not null and number <> all($1::int8[])"

@@ -2,6 +2,7 @@
 --
 --   "state:" NAME                 the position of the relay
 --   "aside:" NAME ":" NUMBER      each row up to that position that is not relayed yet
+--   "receipt:" NAME ":" ID        each signal after that position that is relayed already: see overtaking.lua
 --
 -- Each change gives the state a new stamp, and requires the stamp that its writer has read. That fences a former relay, and settles a
 -- write whose outcome is unknown.
@@ -23,11 +24,12 @@ local MAP_OPTIONS = { key_codec = "raw" }
 
 ---@class holt.outbox.State
 ---@field stamp? integer Absent until it is stored.
----@field fence? integer Of the lock of the relay.
+---@field fence? integer Of the lock of the last relay. Absent once an operator has given the outbox up.
 ---@field position integer Each row up to this number is relayed, or set aside.
 ---@field last_number? integer Of the last row that was relayed.
 ---@field last_id? string Of that row.
 ---@field skipped? integer An operator has accepted that the rows up to this number are deleted.
+---@field started? integer[] The rows that have started a run, and may lack their mark `has_started`.
 ---@field feeds string[] The workflows that have a mark of this outbox.
 ---@field problem? string Why the relay does not go on.
 ---@field is_stopped? boolean The problem needs `resume`.
@@ -66,6 +68,13 @@ function M.aside_key(name, number)
   return ("aside:%s:%s"):format(name, number and ("%016x"):format(number) or "")
 end
 
+---@param name string
+---@param id string Of the row. Unlike its number, it outlasts a restore of the database.
+---@return string
+function M.receipt_key(name, id)
+  return ("receipt:%s:%s"):format(name, id)
+end
+
 ---Raises error tables, as do the functions below.
 ---@param node holt.Node
 ---@param name string
@@ -83,6 +92,17 @@ function M.asides(node, name)
     rows[#rows + 1] = row
   end
   return rows
+end
+
+---@param node holt.Node
+---@param name string
+---@return table<string, true> ids
+function M.receipts(node, name)
+  local ids, prefix = {}, M.receipt_key(name, "")
+  for key in M.map(node):pairs({ prefix = prefix }) do
+    ids[key:sub(#prefix + 1)] = true
+  end
+  return ids
 end
 
 ---@param t holt.Txn
@@ -143,7 +163,7 @@ end
 ---Lift the hold of the workflows that an outbox feeds.
 ---@param node holt.Node
 ---@param name string
----@param forgets? boolean They are not held again, until the outbox relays another row to them.
+---@param forgets? boolean They are not held again, until the outbox relays another row to them. No relay is missed either.
 ---@return string[] workflows
 function M.release(node, name, forgets)
   local feeds = {}
@@ -158,7 +178,7 @@ function M.release(node, name, forgets)
       end
     end
     if forgets then
-      state.feeds = {}
+      state.feeds, state.fence = {}, nil
     end
     return true
   end)
