@@ -329,7 +329,8 @@ describe("the outbox", function()
     n1:wait_for("state('quits') == 'waiting' and state('stays') == 'waiting'")
     finished(test.holt("member", "quota", "--control=" .. n1.control, "1M"))
     sql([[select holt.put('mail', to_jsonb(repeat('x', 60000))) from generate_series(1, 40);
-      select holt.start('billing', 'late', '{}'), holt.signal('billing', 'late', 'quit'), holt.signal('billing', 'stays', 'other')]])
+      select holt.start('billing', 'late', '{}'), holt.signal('billing', 'late', 'quit');
+      select holt.start('billing', 'stays', '{}'), holt.signal('billing', 'stays', 'other')]])
     n1:wait_for("#billing:get('stays').inbox == 1")
     n1:stop()
     sql("select holt.signal('billing', 'quits', 'quit')")

@@ -8,9 +8,11 @@ local effects = require("holt.outbox.effects")
 local errors = require("holt.errors")
 local hold = require("holt.workflow.store.outbox_hold")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
 local states = require("holt.outbox.state")
+local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local txn = require("holt.objects.txn")
 
@@ -174,12 +176,19 @@ end
 
 ---@param relay holt.outbox.Relay
 ---@param row holt.outbox.Row
----@return holt.outbox.Draft
+---@return holt.outbox.Draft|nil draft Nil for a start that needs room.
 local function send_early(relay, row)
   relay.targets:open(row)
+  local runs, head_key = relay.targets.workflows[row.target].store.runs, store.head_key(row.run)
+  local is_start = row.kind == "start"
+  if is_start and not must(runs:get(head_key)) then
+    return nil
+  end
   local _ <close> = quota.use_reserve()
   return transact(relay, function(t, draft)
-    if effects.apply(t, row, relay.targets) == "waiting" then
+    if is_start and not t:get(runs, head_key) then
+      return false
+    elseif effects.apply(t, row, relay.targets) == "waiting" then
       return false
     end
     note_relayed(relay, t, draft, row)
@@ -248,7 +257,7 @@ function M.commit(relay, rows, position)
   error(result, 0)
 end
 
----Commit a signal that is after the position, with its receipt. Raises error tables.
+---Commit a row after the position, with its receipt: a signal, or a start whose run is open. Raises error tables.
 ---@param relay holt.outbox.Relay
 ---@param row holt.outbox.Row
 ---@return boolean is_relayed False if it has to wait, or is wrong.
@@ -256,7 +265,7 @@ function M.commit_early(relay, row)
   local ok, result = pcall(send_early, relay, row) ---@type boolean, any
   if not ok and not is_fault_of_row(result) then
     error(result, 0)
-  elseif not ok or result.relayed == 0 then
+  elseif not (ok and result) or result.relayed == 0 then
     return false
   end
   note(relay, result)

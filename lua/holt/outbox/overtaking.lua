@@ -2,6 +2,7 @@
 -- it, because they let runs end, which makes room.
 --
 -- - A signal is sent early if no earlier row for its run is left. The same entry of the log stores a receipt.
+-- - So is a start whose run is open. It has no effect, and must not keep a signal from that run.
 -- - Any other row stays in the table, and takes no room in the state.
 -- - When the position reaches a row with a receipt, batches.lua removes the receipt and does not send the signal again.
 -- @module holt.outbox.overtaking
@@ -9,6 +10,8 @@ local batches = require("holt.outbox.batches")
 local effects = require("holt.outbox.effects")
 
 local M = {}
+
+local IS_OF_RUN = { start = true, signal = true }
 
 ---How far the relay has looked ahead. It outlasts the attempts of one era, so each row is read once.
 ---@class holt.outbox.Scan
@@ -20,12 +23,12 @@ local M = {}
 ---@param scan holt.outbox.Scan
 ---@param row holt.outbox.Row
 local function visit(relay, scan, row)
-  if row.kind == "put" or relay.receipts[row.id] then
+  if not IS_OF_RUN[row.kind] or relay.receipts[row.id] then
     return
   end
   local lane = effects.run_lane(row)
   local is_first = (scan.left[lane] or 0) <= relay.state.position and not relay.lanes.by_name[lane]
-  if not (row.kind == "signal" and is_first and batches.commit_early(relay, row)) then
+  if not (is_first and batches.commit_early(relay, row)) then
     scan.left[lane] = row.number
   end
 end

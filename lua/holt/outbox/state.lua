@@ -2,7 +2,7 @@
 --
 --   "state:" NAME                 the position of the relay
 --   "aside:" NAME ":" NUMBER      each row up to that position that is not relayed yet
---   "receipt:" NAME ":" ID        each signal after that position that is relayed already: see overtaking.lua
+--   "receipt:" NAME ":" ID        each row after that position that is relayed already: see overtaking.lua
 --
 -- Each change gives the state a new stamp, and requires the stamp that its writer has read. That fences a former relay, and settles a
 -- write whose outcome is unknown.
