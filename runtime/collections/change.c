@@ -19,12 +19,12 @@ void holt__run_tell(struct holt__run *run, struct holt_object *object, enum holt
 }
 
 void holt__run_open(struct holt__run *run, struct holt_object *object) {
-  run->c->hash -= holt__object_hash(object);
+  run->c->hash -= object->counted_hash;
 }
 
 void holt__run_shut(struct holt__run *run, struct holt_object *object) {
   object->revision = run->revision;
-  run->c->hash += holt__object_hash(object);
+  holt__object_add_hash(run->c, object);
 }
 
 /* Put an item into the tree (side -1) or a side. Returns the previous item, for the caller to release. */

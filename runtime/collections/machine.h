@@ -110,7 +110,8 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
 /* The share of one item in its object's items_hash (`side`: -1 for the tree); the share of the object in the
  * state's hash. */
 uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item);
-uint64_t holt__object_hash(const struct holt_object *object);
+/* Add the object to the hash of the state. Before it changes, its `counted_hash` must be subtracted. */
+void holt__object_add_hash(struct holt_collections *c, struct holt_object *object);
 
 /* A number as eight bytes, big-endian, so that keys sort by it; and the reverse. */
 static inline void holt__position_key(uint8_t out[8], uint64_t position) {

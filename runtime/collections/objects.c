@@ -96,7 +96,7 @@ uint64_t holt__item_hash(const struct holt_object *object, int side, const struc
   return holt_hash_bytes(seed, item->bytes, item->key_len + item->value_len);
 }
 
-uint64_t holt__object_hash(const struct holt_object *object) {
+static uint64_t hash_of(const struct holt_object *object) {
   uint64_t hash = object->identity + object->items_hash;
   uint64_t numbers[] = {object->revision, object->head, object->tail};
   for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
@@ -104,6 +104,11 @@ uint64_t holt__object_hash(const struct holt_object *object) {
   for (uint64_t i = 0; i < HOLT_NUMBERS; i++) /* skip zeros: version 1 had no numbers */
     if (object->numbers[i] != 0) hash = holt_hash_u64(hash ^ holt_hash_u64(object->numbers[i] ^ i << 56));
   return hash;
+}
+
+void holt__object_add_hash(struct holt_collections *c, struct holt_object *object) {
+  object->counted_hash = hash_of(object);
+  c->hash += object->counted_hash;
 }
 
 uint64_t holt_object_lineage(uint8_t kind, const char *name, struct holt_buf options) {
@@ -136,7 +141,7 @@ struct holt_object *holt__object_new(struct holt_collections *c, uint8_t kind, c
   object->same_hash = holt_map_set(&c->by_name, name_hash(name), object);
   object->watchers = take_watchers(c, name);
   holt__catalog_add(c, object);
-  c->hash += holt__object_hash(object);
+  holt__object_add_hash(c, object);
   holt__quota_count(c, object);
   return object;
 }
@@ -169,7 +174,7 @@ void holt__object_empty(struct holt_collections *c, struct holt_object *object) 
 
 void holt__object_end(struct holt_collections *c, struct holt_object *object) {
   HOLT_ASSERT(c->objects[object->place] == object);
-  c->hash -= holt__object_hash(object);
+  c->hash -= object->counted_hash;
   holt__object_empty(c, object);
   c->bytes -= object->counted_bytes;
   forget_name(c, object);

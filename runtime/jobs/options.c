@@ -31,7 +31,7 @@ static void put_item(struct holt__run *run, struct holt_object *queue, const str
   holt__run_side_put(run, queue, HOLT__MORE, key, value);
   holt__run_open(run, queue);
   queue->revision = revision;
-  run->c->hash += holt__object_hash(queue);
+  holt__object_add_hash(run->c, queue);
 }
 
 static bool are_same(const struct holt_queue_settings *a, const struct holt_queue_settings *b) {
