@@ -78,11 +78,11 @@ static void ack(struct holt__estimate *e, struct holt__target *target, const str
   struct holt_buf name = holt_buf(number, sizeof number);
   if (!holt__job_is_leased(target->object, name, op->numbers[1]) || !holt__estimate_is_first(e, op, name))
     return;
+  const struct holt_item *record = holt__job_record(target->object, op->numbers[0]);
   struct holt__job job;
-  holt__job_load(target->object, op->numbers[0], &job);
-  target->freed += holt__item_bytes(job.record);
-  if (op->op == HOLT_OP_FINISH) note_result(e, target->object, &job, op->value);
-  holt__job_close(&job);
+  target->freed += holt__item_bytes(record);
+  if (op->op == HOLT_OP_FINISH && holt__job_read(record, &job))
+    note_result(e, target->object, &job, op->value);
   e->has_ack = true;
 }
 

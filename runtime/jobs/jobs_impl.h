@@ -206,6 +206,8 @@ uint8_t holt__rank_of(int64_t priority);
 bool holt__job_read(const struct holt_item *record, struct holt__job *job);
 bool holt__job_read_ready(const struct holt_tree *records, const struct holt_item *ready,
                           struct holt__job *job);
+/* Borrowed; NULL: the job has none. */
+const struct holt_item *holt__job_record(const struct holt_object *queue, uint64_t number);
 /* Stand before the ready item that follows `ready`, which may have left the tree. */
 void holt__job_seek_after(struct holt_cursor *cursor, const struct holt_tree *tree,
                           const struct holt_item *ready);
@@ -339,6 +341,8 @@ struct holt__queue_options {
 };
 
 void holt__queue_options(const struct holt_object *queue, struct holt__queue_options *out);
+/* One of these options, other than `dead`. */
+uint64_t holt__queue_option(const struct holt_object *queue, enum holt_queue_option option);
 /* For how long a put that asks for `asked_ms` has its id remembered. */
 uint64_t holt__queue_remember_ms(const struct holt_object *queue, uint64_t asked_ms);
 /* Whether a reserve may have the next job, which is then counted for the rate. Otherwise answers REFUSED. */

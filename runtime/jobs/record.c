@@ -151,6 +151,10 @@ static struct holt_item *record_of(const struct holt_tree *records, uint64_t num
   return holt_tree_get(records, holt_buf(place, sizeof place));
 }
 
+const struct holt_item *holt__job_record(const struct holt_object *queue, uint64_t number) {
+  return record_of(&queue->sides[HOLT__JOBS], number);
+}
+
 uint64_t holt__job_item_place(const struct holt_item *item) {
   return holt__position_of(item->bytes) << 8 >> 8;
 }
@@ -284,12 +288,20 @@ bool holt__job_load_leased(const struct holt_object *queue, uint64_t number, uin
   return holt__job_load(queue, number, job) && job->state == HOLT_JOB_LEASED && job->fence == fence;
 }
 
+/* Each acknowledgement asks this several times, so it reads only the fence and the state. */
 bool holt_queue_has_lease(const struct holt_object *queue, uint64_t number, uint64_t fence) {
   if (!queue || queue->kind != HOLT_KIND_QUEUE) return false;
-  struct holt__job job;
-  bool is_leased = holt__job_load_leased(queue, number, fence, &job);
-  holt__job_close(&job);
-  return is_leased;
+  const struct holt_item *record = record_of(&queue->sides[HOLT__JOBS], number);
+  if (!record || record->value_len < AT_SINCE) return false;
+  const uint8_t *bytes = holt_item_value(record).data;
+  uint8_t state = bytes[AT_STATE] & STATE_BITS;
+  size_t at = head_bytes_of(bytes[AT_STATE]);
+  if (state == WITH_DETAILS && at < record->value_len) {
+    state = bytes[at];
+    at += HOLT__DETAILS_BYTES;
+  }
+  if (state == WITH_IDENTITY && at < record->value_len) state = bytes[at];
+  return state == HOLT_JOB_LEASED && holt_get_u64(bytes + AT_FENCE) == fence;
 }
 
 bool holt__job_is_leased(const struct holt_object *queue, struct holt_buf number, uint64_t fence) {

@@ -147,9 +147,7 @@ static bool fits(const struct holt_collections *c, const struct holt_job_result 
 }
 
 static uint64_t keep_ms(const struct holt_object *queue) {
-  struct holt__queue_options options;
-  holt__queue_options(queue, &options);
-  return options.keep_ms;
+  return holt__queue_option(queue, HOLT_OPTION_KEEP);
 }
 
 bool holt__result_is_kept(const struct holt_object *queue) {

@@ -39,6 +39,14 @@ void holt__queue_options(const struct holt_object *queue, struct holt__queue_opt
                                    .dead = stored.dead};
 }
 
+uint64_t holt__queue_option(const struct holt_object *queue, enum holt_queue_option option) {
+  HOLT_ASSERT(option < HOLT_OPTION_DEAD);
+  const struct holt_item *item = holt__settings_item(queue, HOLT__OPTIONS_KEY);
+  if (!item || item->value_len < HOLT_OPTION_NUMBERS_BYTES) return 0;
+  uint64_t number = holt_get_u64(holt_item_value(item).data + 8 * (size_t)option);
+  return number != HOLT_JOB_NONE ? number : 0;
+}
+
 uint64_t holt__queue_remember_ms(const struct holt_object *queue, uint64_t asked_ms) {
   if (asked_ms != HOLT_REMEMBER_USUAL_MS) return asked_ms;
   struct holt_queue_settings stored;

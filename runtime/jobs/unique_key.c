@@ -17,10 +17,19 @@ void holt__job_draw_nonce(const struct holt__run *run, struct holt__job *job) {
   if (job->id.len == 0) job->nonce = (chance + job->number) & HOLT_NONCE_MAX;
 }
 
+/* The hexadecimal digits of four bytes, computed side by side in one word. */
+static uint64_t digits_of(uint64_t bytes) {
+  const uint64_t ones = UINT64_C(0x0101010101010101), low_halves = UINT64_C(0x000f000f000f000f);
+  bytes = (bytes | bytes << 16) & UINT64_C(0x0000ffff0000ffff);
+  bytes = (bytes | bytes << 8) & UINT64_C(0x00ff00ff00ff00ff);
+  uint64_t values = (bytes >> 4 & low_halves) | (bytes & low_halves) << 8;
+  uint64_t is_letter = (values + 6 * ones) >> 4 & ones;
+  return values + '0' * ones + ('a' - '0' - 10) * is_letter;
+}
+
 /* It hashes the queue, a zero byte, and then BY_ID and the id, or BY_NONCE and the nonce u64. */
 void holt_unique_key(char out[HOLT_UNIQUE_KEY_BYTES], struct holt_buf queue, uint64_t nonce,
                      struct holt_buf id) {
-  static const char DIGITS[] = "0123456789abcdef";
   static const uint8_t PUBLIC_KEY[HOLT_SIPHASH_BYTES] = {0};
   uint8_t identity[NAME_BYTES_MAX + 2 + HOLT_JOB_TEXT_MAX], nonce_bytes[8], hash[HOLT_SIPHASH_BYTES];
   holt_put_u64(nonce_bytes, nonce);
@@ -32,8 +41,6 @@ void holt_unique_key(char out[HOLT_UNIQUE_KEY_BYTES], struct holt_buf queue, uin
   identity[queue.len + 1] = nonce != 0 ? BY_NONCE : BY_ID;
   if (rest.len > 0) memcpy(identity + queue.len + 2, rest.data, rest.len);
   holt_siphash(hash, PUBLIC_KEY, identity, queue.len + 2 + rest.len);
-  for (size_t i = 0; i < sizeof hash; i++) {
-    out[2 * i] = DIGITS[hash[i] >> 4];
-    out[2 * i + 1] = DIGITS[hash[i] & 0xf];
-  }
+  for (size_t i = 0; i < sizeof hash; i += 4)
+    holt_put_u64((uint8_t *)out + 2 * i, digits_of(holt_get_u32(hash + i)));
 }

@@ -89,8 +89,9 @@ static uint64_t read_details(lua_State *L, struct details *details) {
     details->is_open = true;
     holt_read_u64(&details->in); /* the revision */
   }
-  uint64_t nonce = holt_read_u64(&details->in), expires_ms = holt_read_u64(&details->in);
+  const uint8_t *bytes = holt_read_bytes(&details->in, 2 * sizeof(uint64_t)).data;
   luaL_argcheck(L, !details->in.failed, BYTES, "the details of a job are cut short");
+  uint64_t nonce = holt_get_u64(bytes), expires_ms = holt_get_u64(bytes + 8);
   if (expires_ms != 0) {
     lua_pushnumber(L, (lua_Number)expires_ms / 1000);
     lua_setfield(L, -2, "expires_at");

@@ -2,8 +2,10 @@
  * the log, no job is stuck, and a queue that is worked off leaves nothing behind. */
 #include "base/rand.h"
 #include "collections/quota.h"
+#include "jobs/unique_key.h"
 #include "runs/replica.h"
 
+enum { CHANCE = 0x5eed };
 enum { SEEDS = 20, STEPS = 1500, LEASES = 4, FAR_MS = 100000 };
 
 struct mix {
@@ -30,6 +32,7 @@ static void assert_same(const struct mix *m) {
   assert_int_equal(holt_collections_bytes(m->loaded.c), holt_collections_bytes(m->replayed.c));
   assert_int_equal(holt_collections_due_ms(m->loaded.c), holt_collections_due_ms(m->replayed.c));
   assert_int_equal(holt_collections_limit_ms(m->loaded.c), holt_collections_limit_ms(m->replayed.c));
+  assert_int_equal(holt_collections_alarm_ms(m->loaded.c), holt_collections_alarm_ms(m->replayed.c));
   const struct holt_object *loaded = holt_collections_find(m->loaded.c, m->queues[0]);
   const struct holt_object *replayed = holt_collections_find(m->replayed.c, m->queues[0]);
   if (loaded) assert_int_equal(holt_queue_available(loaded), holt_queue_available(replayed));
@@ -56,6 +59,7 @@ static void load(struct mix *m) {
   m->loaded.c = replica_copy(m->replayed.c);
   holt_collections_stand(m->loaded.c, m->replayed.revision, m->replayed.now_ms);
   holt_collections_set_quota(m->loaded.c, holt_collections_quota(m->replayed.c));
+  holt_collections_set_chance(m->loaded.c, CHANCE);
   assert_same(m);
 }
 
@@ -67,6 +71,15 @@ static void put_with_reply(struct mix *m, const char *queue, struct holt_op_args
   replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, op, &reply);
   replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, op, &reply);
   assert_same(m);
+}
+
+static bool has_version_6(const struct mix *m) {
+  return holt_collections_version(m->replayed.c) >= 6;
+}
+
+static void put_until(struct mix *m, const char *queue, struct holt_op_args args) {
+  args.numbers[4] = 45 + BELOW(20); /* `pass` tells a time of day below 60. */
+  run(m, queue, HOLT_OP_PUT_UNTIL, args, 0);
 }
 
 static void produce(struct mix *m, const char *queue) {
@@ -83,6 +96,8 @@ static void produce(struct mix *m, const char *queue) {
     run(m, queue, HOLT_OP_PUSH, args, 0);
   else if (BELOW(3) == 0)
     put_with_reply(m, queue, args);
+  else if (has_version_6(m) && BELOW(2) == 0)
+    put_until(m, queue, args);
   else
     run(m, queue, HOLT_OP_PUT_FOR, args, 0);
 }
@@ -114,7 +129,7 @@ static void work(struct mix *m, const char *queue) {
                                     HOLT_OP_SNOOZE_AT, HOLT_OP_SNOOZE_WITHIN, HOLT_OP_PARK};
   struct lease *lease = &m->leases[BELOW(LEASES)];
   struct holt_op_args args = {.value = holt_buf_text("sum"),
-                              .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(4)},
+                              .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(8)},
                               .texts = {holt_buf_text(MISFIT)}};
   if (lease->queue && BELOW(6) == 0)
     run(m, lease->queue, HOLT_OP_UNRESERVE,
@@ -136,6 +151,9 @@ static void steer(struct mix *m, const char *queue) {
   struct holt_op_args args = {.numbers = {BELOW(40), BELOW(300), BELOW(300)}, .texts = {ONE_OF(IDS)}};
   if (choice < 3)
     run(m, queue, choice == 0 ? HOLT_OP_CLEAR : HOLT_OP_DESTROY, args, 0);
+  else if (choice < 10 && has_version_6(m))
+    run(m, queue, HOLT_OP_CONFIGURE_MORE,
+        (struct holt_op_args){.numbers = {HOLT_OPTION_CONCURRENCY, BELOW(4)}}, 0);
   else if (choice < 25)
     run(m, queue, HOLT_OP_CONFIGURE, (struct holt_op_args){.numbers = {option, BELOW(3) * value}}, 0);
   else if (choice < 35)
@@ -180,12 +198,13 @@ static void members_agree_and_nothing_stays_behind(void **state) {
     struct mix *m = &(struct mix){
         .queues = {name, name, name, DEAD}, .replayed = replica_new(version), .loaded = replica_new(version)};
     holt_rand_seed(&m->rand, seed);
+    holt_collections_set_chance(m->replayed.c, CHANCE);
     holt_collections_set_quota(m->replayed.c, (struct holt_quota){.max_bytes = seed % 2 * 20000});
     for (int step = 0; step < STEPS; step++) {
       static void (*const ACTS[])(struct mix *, const char *) = {produce, produce, work, work, steer, import};
-      if (step == STEPS / 3) {
-        holt_collections_set_version(m->loaded.c, 5);
-        holt_collections_set_version(m->replayed.c, 5);
+      if (step == STEPS / 3 || step == STEPS / 2) {
+        holt_collections_set_version(m->loaded.c, step == STEPS / 3 ? 5 : 6);
+        holt_collections_set_version(m->replayed.c, step == STEPS / 3 ? 5 : 6);
       }
       if (step % 20 == 0) load(m);
       ACTS[BELOW(6)](m, m->queues[BELOW(4)]);
