@@ -236,6 +236,8 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job);
 /* The key of a ready job in the queue's tree. */
 enum { HOLT__READY_KEY_MAX = 40 };
 struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const struct holt__job *job);
+/* Where a list goes on after this ready key. It is borrowed from the key, or from `out`. */
+struct holt_buf holt__job_ready_position(uint8_t out[HOLT__READY_KEY_MAX], struct holt_buf key);
 
 /* False: the item is NULL, or damaged. */
 bool holt__id_read(const struct holt_item *item, struct holt__id *out);

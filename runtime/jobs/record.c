@@ -181,6 +181,15 @@ struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const stru
   return holt_buf(out, len);
 }
 
+/* Clients of release 0.4 refuse a position as long as a key with a nonce. The bytes 0xff sort after the
+ * nonce, and before the keys of requeued jobs, which are longer. */
+struct holt_buf holt__job_ready_position(uint8_t out[HOLT__READY_KEY_MAX], struct holt_buf key) {
+  if (key.len != NONCE_PLACE_BYTES) return key;
+  memcpy(out, key.data, PLACE_BYTES);
+  memset(out + PLACE_BYTES, 0xff, TIMED_PLACE_BYTES - PLACE_BYTES);
+  return holt_buf(out, TIMED_PLACE_BYTES);
+}
+
 /* Complete a job by what its ready item has. */
 static void add_ready(const struct holt_item *ready, struct holt__job *job) {
   job->state = HOLT_JOB_READY;

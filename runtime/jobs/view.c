@@ -35,7 +35,8 @@ struct holt_queue_view {
   size_t lane_count;
   struct holt_cursor next_id, next_result;
   struct holt_buf position;
-  uint8_t number[NUMBER_BYTES]; /* has `position` if that is a number */
+  uint8_t number[NUMBER_BYTES];                /* has `position` if that is a number */
+  uint8_t ready_position[HOLT__READY_KEY_MAX]; /* may have it otherwise */
   uint64_t now_ms;
 };
 
@@ -225,6 +226,7 @@ static bool read_next(struct holt_queue_view *view, const struct lane *lane, str
   if (lane->kind == READY || lane->kind == READY_OF_TENANT) {
     view->position = holt_buf(item->bytes + lane->prefix_len, item->key_len - lane->prefix_len);
     if (lane->kind == READY_OF_TENANT) item = holt_tree_get(&view->ready, view->position);
+    view->position = holt__job_ready_position(view->ready_position, view->position);
     return item && holt__job_read_ready(&view->records, item, job);
   }
   holt__position_key(view->number, next_number(lane));

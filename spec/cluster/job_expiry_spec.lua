@@ -141,6 +141,13 @@ describe("the unique key of a job", function()
     member:eval("assert(node:ready(30) and codes:put('mortal', { expires = 3600 }) and codes:push('drawn'))")
     assert.same({ "plain", "named", "mortal", "drawn" }, old:eval("return keys()"))
     assert.same(before, { table.unpack(new:eval("return keys()"), 1, 2) })
+    assert.same({ "b", "a", 2, 2 }, old:eval([[
+      local items, count = node:queue("items"), 0
+      assert(items:push("a", "b", "c"))
+      local page = assert(items:page { state = "ready", after = items:page { state = "ready", limit = 1 }.cursor })
+      local _, popped = assert(node:txn(function(t) return t:pop(items) end))
+      for _ in items:pairs() do count = count + 1 end
+      return { page.jobs[1].body, popped, count, #items:export().jobs }]]))
     assert.equal(#commands, count_successes())
     assert.same({ "plain" }, old:eval("return keys()"))
   end)
