@@ -23,6 +23,9 @@ M.OVERTAKEN = errors.new("fenced", "another relay or an operator has changed the
 
 local ERROR_MAX = 500 -- bytes
 local BLOCKED = "blocked: an earlier row of its run or key is not relayed"
+local EXPIRED = "row %d: signal '%s' has expired before run '%s' of workflow '%s' could take it"
+local TOO_LATE = "row %d: signal '%s' has no effect, because run '%s' of workflow '%s' has ended. If a restore has undone a rerun, "
+  .. "send the signal again after you repeat that rerun"
 local OF_ROW = lists.set({ "codec", "denied", "invalid", "limit", "option_conflict", "too_large", "wrong_kind", "wrong_version" })
 local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but these errors say nothing about a row.
 
@@ -33,6 +36,7 @@ local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but t
 ---@field set holt.outbox.Aside[]
 ---@field removed integer[] The numbers of rows that had been set aside.
 ---@field started holt.outbox.Row[]
+---@field warnings string[] For the log, about signals that have reached no run.
 ---@field overtaken string[] The ids of the rows whose receipts are removed.
 ---@field passed table<string, integer> By lane: how many of its rows have left it.
 ---@field is_blocked table<string, true> By lane.
@@ -64,10 +68,31 @@ end
 local function note_relayed(relay, t, draft, row)
   local state = draft.state
   draft.relayed = draft.relayed + 1
-  if row.kind ~= "put" and not lists.find(state.feeds, row.target) then
+  if effects.IS_OF_RUN[row.kind] and not lists.find(state.feeds, row.target) then
     state.feeds = lists.joined(state.feeds, { row.target })
     t:set(relay.targets.workflows[row.target].store.runs, hold.PREFIX .. relay.name, relay.has_caught_up and relay.era or hold.BEHIND)
   end
+end
+
+---@param relay holt.outbox.Relay
+---@param t holt.Txn
+---@param draft holt.outbox.Draft
+---@param row holt.outbox.Row
+---@return holt.outbox.Effect
+---@return string? reason Why the row has to wait.
+local function apply(relay, t, draft, row)
+  local effect, reason = effects.apply(t, row, relay.targets)
+  if effect == "waiting" and effects.has_expired(row, relay.complete_until) then
+    effect = "expired"
+  end
+  if effect == "started" then
+    table.insert(draft.started, row)
+  elseif effect == "expired" then
+    table.insert(draft.warnings, EXPIRED:format(row.number, row.signal, row.run, row.target))
+  elseif effect == "too_late" and not relay.has_caught_up then
+    table.insert(draft.warnings, TOO_LATE:format(row.number, row.signal, row.run, row.target))
+  end
+  return effect, reason
 end
 
 ---Relay a row, unless something keeps it from that.
@@ -86,11 +111,9 @@ local function attempt(relay, t, draft, row, lane)
   elseif row.failure then
     return "failed", "failed: " .. row.failure
   end
-  local effect, reason = effects.apply(t, row, relay.targets)
+  local effect, reason = apply(relay, t, draft, row)
   if effect == "waiting" then
     return "waiting", "waiting: " .. reason
-  elseif effect == "started" then
-    table.insert(draft.started, row)
   end
   note_last(draft.state, row)
   note_relayed(relay, t, draft, row)
@@ -140,7 +163,7 @@ local function transact(relay, fill)
       return t:abort(M.OVERTAKEN)
     end
     draft = { state = tables.merged(relay.state), relayed = 0, set = {}, removed = {}, started = {}, overtaken = {}, passed = {},
-      is_blocked = {} }
+      is_blocked = {}, warnings = {} }
     if fill(t, draft) then
       draft.state.started = lists.joined(relay.started, lists.pluck(draft.started, "number"))
       states.write(t, relay.map, relay.name, draft.state)
@@ -161,7 +184,7 @@ local function send(relay, rows, position)
   for _, row in ipairs(rows) do
     if not (row.failure or row.is_gone) then
       relay.targets:open(row)
-      may_use_reserve = may_use_reserve and row.kind == "signal"
+      may_use_reserve = may_use_reserve and (row.kind == "signal" or row.kind == "erased")
     end
   end
   local _ <close> = may_use_reserve and quota.use_reserve() or nil
@@ -188,7 +211,7 @@ local function send_early(relay, row)
   return transact(relay, function(t, draft)
     if is_start and not t:get(runs, head_key) then
       return false
-    elseif effects.apply(t, row, relay.targets) == "waiting" then
+    elseif apply(relay, t, draft, row) == "waiting" then
       return false
     end
     note_relayed(relay, t, draft, row)
@@ -207,6 +230,9 @@ local function note(relay, draft)
   end
   relay.state = draft.state
   relay.outbox.relayed = relay.outbox.relayed + draft.relayed
+  for _, text in ipairs(draft.warnings) do
+    relay:log("warn", "%s", text)
+  end
   for _, id in ipairs(draft.overtaken) do
     relay.receipts[id] = nil
   end

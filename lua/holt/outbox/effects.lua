@@ -11,6 +11,9 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+---The kinds of rows that go to a workflow.
+M.IS_OF_RUN = { start = true, signal = true }
+
 ---The columns of sql.READ, and what the relay has found out.
 ---@class holt.outbox.Row
 ---@field number integer
@@ -46,7 +49,9 @@ Targets.__index = Targets
 ---@param row holt.outbox.Row
 function Targets:open(row)
   local name = row.target
-  if row.kind ~= "put" then
+  if row.kind == "erased" then
+    return
+  elseif row.kind ~= "put" then
     self.workflows[name] = self.workflows[name] or self.node:workflow(name)
     return
   elseif self.queues[name] then
@@ -93,6 +98,14 @@ function M.lane(row)
   return row.key and ("%s\0%s\0%s"):format(row.kind, row.target, row.key)
 end
 
+---Whether a signal has stopped waiting at this time of the cluster.
+---@param row holt.outbox.Row
+---@param time number
+---@return boolean
+function M.has_expired(row, time)
+  return row.kind == "signal" and row.expires ~= nil and row.dated + row.expires < time
+end
+
 ---@param row holt.outbox.Row
 ---@return any
 local function body_of(row)
@@ -110,8 +123,9 @@ local function time_of(row)
   return row.at
 end
 
----A row may be relayed without an effect, as is a start whose run exists.
----@alias holt.outbox.Effect "started"|"relayed"|"waiting"
+---A row may be relayed without an effect, as is a start whose run exists. A signal is "too_late" if its run has ended, and "expired" if
+---its run has started after the signal's `expires`.
+---@alias holt.outbox.Effect "started"|"relayed"|"waiting"|"too_late"|"expired"
 
 ---@type table<string, fun(t: holt.Txn, row: holt.outbox.Row, targets: holt.outbox.Targets): holt.outbox.Effect, string?>
 local EFFECTS = {}
@@ -148,11 +162,18 @@ function EFFECTS.signal(t, row, targets)
   local message = must(signalling.message("t:signal", row.run, row.signal, body_of(row), { id = row.given_id }))
   message.at = row.dated
   local inbox = inboxes.open(t, targets.workflows[row.target].store, row.run)
-  local _, refusal = inbox:add(message)
+  if inbox.head and M.has_expired(row, inbox.head.started) then
+    return "expired"
+  end
+  local is_open, refusal = inbox:add(message)
   inbox:save()
   if refusal then
     return "waiting", refusal.message
   end
+  return is_open and "relayed" or "too_late"
+end
+
+function EFFECTS.erased()
   return "relayed"
 end
 

@@ -11,8 +11,6 @@ local effects = require("holt.outbox.effects")
 
 local M = {}
 
-local IS_OF_RUN = { start = true, signal = true }
-
 ---How far the relay has looked ahead. It outlasts the attempts of one era, so each row is read once.
 ---@class holt.outbox.Scan
 ---@field era string
@@ -23,7 +21,7 @@ local IS_OF_RUN = { start = true, signal = true }
 ---@param scan holt.outbox.Scan
 ---@param row holt.outbox.Row
 local function visit(relay, scan, row)
-  if not IS_OF_RUN[row.kind] or relay.receipts[row.id] then
+  if not effects.IS_OF_RUN[row.kind] or relay.receipts[row.id] then
     return
   end
   local lane = effects.run_lane(row)

@@ -40,6 +40,7 @@ local TRIMMED = "this cluster has read the rows up to %d, but the database has d
 ---@field position integer After these rows.
 ---@field last integer The highest number in the database.
 ---@field has_more boolean
+---@field until_time number No later row has an earlier date.
 ---@field oldest number The `core.now()` at which its first row was written; without a backlog, that of the read.
 
 ---@class holt.outbox.Relay
@@ -55,6 +56,7 @@ local TRIMMED = "this cluster has read the rows up to %d, but the database has d
 ---@field marks table<integer, string> By number: the errors that the table does not have yet. An empty one is to be removed.
 ---@field started integer[] The rows that lack their mark `has_started`.
 ---@field receipts table<string, true> By id: the rows after the position that are relayed already.
+---@field complete_until number The position has passed each row with an earlier date.
 ---@field goal? integer The hold ends at this position.
 ---@field has_caught_up? boolean
 ---@field ahead? holt.Task It reads the next batch.
@@ -115,13 +117,15 @@ end
 ---@return holt.outbox.Batch
 function Relay:read(after)
   local db, state, limit, began = self.db, self.state, self.outbox.limit, core.now()
-  local found = must(db:query(sql.NUMBER, after, limit, clock.now(self.node), state.last_number))[1]
+  local now = clock.now(self.node)
+  local found = must(db:query(sql.NUMBER, after, limit, now, state.last_number))[1]
   self:verify(state, found)
-  local batch = { rows = {}, position = math.max(after, found.last), last = found.last, has_more = false, oldest = began }
+  local batch = { rows = {}, position = math.max(after, found.last), last = found.last, has_more = false, oldest = began,
+    until_time = now }
   if found.last > after then
     batch.rows = must(db:query(sql.READ, after, found.last, limit))
     if #batch.rows == limit then
-      batch.position = batch.rows[limit].number
+      batch.position, batch.until_time = batch.rows[limit].number, batch.rows[limit].dated
     end
     batch.has_more = found.last - after >= limit
   end
@@ -271,6 +275,7 @@ function Relay:commit(batch)
     batches.commit(self, batch.rows, batch.position)
     outbox.limit = math.min(outbox.batch, outbox.limit + outbox.limit // 4 + 1)
   end
+  self.complete_until = batch.until_time
   self:retry()
 end
 
@@ -332,7 +337,8 @@ function M.run(outbox, lock)
   must(core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout))
   local targets <close> = effects.targets(node)
   local self = setmetatable({ outbox = outbox, node = node, db = outbox.db, name = name, map = states.map(node), era = hold.era(node),
-    state = states.read(node, name), targets = targets, marks = {}, receipts = states.receipts(node, name), trim_at = 0 }, Relay)
+    state = states.read(node, name), targets = targets, marks = {},
+    receipts = states.receipts(node, name), complete_until = 0, trim_at = 0 }, Relay)
   local _ <close> = defer(function()
     if self.ahead then
       self.ahead:cancel()

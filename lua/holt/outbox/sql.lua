@@ -32,7 +32,7 @@ do $install$ declare path text; begin
       serial bigint generated always as identity primary key, -- the order of the calls, which is not that of the commits
       id uuid not null default gen_random_uuid(),
       created timestamptz not null default clock_timestamp(),
-      kind text not null, -- put, start or signal
+      kind text not null, -- put, start, signal or erased
       target text not null, -- the queue or workflow
       run text,
       signal text,
@@ -120,12 +120,20 @@ returns uuid language plpgsql as $$ begin
     priority => priority, delay => delay, at => at, key_seed => holt.outbox_check('key_seed', key_seed, 1024));
 end $$;
 
--- Send a signal to a run when this transaction commits.
-create or replace function holt.signal(workflow text, run text, name text, value jsonb default null, id text default null)
+-- Send a signal to a run when this transaction commits. It waits for that run, at most for `expires`.
+create or replace function holt.signal(workflow text, run text, name text, value jsonb default null, id text default null,
+  expires interval default null)
 returns uuid language plpgsql as $$ begin
   return holt.outbox_add('signal', holt.outbox_check('workflow', workflow, 100, true), value,
     run => holt.outbox_check('run', run, 255, true), signal => holt.outbox_check('name', name, 200, true),
-    given_id => holt.outbox_check('id', id, 200));
+    given_id => holt.outbox_check('id', id, 200), expires => expires);
+end $$;
+
+-- Erase the data of a row. The relay passes over it from then on, also after a restore.
+create or replace function holt.erase(serial bigint) returns boolean language plpgsql as $$ begin
+  update holt.outbox o set kind = 'erased', run = null, signal = null, body = null, given_id = null, key = null, tenant = null,
+    key_seed = null where o.serial = erase.serial;
+  return found;
 end $$;
 
 -- For the relay: number and date the next committed rows, if it has read all rows that have a number.

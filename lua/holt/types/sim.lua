@@ -398,7 +398,7 @@ function StandInOutbox:start(workflow, id, input, options) end
 ---@param run string
 ---@param name string
 ---@param value? any
----@param options? { id?: string }
+---@param options? { id?: string, expires?: number }
 ---@return string id
 function StandInOutbox:signal(workflow, run, name, value, options) end
 

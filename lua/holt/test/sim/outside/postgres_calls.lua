@@ -36,6 +36,7 @@ local FUNCTIONS = {
     parameter("value", "body", "json"), parameter("id", "given_id", "text", 200) },
 }
 table.insert(FUNCTIONS.put, parameter("expires", "expires", "interval"))
+table.insert(FUNCTIONS.signal, parameter("expires", "expires", "interval"))
 table.insert(FUNCTIONS.start, parameter("key_seed", "key_seed", "text", 1024))
 
 -- --- From arguments to columns ------------------------------------------------------------------------------------
