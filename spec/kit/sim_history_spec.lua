@@ -172,3 +172,27 @@ describe("the seed", function()
       assert(bids[1].by == "ann", "ann has bid first")]], { nodes = 1, seeds = 10 })
   end)
 end)
+
+describe("the history of objects that a workflow writes #slow", function()
+  local SCRIPT = [[
+    node = require("holt").node { cluster = { members = 1 } }
+    local counts = node:map("counts")
+    node:queue("archive"):work(function() archived = (archived or 0) + 1 end)
+    node:queue("mail"):work(function() return "sent" end)
+    orders = node:workflow("orders", { archive = "archive" }, function(w)
+      w:txn("count", function(t) t:set(counts, "orders", (t:get(counts, "orders") or 0) + 1) end)
+      w:job("mail", node:queue("mail"), w.id)
+    end)
+  ]]
+
+  it("has the writes of w:txn, w:job and the archive", function()
+    passes(SCRIPT, { nodes = 1, seeds = 1 }, function(s)
+      for _, name in ipairs({ "counts", "mail", "archive" }) do
+        s:history(name)
+      end
+      s:eval(1, "assert(orders:start('a')) assert(orders:start('b'))")
+      s:run(5)
+      assert.same({ 2, 2 }, { s:eval(1, "archived, node:map('counts'):get('orders', { linearizable = true })") })
+    end)
+  end)
+end)

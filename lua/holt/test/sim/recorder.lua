@@ -296,7 +296,7 @@ end
 
 -- A step is a parcel at once, since the body may change a table that it has read.
 local function watch_draft(t, steps)
-  return setmetatable({}, { __index = function(_, method)
+  return setmetatable({}, { __newindex = t, __index = function(_, method)
     if type(t[method]) ~= "function" then
       return t[method]
     end
@@ -318,6 +318,21 @@ local function watch_draft(t, steps)
   end })
 end
 
+local steps_of = setmetatable({}, { __mode = "k" }) -- by the draft that a body gets
+
+-- `w:job` puts its job by a function of its own, and not by a method of the draft.
+local function watch_owned_puts()
+  local jobs = require("holt.jobs.txn")
+  local put_owned = jobs.put_owned
+  function jobs.put_owned(t, queue, item, options, ...)
+    local has_terms = put_owned(t, queue, item, options, ...)
+    if names[queue] and steps_of[t] then
+      table.insert(steps_of[t], parcel.to_spec(names[queue], "put", as_stored(queue, item), id_of(options)))
+    end
+    return has_terms
+  end
+end
+
 local function record_txn(own, node, body, options)
   local id = next_id()
   local function report(verb, detail, ...)
@@ -330,7 +345,9 @@ local function record_txn(own, node, body, options)
     local steps = {}
     draft = t
     report("ended", core.now(), nil, CONFLICT)
-    local returned = table.pack(body(watch_draft(t, steps)))
+    local watched = watch_draft(t, steps)
+    steps_of[watched] = steps
+    local returned = table.pack(body(watched))
     report("drafted", steps)
     return table.unpack(returned, 1, returned.n)
   end, options))
@@ -368,6 +385,7 @@ end
 function M.start(recorded, to_spec)
   histories, tell = recorded, to_spec
   watch_leases()
+  watch_owned_puts()
   local nodes = require("holt.node")
   local on_new = nodes.on_new
   function nodes.on_new(node)

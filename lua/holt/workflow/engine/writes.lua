@@ -118,10 +118,10 @@ function M.commit(run, is_guarded, body)
     end
     body(t, not is_guarded)
   end
-  local ok, err = txn.run(run.store.node, leased_body, M.OPTIMISTIC)
+  local ok, err = run.store.node:txn(leased_body, M.OPTIMISTIC)
   if not ok then
     ok, err = retry(run.job, has_ended(last, ok, err), err, function()
-      local is_done, problem = txn.run(run.store.node, leased_body, M.OPTIMISTIC)
+      local is_done, problem = run.store.node:txn(leased_body, M.OPTIMISTIC)
       return has_ended(last, is_done, problem), problem
     end)
   end
