@@ -1,5 +1,5 @@
---- Workflows: `node:workflow(name, options, f)`, functions that outlast crashes, deploys and days of waiting. They are made of the
--- public calls of queues, maps and transactions.
+--- Workflows: `node:workflow(name, options, f)`, functions that outlast crashes, deploys and days of waiting. They are made of
+-- queues, maps and transactions.
 --
 -- From the ground up. Each part requires only those before it:
 --
