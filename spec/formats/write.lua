@@ -193,7 +193,9 @@ local function write_runs(place)
   for _, size in ipairs({ 1, 5000 }) do
     local id = "r" .. size
     assert(flow:start(id, ("x"):rep(size)))
-    await(flow, id, "waiting")
+    repeat -- It also waits between the attempts of its step.
+      await(flow, id, "waiting")
+    until flow:get(id).steps[2]
     assert(flow:signal(id, "note", "a", { id = "once" }))
     assert(flow:signal(id, "note", "b"))
   end
@@ -202,6 +204,9 @@ end
 
 -- The run has ended twice, and the queue of the stored option has both ends.
 local function write_ended(place)
+  if tonumber(arg[1]) < 7 then
+    return
+  end
   local flow = node:workflow(place .. "ended", { archive = place .. "archive", keep = 1e9 }, function() return "kept" end)
   assert(flow:start("r", "input", { tenant = "acme", key = "k", key_seed = "17" }))
   await(flow, "r", "done")
