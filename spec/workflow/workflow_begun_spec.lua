@@ -160,6 +160,23 @@ describe("a step whose answer is lost", function()
     end)
   end
 
+  it("is undone after a rollback, although its worker had met that guard in another branch", function()
+    local guarded_elsewhere = [[if trouble.other then w:began("tax") step("pay") else step("tax", "untax") step("charge") end]]
+    local rollback = [[if trouble.other then step("pay") return end; if w:began("tax") then step("tax", "untax") end; step("charge")]]
+    flows.at_client(workflow(guarded_elsewhere), function(s, at)
+      s:eval(at, "flow:start('other', { other = true })")
+      s:run(5)
+      s:eval(at, "flow:start('another', { other = true })")
+      s:run(5)
+      start(s, "tax = 'hangs'")
+      s:crash(at)
+      cancel(s)
+      restart(s, at, rollback)
+      flows.await(s, at, "r", "canceled")
+      assert.same({ pay = 2, tax = 1, untax = 1 }, flows.counts(s))
+    end, QUIET)
+  end)
+
   it("takes the code of a reload for the same as that of a start", function()
     local code = "if node.name:find('^n') then return end " .. workflow(OLD)
     flows.at_member(code, function(s, at)

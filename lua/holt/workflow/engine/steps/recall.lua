@@ -5,11 +5,12 @@
 --
 -- - Code that has got the answer false *announces* its next step before it begins. So a lost lease without such a note belongs to
 --   code without that guard, and the step is the one for which the guard asks.
--- - The worker may also have died just before its announcement. So the name of each lease lists the guards that its code has met,
---   after its version. Those guards are answered by the notes alone.
+-- - The worker may also have died just before its announcement. So the name of a lease has a digest of its code, and the same code
+--   answers its guards by the notes alone. The digest misses modules that are loaded after the workflow is defined; for those, the
+--   name lists the guards that its code has met.
 --
--- Without such a guard, other code may come to another step than the one that had begun. So the name of a lease also has a digest of
--- its code, and a worker with another digest says in the note and in its log that the step is a guess.
+-- Without such a guard, other code may come to another step than the one that had begun. So a worker with another digest says in the
+-- note and in its log that the step is a guess.
 -- @module holt.workflow.engine.steps.recall
 local attempted = require("holt.workflow.store.attempted")
 local attempts = require("holt.workflow.engine.steps.attempts")
@@ -64,6 +65,20 @@ end
 ---@return string
 local function mark_of(guard)
   return " " .. core.to_hex(core.digest("sha256", guard):sub(1, MARK_BYTES))
+end
+
+-- Whether the worker of a lost lease is known to have had this guard. It has then announced each step that it began after it.
+---@param lease holt.Attempt
+---@param workflow holt.workflow.Handle
+---@param guard string
+---@return boolean
+local function had_guard(lease, workflow, guard)
+  if not has_same_code(lease, workflow) then
+    return false
+  end
+  local name = assert(lease.worker)
+  local covers_all_modules = M.lease_name(workflow) == name:match("^%S*")
+  return covers_all_modules or name:find(mark_of(guard), 1, true) ~= nil
 end
 
 ---@param request holt.ReserveRequest
@@ -187,7 +202,7 @@ local function replay_lost(run, lease)
     return plain, call
   end
   for _, guard in ipairs(plain.guards or NONE) do
-    if guard ~= call.name and not (lease.worker or ""):find(mark_of(guard), 1, true) then
+    if guard ~= call.name and not had_guard(lease, run.workflow, guard) then
       local trial = replays.new(run.workflow.f, run)
       trial.assumed = guard
       local reached = trial:next()
