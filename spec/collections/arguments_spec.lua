@@ -86,6 +86,7 @@ describe("a call of the shared objects", function()
       field = "k", keys = {}, changes = {}, entries = {}, fields = {}, new = { k = 1 }, timeout = PATIENCE, err = "no",
       options = { id = item.name == "every" and fresh() or nil },
       id = "1", ids = { "1" }, lease = held and held:detach(),
+      db = item.name == "outbox" and require("holt").postgres("host=/nonexistent dbname=shop"),
       object = node:map("m"), queue = node:queue("q"), counter = node:counter("c"),
       workflow = item.class == "holt.Txn" and new_workflow(), expected = item.name == "update_all_if" and { k = 1 } or 1,
       job = item.class == "holt.Txn" and new_job(), given = item.name == "import" and object:export() }
