@@ -9,8 +9,8 @@
  * - The reminder itself is removed: that puts a new one, as long as any run is open. */
 #include "runs/reminder.h"
 
-#include "runs/suspects.h"
 #include "jobs/jobs_impl.h"
+#include "runs/suspects.h"
 
 enum { DELAY_MS = 20000, NAME_BYTES = UINT8_MAX + sizeof ".replies" };
 

@@ -1,6 +1,7 @@
 /* determinism.h - tells Lua when a workflow's function does what could differ in its next replay.
  *
- * lua/holt/workflow/engine/replay/determinism.lua has the hooks. Outside a replay each check is one test of a flag. */
+ * lua/holt/workflow/engine/replay/determinism.lua has the hooks. Outside a replay each check is one test of a
+ * flag. */
 #ifndef HOLT_BINDING_DETERMINISM_H
 #define HOLT_BINDING_DETERMINISM_H
 
