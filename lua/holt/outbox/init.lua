@@ -191,7 +191,7 @@ local function witness(self)
     changed:wake_all()
   end
   node.events:on("leader_changed", wake)
-  local _ <close> = defer(node.events.off, node.events, "leader_changed", wake)
+  local _ <close> = defer(function() node.events:off("leader_changed", wake) end)
   while audit.await_ready(node) and not self.is_closed do
     local change <close> = changed:push()
     local is_read, are_free = pcall(witness_all, self)

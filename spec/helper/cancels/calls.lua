@@ -385,7 +385,18 @@ function M.shared.workflows(node)
   end
   local idle = node:workflow("idle")
   assert(idle:start("first"))
+  local function ended(method)
+    return function(try)
+      local id = unique()
+      assert(flow:start(id))
+      finish(id)
+      try(function() return flow[method](flow, id) end)
+      finish(id)
+    end
+  end
   return {
+    ["Workflow:rerun"] = ended("rerun"),
+    ["Workflow:delete"] = ended("delete"),
     ["Node:workflow"] = opening(function() return node:workflow("opened", { workers = 1 }, function() end) end),
     ["Workflow:start"] = function(try)
       local id = unique()
@@ -697,6 +708,10 @@ function M.simulated.connectors(node)
     ["PostgresSession:transaction"] = plain(db, "session", function(session) return session:transaction(nothing) end),
     ["Postgres:listen"] = opening(function() return db:listen("channel", nothing) end),
     ["Postgres:close"] = closing(function() return holt.postgres("postgres://db") end, function(own) assert(own:query("SELECT 1")) end),
+    ["Outbox:install"] = function(try)
+      local outbox <close> = node:outbox(db)
+      try(function() return outbox:install() end)
+    end,
     ["holt.redis"] = opening(function() return holt.redis("redis://cache") end),
     ["Redis:call"] = plain(redis, "call", "GET", "key"),
     ["Redis:close"] = closing(function() return holt.redis("redis://cache") end, function(own) assert(own:call("GET", "key")) end),

@@ -181,6 +181,11 @@ function M.simulated(node)
       return other
     end,
     PostgresListener = function(name) return assert(db:listen(name, nothing)) end,
+    Outbox = function()
+      local outbox = node:outbox(db)
+      holt.sleep(0.1) -- It takes the lock, and relays.
+      return outbox
+    end,
     Redis = function()
       local redis = holt.redis("redis://cache")
       assert(redis:call("GET", "key"))
