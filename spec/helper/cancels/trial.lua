@@ -7,7 +7,7 @@ local M = {}
 
 local WAITS_MAX = 25 -- A call that polls is canceled at its first waits only.
 local OPENED = 4 -- in a round
-local ROUNDS_MAX = 10
+local ROUNDS_MAX = 20
 local QUIET_ROUNDS = 2 -- A leak grows the heap in every round. A table that is resized grows it in a few.
 local POOLED = 256 -- coroutines
 local SMALLEST_OBJECT = 32 -- bytes
