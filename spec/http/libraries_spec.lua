@@ -122,15 +122,6 @@ for language, driver in pairs(DRIVERS) do
       assert.matches("in the last 600 s", result("idle", "absent").message, 1, true)
     end)
 
-    it("gives two runs with one key_seed the same keys", function()
-      nodes.n1:eval([[node:workflow("seeded", function(w) return w:step("pay", function(step) return step.key end) end) return true]])
-      local seeded = { key_seed = "17" }
-      local answers = call("workflow", "seeded", { { "start", { "a", 1 }, seeded }, { "start", { "b", 2 }, seeded },
-        { "result", { "a" }, { wait = 20 } }, { "result", { "b" }, { wait = 20 } } })
-      assert.equal(32, #answers[3].value)
-      assert.equal(answers[3].value, answers[4].value)
-    end)
-
     it("starts, reads and steers the runs of a workflow", function()
       nodes.n1:eval([[
         node:workflow("order", { attempts = 1 }, function(w, input)
@@ -160,6 +151,15 @@ for language, driver in pairs(DRIVERS) do
       assert.same(wanted, answers)
       answers = call("workflow", "order", { { "get", { id }, {} }, { "runs", holt.json.array(), { state = "done", count = 5 } } })
       assert.same({ "review", id }, { answers[1].value.steps[1].name, answers[2].value[1].id })
+    end)
+
+    it("gives two runs with one key_seed the same keys", function()
+      nodes.n1:eval([[node:workflow("seeded", function(w) return w:step("pay", function(step) return step.key end) end) return true]])
+      local seeded = { key_seed = "17" }
+      local answers = call("workflow", "seeded", { { "start", { "a", 1 }, seeded }, { "start", { "b", 2 }, seeded },
+        { "result", { "a" }, { wait = 20 } }, { "result", { "b" }, { wait = 20 } } })
+      assert.equal(32, #answers[3].value)
+      assert.equal(answers[3].value, answers[4].value)
     end)
 
     it("holds a run's result until the state has room, and finishes other jobs meanwhile", function()

@@ -52,6 +52,8 @@ function Provider:fate(path, payment)
   requests[path] = (requests[path] or 0) + 1
   if path == "/refunds" then
     return requests[path] <= call.undo_failures and "lost" or "answered"
+  elseif call.fate == "crash" and not self.is_crashing then
+    return "answered"
   elseif call.fate == "crash" and self:may_crash() then
     return requests[path] == 1 and "crash" or "answered"
   elseif call.fate and requests[path] <= call.failures then
