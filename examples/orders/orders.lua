@@ -56,7 +56,7 @@ web:post("/webhooks/orders", function(request)
   local outcome, err = database.place(order)
   webhooks:add(1, { outcome = outcome or "failed" })
   if not outcome then
-    return 503, { error = err.message }
+    return 503, { error = assert(err).message }
   end
   return outcome == "accepted" and 202 or 200, { id = order.id }
 end)

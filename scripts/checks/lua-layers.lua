@@ -124,7 +124,8 @@ end
 ---@return string
 local function siblings(a, b)
   local common = 0
-  for slash in a:gmatch("()/") do
+  for position in a:gmatch("()/") do
+    local slash = position --[[@as integer]]
     if a:sub(1, slash) == b:sub(1, slash) then
       common = slash
     end

@@ -55,7 +55,8 @@ local function propose(node, deadline)
   if not ok then
     return nil, err
   end
-  local before, after = core.cluster_scrubs(node), nil
+  local before = core.cluster_scrubs(node)
+  local after = before
   local function has_risen()
     after = core.cluster_scrubs(node)
     return after ~= before

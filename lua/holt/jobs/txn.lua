@@ -262,7 +262,7 @@ local function put_owned(t, handle, item, opts, terms, idempotency_key)
   end
   objects.want(t, TERMS_VERSION)
   local draft, place = enter(t, handle, "put", QUEUE)
-  local replies = puts.check(handle, "t:put", opts)
+  local replies = assert(puts.check(handle, "t:put", opts))
   enter(t, replies, "put", QUEUE)
   draft:put(place, handle[1], item, puts.operation(handle, opts))
   local has_backoff = terms.backoff_min and 1 or 0

@@ -198,7 +198,11 @@ local function witness(self)
     if self.is_closed then
       return
     end
-    change:wait(not (is_read and are_free) and core.now() + WITNESS_AGAIN or nil)
+    if is_read and are_free then
+      change:wait()
+    else
+      change:wait(core.now() + WITNESS_AGAIN)
+    end
   end
 end
 

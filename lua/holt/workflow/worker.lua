@@ -125,7 +125,7 @@ end
 
 ---Take the run of a job as far as it can go.
 ---@param workflow holt.workflow.Handle
----@param job holt.Job
+---@param job holt.workflow.Job
 ---@return nil
 ---@return any err
 function M.work(workflow, job)

@@ -18,6 +18,7 @@ local EVENTS = { wake = "a timer or task", deliver = "a message", transmit = "a 
 ---@field caught_up? integer When the nodes have caught up with the latest skip of quiet time.
 ---@field began number `holt.now()` of the nodes at time 0.
 ---@field hear fun(node: string, kind: string, ...: any) Set by the run.
+---@field blocker? fun(self: holt.test.sim.Machines): any, any, any # What prevents a skip of time. Real machines lack it.
 local Machines = {}
 Machines.__index = Machines
 

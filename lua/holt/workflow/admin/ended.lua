@@ -136,7 +136,10 @@ function M.runs(self, opts, after, yields)
     error(errors.new("wrong_version", NO_TIMES), 0)
   end
   must(self.runs:size({ linearizable = opts.linearizable, timeout = opts.timeout })) -- It waits until this node has the state.
-  local from = is_by_time and time_position(opts.since or 0) or prefix
+  local from = prefix
+  if is_by_time then
+    from = time_position(opts.since or 0)
+  end
   if after and after >= from then
     from = after .. "\0"
   end

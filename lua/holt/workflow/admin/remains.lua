@@ -65,7 +65,7 @@ local function find_jobs(remains, self, id)
     local is_own = not job_id:find("/", #prefix + 1, true)
     local is_work = FORMS[form] == "job" and not (workflow or archive.is_id(job_id))
     if role == "jobs" or role == "dead" then
-      check_child(remains, self, id, { target = workflow, id = job_id })
+      check_child(remains, self, id, { target = assert(workflow), id = job_id })
     elseif is_own and is_work then
       remains.obstacle = ("its job '%s' in queue '%s' is open"):format(job_id, queue)
     elseif is_own then

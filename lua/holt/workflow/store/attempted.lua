@@ -163,7 +163,7 @@ function M.skip(head, name)
     return false
   end
   head.attempted = lists.joined(head.attempted)
-  head.attempted[place] = tables.merged(note, { is_skipped = true })
+  head.attempted[assert(place)] = tables.merged(note, { is_skipped = true })
   return true
 end
 
@@ -198,11 +198,13 @@ function M.facts(run)
   if notes then
     tables.sort_by(notes, "began")
     for i = 1, #notes - DETAILED_MAX do
-      notes[i] = { name = notes[i].name, kind = notes[i].kind, began = notes[i].began, count = notes[i].count }
+      local brief = { name = notes[i].name, kind = notes[i].kind, began = notes[i].began, count = notes[i].count } ---@type any
+      notes[i] = brief
     end
   end
   local workers = is_shared and workers_of(run) or only
-  return workers or "", notes, head.round and math.huge or head.begins
+  local begins = head.round and math.huge or head.begins
+  return workers or "", notes, begins
 end
 
 return M

@@ -31,7 +31,7 @@ local NONE = {}
 ---@field package t holt.Txn
 ---@field package store holt.workflow.Store
 ---@field package id string
----@field package head? holt.workflow.Head A copy of the stored head, if the run is open.
+---@field head? holt.workflow.Head A copy of the stored head, if the run is open.
 ---@field package count integer
 ---@field package bytes integer
 ---@field package wakes? boolean The run waits for one of the added signals.

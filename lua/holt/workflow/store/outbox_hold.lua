@@ -66,7 +66,7 @@ end
 ---The outbox that holds the workflow. The node must have a current state. Raises error tables.
 ---@param self holt.workflow.Store
 ---@return string|nil name
----@return holt.Entry[] marks
+---@return { key: string, value: string }[] marks
 function M.holder(self)
   local era, process = M.era(self.node), member_process(self.node)
   local marks = must((self.runs --[[@as any]]).internal.page(self.runs, { prefix = M.PREFIX })).entries

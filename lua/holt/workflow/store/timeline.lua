@@ -68,7 +68,8 @@ end
 local function stretches_of(steps, notes)
   local list = {}
   for _, note in ipairs(notes) do
-    local spans, name = note.spans or NONE, note.name ~= "" and note.name or nil
+    local spans = note.spans or NONE
+    local name = note.name ~= "" and note.name or nil
     if note.count > #spans then
       local following = spans[1] or lists.find_by(steps, "name", note.name) or note
       table.insert(list, { state = "retrying", step = name, began = note.began, ended = following.began })

@@ -13,7 +13,8 @@ local HAS_EFFECT = { step = true, undo = true } -- A transaction that has failed
 local function all_passed(replay)
   return lists.filter(attempted.notes(replay.run), function(note)
     local is_settled = note.is_skipped or replay.run.records[note.name]
-    return HAS_EFFECT[note.kind] and not is_settled and not replay.used[note.undo or note.name]
+    local is_reached = replay.used[note.undo or note.name]
+    return HAS_EFFECT[note.kind] and not is_settled and not is_reached
   end)
 end
 

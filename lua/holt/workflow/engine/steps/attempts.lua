@@ -96,10 +96,15 @@ end
 ---@param why? string
 ---@return holt.workflow.Note
 function M.note_of(run, call, span, why)
-  local has_undos = call.kind == "step" and not call.undo
-  return { name = call.name, kind = call.kind, undo = call.undo, undos = has_undos and undos_of_next(run) or nil,
-    by = run.workflow.signature, began = span and span.began or clock.now(run.store.node), count = span and 1 or 0, error = why,
-    spans = span and { span } }
+  local began = span and span.began or clock.now(run.store.node)
+  local note = { name = call.name, kind = call.kind, undo = call.undo, by = run.workflow.signature, began = began, count = 0, error = why }
+  if span then
+    note.count, note.spans = 1, { span }
+  end
+  if call.kind == "step" and not call.undo then
+    note.undos = undos_of_next(run)
+  end
+  return note
 end
 
 ---Note that the attempt under way has failed, in the transaction that ends the lease.
@@ -110,7 +115,10 @@ end
 function M.note_failure(t, run, why, delay)
   local call, now = run.job.call or OUTSIDE, clock.now(run.store.node)
   local began = call.began or run.worker.step_began
-  local span = { began = call == OUTSIDE and now or began, ended = now, due = delay and now + delay }
+  if call == OUTSIDE then
+    began = now
+  end
+  local span = { began = began, ended = now, due = delay and now + delay }
   local note = M.note_of(run, call, span, errors.is(why) and why.message or store.text_of(why))
   attempted.change(t, run, function(head) attempted.add(head, run, note) end)
 end

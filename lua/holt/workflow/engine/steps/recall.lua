@@ -149,7 +149,8 @@ local function keep_lost_lease(run)
   if err then
     return err
   end
-  local lease = noted.lease or first_lost(info and info.history or NONE, math.max(1, job.attempts - noted.attempt))
+  local history = info and info.history or NONE
+  local lease = noted.lease or first_lost(history, math.max(1, job.attempts - noted.attempt))
   lease = lease or { started = clock.now(run.store.node), duration = 0 } -- A full state keeps no history.
   local version = not run.version and version_of(lease) or nil
   run.version = run.version or version
