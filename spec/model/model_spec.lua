@@ -8,7 +8,8 @@ local holt = require("holt")
 local steps = require("spec.model.steps")
 local story = require("spec.model.story")
 
-local FIRST, COUNT = tonumber(os.getenv("HOLT_SEED")), tonumber(os.getenv("HOLT_SEEDS")) or 100
+local ENOUGH = 130 -- So many seeds draw every form.
+local FIRST, COUNT = tonumber(os.getenv("HOLT_SEED")), tonumber(os.getenv("HOLT_SEEDS")) or ENOUGH
 if not FIRST then
   FIRST, COUNT = 1, math.max(COUNT, 10) -- starting the processes costs more than ten seeds
 end
@@ -137,7 +138,7 @@ describe("every way to a shared object", function()
     local seen = {}
     for_seeds(COUNT, function(session, seed) return story.run(session, seed, seen) end)
     local unseen = {}
-    for _, way in ipairs(COUNT >= 100 and story.WAYS or {}) do
+    for _, way in ipairs(COUNT >= ENOUGH and story.WAYS or {}) do
       for op, forms in pairs(way.forms) do
         for i, form in ipairs(forms) do
           local is_drawn = way.name ~= "verb" and op ~= "cancel_and_expire"
@@ -153,7 +154,7 @@ describe("every way to a shared object", function()
   it("ends a job in each way and state as the model does, with and without key, tenant, result and reply", function()
     local reached = {}
     for_seeds(COUNT, function(session, seed) return story.run_endings(session, seed, reached) end)
-    if COUNT >= 100 then
+    if COUNT >= ENOUGH then
       assert.same({}, endings.missed(reached), "no job has ended like this")
     end
   end)
