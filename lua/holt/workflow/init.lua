@@ -126,7 +126,7 @@ local function hire(self, count)
   self.step_records, self.owner = {}, scope.current() or scope.process
   settings.workflow, settings.record = self.name, records.of(self.node, "workflow", self.name, self.f)
   self.workers[1] = reserve.hire(self.store.jobs, settings, self.request, function(_, job)
-    return worker.work(self, job)
+    return worker.work(self, job --[[@as holt.workflow.Job]])
   end)
   self.workers[2] = self.node:queue(store.names(self.name).replies):work({ workers = REPLY_WORKERS }, function(reply, job)
     return replies.take(self, reply, job)
