@@ -145,7 +145,7 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal("--node --control --timeout --cluster --seconds --tenant --connect --keys --secret-file --channel --transport --help",
       offered("holt", "queue", "pause", "--"))
     assert.equal("runs retry result rerun resume", offered("holt", "workflow", "r"))
-    assert.equal("failed failing", offered("holt", "workflow", "runs", "--state", "f"))
+    assert.equal("failing failed", offered("holt", "workflow", "runs", "--state", "f"))
     assert.equal("share", offered("holt", "run", "sh"))
     assert.equal("name_in_use", offered("holt", "explain", "name"))
     assert.equal(here, output_of("pwd"))
