@@ -236,6 +236,7 @@ struct holt_sim *holt_sim_new(const struct holt_sim_config *config) {
   holt_list_init(&sim->hosts);
   holt_list_init(&sim->sites);
   holt_list_init(&sim->disks);
+  holt_list_init(&sim->volumes);
   return sim;
 }
 

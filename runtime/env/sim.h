@@ -99,6 +99,11 @@ void holt_sim_disk_stall(struct holt_sim *sim, const char *host, const char *pat
 void holt_sim_disk_delay(struct holt_env *env, uint64_t delay_us);
 /* Give a host that does not run empty disks. Earlier results of holt_sim_disk_of() for it become invalid. */
 void holt_sim_disk_wipe(struct holt_sim *sim, const char *host);
+/* Replace the disks of `to`, a host that does not run, by copies of those of `from` as its programs read them
+ * now. Either name may be one under which no host ever runs. */
+void holt_sim_disk_transfer(struct holt_sim *sim, const char *from, const char *to);
+/* The volume that holds all disks of a host (env/sim_disk.h). Returned, valid until the room is freed. */
+struct holt_sim_volume *holt_sim_volume_of(struct holt_sim *sim, const char *host);
 /* Stream ends that are open in the whole room. */
 unsigned holt_sim_open_streams(const struct holt_sim *sim);
 

@@ -48,7 +48,9 @@ struct holt_sim_disk {
     bool is_lasting;
   } fault;
   uint64_t limit;
-  uint64_t dead_from; /* the number of an operation; 0: never */
+  struct holt_sim_volume *volume; /* NULL: it has none */
+  struct holt_list node;          /* in volume->disks */
+  uint64_t dead_from;             /* the number of an operation; 0: never */
   struct holt_sim_disk_stats stats;
 };
 
@@ -205,11 +207,28 @@ uint64_t holt_sim_disk_used(const struct holt_sim_disk *disk) {
   return used;
 }
 
-/* How long a file of `len` bytes may become when somebody wants `wanted`. */
+uint64_t holt_sim_volume_used(const struct holt_sim_volume *volume) {
+  uint64_t used = 0;
+  HOLT_LIST_EACH(&volume->disks, node, next)
+    used += holt_sim_disk_used(HOLT_CONTAINER(node, struct holt_sim_disk, node));
+  return used;
+}
+
+static uint64_t left_of(uint64_t limit, uint64_t used) {
+  return limit > used ? limit - used : 0;
+}
+
+uint64_t holt_sim_disk_available(const struct holt_sim_disk *disk) {
+  uint64_t own = disk->limit == 0 ? UINT64_MAX : left_of(disk->limit, holt_sim_disk_used(disk));
+  if (disk->volume == NULL || disk->volume->size_bytes == 0) return own;
+  uint64_t shared = left_of(disk->volume->size_bytes, holt_sim_volume_used(disk->volume));
+  return shared < own ? shared : own;
+}
+
+/* How long a file of `len` bytes may become when a write needs `wanted`. */
 static size_t room_for(const struct holt_sim_disk *disk, size_t len, size_t wanted) {
-  if (disk->limit == 0 || wanted <= len) return wanted;
-  uint64_t used = holt_sim_disk_used(disk);
-  uint64_t left = disk->limit > used ? disk->limit - used : 0;
+  if (wanted <= len) return wanted;
+  uint64_t left = holt_sim_disk_available(disk);
   return wanted - len <= left ? wanted : len + (size_t)left;
 }
 
@@ -478,12 +497,32 @@ struct holt_sim_disk *holt_sim_disk_new(void) {
 
 void holt_sim_disk_free(struct holt_sim_disk *disk) {
   if (disk == NULL) return;
+  if (disk->volume != NULL) holt_list_remove(&disk->node);
   forget_changes(disk);
   names_free(&disk->now);
   names_free(&disk->kept);
   free(disk->changes);
   holt_writer_free(&disk->bytes);
   free(disk);
+}
+
+void holt_sim_disk_mount(struct holt_sim_disk *disk, struct holt_sim_volume *volume) {
+  HOLT_ASSERT(disk->volume == NULL);
+  disk->volume = volume;
+  holt_list_push(&volume->disks, &disk->node);
+}
+
+struct holt_sim_disk *holt_sim_disk_copy(const struct holt_sim_disk *disk) {
+  struct holt_sim_disk *copy = holt_sim_disk_new();
+  for (size_t i = 0; i < disk->now.count; i++) {
+    const struct name *name = &disk->now.items[i];
+    struct inode *inode = holt_alloc(sizeof *inode);
+    put_bytes(&inode->now, 0, name->inode->now.data, name->inode->now.len);
+    put_bytes(&inode->kept, 0, name->inode->now.data, name->inode->now.len);
+    name_set(&copy->now, name->text, inode);
+    name_set(&copy->kept, name->text, inode);
+  }
+  return copy;
 }
 
 /* The clone's inode for one of the original: `copies` grows as they are met. */

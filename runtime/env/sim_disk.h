@@ -17,6 +17,18 @@ struct holt_sim_disk *holt_sim_disk_new(void);
 void holt_sim_disk_free(struct holt_sim_disk *disk);
 /* Another disk in the same state, un-synced writes and faults included. */
 struct holt_sim_disk *holt_sim_disk_clone(const struct holt_sim_disk *disk);
+/* A healthy disk with the files as a program reads them now, all synced. */
+struct holt_sim_disk *holt_sim_disk_copy(const struct holt_sim_disk *disk);
+
+/* Directories that share their space, as those of one file system do. */
+struct holt_sim_volume {
+  struct holt_list disks;
+  uint64_t size_bytes; /* for all their files together; 0: no limit */
+};
+
+/* Make the disk a part of `volume`, which is borrowed until the disk is freed. Once for each disk. */
+void holt_sim_disk_mount(struct holt_sim_disk *disk, struct holt_sim_volume *volume);
+uint64_t holt_sim_volume_used(const struct holt_sim_volume *volume);
 
 /* Run operations in order up to the first that fails; `failed` (may be NULL) gets its place, else `count`.
  * Nothing is kept of what the operations point to. Errors: HOLT_EIO, HOLT_ENOSPC, HOLT_ENOTFOUND, HOLT_EEOF.
@@ -74,6 +86,8 @@ struct holt_sim_disk_stats {
 
 struct holt_sim_disk_stats holt_sim_disk_stats(const struct holt_sim_disk *disk);
 uint64_t holt_sim_disk_used(const struct holt_sim_disk *disk);
+/* Bytes that its files may still grow by, under its own limit and that of its volume. UINT64_MAX: any. */
+uint64_t holt_sim_disk_available(const struct holt_sim_disk *disk);
 /* Over names and bytes as a program sees them. */
 uint64_t holt_sim_disk_hash(const struct holt_sim_disk *disk);
 

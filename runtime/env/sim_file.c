@@ -23,6 +23,13 @@ struct sim_slot {
   bool is_made; /* a program has opened it */
 };
 
+/* The space that the directories of a host share. */
+struct sim_volume {
+  struct holt_list node; /* in sim->volumes */
+  char host[HOLT_SIM_NAME_MAX + 1];
+  struct holt_sim_volume volume;
+};
+
 struct sim_dir {
   struct holt_dir dir;
   struct sim_host *host;
@@ -39,15 +46,33 @@ static struct sim_slot *find_slot(struct holt_sim *sim, const char *host, const 
   return NULL;
 }
 
-static struct sim_slot *need_slot(struct holt_sim *sim, const char *host, const char *path) {
-  struct sim_slot *slot = find_slot(sim, host, path);
-  if (slot != NULL) return slot;
-  slot = holt_alloc(sizeof *slot);
+struct holt_sim_volume *holt_sim_volume_of(struct holt_sim *sim, const char *host) {
+  HOLT_LIST_EACH(&sim->volumes, node, next) {
+    struct sim_volume *v = HOLT_CONTAINER(node, struct sim_volume, node);
+    if (strncmp(v->host, host, HOLT_SIM_NAME_MAX) == 0) return &v->volume;
+  }
+  struct sim_volume *v = holt_alloc(sizeof *v);
+  snprintf(v->host, sizeof v->host, "%s", host);
+  holt_list_init(&v->volume.disks);
+  holt_list_push(&sim->volumes, &v->node);
+  return &v->volume;
+}
+
+/* `disk` is taken. */
+static struct sim_slot *add_slot(struct holt_sim *sim, const char *host, const char *path,
+                                 struct holt_sim_disk *disk) {
+  struct sim_slot *slot = holt_alloc(sizeof *slot);
   snprintf(slot->host, sizeof slot->host, "%s", host);
   slot->path = holt_strdup(path);
-  slot->disk = holt_sim_disk_new();
+  slot->disk = disk;
+  holt_sim_disk_mount(disk, holt_sim_volume_of(sim, host));
   holt_list_push(&sim->disks, &slot->node);
   return slot;
+}
+
+static struct sim_slot *need_slot(struct holt_sim *sim, const char *host, const char *path) {
+  struct sim_slot *slot = find_slot(sim, host, path);
+  return slot != NULL ? slot : add_slot(sim, host, path, holt_sim_disk_new());
 }
 
 /* --- Jobs ----------------------------------------------------------------------------------------- */
@@ -190,12 +215,23 @@ static void free_slot(struct sim_slot *slot) {
 
 void holt__sim_disks_free(struct holt_sim *sim) {
   HOLT_LIST_EACH(&sim->disks, node, next) free_slot(HOLT_CONTAINER(node, struct sim_slot, node));
+  HOLT_LIST_EACH(&sim->volumes, other, after) free(HOLT_CONTAINER(other, struct sim_volume, node));
 }
 
 void holt_sim_disk_wipe(struct holt_sim *sim, const char *host) {
   HOLT_LIST_EACH(&sim->disks, node, next) {
     struct sim_slot *slot = HOLT_CONTAINER(node, struct sim_slot, node);
     if (strcmp(slot->host, host) == 0) free_slot(slot);
+  }
+}
+
+void holt_sim_disk_transfer(struct holt_sim *sim, const char *from, const char *to) {
+  HOLT_ASSERT(strcmp(from, to) != 0);
+  holt_sim_disk_wipe(sim, to);
+  HOLT_LIST_EACH(&sim->disks, node, next) {
+    const struct sim_slot *slot = HOLT_CONTAINER(node, struct sim_slot, node);
+    if (strcmp(slot->host, from) != 0) continue;
+    add_slot(sim, to, slot->path, holt_sim_disk_copy(slot->disk))->is_made = slot->is_made;
   }
 }
 

@@ -58,7 +58,7 @@ struct holt_sim {
   uint64_t now_us;
   uint64_t count, hash;
   struct sim_quiet quiet;
-  struct holt_list hosts, sites, disks;
+  struct holt_list hosts, sites, disks, volumes;
   unsigned open_streams;
   unsigned hosts_made;
 };

@@ -33,7 +33,7 @@ slow=(
   'spec/bus/(own_events|start)_spec.lua' 'spec/kit/(incidents|values)_spec.lua' 'spec/collections/(subscribers|update)_spec.lua'
   'spec/clients/client_notify_spec.lua' 'spec/compat/emitters_upgrade_spec.lua'
   'spec/script/(cancels|habits|handle_names|reload_modules)_spec.lua'
-  'spec/kit/sim_(outside|quiet)_spec.lua' 'spec/journal/missed_spec.lua' 'spec/workflow/workflow_(attempts|begun|deadlines)_spec.lua'
+  'spec/kit/sim_(disks|outside|quiet)_spec.lua' 'spec/journal/missed_spec.lua' 'spec/workflow/workflow_(attempts|begun|deadlines)_spec.lua'
   'spec/bus/tree_spec.lua' 'spec/clients/client_(events|reads|waits)_spec.lua'
   'spec/cluster/(leadership|quota|status_waits)_spec.lua' 'spec/collections/kept_spec.lua' 'spec/kit/sim_history_spec.lua'
   'spec/script/(computing|lifecycle|wakeups|watchdog|wrong_values)_spec.lua'

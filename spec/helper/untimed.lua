@@ -39,6 +39,6 @@ return {
     TestNode = "address holt", TestGroup = "pause resume",
     Run = "has began again start", History = "check", StandIn = "lose stop start publish notify commit outbox", StandInOutbox = "*",
     Scenario = [[now at random note go output state address always history stand_in cut heal delay throttle throttle_uplink bytes drop
-      crash pause resume skew set_clock slow_disk hang_disk heal_disk replace add]],
+      crash pause resume skew set_clock slow_disk hang_disk heal_disk limit_disk disk_usage copy_disk restore_disk replace add]],
   },
 }

@@ -268,6 +268,32 @@ function Scenario:hang_disk(node) end
 ---@param node string|integer
 function Scenario:heal_disk(node) end
 
+---Give the node's disk a size, which all its files share, also after a restart. A write beyond it fails as on a full disk. Files that are
+---larger already stay. Not under `test.real`.
+---@param node string|integer
+---@param bytes? integer Without it the disk has no limit.
+function Scenario:limit_disk(node, bytes) end
+
+---The size of all files on the node's disk. Not under `test.real`.
+---@param node string|integer
+---@return integer bytes
+function Scenario:disk_usage(node) end
+
+---The files of a node at one instant.
+---@class holt.DiskCopy
+---@field node string The name of that node.
+---@field time number As `s:now()`.
+
+---Copy the node's data directory at one instant, as a snapshot of the file system does. Under `test.real`, stop or pause the node first.
+---@param node string|integer
+---@return holt.DiskCopy
+function Scenario:copy_disk(node) end
+
+---Crash a node, and replace its data directory by a copy, which may be that of another node. The node stays down until `s:restart`.
+---@param node string|integer
+---@param copy holt.DiskCopy It can be restored more than once.
+function Scenario:restore_disk(node, copy) end
+
 ---Crash a node, and start it again under its name with an empty disk. It then also dials the members that dial it.
 ---@param node string|integer
 function Scenario:replace(node) end

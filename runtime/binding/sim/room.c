@@ -10,6 +10,7 @@
 #include "binding/sim/blocker.h"
 #include "binding/sim/guest.h"
 #include "binding/sources.h"
+#include "env/sim_disk.h"
 #include "history/history_file.h"
 
 #define ROOM   "holt.room"
@@ -109,6 +110,37 @@ static int l_wipe(lua_State *L) {
   luaL_argcheck(L, find_guest(room, NULL, name) == NULL, 2, "this node runs");
   holt_sim_disk_wipe(room->guests.sim, name);
   return 0;
+}
+
+static const char *check_machine(lua_State *L, int index) {
+  const char *name = luaL_checkstring(L, index);
+  luaL_argcheck(L, strlen(name) <= HOLT_SIM_NAME_MAX, index, "too long");
+  return name;
+}
+
+/* copy_disk(from, to). A copy is kept under a name that no node has. */
+static int l_copy_disk(lua_State *L) {
+  struct room *room = check_room(L);
+  const char *from = check_machine(L, 2), *to = check_machine(L, 3);
+  luaL_argcheck(L, strcmp(from, to) != 0, 3, "the same machine");
+  luaL_argcheck(L, find_guest(room, NULL, to) == NULL, 3, "this node runs");
+  holt_sim_disk_transfer(room->guests.sim, from, to);
+  return 0;
+}
+
+/* limit_disk(name, bytes or 0) */
+static int l_limit_disk(lua_State *L) {
+  struct holt_sim *sim = check_room(L)->guests.sim;
+  uint64_t size_bytes = (uint64_t)luaL_checkinteger(L, 3);
+  holt_sim_volume_of(sim, check_machine(L, 2))->size_bytes = size_bytes;
+  return 0;
+}
+
+/* disk_usage(name) -> bytes */
+static int l_disk_usage(lua_State *L) {
+  struct holt_sim *sim = check_room(L)->guests.sim;
+  lua_pushinteger(L, (lua_Integer)holt_sim_volume_used(holt_sim_volume_of(sim, check_machine(L, 2))));
+  return 1;
 }
 
 /* way(from, to, is_cut, delay) */
@@ -276,15 +308,27 @@ static struct holt_writer *compile_modules(lua_State *L) {
 /* sim_room(seed, longest delay of the network, of a disk, trace) -> room. `trace`: true, or the one to expect
  */
 static int l_sim_room(lua_State *L) {
-  static const luaL_Reg methods[] = {{"start", l_start},       {"ask", l_ask},
-                                     {"crash", l_crash},       {"pause", l_pause},
-                                     {"skew", l_skew},         {"way", l_way},
-                                     {"drop", l_drop},         {"run", l_run},
-                                     {"result", l_result},     {"blocker", l_blocker},
-                                     {"throttle", l_throttle}, {"bytes", l_bytes},
-                                     {"close", l_close},       {"delay_disk", l_delay_disk},
-                                     {"wipe", l_wipe},         {"keys", l_keys},
-                                     {"__gc", l_close},        {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"start", l_start},
+                                     {"ask", l_ask},
+                                     {"crash", l_crash},
+                                     {"pause", l_pause},
+                                     {"skew", l_skew},
+                                     {"way", l_way},
+                                     {"drop", l_drop},
+                                     {"run", l_run},
+                                     {"result", l_result},
+                                     {"blocker", l_blocker},
+                                     {"throttle", l_throttle},
+                                     {"bytes", l_bytes},
+                                     {"close", l_close},
+                                     {"delay_disk", l_delay_disk},
+                                     {"wipe", l_wipe},
+                                     {"keys", l_keys},
+                                     {"copy_disk", l_copy_disk},
+                                     {"limit_disk", l_limit_disk},
+                                     {"disk_usage", l_disk_usage},
+                                     {"__gc", l_close},
+                                     {NULL, NULL}};
   struct holt_sim_config config = {.seed = (uint64_t)luaL_checkinteger(L, 1), .turn_us = TURN_US};
   config.delay_max_us = (uint32_t)luaL_checkinteger(L, 2);
   config.disk_max_us = (uint32_t)luaL_checkinteger(L, 3);

@@ -262,6 +262,40 @@ function M.delay_disk(run, node, seconds)
   end
 end
 
+---@param run holt.test.sim.Run
+---@param node holt.test.sim.Node
+---@param bytes? integer
+function M.limit_disk(run, node, bytes)
+  run.machines:limit_disk(node.name, bytes or 0)
+  if bytes then
+    disturb(run, ("the disk of %s holds %d bytes, of which %d are in use"):format(node.name, bytes, run.machines:disk_usage(node.name)))
+  else
+    disturb(run, ("the disk of %s has no limit"):format(node.name))
+  end
+end
+
+---@param run holt.test.sim.Run
+---@param node holt.test.sim.Node
+---@return holt.DiskCopy
+function M.copy_disk(run, node)
+  local copy = { node = node.name, time = run.machines.now / 1e6 }
+  table.insert(run.disk_copies, copy)
+  run.machines:copy_disk(node.name, #run.disk_copies)
+  run:tell(("the disk of %s is copied"):format(node.name))
+  return copy
+end
+
+---Crash a node, and replace its files by those of a copy.
+---@param run holt.test.sim.Run
+---@param node holt.test.sim.Node
+---@param copy holt.DiskCopy One of this run.
+function M.restore_disk(run, node, copy)
+  M.crash(run, node)
+  run:end_visit(node.name)
+  run.machines:restore_disk(node.name, lists.find(run.disk_copies, copy))
+  disturb(run, ("%s gets the disk that %s had at %.3f s"):format(node.name, copy.node, copy.time))
+end
+
 ---Crash a node, and give it an empty, healthy disk. To find its cluster again, it will also dial the nodes that dial it.
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node

@@ -69,6 +69,10 @@ local function read_parcels(self, name, process)
   end
 end
 
+local function data_of(self, name)
+  return ("%s/run%d%s-%s"):format(folder.path(), self.number, self.disks[name] or "", name)
+end
+
 function Machines:start(name, _, env)
   local listener = assert(core.listen("127.0.0.1:0"))
   local options = { listen = ports.address(), advertise = self:address(name) }
@@ -80,13 +84,32 @@ function Machines:start(name, _, env)
   process.reader, self.processes[name] = core.go(read_parcels, self, name, process), process
   self.doors[name]:belongs_to(process.program.process:pid())
   self.doors[name]:open(options.listen)
-  return options, ("%s/run%d%s-%s"):format(folder.path(), self.number, self.disks[name] or "", name)
+  return options, data_of(self, name)
 end
 
 -- The next start gets another folder.
 function Machines:wipe(name)
   self.wipes = self.wipes + 1
   self.disks[name] = "." .. self.wipes
+end
+
+-- The further nodes of a script have their folders in DATA.other.
+local function copy_data(from, to)
+  for _, suffix in ipairs({ "", ".other" }) do
+    if core.real_path(from .. suffix) then
+      local copier = program.start { "cp", "-a", from .. suffix, to .. suffix }
+      assert(copier:wait() == 0, copier:output())
+    end
+  end
+end
+
+function Machines:copy_disk(name, number)
+  copy_data(data_of(self, name), data_of(self, ".copy" .. number))
+end
+
+function Machines:restore_disk(name, number)
+  self:wipe(name)
+  copy_data(data_of(self, ".copy" .. number), data_of(self, name))
 end
 
 function Machines.keys(_, grant)

@@ -43,6 +43,7 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field is_disturbed? boolean A fault or change has happened.
 ---@field visitors table<string, holt.test.sim.Node> The processes that are no nodes of the scenario, by their machines.
 ---@field visits integer
+---@field disk_copies holt.DiskCopy[] The machines know each by its place here.
 ---@field busy_lanes table<string, true> The lanes in which a change is under way.
 ---@field skipped table<table, true> The changes that were not possible at their time.
 ---@field blockers holt.test.sim.Blockers
@@ -445,7 +446,8 @@ end
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
     starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, visits = 0,
-    marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {} }, Run)
+    marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {},
+    disk_copies = {} }, Run)
   self.blockers = blockers.new(machines, settings.on_busy)
   self.ledger = ledger.new(self.histories, machines.began)
   for _, plan in ipairs(settings.plans) do

@@ -461,6 +461,39 @@ function methods.heal_disk(run, name)
   delay_disk(run, name, 0)
 end
 
+function methods.limit_disk(run, name, bytes)
+  if run.settings.is_real then
+    refuse("test.real cannot limit a disk; use test.sim")
+  elseif bytes ~= nil and not is_between(bytes, 1, 1e15) then
+    refuse("s:limit_disk takes a node and a size from 1 to 1e15 bytes, or nil for no limit; got %s", tostring(bytes))
+  end
+  faults.limit_disk(run, node_of(run, name), bytes and math.floor(bytes))
+end
+
+function methods.disk_usage(run, name)
+  if run.settings.is_real then
+    refuse("test.real cannot measure a disk; use test.sim")
+  end
+  return run.machines:disk_usage(node_of(run, name).name)
+end
+
+function methods.copy_disk(run, name)
+  local node = node_of(run, name)
+  if run.settings.data == false then
+    refuse("s:copy_disk: the nodes have no data directories; leave out `data = false`")
+  elseif run.settings.is_real and node.state == "running" then
+    refuse("test.real cannot copy the disk of a running node at one instant; stop or pause %s first", node.name)
+  end
+  return faults.copy_disk(run, node)
+end
+
+function methods.restore_disk(run, name, copy)
+  if not lists.find(run.disk_copies, copy) then
+    refuse("s:restore_disk takes a node, and a copy that s:copy_disk has returned in this run")
+  end
+  faults.restore_disk(run, take_over(run, name), copy)
+end
+
 function methods.replace(run, name)
   local node = take_over(run, name)
   faults.wipe(run, node)

@@ -49,7 +49,8 @@ function Machines:keys(grant)
   return grant.file, issued[id]
 end
 
-for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes", "wipe", "blocker" } do
+for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes", "wipe", "blocker",
+  "limit_disk", "disk_usage" } do
   Machines[verb] = function(self, ...)
     return self.room[verb](self.room, ...)
   end
@@ -60,6 +61,23 @@ Machines.send = Machines.ask
 ---@param seconds number Added to each sync. With math.huge the disk hangs.
 function Machines:delay_disk(name, seconds)
   self.room:delay_disk(name, seconds == math.huge and -1 or math.floor(seconds * 1e6))
+end
+
+-- The machine that keeps a copy. No node has a space in its name.
+local function shelf(number)
+  return "copy " .. number
+end
+
+---@param name string
+---@param number integer Names the copy.
+function Machines:copy_disk(name, number)
+  self.room:copy_disk(name, shelf(number))
+end
+
+---@param name string A machine that runs no process.
+---@param number integer
+function Machines:restore_disk(name, number)
+  self.room:copy_disk(shelf(number), name)
 end
 
 ---@return number seconds What a correct clock shows, since 1970.
