@@ -1,4 +1,4 @@
--- The head office: it has the prices, counts each sale once, and knows which shops are online.
+-- The head office: it has the prices, counts each sale once, knows which shops are online, and sends them commands.
 local holt = require("holt")
 
 local node = holt.node { cluster = { name = "chain", members = 3 } }
@@ -12,3 +12,10 @@ sales:on("Sale", function(sale, entry)
     t:ack(entry)
   end))
 end, { group = "totals" })
+
+-- Sends a command to one shop, and waits for its result. A shop that is away for a minute never gets the command.
+function tell(shop, notice) -- luacheck: ignore 111
+  local commands, id = node:queue("commands." .. shop, { keep = 3600 }), holt.uuid.v4()
+  assert(commands:put(notice, { id = id, expires = 60 }))
+  return commands:result(id, { wait = 120 })
+end

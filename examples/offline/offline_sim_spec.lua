@@ -22,6 +22,27 @@ test.sim("a shop that boots without a network sells, and the office counts that 
   assert.is_true(s:eval("office1", "node:map('shops'):get('shop7').online"))
 end)
 
+test.sim("a command reaches one shop, or expires while that shop is away", {
+  topology = "examples/offline/topology.lua", env = { SHOPS = "2" }, seeds = 1,
+}, function(s)
+  s:ready()
+  assert.same({ true, "shown at shop1" }, { s:eval("office1", "tell('shop1', 'Closing at six')") })
+  assert.matches("Closing at six", s:output("shop1"))
+  assert.not_matches("Closing at six", s:output("shop2"))
+  assert.equal("denied", s:eval("shop2", "select(2, node:queue('commands.shop1'):reserve()).code"))
+
+  s:cut("shop1")
+  s:go("office2", "outcome = { tell('shop1', 'Closing at five') }")
+  s:run(65)
+  assert.same({ false, "it expired before it could begin" }, s:eval("office2", "outcome"))
+
+  s:go("office2", "outcome = { tell('shop1', 'Open on Sunday') }")
+  s:heal()
+  s:run(20)
+  assert.same({ true, "shown at shop1" }, s:eval("office2", "outcome"))
+  assert.not_matches("Closing at five", s:output("shop1"))
+end)
+
 test.sim("an office that has crashed as a whole counts again one lease after its quorum", {
   topology = "examples/offline/topology.lua", seeds = 1,
 }, function(s)

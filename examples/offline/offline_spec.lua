@@ -10,6 +10,7 @@ describe("the chain of shops", function()
     assert.equal(250, nodes.shop1:wait_for "node:map('prices', { offline = true }):get('tea') and sell('tea', 1)")
     assert.equal("denied", nodes.shop1:eval "select(2, node:map('prices'):set('tea', 1)).code")
     nodes.office1:wait_for "node:map('shops'):size() == 2"
+    assert.equal("shown at shop2", nodes.office1:eval "select(2, tell('shop2', 'Closing at six'))")
 
     for _, office in ipairs(offices) do
       office:kill()

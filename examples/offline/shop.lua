@@ -1,4 +1,4 @@
--- A shop: its till sells with or without a network. Prices come down, and sales go up.
+-- A shop: its till sells with or without a network. Prices and commands come down, and sales go up.
 local holt = require("holt")
 
 local node = holt.node { cluster = { name = "chain", client = true } }
@@ -11,3 +11,9 @@ function sell(sku, quantity) -- luacheck: ignore 111
   assert(sales:emit("Sale", { sku = sku, quantity = quantity, cents = cents }))
   return cents
 end
+
+-- A command from the office: the till shows a notice. What the function returns is the command's result.
+node:queue("commands." .. node.name):work(function(notice)
+  print(notice)
+  return "shown at " .. node.name
+end)

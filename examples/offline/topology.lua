@@ -9,6 +9,7 @@ return {
   restart = "on-failure",
   nodes = shape.mesh({
     { name = "office", count = 3, script = "office.lua" },
-    { name = "shop", count = shops, script = "shop.lua", client = true, allow = { "use chain", "read prices", "append sales" } },
+    { name = "shop", count = shops, script = "shop.lua", client = true,
+      allow = { "use chain", "read prices", "append sales", "write commands.{name}" } },
   }),
 }
