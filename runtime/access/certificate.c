@@ -62,6 +62,8 @@ static int fill(struct holt_certificate *out, const struct holt_pem *pem, X509 *
   if (!holt_pem_seconds(X509_get0_notBefore(certificate), &out->from_s) ||
       !holt_pem_seconds(X509_get0_notAfter(certificate), &out->until_s))
     return holt_err_set(err, HOLT_ECORRUPT, "a certificate does not say how long it is valid");
+  out->chain_until_s = out->until_s;
+  (void)holt_pem_seconds(X509_get0_notAfter(holt_pem_first_to_expire(pem, certificate)), &out->chain_until_s);
   int rc = holt_extension_read(certificate, &out->rules, err);
   if (rc != 0) return rc;
   X509 *issuer = holt_pem_issuer(pem, certificate);
@@ -83,6 +85,15 @@ static uint64_t number_of(const X509_CRL *list) {
   return value;
 }
 
+static bool has_signer(const struct holt_pem *pem, X509_CRL *list) {
+  for (int i = 0; i < sk_X509_num(pem->certificates); i++) {
+    const X509 *issuer = sk_X509_value(pem->certificates, i);
+    if (X509_NAME_cmp(X509_CRL_get_issuer(list), X509_get_subject_name(issuer)) != 0) continue;
+    if (X509_CRL_verify(list, X509_get0_pubkey(issuer)) == 1) return true;
+  }
+  return false;
+}
+
 int holt_certificates_read(struct holt_buf text, struct holt_certificates *out, struct holt_err *err) {
   struct holt_pem pem;
   *out = (struct holt_certificates){0};
@@ -96,9 +107,10 @@ int holt_certificates_read(struct holt_buf text, struct holt_certificates *out, 
   for (size_t i = 0; rc == 0 && i < out->count; i++)
     rc = fill(&out->items[i], &pem, sk_X509_value(pem.certificates, (int)i), err);
   for (size_t i = 0; i < out->list_count; i++) {
-    const X509_CRL *list = sk_X509_CRL_value(pem.lists, (int)i);
-    out->lists[i] =
-        (struct holt_revoked_list){.issuer = name_text(X509_CRL_get_issuer(list)), .number = number_of(list)};
+    X509_CRL *list = sk_X509_CRL_value(pem.lists, (int)i);
+    out->lists[i] = (struct holt_revoked_list){.issuer = name_text(X509_CRL_get_issuer(list)),
+                                               .number = number_of(list),
+                                               .is_vouched = has_signer(&pem, list)};
   }
   holt_pem_free(&pem);
   ERR_clear_error();

@@ -15,6 +15,7 @@ struct holt_certificate {
   char *serial; /* hexadecimal, as `openssl x509 -serial` prints it */
   char *rules;  /* NULL: none */
   int64_t from_s, until_s;
+  int64_t chain_until_s; /* The earliest end of it and the authorities above it in the same text. */
   bool is_authority;
   bool has_key;    /* its private key is in the same text */
   bool is_vouched; /* so is the authority that signed it, and its signature is right */
@@ -24,6 +25,7 @@ struct holt_certificate {
 struct holt_revoked_list {
   char *issuer;
   uint64_t number; /* 0: it has none */
+  bool is_vouched; /* The authority that signed it is in the same text. */
 };
 
 struct holt_certificates {

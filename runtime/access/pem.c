@@ -95,16 +95,45 @@ X509 *holt_pem_own(const struct holt_pem *pem) {
   return found;
 }
 
-X509 *holt_pem_issuer(const struct holt_pem *pem, X509 *certificate) {
-  X509 *found = NULL;
-  for (int i = 0; found == NULL && i < sk_X509_num(pem->certificates); i++) {
-    X509 *issuer = sk_X509_value(pem->certificates, i);
-    if (X509_check_issued(issuer, certificate) == X509_V_OK &&
-        X509_verify(certificate, X509_get0_pubkey(issuer)) == 1)
-      found = issuer;
-  }
+static bool has_signed(X509 *issuer, X509 *certificate) {
+  bool is_signer = X509_check_issued(issuer, certificate) == X509_V_OK &&
+                   X509_verify(certificate, X509_get0_pubkey(issuer)) == 1;
   ERR_clear_error();
+  return is_signer;
+}
+
+X509 *holt_pem_issuer(const struct holt_pem *pem, X509 *certificate) {
+  for (int i = 0; i < sk_X509_num(pem->certificates); i++) {
+    X509 *issuer = sk_X509_value(pem->certificates, i);
+    if (has_signed(issuer, certificate)) return issuer;
+  }
+  return NULL;
+}
+
+static bool expires_before(const X509 *one, const X509 *other) {
+  return ASN1_TIME_compare(X509_get0_notAfter(one), X509_get0_notAfter(other)) == -1;
+}
+
+static X509 *longest_lived_issuer(const struct holt_pem *pem, X509 *certificate) {
+  X509 *found = NULL;
+  if (X509_get_extension_flags(certificate) & EXFLAG_SS) return NULL;
+  for (int i = 0; i < sk_X509_num(pem->certificates); i++) {
+    X509 *issuer = sk_X509_value(pem->certificates, i);
+    if (found != NULL && !expires_before(found, issuer)) continue;
+    if (has_signed(issuer, certificate)) found = issuer;
+  }
   return found;
+}
+
+X509 *holt_pem_first_to_expire(const struct holt_pem *pem, X509 *certificate) {
+  X509 *first = certificate;
+  int steps_max = sk_X509_num(pem->certificates); /* Authorities may sign each other. */
+  for (int i = 0; i < steps_max; i++) {
+    certificate = longest_lived_issuer(pem, certificate);
+    if (certificate == NULL) break;
+    if (expires_before(certificate, first)) first = certificate;
+  }
+  return first;
 }
 
 bool holt_pem_seconds(const ASN1_TIME *time, int64_t *seconds) {

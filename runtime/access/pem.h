@@ -24,6 +24,9 @@ void holt_pem_free(struct holt_pem *pem); /* harmless for one of zeros */
 X509 *holt_pem_own(const struct holt_pem *pem);
 /* A certificate here whose key has signed `certificate`, borrowed; NULL: none has. */
 X509 *holt_pem_issuer(const struct holt_pem *pem, X509 *certificate);
+/* The first to expire of `certificate` and the authorities here above it, borrowed. Where an authority has
+ * several certificates, the last of them to expire counts. */
+X509 *holt_pem_first_to_expire(const struct holt_pem *pem, X509 *certificate);
 
 /* The moment in seconds since 1970; false: it is none. */
 bool holt_pem_seconds(const ASN1_TIME *time, int64_t *seconds);

@@ -36,6 +36,8 @@ bool holt__tls_has_same_rules(const struct holt_tls_keys *one, const struct holt
 /* What a certificate proves. HOLT_EDENIED: its rules cannot be read; the identity is returned all the same,
  * and must not be linked with. */
 int holt__tls_identify(const X509 *certificate, struct holt_identity **out, struct holt_err *err);
+/* Lower `chain_until_s` to the earliest end in a verified chain, which may be NULL. */
+void holt__tls_limit_by_chain(struct holt_identity *identity, const STACK_OF(X509) * chain);
 /* Whether the keys still vouch for a certificate that was accepted before, whatever the time: 0, or
  * HOLT_EREVOKED or HOLT_EAUTHORITY with a sentence. */
 int holt__tls_judge_again(const struct holt_tls_keys *keys, X509 *certificate, STACK_OF(X509) * chain,

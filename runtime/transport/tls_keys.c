@@ -66,11 +66,19 @@ int holt__tls_identify(const X509 *certificate, struct holt_identity **out, stru
   *out = holt_identity_new((const char *)names.data, rules);
   (*out)->from_s = seconds_of(X509_get0_notBefore(certificate));
   (*out)->until_s = seconds_of(X509_get0_notAfter(certificate));
+  (*out)->chain_until_s = (*out)->until_s;
   holt_writer_free(&names);
   if (rc == 0) return 0;
   holt_err_prefix(err, "the certificate of '%s'", (*out)->names);
   if (err != NULL) err->code = HOLT_EDENIED;
   return HOLT_EDENIED;
+}
+
+void holt__tls_limit_by_chain(struct holt_identity *identity, const STACK_OF(X509) * chain) {
+  for (int i = 0; i < sk_X509_num(chain); i++) {
+    int64_t until_s = seconds_of(X509_get0_notAfter(sk_X509_value(chain, i)));
+    if (until_s < identity->chain_until_s) identity->chain_until_s = until_s;
+  }
 }
 
 /* --- Keys ----------------------------------------------------------------------------------------- */
@@ -190,6 +198,7 @@ static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, bool is_
                         "there is no certificate of an authority in it, so no other node could be trusted");
   int rc = holt__tls_identify(own, &keys->identity, err);
   if (rc != 0) return rc;
+  keys->identity->chain_until_s = seconds_of(X509_get0_notAfter(holt_pem_first_to_expire(pem, own)));
   if (SSL_CTX_use_certificate(keys->context, own) != 1 ||
       SSL_CTX_use_PrivateKey(keys->context, pem->key) != 1) {
     const char *why = ERR_reason_error_string(ERR_peek_error());

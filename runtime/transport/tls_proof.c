@@ -112,7 +112,15 @@ static int note_revoked(int is_good, X509_STORE_CTX *context) {
   return 1;
 }
 
-static int judge(const struct holt_tls_keys *keys, STACK_OF(X509) * chain, bool *is_revoked,
+/* A certificate that is trusted by itself is its own authority. */
+static uint64_t authority_of(const STACK_OF(X509) * verified) {
+  uint8_t digest[EVP_MAX_MD_SIZE] = {0};
+  const X509 *authority = sk_X509_value(verified, sk_X509_num(verified) > 1 ? 1 : 0);
+  (void)X509_pubkey_digest(authority, EVP_sha256(), digest, NULL);
+  return holt_get_u64(digest);
+}
+
+static int judge(const struct holt_tls_keys *keys, STACK_OF(X509) * chain, struct holt_signatory *out,
                  struct holt_err *err) {
   X509 *signer = sk_X509_value(chain, 0);
   X509_STORE_CTX *context = X509_STORE_CTX_new();
@@ -120,9 +128,10 @@ static int judge(const struct holt_tls_keys *keys, STACK_OF(X509) * chain, bool 
   int rc = X509_STORE_CTX_init(context, SSL_CTX_get_cert_store(keys->context), signer, chain);
   HOLT_ASSERT(rc == 1);
   X509_STORE_CTX_set_flags(context, X509_V_FLAG_NO_CHECK_TIME);
-  X509_STORE_CTX_set_app_data(context, is_revoked);
+  X509_STORE_CTX_set_app_data(context, &out->is_revoked);
   X509_STORE_CTX_set_verify_cb(context, note_revoked);
   bool is_good = X509_verify_cert(context) == 1;
+  if (is_good) out->authority = authority_of(X509_STORE_CTX_get0_chain(context));
   struct holt_tls_verdict verdict = {.error = X509_STORE_CTX_get_error(context), .about = signer};
   X509_STORE_CTX_free(context);
   return is_good ? 0 : holt__tls_why_refused(&verdict, err);
@@ -145,7 +154,7 @@ int holt_transport_tls_check(const struct holt_transport *transport, const char 
   *out = (struct holt_signatory){0};
   int rc = read_chain(&in, chain) ? 0 : holt_err_set(err, HOLT_EPROTOCOL, "the proof is malformed");
   X509 *signer = sk_X509_value(chain, 0);
-  if (rc == 0) rc = judge(((const struct holt_tls *)transport)->keys, chain, &out->is_revoked, err);
+  if (rc == 0) rc = judge(((const struct holt_tls *)transport)->keys, chain, out, err);
   if (rc == 0 && !is_signed_by(signer, purpose, statement, holt_read_bytes(&in, holt_reader_left(&in))))
     rc = holt_err_set(err, HOLT_EPROTOCOL, "the signature of the proof is wrong");
   if (rc == 0) rc = identify(signer, out, err);

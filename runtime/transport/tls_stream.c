@@ -419,6 +419,7 @@ static void identify(struct tls_stream *s) {
   X509 *certificate = SSL_get0_peer_certificate(s->ssl);
   HOLT_ASSERT(certificate != NULL);
   int rc = holt__tls_identify(certificate, &s->stream.identity, &err);
+  holt__tls_limit_by_chain(s->stream.identity, SSL_get0_verified_chain(s->ssl));
   if (rc == 0) rc = check_own_dates(s, &err);
   if (rc == 0) return;
   snprintf(s->why, sizeof s->why, "%s", err.message);

@@ -42,14 +42,15 @@ local function openssl(self, ...)
 end
 
 ---A new authority in a folder of its own.
+---@param days? integer Default 900.
 ---@return spec.Authority
-function M.authority()
+function M.authority(days)
   count = count + 1
   local self = setmetatable({ folder = nodes.folder() .. "/authority" .. count }, Authority)
   run(("mkdir %s && touch %s/index && echo 01 > %s/serial"):format(self.folder, self.folder, self.folder))
   nodes.write("authority" .. count .. "/config", (CONFIG:gsub("DIR", self.folder)))
   openssl(self, "req -x509 -new " .. NEW_KEY .. " -addext keyUsage=keyCertSign,cRLSign" -- Python 3.13 demands this extension.
-    .. " -keyout DIR/ca.key -subj '/CN=authority' -days 900 -out DIR/ca.pem")
+    .. " -keyout DIR/ca.key -subj '/CN=authority' -days %d -out DIR/ca.pem", days or 900)
   return self
 end
 

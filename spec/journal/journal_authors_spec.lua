@@ -1,4 +1,5 @@
 -- The names of authors as certificates prove them, and the rights `fetch` and `append`.
+local files = require("spec.helper.files")
 local holt = require("holt")
 local outside = require("spec.helper.keys")
 local releases = require("spec.helper.releases")
@@ -257,6 +258,28 @@ describe("a journal with keys", function()
     start("shop", { to = office })
     for _, node in ipairs({ office, third, strict }) do
       assert.same({ "shop proven", "shop proven" }, { author(node, 2), author(node, 1) })
+    end
+  end)
+
+  it("proves earlier entries to a new holder after the authority was changed", function()
+    local old, new = outside.authority(), outside.authority()
+    local function keys_of(name, signer, other)
+      local text = files.read(signer:issue(name)) .. (other and files.read(other.folder .. "/ca.pem") or "")
+      return test.write(name .. ".keys", text)
+    end
+    write_offline("shop", 1, { keys = keys_of("shop", old) })
+    for n, signers in ipairs({ { old, new }, { new, old }, { new } }) do
+      local office = start("office", { keys = keys_of("office", table.unpack(signers)) })
+      local shop = start("shop", { keys = keys_of("shop", table.unpack(signers)), to = office })
+      shop:eval(("write(%d)"):format(n + 1))
+      author(office, n + 1)
+      shop:stop()
+      office:stop()
+    end
+    local office = start("office", { keys = keys_of("office", new) })
+    local strict = start("strict", { keys = keys_of("strict", new), to = office, options = "{ authors = { 'shop', 'office' } }" })
+    for n = 1, 4 do
+      assert.equal("shop proven", author(strict, n))
     end
   end)
 

@@ -268,6 +268,9 @@ local function print_status(status)
   if status.certificate and status.certificate.problem then
     term.print("keys     NO NEW LINKS: " .. status.certificate.problem)
   end
+  if status.certificate and status.certificate.file_problem then
+    term.print("keys     " .. status.certificate.file_problem)
+  end
   if status.cluster and status.cluster.clock_wrong then
     term.print("clock    WRONG: " .. clock.problem(status.cluster))
   end

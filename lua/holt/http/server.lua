@@ -45,7 +45,8 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 ---@field used { open: integer, idle: integer, work: integer, waiting: integer } Connections in all, and by their place.
 ---@field evictable { open: holt.Lru, work: holt.Lru } The connections that may have to make room, for each limit.
 ---@field departed holt.WaitQueue Woken when a connection has ended.
----@field expires? integer When its certificate ends, in seconds since 1970.
+---@field expires? integer The earliest end in the chain of its certificate, in seconds since 1970.
+---@field keys_problem? string Why it keeps its former keys.
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
 ---@field has_keys_in fun(method: string, path: string): boolean Set by its routes: the path has names of data, not of files.
@@ -235,7 +236,7 @@ local function use_keys(self, pem)
   end
   self.pem, self.expires, self.expiry_told = pem, nil, nil
   for _, certificate in ipairs((core.keys_read(pem) or {}).certificates or {}) do
-    self.expires = self.expires or certificate.has_key and certificate.expires or nil
+    self.expires = self.expires or certificate.has_key and certificate.chain_expires or nil
   end
 end
 
@@ -257,7 +258,6 @@ local function warn_of_expiry(self)
 end
 
 local function watch_keys(self)
-  local problem
   while true do
     warn_of_expiry(self)
     core.sleep(tls.interval)
@@ -265,10 +265,10 @@ local function watch_keys(self)
     if pem and pem ~= self.pem then
       err = use_keys(self, pem)
     end
-    if err and err.message ~= problem then
+    if err and err.message ~= self.keys_problem then
       core.log("warn", ("%s: HTTP at %s keeps its former keys: %s"):format(self.node.name, self.address, err.message))
     end
-    problem = err and err.message
+    self.keys_problem = err and err.message
   end
 end
 

@@ -3,8 +3,10 @@
 -- A file `revoked.crl` in the same folder is read too. The keys may also be a folder: see holt.util.tls_secret.
 -- @module holt.link.tls
 local core = require("holt.core")
+local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
+local revocations = require("holt.link.revocations")
 local tls_secret = require("holt.util.tls_secret")
 
 local M = {}
@@ -15,7 +17,28 @@ M.interval = 10
 local DAY = 24 * 60 * 60
 local SOON = 30 * DAY -- a certificate that ends within this time is warned about
 
-local REVOKED = "revoked.crl"
+---@class holt.KeyFiles What a node knows about its files of keys.
+---@field in_force string The keys that it uses.
+---@field found? string The keys that it has read last.
+---@field problem? string Why the keys in force are not those in the files.
+---@field is_untimely? boolean The keys in the files are not valid by this node's clock, which may change.
+
+---@type table<holt.Node, holt.KeyFiles>
+local files_of = setmetatable({}, { __mode = "k" })
+
+---@param path string A file or a folder of keys.
+---@return string
+local function list_path(path)
+  local folder = tls_secret.is_folder(path) and path:gsub("/*$", "/", 1) or path:match("^(.*/)[^/]*$")
+  return (folder or "") .. "revoked.crl"
+end
+
+---OpenSSL passes over a part that follows a byte order mark, and would so miss a list.
+---@param bytes string
+---@return string
+local function as_text(bytes)
+  return ((decode(bytes, "") or bytes):gsub("\r\n?", "\n"))
+end
 
 ---The text of a file or folder of keys, with the revocation list.
 ---@param path string
@@ -30,11 +53,11 @@ function M.read(path)
     local code = number == 2 and "not_found" or number == 13 and "permission" or "io"
     return errors.fail(code, ("cannot read the keys: %s; give the path of the node's PEM file"):format(why))
   end
-  local list, problem, problem_number = paths.read((path:match("^(.*/)[^/]*$") or "") .. REVOKED)
+  local list, problem, problem_number = paths.read(list_path(path))
   if not list and problem_number ~= 2 then
     return errors.fail("io", "cannot read the list of revoked certificates: " .. problem)
   end
-  return list and text .. "\n" .. list or text
+  return as_text(text) .. "\n" .. as_text(list or "")
 end
 
 ---What is wrong with the settings for TLS, or nil.
@@ -55,12 +78,30 @@ function M.problem(settings)
   return nil
 end
 
----The dates of the node's certificate, for its status.
+---The dates of the node's certificate and the state of its files, for its status.
 ---@param node holt.Node
----@return { expires: integer, problem?: string }|nil
+---@return { expires: integer, problem?: string, file_problem?: string }|nil
 function M.certificate(node)
   local expires, problem = core.node_certificate(node)
-  return expires and { expires = expires, problem = problem }
+  local files = files_of[node]
+  return expires and { expires = expires, problem = problem, file_problem = files and files.problem }
+end
+
+---What to tell a person if the node's certificate, or an authority above it, ends soon.
+---@param node holt.Node
+---@return string|nil
+function M.expiry_warning(node)
+  local ends, _, is_of_authority = core.node_certificate(node)
+  local left = ends and ends - os.time()
+  if not left or left > SOON then
+    return nil
+  end
+  local date = os.date("!%Y-%m-%d %H:%M UTC", ends)
+  if not is_of_authority then
+    return ("this node's certificate ends in %d days (%s); make a new one: holt keys renew %s"):format(left // DAY, date, node.name)
+  end
+  local when = left < 0 and "expired on " .. date or ("ends in %d days (%s)"):format(left // DAY, date)
+  return ("an authority of this node's certificate %s, and new links fail from then on; renew or replace it at all nodes"):format(when)
 end
 
 ---Tell when the node's certificate becomes valid or invalid. Repeat each day that it is invalid or about to end.
@@ -76,16 +117,15 @@ local function tell_of_dates(node, told)
       core.log("info", ("%s: this node's certificate is valid now, so links are possible"):format(node.name))
     end
   end
-  local left = ends - os.time()
+  local warning = M.expiry_warning(node)
   if core.now() < told.at + DAY then
     return
   elseif problem then
     told.at = core.now()
     core.log("warn", ("%s: no new link is possible: %s"):format(node.name, problem))
-  elseif left <= SOON then
+  elseif warning then
     told.at = core.now()
-    core.log("warn", ("%s: this node's certificate ends in %d days (%s); make a new one: holt keys renew %s"):format(node.name,
-      left // DAY, os.date("!%Y-%m-%d %H:%M UTC", ends), node.name))
+    core.log("warn", ("%s: %s"):format(node.name, warning))
   end
 end
 
@@ -103,24 +143,68 @@ local function rules_of(node, text)
   end
 end
 
+---@param path string
+local function warn_of_list(path)
+  local list = not core.is_simulated and paths.read(list_path(path))
+  if not list or revocations.has_list(as_text(list)) then
+    return
+  elseif as_text(list):find("%S") then
+    core.log("warn", ("%s is no revocation list in PEM, so it revokes nothing; convert DER with: openssl crl -inform DER -in FILE")
+      :format(list_path(path)))
+  else
+    core.log("warn", ("%s is empty, so it revokes nothing; copy the authority's list there, or remove the file"):format(list_path(path)))
+  end
+end
+
+---@param path string
+local function warn_of_mode(path)
+  local exposed = tls_secret.exposed_key(path)
+  if exposed then
+    core.log("warn", ("other users of this machine can read %s, which holds a private key; chmod 600 %s"):format(exposed, exposed))
+  end
+end
+
+---Use the keys that were found, as far as they are good.
 ---@param node holt.Node
 ---@param path string
----@param text string
----@param is_retry boolean These keys were refused before, and the log has said so.
----@return boolean is_untimely They are not valid by this node's clock, which may change.
-local function take(node, path, text, is_retry)
-  local _, err = core.node_renew_keys(node, text)
-  if not err then
-    node.own_rules = rules_of(node, text)
-    core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
-    return false
+---@param found string
+---@return string|nil problem
+local function take(node, path, found)
+  local files = files_of[node]
+  local keys, issuer = revocations.retain(files.in_force, found)
+  local _, err = core.node_renew_keys(node, keys)
+  files.is_untimely = err and err.code == "expired"
+  if err then
+    return ("the keys in %s have changed and cannot be used, the former ones stay in use: %s"):format(path, tostring(err))
   end
-  local is_untimely = err.code == "expired"
-  if not (is_retry and is_untimely) then
-    core.log("warn", ("%s: the keys in %s have changed and cannot be used, the former ones stay in use: %s"):format(node.name, path,
-      tostring(err)))
+  files.in_force = keys
+  node.own_rules = rules_of(node, keys)
+  core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
+  if issuer then
+    return ("the revocation list of '%s' is gone from %s or from the keys; it stays in force only until this node stops, "
+      .. "so copy it there again"):format(issuer, list_path(path))
   end
-  return is_untimely
+  warn_of_list(path)
+end
+
+---Read the files again, and log each new problem once.
+---@param node holt.Node
+---@param path string
+local function refresh(node, path)
+  local files = files_of[node]
+  local found, err = M.read(path)
+  local is_changed = found ~= files.found
+  local problem = files.problem
+  if err then
+    problem = "the former keys stay in use: " .. err.message
+  elseif found and (is_changed or files.is_untimely) then
+    problem = take(node, path, found)
+  end
+  local is_news = is_changed or (err and problem ~= files.problem)
+  if problem and is_news then
+    core.log("warn", ("%s: %s"):format(node.name, problem))
+  end
+  files.found, files.problem = found, problem
 end
 
 ---Look after the keys until the task is canceled: take changed ones, warn of a certificate that ends.
@@ -129,25 +213,18 @@ end
 ---@param text string What the node began with.
 ---@return holt.Task
 function M.watch(node, path, text)
-  node.own_rules = rules_of(node, text)
-  local exposed = tls_secret.exposed_key(path)
-  if exposed then
-    core.log("warn", ("other users of this machine can read %s, which holds a private key; chmod 600 %s"):format(exposed, exposed))
+  if not files_of[node] then
+    files_of[node] = { in_force = text, found = text }
+    node.own_rules = rules_of(node, text)
+    warn_of_mode(path)
+    warn_of_list(path)
   end
   return core.go(function()
     local told = { at = -math.huge, is_invalid = false }
-    local is_untimely, problem = false, nil
     while true do
       tell_of_dates(node, told)
       core.doze(M.interval, math.huge)
-      local found, err = M.read(path)
-      if found and (found ~= text or is_untimely) then
-        is_untimely = take(node, path, found, found == text)
-        text = found
-      elseif err and err.message ~= problem then
-        core.log("warn", ("%s: the former keys stay in use: %s"):format(node.name, err.message))
-      end
-      problem = err and err.message
+      refresh(node, path)
     end
   end)
 end

@@ -14,13 +14,15 @@ local privacy = require("holt.monitor.privacy")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
 local sizes = require("holt.util.sizes")
+local tls = require("holt.link.tls")
 local workflows = require("holt.monitor.workflows")
 
 local RECENT = 300 -- seconds for which something that has happened stays an alert
-local SOON = 30 * 24 * 3600
 local ALERTS_MAX = 50 -- of one code; a further alert counts the rest
 local ADVICE = { -- of alerts that are no error codes
   site_expiry = "Clients refuse an expired certificate. Find out why its renewal failed; the server takes new files within ten seconds.",
+  authority_expiry = "New links fail once the authority has expired. Renew or replace it at all nodes (docs/run/security.md).",
+  key_files = "Copy the files again before this node restarts, because it keeps the last good keys only in memory.",
   unserved = "The client tries all members that it knows. Start one, or correct its addresses, its keys or the name of its cluster.",
   sick_member = "Look at the disk and the log of that member (docs/run/health.md). The cluster works around it while a majority is well.",
   near_quota = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
@@ -79,6 +81,33 @@ local function of_health(add, members)
     if member.health_reason then
       local level = member.health == "slow" and "warning" or "error"
       add(level, "sick_member", "%s", health.sentence("Member " .. (member.name or member.id), member))
+    end
+  end
+end
+
+---@param add function
+---@param node holt.Node
+local function of_keys(add, node)
+  local certificate = tls.certificate(node) or {}
+  local ends, _, is_of_authority = core.node_certificate(node)
+  if certificate.problem then
+    add("error", "expired", "No new link is possible: %s", certificate.problem)
+  elseif tls.expiry_warning(node) and is_of_authority then
+    local level = ends < os.time() and "error" or "warning"
+    add(level, "authority_expiry", "An authority of this node's certificate is valid until %s", os.date("!%Y-%m-%d", ends))
+  elseif tls.expiry_warning(node) then
+    add("warning", "expired", "The certificate of this node ends on %s", os.date("!%Y-%m-%d", ends))
+  end
+  if certificate.file_problem then
+    add("error", "key_files", "The files of keys need repair: %s", certificate.file_problem)
+  end
+  for server in pairs(require("holt.http.web").servers(node)) do
+    local warning = server:expiry_warning()
+    if warning then
+      add("warning", "site_expiry", "The %s", warning)
+    end
+    if server.keys_problem and server.settings.tls ~= true then
+      add("error", "key_files", "HTTPS at %s keeps its former keys: %s", server.address, server.keys_problem)
     end
   end
 end
@@ -196,18 +225,7 @@ return function(node, status, seen, rules)
   for _, line in ipairs(limits.lines(reached)) do
     add("warning", "limit", "Limit %s", line)
   end
-  local ends, problem = core.node_certificate(node)
-  if problem then
-    add("error", "expired", "No new link is possible: %s", problem)
-  elseif ends and ends < os.time() + SOON then
-    add("warning", "expired", "The certificate of this node ends on %s", os.date("!%Y-%m-%d", ends))
-  end
-  for server in pairs(require("holt.http.web").servers(node)) do
-    local warning = server:expiry_warning()
-    if warning then
-      add("warning", "site_expiry", "The %s", warning)
-    end
-  end
+  of_keys(add, node)
   for _, workflow in ipairs(status.workflows or {}) do
     of_workflow(add, workflow, status.cluster.quorum)
   end

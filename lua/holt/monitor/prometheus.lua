@@ -16,6 +16,7 @@ local outboxes = require("holt.monitor.outboxes")
 local peers_of = require("holt.monitor.peers")
 local privacy = require("holt.monitor.privacy")
 local store = require("holt.workflow.store")
+local tls = require("holt.link.tls")
 local workflows = require("holt.monitor.workflows")
 
 local TIMED_MAX = 200 -- queues whose histograms have buckets
@@ -39,8 +40,9 @@ local STATS = {
   { "resident_memory_bytes", "resident", "Resident memory of the process." },
 }
 local CERTIFICATE = {
-  { "certificate_expiry_timestamp_seconds", "expires", "When the node's certificate ends." },
+  { "certificate_expiry_timestamp_seconds", "expires", "When the node's certificate ends, or an authority above it." },
   { "certificate_valid", "is_valid", "Whether the node's certificate is valid by the node's clock. At 0 it makes no new link." },
+  { "key_files_valid", "are_files_valid", "Whether the files of keys and revocations are in force. At 0 it uses the last good ones." },
 }
 local LINKS = {
   { "link_up", "up", "Whether the link is up." },
@@ -324,9 +326,11 @@ return function(node, rules)
   end
   local identity = metric.label("node", node.name) .. "," .. metric.label("version", core.version)
   put(out, { { "info", 1, "The node's name and version." } }, { [identity] = { 1 } })
-  local expires, problem = core.node_certificate(node)
-  if expires then
-    put(out, CERTIFICATE, { [""] = { expires = expires, is_valid = problem and 0 or 1 } })
+  local certificate = tls.certificate(node)
+  if certificate then
+    local row = { expires = certificate.expires, is_valid = certificate.problem and 0 or 1 }
+    row.are_files_valid = certificate.file_problem and 0 or 1
+    put(out, CERTIFICATE, { [""] = row })
   end
   put(out, STATS, { [""] = stats })
   put(out, handlers.METRICS, handlers.rows(node, function(record) return privacy.handler_name(rules, record) end))

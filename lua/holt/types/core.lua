@@ -646,7 +646,7 @@ function core.keys_issue(authority, name, rules, days) end
 function core.keys_revoke(authority, revoked, number) end
 
 ---@param pem string
----@return { certificates: table[], lists: { issuer: string, number: integer }[], has_key: boolean }|nil
+---@return { certificates: table[], lists: { issuer: string, number: integer, is_vouched: boolean }[], has_key: boolean }|nil
 ---@return holt.Error? err invalid, corrupt, too_large
 function core.keys_read(pem) end
 

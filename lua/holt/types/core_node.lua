@@ -335,8 +335,9 @@ function core.node_wants_acks(node, wants) end
 function core.node_renew_keys(node, text) end
 
 ---@param node table
----@return integer|nil until The end of its own certificate, in seconds since 1970; nil without TLS.
+---@return integer|nil until The earliest end in the chain of its certificate, in seconds since 1970; nil without TLS.
 ---@return string? problem Why the certificate is not valid by this node's clock.
+---@return boolean? is_of_authority An authority ends before the node's own certificate.
 function core.node_certificate(node) end
 
 ---Sign a statement with the key of the node's certificate. The proof holds for this purpose only.

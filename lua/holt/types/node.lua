@@ -358,7 +358,7 @@ function Peer:off(name, f) end
 function Peer:close() end
 
 ---The state of the link: `up`, `address`, `name`, `id`, `boot`, `buffered`, `buffered_bytes`, `acknowledged`, `received`, `dropped`,
----`attempts`, `connects`, `encrypted`, and `certificate_until`, the end of the other node's certificate in seconds since 1970.
+---`attempts`, `connects`, `encrypted`, and `certificate_until`, the earliest end in the other node's chain, in seconds since 1970.
 ---`self` is true if the address is this node's own, and `probing` while further addresses of its name are tried for the first time.
 ---@return table|nil
 ---@return holt.Error? err closed

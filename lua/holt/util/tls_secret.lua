@@ -38,7 +38,7 @@ local function read_file(folder, file)
   local text, err = decode(bytes, path)
   if not text then
     return nil, err
-  elseif file.is_optional and text == "" then
+  elseif file.is_optional and not text:find("%S") then
     return ""
   elseif not text:find(file.label .. "-----", 1, true) then
     return errors.fail("invalid", ("%s must hold %s, as PEM text (-----BEGIN …)"):format(path, file.holds))

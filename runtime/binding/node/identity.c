@@ -29,18 +29,19 @@ static int l_renew_keys(lua_State *L) {
   return 1;
 }
 
-/* node_certificate(node) -> the end of its own certificate in seconds since 1970, and why it is not valid
- * now; nil without TLS */
+/* node_certificate(node) -> the earliest end in the chain of its certificate, in seconds since 1970; why that
+ * certificate is not valid now, or nil; and whether that end is an authority's. Nothing without TLS. */
 static int l_certificate(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   const struct holt_identity *identity = node->node == NULL ? NULL : holt_node_identity(node->node);
   if (identity == NULL) return 0;
-  lua_pushinteger(L, (lua_Integer)identity->until_s);
+  lua_pushinteger(L, (lua_Integer)identity->chain_until_s);
   struct holt_err err;
   int64_t now_s = (int64_t)holt_env_wall_s(holt_script_env(holt_script_of(L)));
-  if (holt_tls_check_dates(identity, now_s, &err) == 0) return 1;
-  lua_pushstring(L, err.message);
-  return 2;
+  bool is_valid = holt_tls_check_dates(identity, now_s, &err) == 0;
+  lua_pushstring(L, is_valid ? NULL : err.message);
+  lua_pushboolean(L, identity->chain_until_s < identity->until_s);
+  return 3;
 }
 
 static struct holt_buf check_bytes(lua_State *L, int index) {

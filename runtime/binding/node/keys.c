@@ -124,13 +124,14 @@ static void set_boolean(lua_State *L, const char *key, bool value) {
 }
 
 static void push_certificate(lua_State *L, const struct holt_certificate *certificate) {
-  lua_createtable(L, 0, 10);
+  lua_createtable(L, 0, 11);
   set_text(L, "name", certificate->name);
   set_text(L, "issuer", certificate->issuer);
   set_text(L, "serial", certificate->serial);
   set_text(L, "rules", certificate->rules);
   set_integer(L, "from", certificate->from_s);
   set_integer(L, "expires", certificate->until_s);
+  set_integer(L, "chain_expires", certificate->chain_until_s);
   set_boolean(L, "is_authority", certificate->is_authority);
   set_boolean(L, "has_key", certificate->has_key);
   set_boolean(L, "is_vouched", certificate->is_vouched);
@@ -156,6 +157,7 @@ static int l_read(lua_State *L) {
     lua_createtable(L, 0, 2);
     set_text(L, "issuer", found->lists[i].issuer);
     set_integer(L, "number", (int64_t)found->lists[i].number);
+    set_boolean(L, "is_vouched", found->lists[i].is_vouched);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }
   lua_setfield(L, -2, "lists");

@@ -129,7 +129,7 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
   const struct holt_identity *identity = status.is_up ? holt_link_identity(link) : NULL;
   lua_pushboolean(L, identity != NULL); /* only TLS proves one */
   lua_setfield(L, -2, "encrypted");
-  if (identity != NULL) holt__set_integer(L, "certificate_until", (uint64_t)identity->until_s);
+  if (identity != NULL) holt__set_integer(L, "certificate_until", (uint64_t)identity->chain_until_s);
 }
 
 /* peers(node, without_clients) -> list of tables with their figures */

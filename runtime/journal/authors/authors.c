@@ -223,6 +223,7 @@ static struct holt__judgment judge(struct holt_journal *j, const struct holt__au
     judgment.verdict = signatory.is_revoked ? HOLT__REVOKED : HOLT__PROVEN;
     judgment.is_denied = !holt__has_right(j, signatory.identity, HOLT_MAY_APPEND);
     judgment.from_s = signatory.from_s;
+    judgment.authority = signatory.authority;
   }
   holt_signatory_close(&signatory);
   holt_writer_free(&statement);
@@ -245,9 +246,17 @@ static bool is_better(struct holt__judgment offered, struct holt__judgment prese
   return offered.from_s > present.from_s;
 }
 
+/* Other holders need no news of a plain renewal, because the former proof stays good. They do once its
+ * certificate is revoked, and when its authority is being replaced. */
+static bool is_news(struct holt_journal *j, struct holt__author *author, struct holt__judgment offered) {
+  if (author->proof.len == 0) return false;
+  struct holt__judgment present = holt__author_judge(j, author);
+  return present.verdict != HOLT__PROVEN || present.authority != offered.authority;
+}
+
 static void replace(struct holt_journal *j, struct holt__author *author, struct holt_buf proof,
                     struct holt__judgment judgment) {
-  if (holt__author_judge(j, author).verdict == HOLT__REVOKED) author->is_reissued = true;
+  if (is_news(j, author, judgment)) author->is_reissued = true;
   set_proof(author, proof);
   author->judgment = judgment;
   if (judgment.verdict == HOLT__PROVEN) {

@@ -19,7 +19,7 @@ struct holt__author_info {
   unsigned proof_version; /* 0 without a proof; it rises with each new one. */
   uint64_t proven_to;     /* Entries up to this number are proven. */
   bool is_disputed;       /* It has no proof, and the name is known to belong to another folder. */
-  bool is_reissued;       /* The proof has replaced a revoked one, which other holders may still have. */
+  bool is_reissued;       /* The proof has replaced one that other holders may have and distrust. */
 };
 
 /* --- admission.c ---------------------------------------------------------------------------------------- */

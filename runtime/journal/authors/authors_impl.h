@@ -10,8 +10,9 @@ enum holt__verdict { HOLT__UNPROVEN, HOLT__REVOKED, HOLT__PROVEN };
 
 struct holt__judgment {
   enum holt__verdict verdict;
-  bool is_denied; /* The certificate lacks the right to append. */
-  int64_t from_s; /* The start of the certificate. */
+  bool is_denied;     /* The certificate lacks the right to append. */
+  int64_t from_s;     /* The start of the certificate. */
+  uint64_t authority; /* See struct holt_signatory. */
 };
 
 struct holt__author {
@@ -22,7 +23,7 @@ struct holt__author {
   /* Stored in the note. */
   uint64_t proven_to; /* Entries up to this number are proven. */
   bool is_disputed;   /* It has no proof, and the name is known to belong to another folder. */
-  bool is_reissued;   /* The proof has replaced a revoked one, which other holders may still have. */
+  bool is_reissued;   /* The proof has replaced one that other holders may have and distrust. */
   struct holt_writer proof;
 
   struct holt__judgment judgment;

@@ -176,7 +176,10 @@ function Folder:issue(name, rules, days)
   local entry = { name = name, serial = made.serial, from = made.from, expires = made.expires, rules = made.rules }
   table.insert(self.issued, entry)
   self:save_index() -- first: what is not in the index cannot be revoked
-  local list = paths.read(self.path .. "/revoked.crl") or self:write_list()
+  local list = paths.read(self.path .. "/revoked.crl")
+  if not list or not list:find(LIST) then
+    list = self:write_list()
+  end
   transfer.must(self.files:write(file_of(name), own .. self.certificate .. list))
   return self.path .. "/" .. file_of(name), entry
 end

@@ -14,6 +14,7 @@ M.DAYS_LEFT = 30 -- a certificate with less than that is marked
 ---@field serial string
 ---@field from integer Seconds since 1970, as all times here.
 ---@field expires integer
+---@field chain_expires? integer The earliest end of it and the authorities above it, where they are known.
 ---@field rules? string
 ---@field revoked? integer
 ---@field is_revoked? boolean Where a list says so, but not when.
@@ -114,7 +115,7 @@ end
 ---@param now number
 ---@return integer
 function M.days_left(entry, now)
-  return math.max(0, (entry.expires - math.floor(now) + DAY // 2) // DAY) -- to the nearest day
+  return math.max(0, ((entry.chain_expires or entry.expires) - math.floor(now) + DAY // 2) // DAY) -- to the nearest day
 end
 
 ---What to know about a certificate, in a word.
@@ -122,8 +123,14 @@ end
 ---@param now number
 ---@return "revoked"|"expired"|"replaced"|"ends soon"|"good"
 function M.state(entry, now)
-  return (entry.revoked or entry.is_revoked) and "revoked" or entry.expires <= now and "expired"
-    or entry.is_replaced and "replaced" or M.days_left(entry, now) < M.DAYS_LEFT and "ends soon" or "good"
+  if entry.revoked or entry.is_revoked then
+    return "revoked"
+  elseif (entry.chain_expires or entry.expires) <= now then
+    return "expired"
+  elseif entry.is_replaced then
+    return "replaced"
+  end
+  return M.days_left(entry, now) < M.DAYS_LEFT and "ends soon" or "good"
 end
 
 return M

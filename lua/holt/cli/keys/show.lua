@@ -26,6 +26,9 @@ local function object_of(entry, now)
   local object = { name = entry.name, serial = entry.serial, from = index.date(entry.from), expires = index.date(entry.expires) }
   object.revoked = entry.revoked and index.date(entry.revoked)
   object.days_left, object.state, object.rules = index.days_left(entry, now), index.state(entry, now), rules_of(entry)
+  if (entry.chain_expires or entry.expires) < entry.expires then
+    object.authority_expires = index.date(entry.chain_expires)
+  end
   object.issuer, object.is_authority, object.has_key = entry.issuer, entry.is_authority, entry.has_key
   return object
 end
@@ -55,6 +58,9 @@ local function print_details(entry, now)
   term.print((entry.is_authority and "authority  " or "node       ") .. entry.name)
   term.print("state      " .. term.paint(1, COLOURS[state], state) .. days)
   term.print("good       " .. index.date(entry.from) .. " to " .. index.date(entry.expires))
+  if (entry.chain_expires or entry.expires) < entry.expires then
+    term.print("           but an authority above it ends " .. index.date(entry.chain_expires))
+  end
   if entry.revoked then
     term.print("revoked    " .. index.date(entry.revoked))
   end
