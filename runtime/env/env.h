@@ -191,7 +191,9 @@ struct holt_stream {
   const char *why; /* once on_end runs: a sentence that says more than its status, or NULL */
   /* Set by the owner. `on_data`: borrowed until return. `on_end`: the stream is broken (HOLT_E*) or ended by
    * the other side (HOLT_EEOF); once, and no data follows; the owner must still close. After HOLT_EEOF it may
-   * write on: the other side perhaps ended its own half only. `on_writable`: see write. */
+   * write on: the other side perhaps ended its own half only. `on_writable`: see write.
+   * A stream of a link that wraps another one calls `on_data` with no bytes when bytes have come that yield
+   * none yet, such as half a TLS record: they are a sign of life. */
   void (*on_data)(void *arg, const uint8_t *data, size_t len);
   void (*on_end)(void *arg, int status);
   void (*on_writable)(void *arg);

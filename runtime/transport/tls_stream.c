@@ -17,6 +17,7 @@
  *   queue gets the first bytes of its answer at once, and so does not take this one for dead.
  * - a dial that is closed at once, such as a probe, costs neither side a handshake.
  * - a node that was dialled answers the handshake: on_data tells that sign of life, with no bytes.
+ * - bytes of a link come that complete no record: on_data tells that in the same way.
  * - a socket of a script: plain bytes are an error, and on_writable tells the end of the handshake.
  * - on_end and put-off on_writable are told on a later turn. */
 #include <openssl/err.h>
@@ -404,14 +405,25 @@ static void on_inner_writable(void *arg) {
 /* --- In ------------------------------------------------------------------------------------------- */
 
 /* Returns false when the owner has closed the stream, which is gone then. */
-static bool tell(struct tls_stream *s, const uint8_t *data, size_t len) {
-  if (len == 0 || s->is_ended) return true;
+static bool pass_in(struct tls_stream *s, const uint8_t *data, size_t len) {
+  if (s->is_ended) return true;
   s->is_telling = true;
   if (s->stream.on_data != NULL) s->stream.on_data(s->stream.arg, data, len);
   s->is_telling = false;
   if (!s->is_closed) return true;
   release(s);
   return false;
+}
+
+static bool tell(struct tls_stream *s, const uint8_t *data, size_t len) {
+  return len == 0 || pass_in(s, data, len);
+}
+
+/* On a narrow link a record takes longer than a client waits for a sign of life. Returns as pass_in. */
+static bool tell_progress(struct tls_stream *s) {
+  static const uint8_t nothing[1];
+  bool is_link = !s->tls->is_web && !s->tls->is_for_sockets;
+  return !is_link || s->end_status != 0 || pass_in(s, nothing, 0);
 }
 
 static void identify(struct tls_stream *s) {
@@ -486,6 +498,7 @@ static bool take_tls(struct tls_stream *s, const uint8_t *data, size_t len) {
   struct holt_tls *tls = s->tls;
   HOLT_ASSERT(!tls->is_reading);
   s->input = holt_buf(data, len);
+  bool owes_news = s->state == UP;
   if (s->state == SHAKING && !shake(s)) return true;
   while (s->state == UP && has_more(s)) {
     size_t got = decrypt(s);
@@ -499,8 +512,9 @@ static bool take_tls(struct tls_stream *s, const uint8_t *data, size_t len) {
     bool is_there = tell(s, tls->plain, got);
     tls->is_reading = false;
     if (!is_there) return false;
+    owes_news = false;
   }
-  return true;
+  return !owes_news || tell_progress(s);
 }
 
 /* --- Crowds --------------------------------------------------------------------------------------- */
@@ -646,6 +660,10 @@ static bool take_plain(struct tls_stream *s, const uint8_t *data, size_t len) {
 static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
   struct tls_stream *s = arg;
   if (s->end_status != 0) return;
+  if (len == 0) { /* `inner` wraps another stream, too. */
+    if (s->state == UP) (void)tell_progress(s);
+    return;
+  }
   if (s->state == PLAIN) {
     (void)tell(s, data, len);
     return;

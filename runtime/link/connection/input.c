@@ -1,6 +1,7 @@
 /* input.c - turns the bytes of a connection into frames, and passes each on.
  *
  * - Frames are handled straight from the bytes read. One that has come in part is put together first.
+ * - A read without bytes is a sign of life: the stream has a part of a record (on_data in env/env.h).
  * - Malformed bytes: the reason goes out, and the connection is closed. */
 #include "base/cold.h"
 #include "link/connection/connection_impl.h"
@@ -163,7 +164,8 @@ static HOLT_NOINLINE size_t complete_partial(struct holt_conn *conn, const uint8
 /* A client soon gives up a silent member, and on a slow link its pings wait behind what else it sends. */
 static void reassure(struct holt_conn *conn) {
   enum { EVERY_MS = 50 };
-  if (conn->in.len > 0 && conn->control.len == 0 && conn->heard_ms >= conn->said_ms + EVERY_MS)
+  if (conn->state != HOLT_CONN_UP || !conn->greeting.is_client) return;
+  if (conn->control.len == 0 && conn->heard_ms >= conn->said_ms + EVERY_MS)
     holt__conn_control(conn, HOLT_WIRE_PONG, NULL);
 }
 
@@ -171,13 +173,17 @@ void holt__conn_on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt_conn *conn = arg;
   conn->heard_ms = holt_env_now_ms(conn->links->env);
   conn->has_answered = true;
-  if (len == 0) {
+  if (len == 0 && conn->state == HOLT_CONN_OPENING) {
     conn->has_answered_tls = true;
     return;
   }
   if (conn->is_probed) {
     conn->is_probed = false;
     conn->owner_ops->on_alive(conn->owner);
+  }
+  if (len == 0) {
+    reassure(conn);
+    return;
   }
   struct holt_err err;
   if (conn->is_dialled && !conn->has_greeting &&
@@ -197,6 +203,6 @@ void holt__conn_on_data(void *arg, const uint8_t *data, size_t len) {
     len -= taken;
   }
   holt__conn_weigh(conn);
-  if (conn->state == HOLT_CONN_UP && conn->greeting.is_client) reassure(conn);
+  if (conn->in.len > 0) reassure(conn);
   if (conn->state == HOLT_CONN_UP) holt__throttle_judge(conn, read_bytes);
 }

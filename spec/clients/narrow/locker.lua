@@ -1,0 +1,17 @@
+-- The client of narrow_link_spec.lua and of spec/netns/narrow.lua.
+-- luacheck: globals holt node codes readings connects take_commands record
+holt = require("holt")
+node = holt.node({ cluster = { client = true } })
+codes = node:map("codes", { offline = true })
+readings = assert(node:journal("readings", { codec = "json", fetch = false }))
+
+function take_commands()
+  node:serve("echo", function(text) return text end)
+  node:queue("commands"):work(function(door) return "opened " .. door end)
+end
+
+function record(count)
+  for _ = 1, count do
+    assert(readings:emit("Reading", { text = ("x"):rep(200) }))
+  end
+end
