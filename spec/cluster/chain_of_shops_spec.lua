@@ -1,9 +1,12 @@
 -- The chain of shops of examples/offline under faults and changes. HOLT_SEEDS=500 is the long run, from HOLT_FIRST_SEED on.
 -- Three shops meet more faults each than twelve, at a lower cost; HOLT_SHOPS=12 runs the whole chain.
+-- Over the years the chain also meets the draws of spec/helper/shops/draws.lua. HOLT_DRAWS="restore narrow" takes only those two.
 local paths = require("holt.util.paths")
 local test = require("holt.test")
+local years = require("spec.helper.shops")
 
 local SEEDS, FIRST = tonumber(os.getenv("HOLT_SEEDS")) or 2, tonumber(os.getenv("HOLT_FIRST_SEED")) or 1
+local DRAWS = os.getenv("HOLT_DRAWS") or "command crowded_disk"
 local OFFICES, STEPS, STEP = 3, 80, 0.3
 local SALES_MAX = 15 -- The nth sale of a shop is worth 4 ^ (n - 1), so each digit of its total says how often one sale was counted.
 local FOLDER = "examples/offline/"
@@ -171,6 +174,27 @@ describe("the chain of shops", function()
       print(require("holt.json").encode({ report.faults, report.changes, report.marks }))
     end
     assert(not report.failure, report.failure and report.failure.text)
+  end)
+
+  describe("over the years", function()
+    local function live(names, seeds)
+      local report = test.sim.run(years.options { seed = FIRST, seeds = seeds }, years.scenario(names))
+      assert(not report.failure, report.failure and report.failure.text)
+    end
+
+    it("keeps its copies right, counts each sale once, gets backlogs through, frees its disks, and does not slow down", function()
+      local names = {}
+      for name in DRAWS:gmatch("%S+") do
+        table.insert(names, name)
+      end
+      live(names, os.getenv("HOLT_SEEDS") and SEEDS or #names)
+    end)
+
+    if SEEDS >= 100 then
+      it("does not slow down in 365 days", function()
+        live({ "year" }, 1)
+      end)
+    end
   end)
 
   describe("is caught", function()

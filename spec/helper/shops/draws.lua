@@ -1,0 +1,238 @@
+-- What happens to a chain of shops over the years. Each draw takes its details from the seed, and leaves all nodes running and linked.
+-- One that measures time or work ends the faults first.
+local lists = require("holt.util.lists")
+
+local M = {}
+
+local ENTRY_BYTES = 160 -- An entry without its payload, and its signature: see docs/internals/journal.md.
+local HANDSHAKE_BYTES, HANDSHAKE_TRIPS = 8000, 10
+local YEAR = 365
+
+-- --- Narrow links ---------------------------------------------------------------------------------------------------
+
+local function send_command(chain, shop)
+  chain.commands = (chain.commands or 0) + 1
+  local office, notice = chain:any(chain.offices), ("notice %d."):format(chain.commands)
+  chain.s:go(office, "outcome = nil outcome = { tell(...) }", shop, notice)
+  return { office = office, shop = shop, notice = notice }
+end
+
+-- Returns whether the command has run. No node crashes meanwhile, so it must not run twice.
+local function await_command(chain, command)
+  local outcome = chain:await("the command ends", function() return chain.s:eval(command.office, "outcome") end)
+  local _, times = chain.s:output(command.shop):gsub(command.notice:gsub("%.", "%%."), "")
+  assert(outcome[1] ~= nil, ("the command fails: %s"):format(outcome[2]))
+  assert(times == (outcome[1] and 1 or 0), ("the command has run %d times, and its result is: %s"):format(times, outcome[2]))
+  return outcome[1]
+end
+
+local function has_arrived(chain, shop, serial)
+  return chain.s:count("arrived[...] == select(2, ...)", shop, serial) > 0
+end
+
+-- A shop returns with a backlog over a narrow link. Prices change meanwhile, and a command is sent.
+function M.narrow(chain)
+  local s, shop = chain.s, chain:any(chain.shops)
+  local rate, delay, size = chain:any { 8000, 8000, 4000, 2000 }, chain:any { 0.02, 0.1, 0.3 }, chain:any { 300, 1000, 5000 }
+  local count = s:random(60000, 160000) // (size + ENTRY_BYTES)
+  chain:calm()
+  chain:settle()
+  chain:unplug(shop)
+  s:drop(shop)
+  chain:sell_all(shop, count, size)
+  chain:change_prices(100)
+  chain:throttle(shop, rate, delay)
+  chain:plug(shop)
+
+  local sent, last = s:bytes(shop), chain.model:next_serial(shop) - 1
+  chain:await(shop .. " dials", function() return s:bytes(shop) > sent end)
+  local needed = (count * (size + ENTRY_BYTES) + HANDSHAKE_BYTES) / rate + HANDSHAKE_TRIPS * 2 * delay
+  local began, command = s:now(), send_command(chain, shop)
+  s:note("%s has %d sales, which need %.1f s", shop, count, needed)
+  while not has_arrived(chain, shop, last) do
+    assert(s:now() < began + 3 * needed, ("a backlog that needs %.1f s has not arrived in three times that"):format(needed))
+    chain:change_prices(chain:any { 1, 5, 20 })
+    chain:check_copy(shop)
+    s:run(needed / 8)
+  end
+  assert(await_command(chain, command), "the command has expired behind the backlog")
+  chain:await_copy(shop)
+  chain:throttle(shop, 0, 0)
+end
+
+-- A command waits for a shop that is away. It expires after a minute.
+function M.command(chain)
+  local s, shop, away = chain.s, chain:any(chain.shops), chain:any { 5, 50, 58, 70 }
+  chain:calm()
+  chain:settle()
+  chain:unplug(shop)
+  chain:boot(shop)
+  local command = send_command(chain, shop)
+  s:run(away)
+  chain:plug(shop)
+  local has_run = await_command(chain, command)
+  assert(has_run or away > 30, "a command has expired early")
+  assert(not has_run or away < 60, "an expired command has run")
+end
+
+-- --- Restores -------------------------------------------------------------------------------------------------------
+
+-- A client has one link, so a shop that names a member must stay with that member.
+local function drop_confirmed(chain, shop)
+  local member = chain.only_member[shop] or chain:any(chain.offices)
+  chain.only_member[shop] = member
+  chain:confirm_by(shop, { member })
+  chain:plug(shop)
+end
+
+-- All members go back to copies of one time. The office then works on, while some shops are away.
+function M.restore(chain)
+  local s, copies = chain.s, {}
+  local backup = chain.model:backup(chain:read("receipts"))
+  for _, office in ipairs(chain.offices) do
+    copies[office] = s:copy_disk(office)
+  end
+  if s:random(4) == 1 then
+    drop_confirmed(chain, chain.shops[1])
+    chain:sell_all(chain.shops[1], 80, 10)
+  end
+  chain:change_prices(5)
+  chain:trade(s:random(12))
+
+  local away = lists.filter(chain.shops, function() return s:random(3) > 1 end)
+  for _, shop in ipairs(away) do
+    chain:await_copy(shop)
+    chain:unplug(shop)
+  end
+  chain:trade(s:random(0, 3))
+  for _, office in ipairs(chain.offices) do
+    s:restore_disk(office, copies[office])
+  end
+  chain.model:restore(backup, s:now())
+  chain.restored_at = s:now()
+  for _, office in ipairs(chain.offices) do
+    s:run(s:random(0, 10) / 10)
+    s:restart(office)
+  end
+
+  for _ = 1, chain:any { 0, 3, 60 } do -- The office may stay behind the revision of a copy, or pass it.
+    chain:change_prices(1)
+  end
+  chain:trade(s:random(6))
+  for _, shop in ipairs(away) do
+    if s:random(2) == 1 then
+      chain:boot(shop)
+    end
+    chain:plug(shop)
+  end
+  chain:settle()
+end
+
+-- --- Full disks -----------------------------------------------------------------------------------------------------
+
+-- A node fills its disk with sales during an outage. Once they are confirmed, it must sell as much again, on the same disk.
+local function fill_and_free(chain, name)
+  local s, room = chain.s, chain:any { 500000, 1500000, 3000000 }
+  local size, count = room // chain:any { 50, 150 }, 0
+  chain:sell_all(name, 1, 10)
+  chain:unplug(name)
+  s:limit_disk(name, s:disk_usage(name) + room)
+  chain:await(name .. " fills its disk", function()
+    local sold, err = chain:sell(name, 1000, size)
+    count = count + sold
+    return err and err.code == "disk_full", err
+  end)
+  s:note("%s is full after %d sales of %d bytes", name, count, size)
+  if s:random(3) == 1 then
+    chain:boot(name)
+  end
+  chain:trade(s:random(4))
+  chain:plug(name)
+  chain:sell_all(name, count + 1, size)
+  chain:settle()
+  s:limit_disk(name)
+end
+
+function M.full_shop(chain)
+  drop_confirmed(chain, chain.shops[1])
+  fill_and_free(chain, chain.shops[1])
+end
+
+-- The other two members keep all sales.
+function M.full_member(chain)
+  chain:confirm_by(chain.offices[1], { table.unpack(chain.offices, 2) })
+  fill_and_free(chain, chain.offices[1])
+end
+
+-- Another program takes all free space of a node for a while.
+function M.crowded_disk(chain)
+  local s, name = chain.s, chain:any(chain.s.nodes)
+  s:limit_disk(name, math.max(s:disk_usage(name), 1))
+  chain:trade(s:random(5, 20))
+  s:limit_disk(name)
+  chain:sell_all(name, 1, 10)
+end
+
+-- --- Daily boots ----------------------------------------------------------------------------------------------------
+
+-- The least work of all members for one sale, from an idle group to an idle group.
+local function work_for_a_sale(chain, shop)
+  local function work()
+    local sum = 0
+    for _, count in pairs(chain.s:each("work")) do
+      sum = sum + count
+    end
+    return sum
+  end
+  chain:settle()
+  chain.s:run(6)
+  local least = math.huge
+  for _ = 1, 2 do
+    local before = work()
+    chain:sell_all(shop, 1, 10)
+    chain.s:run(4)
+    least = math.min(least, work() - before)
+  end
+  return least
+end
+
+-- Each shop boots every day, and sells. A day takes a moment, and on some days a shop has no network.
+local function boot_daily(chain, days)
+  local s = chain.s
+  for _ = 1, days do
+    for _, shop in ipairs(chain.shops) do
+      local is_offline = s:random(4) == 1
+      if is_offline and not chain.is_offline[shop] then
+        chain:unplug(shop)
+      end
+      chain:boot(shop)
+      if chain.is_offline[shop] and not is_offline then
+        chain:plug(shop)
+      end
+    end
+    s:run(0.2)
+    for _, shop in ipairs(chain.shops) do
+      chain:check_copy(shop)
+      chain:sell_all(shop, 1, 10)
+    end
+  end
+  for _, shop in ipairs(chain.shops) do
+    chain:plug(shop)
+  end
+end
+
+function M.boots(chain, days)
+  chain:calm()
+  local early = work_for_a_sale(chain, chain.shops[1])
+  days = days or chain.s:random(10, 30)
+  boot_daily(chain, days)
+  local late = work_for_a_sale(chain, chain.shops[1])
+  chain.s:note("work for a sale: %d instructions, and %d after %d days", early, late, days)
+  assert(late <= 1.5 * early, ("a sale takes %d instructions after %d days, and took %d before"):format(late, days, early))
+end
+
+function M.year(chain)
+  M.boots(chain, YEAR)
+end
+
+return M
