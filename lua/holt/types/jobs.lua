@@ -17,7 +17,7 @@
 ---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
 ---@field rate? number The most jobs that all workers together reserve in any second, rounded up. About 96 % of this rate is sustained.
 ---@field concurrency? integer The most jobs that all workers together have leased at once. Default: no limit.
----@field remember? number Seconds for which an id is remembered after its `put`; also as long as its job exists. Default 86400.
+---@field remember? number Seconds for which an id is remembered after its `put`; also while its job is in the queue. Default 86400.
 ---@field keep? number Seconds for which a finished job keeps its result. Default: none.
 ---@field per_tenant? { workers?: integer, rate?: number } Limits for each tenant: leased jobs, and jobs a second.
 
