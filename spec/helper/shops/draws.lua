@@ -1,12 +1,10 @@
 -- What happens to a chain of shops over the years. Each draw takes its details from the seed, and leaves all nodes running and linked.
 -- One that measures time or work ends the faults first.
-local lists = require("holt.util.lists")
-
 local M = {}
 
 local ENTRY_BYTES = 160 -- An entry without its payload, and its signature: see docs/internals/journal.md.
 local HANDSHAKE_BYTES, HANDSHAKE_TRIPS = 8000, 10
-local YEAR = 365
+local MONTH, YEAR = 30, 365 -- days
 
 -- --- Narrow links ---------------------------------------------------------------------------------------------------
 
@@ -85,7 +83,24 @@ local function drop_confirmed(chain, shop)
   chain:plug(shop)
 end
 
--- All members go back to copies of one time. The office then works on, while some shops are away.
+local function restore_office(chain, copies, backup)
+  local s = chain.s
+  for _, office in ipairs(chain.offices) do
+    s:restore_disk(office, copies[office])
+  end
+  chain.model:restore(backup, s:now())
+  chain.restored_at = s:now()
+  for _, office in ipairs(chain.offices) do
+    s:run(s:random(0, 10) / 10)
+    s:restart(office)
+  end
+  for _ = 1, chain:any { 0, 3, 60 } do -- The office may stay behind the revision of a copy, or pass it.
+    chain:change_prices(1)
+  end
+  chain:trade(s:random(6))
+end
+
+-- All members go back to copies of one time, sometimes twice. The office then works on, while some shops are away.
 function M.restore(chain)
   local s, copies = chain.s, {}
   local backup = chain.model:backup(chain:read("receipts"))
@@ -99,26 +114,18 @@ function M.restore(chain)
   chain:change_prices(5)
   chain:trade(s:random(12))
 
-  local away = lists.filter(chain.shops, function() return s:random(3) > 1 end)
-  for _, shop in ipairs(away) do
-    chain:await_copy(shop)
-    chain:unplug(shop)
+  local away = {}
+  for _ = 1, chain:any { 1, 1, 2 } do
+    for _, shop in ipairs(chain.shops) do
+      if not chain.is_offline[shop] and s:random(3) > 1 then
+        chain:await_copy(shop)
+        chain:unplug(shop)
+        table.insert(away, shop)
+      end
+    end
+    chain:trade(s:random(0, 3))
+    restore_office(chain, copies, backup)
   end
-  chain:trade(s:random(0, 3))
-  for _, office in ipairs(chain.offices) do
-    s:restore_disk(office, copies[office])
-  end
-  chain.model:restore(backup, s:now())
-  chain.restored_at = s:now()
-  for _, office in ipairs(chain.offices) do
-    s:run(s:random(0, 10) / 10)
-    s:restart(office)
-  end
-
-  for _ = 1, chain:any { 0, 3, 60 } do -- The office may stay behind the revision of a copy, or pass it.
-    chain:change_prices(1)
-  end
-  chain:trade(s:random(6))
   for _, shop in ipairs(away) do
     if s:random(2) == 1 then
       chain:boot(shop)
@@ -196,10 +203,20 @@ local function work_for_a_sale(chain, shop)
   return least
 end
 
--- Each shop boots every day, and sells. A day takes a moment, and on some days a shop has no network.
+local function close_for_a_month(chain)
+  for _, shop in ipairs(chain.shops) do
+    chain.s:stop(shop)
+  end
+  chain.s:run(MONTH * 86400)
+end
+
+-- Each shop boots every day and sells, on some days without a network. A day takes a moment; the time of each month passes in one night.
 local function boot_daily(chain, days)
   local s = chain.s
-  for _ = 1, days do
+  for day = 1, days do
+    if day % MONTH == MONTH // 2 then
+      close_for_a_month(chain)
+    end
     for _, shop in ipairs(chain.shops) do
       local is_offline = s:random(4) == 1
       if is_offline and not chain.is_offline[shop] then

@@ -11,13 +11,16 @@ function M.options(given)
     faults = { "all", every = 3 }, changes = { "clock", "slow_disk" } }, given)
 end
 
--- Seeds take these draws in turn. Every third seed adds another one by chance.
+-- Seeds take these draws in turn. One in three adds another draw, and in one of four the second shop always has a narrow link.
 function M.scenario(names)
   return function(s)
     local chain = new_chain(s)
     local drawn = { names[(s.seed - 1) % #names + 1] }
     if s:random(3) == 1 then
       table.insert(drawn, 1, chain:any(names))
+    end
+    if s:random(4) == 1 then
+      chain:throttle(chain.shops[2], chain:any { 8000, 4000 }, 0.1)
     end
     chain:change_prices(200)
     for _, name in ipairs(drawn) do
