@@ -128,7 +128,7 @@ function Schema:bytes()
   return assert(self.handle:bytes())
 end
 
----The same for people: .proto text, all imports in it, each behind a comment with its name.
+---The same for people: .proto text, all imports in it, each behind a comment with its name. `holt.schema` reads it again.
 ---@return string
 function Schema:text()
   return assert(self.handle:text())
@@ -235,6 +235,44 @@ local function add_imports(handle, given, folders)
   end
 end
 
+-- The files in a result of Schema:text, and the name of the last one, which imports the others. Nil if it has no imports.
+---@return table<string, string>|nil files
+---@return string? root
+local function split_files(text)
+  local lines, starts, names = "\n" .. text:gsub("\r\n", "\n"), {}, {}
+  for start, name, word in lines:gmatch('\n()// ([^\n]+)\n(%l+) = "') do
+    if word == "syntax" or word == "edition" then
+      table.insert(starts, start)
+      table.insert(names, name)
+    end
+  end
+  if #names < 2 then
+    return nil
+  end
+  local files = {}
+  for i, name in ipairs(names) do
+    files[name] = lines:sub(starts[i], (starts[i + 1] or 0) - 1)
+  end
+  return files, names[#names]
+end
+
+-- The schema of a file and its imports.
+local function parse(name, text, files, folders)
+  local handle, err = core.schema_new()
+  if not handle then
+    return nil, err
+  end
+  local ok
+  ok, err = add(handle, name, text)
+  if ok then
+    ok, err = add_imports(handle, files, folders)
+  end
+  if not ok then
+    return nil, err
+  end
+  return finish(handle, name)
+end
+
 -- A text has a line break, a semicolon or a bracket; the name of a file has none of them.
 local function is_text(source)
   return source:find("[\n;{]") ~= nil or source == ""
@@ -268,19 +306,13 @@ function M.new(source, opts)
   if not is_text(source) then
     folders = lists.joined(folders, folders_above(source))
   end
-  local handle, err = core.schema_new()
-  if not handle then
-    return nil, err
+  local schema, problem = parse(name, text, opts.files or {}, folders)
+  if not schema then -- A text of several files is no valid file.
+    local files, root = split_files(text)
+    if files then
+      schema, problem = parse(root, files[root], files, folders)
+    end
   end
-  local ok
-  ok, err = add(handle, name, text)
-  if ok then
-    ok, err = add_imports(handle, opts.files or {}, folders)
-  end
-  if not ok then
-    return nil, err
-  end
-  local schema, problem = finish(handle, name)
   if not schema then
     return nil, problem
   elseif folders[1] then -- A schema without files is a part of the script's text, or data.

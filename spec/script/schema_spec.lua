@@ -398,6 +398,21 @@ describe("a schema", function()
     assert.truthy(shop:text():find("message OrderPlaced {", 1, true))
     refused("schema", "these bytes are not a stored schema", schemas.load("nonsense"))
   end)
+
+  it("is the same again from its text, with all its imports", function()
+    local source = [[
+      syntax = "proto3";
+      import "google/protobuf/timestamp.proto";
+      import "money.proto";
+      message Sale { google.protobuf.Timestamp at = 1; money.Price price = 2; }]]
+    local money = 'syntax = "proto2"; package money; message Price { optional int64 cents = 1 [default = 5]; }'
+    local sales = assert(holt.schema(source, { name = "sales.proto", files = { ["money.proto"] = money } }))
+    for _, text in ipairs({ sales:text(), (sales:text():gsub("\n", "\r\n")) }) do
+      local again = assert(holt.schema(text))
+      assert.equal("sales.proto", again.name)
+      assert.equal(sales:bytes(), again:bytes())
+    end
+  end)
 end)
 
 describe("proto2", function()

@@ -405,7 +405,8 @@ function Schema:describe() end
 ---@return string
 function Schema:bytes() end
 
----The schema as the text of a .proto file.
+---The schema as the text of a .proto file. Its imports come first, each after a comment with its name. `holt.schema` reads the whole text
+---again; other tools need it split into files.
 ---@return string
 function Schema:text() end
 
