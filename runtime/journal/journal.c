@@ -55,6 +55,7 @@ static struct holt_journal *journal_new(struct holt_journals *all, const struct 
   holt__writeback_init(j);
   holt__notes_init(j);
   holt__chunks_init(j);
+  holt__tail_init(j);
   holt__cursors_init(j);
   holt__authors_init(j, config);
   holt__exchanges_init(j);

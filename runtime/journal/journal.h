@@ -170,6 +170,36 @@ uint64_t holt_journal_next(const struct holt_journal *journal);
  * is moved behind it. HOLT_EEOF: none yet. HOLT_ECORRUPT: the entry there is damaged and was skipped; it is
  * being fetched from other holders. HOLT_EIO. */
 int holt_journal_read(struct holt_journal *journal, uint64_t *position, struct holt_journal_entry *out);
+/* The same without the disk, for the entries of the last commits. HOLT_EAGAIN: the entry at `*position` is
+ * not in memory. What `out` borrows lasts until the loop turns. */
+int holt_journal_read_tail(struct holt_journal *journal, uint64_t *position, struct holt_journal_entry *out);
+
+/* Events that a worker has read. A page has a bounded size, so it may end before `to`, even without events.
+ */
+struct holt_journal_page;
+struct holt_journal_query {
+  uint64_t from, to; /* Positions; `from` is below `to`, which is not read. */
+  size_t count_max;
+  bool has_names;
+  struct holt_buf names; /* With `has_names` the wanted ones, each after a byte with its length. Copied. */
+  struct holt_buf key;   /* Empty: any. Copied. */
+};
+/* Begin to read. `cb` runs once the page is done, unless it is freed before that or the node has closed. */
+struct holt_journal_page *holt_journal_page_read(struct holt_journal *journal,
+                                                 const struct holt_journal_query *query,
+                                                 void (*cb)(void *arg), void *arg);
+bool holt_journal_page_is_done(const struct holt_journal_page *page);
+/* The event `index` of a page that is done; `out` borrows from the page. False: there are no more. */
+bool holt_journal_page_entry(struct holt_journal *journal, const struct holt_journal_page *page, size_t index,
+                             struct holt_journal_entry *out);
+/* `*position` is where reading goes on. Errors tell why the entry there was not read. HOLT_EBUSY: retention
+ * is dropping it, or has done so. HOLT_ECORRUPT: holt_journal_read names the damage and begins its repair.
+ * HOLT_EIO. */
+int holt_journal_page_end(struct holt_journal *journal, const struct holt_journal_page *page,
+                          uint64_t *position);
+/* At any time, also after the journal has closed. NULL is allowed. */
+void holt_journal_page_free(struct holt_journal_page *page);
+
 /* The first position from this one on whose entry may have that key: read it to know. */
 uint64_t holt_journal_find_key(struct holt_journal *journal, struct holt_buf key, uint64_t position);
 /* Which entry it is that is damaged at this position, as far as that is known. */

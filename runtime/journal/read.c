@@ -1,14 +1,16 @@
 /* read.c - durable entries for handlers and scripts: by position, hash, key, time, or author and number.
  *
- * Every entry that a handler gets comes from holt_journal_read. It reads the disk on the loop, and returns
- * pointers into the one buffer of the journal. */
+ * Handlers get the newest entries from memory, and the others in pages that a worker reads. All other
+ * functions read the disk on the loop, and return pointers into the one buffer of the journal. */
 #include "journal/read.h"
 
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "journal/authors/authors.h"
 #include "journal/repair/repair.h"
+#include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
 
 enum { LOOK_FOR_TIME = 16384 /* entries looked at one by one behind a mark; a mark is at most 4,096 away */ };
@@ -37,7 +39,7 @@ uint64_t holt_journal_next(const struct holt_journal *j) {
 }
 
 static void fill(struct holt_journal *j, const struct holt_logstore_entry *found,
-                 const struct holt_dag_entry *entry, struct holt_journal_entry *out) {
+                 const struct holt_dag_entry *entry, struct holt_buf key, struct holt_journal_entry *out) {
   struct holt_dag_author author;
   struct holt_dag_chain chain;
   holt_dag_chain(j->dag, found->chain, &chain);
@@ -45,7 +47,10 @@ static void fill(struct holt_journal *j, const struct holt_logstore_entry *found
   out->position = found->arrival;
   memcpy(out->author, author.key, sizeof out->author);
   memcpy(out->holder, author.directory, sizeof out->holder);
-  holt_crypto_hash(j->loop_crypto, found->bytes, out->hash);
+  if (found->hash != NULL)
+    memcpy(out->hash, found->hash, sizeof out->hash);
+  else
+    holt_crypto_hash(j->loop_crypto, found->bytes, out->hash);
   out->number = entry->number;
   out->time_ms = entry->time_ms;
   struct holt__author_info known = holt__author_info(j, chain.author);
@@ -53,7 +58,7 @@ static void fill(struct holt_journal *j, const struct holt_logstore_entry *found
   out->is_proven = entry->number <= known.proven_to;
   out->name = entry->name;
   out->payload = entry->payload;
-  out->key = holt_buf(j->reader->key.bytes, j->reader->key.len);
+  out->key = key;
 }
 
 /* Reading on from event to event never looks back. */
@@ -89,8 +94,56 @@ int holt_journal_read(struct holt_journal *j, uint64_t *position, struct holt_jo
   holt_logstore_scan_close(&scan);
   if (rc == HOLT_ENOTFOUND) return HOLT_EEOF;
   if (rc == HOLT_ECORRUPT) holt__damage_found(j, *position - 1, false);
-  if (rc == 0) fill(j, &found, &entry, out);
+  if (rc == 0) fill(j, &found, &entry, holt_buf(j->reader->key.bytes, j->reader->key.len), out);
   return rc;
+}
+
+/* For an entry that was decoded before, when it was admitted or put into a page. */
+static void decode_again(const struct holt_journal *j, struct holt_buf bytes, struct holt_dag_entry *out) {
+  int rc = holt_dag_entry_decode(bytes, &j->options.limits, out);
+  HOLT_ASSERT(rc == 0);
+}
+
+int holt_journal_read_tail(struct holt_journal *j, uint64_t *position, struct holt_journal_entry *out) {
+  struct holt_logstore_entry found;
+  struct holt_dag_entry entry;
+  struct holt_buf key;
+  if (*position < holt_journal_first(j)) *position = holt_journal_first(j);
+  for (; *position < holt_journal_next(j); ++*position) {
+    if (!holt__tail_get(j, *position, &found)) return HOLT_EAGAIN;
+    decode_again(j, found.bytes, &entry);
+    if (entry.kind != HOLT_DAG_EVENT) continue;
+    if (!holt__tail_key(j, &found, &key)) return HOLT_EAGAIN;
+    fill(j, &found, &entry, key, out);
+    ++*position;
+    return 0;
+  }
+  return HOLT_EEOF;
+}
+
+struct holt_journal_page *holt_journal_page_read(struct holt_journal *j,
+                                                 const struct holt_journal_query *query,
+                                                 void (*cb)(void *arg), void *arg) {
+  return holt__page_of_events(j, query, cb, arg);
+}
+
+bool holt_journal_page_entry(struct holt_journal *j, const struct holt_journal_page *page, size_t index,
+                             struct holt_journal_entry *out) {
+  struct holt_logstore_entry found;
+  struct holt_dag_entry entry;
+  struct holt_buf key;
+  if (index >= holt__page_range(page).count || holt__page_get(page, index, &found, &key) != 0) return false;
+  decode_again(j, found.bytes, &entry);
+  fill(j, &found, &entry, key, out);
+  return true;
+}
+
+int holt_journal_page_end(struct holt_journal *j, const struct holt_journal_page *page, uint64_t *position) {
+  struct holt__page_range range = holt__page_range(page);
+  *position = range.to;
+  holt__journal_report_bad_pages(j);
+  if (range.status == HOLT_ECORRUPT && holt_logstore_is_dropping(j->log, range.to)) return HOLT_EBUSY;
+  return range.status;
 }
 
 bool holt_journal_parent(struct holt_journal *j, size_t index, struct holt_journal_parent *out) {
@@ -125,21 +178,32 @@ uint64_t holt_journal_find_key(struct holt_journal *j, struct holt_buf key, uint
   return position;
 }
 
-int holt_journal_find_number(struct holt_journal *j, struct holt_buf key, uint64_t number,
-                             uint64_t *position) {
-  uint32_t count = holt_dag_author_count(j->dag), found = UINT32_MAX;
-  struct holt_dag_chain chain;
-  if (key.len < 4 || key.len > HOLT_DAG_KEY) return HOLT_EINVAL;
-  for (uint32_t i = 0; i < count; i++) {
+/* `key` may be the beginning of an author's key. */
+static int find_author(const struct holt_journal *j, struct holt_buf key, uint32_t *out) {
+  if (key.len == HOLT_DAG_KEY) return holt_dag_author_find(j->dag, key.data, out);
+  int rc = HOLT_ENOTFOUND;
+  for (uint32_t i = 0; i < holt_dag_author_count(j->dag); i++) {
     struct holt_dag_author author;
     holt_dag_author(j->dag, i, &author);
     if (memcmp(author.key, key.data, key.len) != 0) continue;
-    if (found != UINT32_MAX) return HOLT_ECONTENDED;
-    found = author.chain;
+    if (rc == 0) return HOLT_ECONTENDED;
+    *out = i;
+    rc = 0;
   }
-  if (found == UINT32_MAX) return HOLT_ENOTFOUND;
-  int rc = HOLT_ENOTFOUND;
-  for (; rc == HOLT_ENOTFOUND && found != HOLT_DAG_NO_CHAIN; found = chain.next) {
+  return rc;
+}
+
+int holt_journal_find_number(struct holt_journal *j, struct holt_buf key, uint64_t number,
+                             uint64_t *position) {
+  struct holt_dag_author author;
+  struct holt_dag_chain chain;
+  uint32_t index = 0;
+  if (key.len < 4 || key.len > HOLT_DAG_KEY) return HOLT_EINVAL;
+  int rc = find_author(j, key, &index);
+  if (rc != 0) return rc;
+  holt_dag_author(j->dag, index, &author);
+  uint32_t found = author.chain;
+  for (rc = HOLT_ENOTFOUND; rc == HOLT_ENOTFOUND && found != HOLT_DAG_NO_CHAIN; found = chain.next) {
     holt_dag_chain(j->dag, found, &chain);
     rc = holt__journal_entry(j, found, number, NULL, position);
     if (rc == 0 && *position == 0) rc = HOLT_ENOTFOUND;

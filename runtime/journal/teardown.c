@@ -15,6 +15,8 @@
 static void stop(struct holt_journal *j) {
   holt__retention_stop(j);
   holt__writeback_stop(j);
+  holt__tail_stop(j);
+  holt__exchanges_stop(j);
   holt__repair_stop(j);
   holt_post_cancel(&j->turn);
 }
@@ -29,6 +31,7 @@ static void free_journal(struct holt_journal *j) {
   holt__authors_free(j);
   holt__cursors_free(j);
   holt__chunks_free(j);
+  holt__tail_free(j);
   holt__notes_free(j);
   holt__writeback_free(j);
   holt__replicas_free(j);

@@ -49,10 +49,12 @@ static uint64_t bytes_of(struct holt_kv *kv, const char *pragma) {
 }
 
 uint64_t holt_kv_size_bytes(struct holt_kv *kv) {
+  if (holt__kv_has_real_disk(kv)) return kv->pages * HOLT__KV_PAGE;
   return bytes_of(kv, "page_count") - (kv->dir == NULL ? bytes_of(kv, "freelist_count") : 0);
 }
 
 uint64_t holt_kv_free_bytes(struct holt_kv *kv) {
+  if (holt__kv_has_real_disk(kv)) return kv->free_pages * HOLT__KV_PAGE;
   return kv->dir == NULL ? 0 : bytes_of(kv, "freelist_count");
 }
 
@@ -119,8 +121,10 @@ static void work(void *arg) {
 static void work_done(void *arg);
 static void finish(struct holt_kv *kv);
 
-static void start_next(struct holt_kv *kv) {
+void holt__kv_start_job(struct holt_kv *kv) {
+  bool needs_no_reader = kv->is_closing || kv->is_after_checkpoint;
   if (kv->running != NULL) return;
+  if (kv->reading != NULL && (needs_no_reader || kv->is_checkpoint_due)) return;
   if (kv->is_closing || kv->is_checkpoint_due) {
     kv->is_settled = kv->is_closing;
     kv->is_checkpoint_due = false;
@@ -130,6 +134,7 @@ static void start_next(struct holt_kv *kv) {
   } else {
     return;
   }
+  kv->is_after_checkpoint = kv->running == &kv->checkpoint;
   kv->work = (struct holt_work){
       .run = work, .done = work_done, .arg = kv, .path = kv->dir != NULL ? kv->path : NULL};
   kv->began_ns = holt_env_clock_ns(kv->env);
@@ -152,7 +157,7 @@ static void work_done(void *arg) {
   struct holt_err err = job->err; /* the job's memory may be gone before the callback returns */
   kv->running = NULL;
   kv->jobs_ended++;
-  start_next(kv); /* the disk shall not wait for the callback */
+  holt__kv_start_job(kv); /* the disk shall not wait for the callback */
   if (job->done != NULL) job->done(job->arg, err.code, &err);
 }
 
@@ -160,7 +165,7 @@ void holt_kv_submit(struct holt_kv *kv, struct holt_kv_job *job) {
   HOLT_ASSERT(!kv->is_closing);
   holt_list_init(&job->node);
   holt_list_push(&kv->jobs, &job->node);
-  start_next(kv);
+  holt__kv_start_job(kv);
 }
 
 int holt_kv_run(struct holt_kv *kv, holt_kv_write_cb write, void *arg, struct holt_err *err) {
@@ -219,6 +224,7 @@ int holt_kv_open(struct holt_env *env, const struct holt_kv_options *options, st
   kv->version = options->version;
   kv->path = holt_strdup(options->path == NULL ? "" : options->path);
   holt_list_init(&kv->jobs);
+  holt_list_init(&kv->reads);
   holt_post_init(&kv->turn_over, end_reading, kv);
   pthread_mutex_init(&kv->lock, NULL);
   holt__kv_watch_reads();
@@ -262,16 +268,17 @@ void holt_kv_close(struct holt_kv *kv, void (*closed)(void *arg), void *arg) {
   kv->is_closing = true;
   kv->closed = closed;
   kv->closed_arg = arg;
-  start_next(kv);
+  holt__kv_start_job(kv);
 }
 
 bool holt_kv_drop(struct holt_kv *kv) {
-  if (kv->running != NULL || kv->reads_open > 0) return false;
+  if (kv->running != NULL || kv->reading != NULL || kv->reads_open > 0) return false;
   release(kv);
   return true;
 }
 
 void holt_kv_forget(struct holt_kv *kv) {
+  holt__kv_cancel_reads(kv);
   if (kv->vfs != NULL) holt__kv_vfs_cut(kv->vfs);
   holt__kv_disconnect(kv);
   if (kv->vfs != NULL) holt__kv_vfs_free(kv->vfs);

@@ -1,9 +1,9 @@
 /* kv.h - ordered keys in named tables, changed by transactions that last: SQLite, in a folder or in memory.
  *
- * One process has a folder open at a time. Reading happens on the loop, in short transactions that see one
- * moment; writing happens in jobs off the loop, one at a time, each one transaction that is durable once its
- * job has ended well. What a job wrote becomes readable when it is committed, which may be a little before
- * `done` is told.
+ * One process has a folder open at a time. Reading happens on the loop or on a worker, in short transactions
+ * that see one snapshot; writing happens in jobs off the loop, one at a time, each one transaction that is
+ * durable once its job has ended well. What a job wrote becomes readable when it is committed, which may be a
+ * little before `done` is told.
  *
  * A key has 1 to HOLT_KV_KEY_MAX bytes and keys are ordered as memcmp does it, a shorter one before its
  * continuations. SQLite has no checksums: whoever needs to notice damage keeps one in the value. See
@@ -72,7 +72,8 @@ void holt_kv_suspect(struct holt_kv *kv);
  * HOLT_ENOTFOUND; HOLT_ENOSPC, HOLT_EIO. */
 int holt_kv_keep(struct holt_kv *kv, struct holt_buf bytes, struct holt_err *err);
 int holt_kv_kept(struct holt_kv *kv, struct holt_writer *out);
-/* Bytes of the pages in use, free ones included; in memory without those. */
+/* Bytes of the pages in use, free ones included; in memory without those. This function and the next one
+ * read no disk: they give the figures of the last job. */
 uint64_t holt_kv_size_bytes(struct holt_kv *kv);
 /* Of these, bytes of pages that hold nothing: later writing uses them again, holt_kv_compact gives them back
  * (and more, where pages are filled in part). 0 for memory. */
@@ -129,6 +130,22 @@ int holt_kv_each_table(struct holt_kv *kv, void (*each)(void *arg, const char *n
 /* Begin to read on the loop; end it before the loop turns. Reads may nest, and are then one transaction. */
 int holt_kv_begin(struct holt_kv *kv, struct holt_kv_txn **out);
 void holt_kv_end(struct holt_kv_txn *txn);
+
+/* A read off the loop. The caller owns the memory until `done` has begun. */
+struct holt_kv_read {
+  /* On a worker's thread, in a transaction that sees at least what the jobs that are done have written. */
+  int (*run)(void *arg, struct holt_kv_txn *txn);
+  /* Exactly once, on the loop, never inside holt_kv_read(), with the result of `run` or an error of the
+   * store. HOLT_ECANCELED: the store is being freed, perhaps after its env. */
+  void (*done)(void *arg, int status);
+  void *arg;
+  struct holt_list node; /* The rest is the store's. */
+  int status;
+};
+/* Queue a read behind the earlier ones. It does not wait for jobs. The queue has no bound of its own. */
+void holt_kv_read(struct holt_kv *kv, struct holt_kv_read *read);
+/* Whether such a read is in flight, and since when by holt_env_now_ms. */
+bool holt_kv_is_reading(const struct holt_kv *kv, uint64_t *since_ms);
 
 /* `*value` is borrowed until the transaction ends or uses this table again. HOLT_ENOTFOUND; HOLT_ECORRUPT;
  * HOLT_EIO. */

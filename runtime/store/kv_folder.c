@@ -171,6 +171,11 @@ static int check_stamp(struct holt_kv *kv, const struct holt_kv_options *options
   return rebuilds < 0 ? HOLT_EFOREIGN : rc;
 }
 
+static int open_reader(struct holt_kv *kv, struct holt_kv_txn *txn) {
+  int rc = holt__kv_connect(kv, txn, HOLT__KV_FILE);
+  return rc == 0 ? holt__kv_exec(txn, "SELECT 1 FROM store") : rc; /* which opens its files now */
+}
+
 static int open_database(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err) {
   int64_t is_sound = 1;
   int rc = install(kv);
@@ -195,8 +200,10 @@ static int open_database(struct holt_kv *kv, const struct holt_kv_options *optio
   int copied = rc == 0 ? holt__kv_checkpoint(kv, SQLITE_CHECKPOINT_PASSIVE) : rc;
   rc = copied == HOLT_ENOSPC ? rc : copied; /* reading needs no room */
   sqlite3_db_release_memory(kv->writer.db);
-  if (rc == 0) rc = holt__kv_connect(kv, &kv->reader, HOLT__KV_FILE);
-  return rc == 0 ? holt__kv_exec(&kv->reader, "SELECT 1 FROM store") : rc; /* which opens its files now */
+  if (rc == 0) rc = open_reader(kv, &kv->reader);
+  if (rc == 0 && holt__kv_has_real_disk(kv)) rc = open_reader(kv, &kv->scanner);
+  if (rc == 0) holt__kv_wal_leave(kv);
+  return rc;
 }
 
 static int open_or_make(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err) {

@@ -60,7 +60,7 @@ struct holt__kv_table {
 struct holt_kv_txn {
   struct holt_kv *kv;
   sqlite3 *db;
-  sqlite3_stmt *begin, *commit, *peek;
+  sqlite3_stmt *begin, *commit, *peek, *count_pages;
   sqlite3_stmt *walk; /* left standing on a row, for `walker` to go on from */
   const void *walker;
   bool is_open;
@@ -94,6 +94,15 @@ struct holt_kv {
   atomic_uint steps; /* It grows while a compaction makes progress. */
   void (*closed)(void *arg);
   void *closed_arg;
+  /* Reads off the loop: see kv_read.c. */
+  struct holt_kv_txn scanner; /* The worker's. Only a real disk has this connection. */
+  struct holt_list reads;     /* Those that wait. */
+  struct holt_kv_read *reading;
+  struct holt_work read_work;
+  struct holt_post read_turn;
+  uint64_t read_began_ms;
+  bool is_after_checkpoint;
+  _Atomic uint64_t pages, free_pages; /* On a real disk, after the last job. */
   /* Of the thread that holds the lock; the loop reads them between jobs. */
   pthread_mutex_t lock;
   struct holt_kv_txn writer;
@@ -106,6 +115,10 @@ struct holt_kv {
   bool is_wal_inherited;
 };
 
+static inline bool holt__kv_has_real_disk(const struct holt_kv *kv) {
+  return kv->dir != NULL && kv->vfs == NULL;
+}
+
 static inline struct holt_buf holt__kv_list_key(uint8_t key[8], int64_t number) {
   holt_put_u64(key, __builtin_bswap64((uint64_t)number));
   return holt_buf(key, 8);
@@ -116,11 +129,17 @@ static inline struct holt_buf holt__kv_item(const struct holt__kv_pack *pack, in
   return holt_buf(pack->items.data + start[0], start[1] - start[0]);
 }
 
+/* kv.c: begin the next job, if one waits and may begin. */
+void holt__kv_start_job(struct holt_kv *kv);
+
+/* kv_read.c: no worker runs a read any more. */
+void holt__kv_cancel_reads(struct holt_kv *kv);
+
 /* kv_sql.c. Results are holt's codes; a step without a row is HOLT_ENOTFOUND. */
 int holt__kv_code(struct holt_kv *kv, int result);
 const char *holt__kv_file(const struct holt_kv *kv, const char *name, char out[PATH_MAX]);
 int holt__kv_connect(struct holt_kv *kv, struct holt_kv_txn *txn, const char *file);
-void holt__kv_disconnect(struct holt_kv *kv); /* both connections; the tables lose their numbers */
+void holt__kv_disconnect(struct holt_kv *kv); /* all connections; the tables lose their numbers */
 int holt__kv_exec(struct holt_kv_txn *txn, const char *format, ...); /* formats of sqlite3_mprintf */
 int holt__kv_ask(struct holt_kv_txn *txn, int64_t *out, const char *format, ...);
 int holt__kv_step(struct holt_kv_txn *txn, sqlite3_stmt *statement);

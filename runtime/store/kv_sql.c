@@ -180,6 +180,7 @@ static void disconnect(struct holt_kv_txn *txn) {
 
 void holt__kv_disconnect(struct holt_kv *kv) {
   if (kv->reader.db == kv->writer.db) kv->reader.db = NULL;
+  disconnect(&kv->scanner);
   disconnect(&kv->reader);
   disconnect(&kv->writer);
   while (kv->table_count > 0) free(kv->tables[--kv->table_count].name);

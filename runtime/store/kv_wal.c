@@ -20,16 +20,12 @@
 enum { READERS_MS = 250 }; /* that a compaction or a close waits for them, to empty the log */
 enum { CHECKPOINT_PAGES = 500, REGION_BYTES = 32768, REGION_PAGES = 4096 };
 
-static bool is_mapped(const struct holt_kv *kv) {
-  return kv->dir != NULL && kv->vfs == NULL;
-}
-
 void holt__kv_wal_prepare(struct holt_kv *kv) {
   char path[PATH_MAX];
   int flags = 0;
-  int fd = is_mapped(kv) ? open(holt__kv_file(kv, HOLT__KV_FILE "-shm", path),
-                                O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600)
-                         : -1;
+  int fd = holt__kv_has_real_disk(kv) ? open(holt__kv_file(kv, HOLT__KV_FILE "-shm", path),
+                                             O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600)
+                                      : -1;
   if (fd < 0) return;
   if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) {
     flags |= FS_NOCOW_FL;
@@ -40,7 +36,7 @@ void holt__kv_wal_prepare(struct holt_kv *kv) {
 
 int holt__kv_wal_enter(struct holt_kv *kv) {
   sqlite3_file *file;
-  if (!is_mapped(kv) ||
+  if (!holt__kv_has_real_disk(kv) ||
       sqlite3_file_control(kv->writer.db, "main", SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
     return 0;
   for (int i = 0;; i++) { /* the head, and the regions from the end of the log on */
@@ -53,9 +49,20 @@ int holt__kv_wal_enter(struct holt_kv *kv) {
   }
 }
 
-/* The first reader after a write leaves a mark in the index. Be that one, while the pages are ours. */
+/* The statement is left on its row, so its transaction stays open until it is reset. */
+static void read_count(struct holt_kv *kv, sqlite3_stmt **kept, const char *sql, _Atomic uint64_t *out) {
+  if (*kept == NULL && sqlite3_prepare_v2(kv->writer.db, sql, -1, kept, NULL) != SQLITE_OK) return;
+  if (holt__kv_step(&kv->writer, *kept) == 0) *out = (uint64_t)sqlite3_column_int64(*kept, 0);
+}
+
+/* The first reader after a write leaves a mark in the index. Be that one, while the pages are ours, and note
+ * the sizes so that the loop need not read them. */
 void holt__kv_wal_leave(struct holt_kv *kv) {
-  if (is_mapped(kv)) holt__kv_do_kept(&kv->writer, &kv->writer.peek, "PRAGMA user_version");
+  if (!holt__kv_has_real_disk(kv)) return;
+  read_count(kv, &kv->writer.peek, "PRAGMA freelist_count", &kv->free_pages);
+  read_count(kv, &kv->writer.count_pages, "PRAGMA page_count", &kv->pages);
+  sqlite3_reset(kv->writer.count_pages);
+  sqlite3_reset(kv->writer.peek);
 }
 
 /* Each time the log has grown by so much: a reader in another program may keep it from starting over. */

@@ -1,9 +1,9 @@
 --- Reading a journal: one position, moved on entry by entry. A reader holds one small batch of entries; everything else
--- stays on the disk until it is asked for, so a slow reader holds up nobody and nothing piles up.
+-- stays on the disk until it is asked for, so a slow reader delays no other and nothing piles up.
+-- A reader that follows, or reads for a group, waits while a worker reads. Any other reads on the loop, so no task runs meanwhile.
 -- @module holt.journal.reader
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
-local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local filters = require("holt.journal.filters")
 local gaps = require("holt.journal.gaps")
@@ -20,6 +20,8 @@ local BATCH = 256
 local KEY_MAX = 255
 local PLACES = 'a place is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
 local GROUP_STALL = 5 -- seconds until a member that cannot read an entry lets the other members of its group try
+local DISK_TIMEOUT = 4 -- A timeout gives the disk at least so many seconds for entries that are there.
+local DROP_PAUSE = 0.01 -- Seconds between two attempts to read an entry that retention is dropping.
 local RULES = {
   from = { "string|table|integer" },
   follow = { "boolean" },
@@ -144,7 +146,6 @@ end
 ---@field private batch holt.Entry[]
 ---@field private stall table|nil The error of the entry that it has to wait at.
 ---@field private index integer
----@field private waits integer Tasks that wait for an entry.
 ---@field private at integer|nil The position of the entry that was handed out last.
 local Reader = {}
 Reader.__index = Reader
@@ -259,12 +260,28 @@ local function give_up(self, err)
   error(err, 0)
 end
 
--- The next batch: true when it has something, false when there is nothing more before the limit, or nothing yet.
-local function fill(self)
+-- The entries at the reader's position, as core.journal_read gives them.
+local function read_batch(self, deadline)
+  local box = self.log[1]
+  if not (self.follow or self.place) then
+    return core.journal_read(box, self.position, BATCH, self.names, self.limit, self.key)
+  end
+  local timeout = deadline and math.max(deadline - core.now(), DISK_TIMEOUT)
+  return core.journal_fetch(box, self.position, BATCH, self.names, self.limit, self.key, timeout, self)
+end
+
+-- The next batch: true when there is something to look at, false when there is nothing more before the limit, or nothing yet.
+local function fill(self, deadline)
   while not self.is_closed do
     gaps.check_reader(self)
-    local list, after, err = core.journal_read(self.log[1], self.position, BATCH, self.names, self.limit, self.key)
-    if not list then
+    local from = self.position
+    local list, after, err = read_batch(self, deadline)
+    if self.position ~= from then -- Another task has read on meanwhile.
+      return true
+    elseif not list and after.code == "busy" then
+      core.sleep(DROP_PAUSE)
+      return true
+    elseif not list then
       return false, after
     end
     self.batch, self.index = list, 0
@@ -337,8 +354,6 @@ end
 
 -- Wait for an entry at the reader's position. Closing the reader ends the wait.
 local function await_entry(self, deadline)
-  local _ <close> = defer(function() self.waits = self.waits - 1 end)
-  self.waits = self.waits + 1
   return core.journal_wait(self.log[1], self.position, deadline and math.max(0, deadline - core.now()), self)
 end
 
@@ -372,14 +387,16 @@ function Reader:next(opts)
     end
     local found, err
     if not self.stall then
-      found, err = fill(self)
+      found, err = fill(self, deadline)
     end
     if self.stall then
       if not wait_readable(self, deadline) then
         return errors.fail("timeout", ("the entry at position %d was not readable within %g s"):format(self.position, timeout))
       end
     elseif not found then
-      if err and (err.code ~= "closed" or not self.follow) then
+      if err and err.code == "timeout" then
+        return errors.fail("timeout", ("the disk gave no entry within %g s"):format(math.max(timeout, DISK_TIMEOUT)))
+      elseif err and (err.code ~= "closed" or not self.follow) then
         error(err, 0)
       elseif err or not self.follow then
         break
@@ -418,7 +435,7 @@ end
 
 ---Read no more; a task that waits in it gets nil. The entry that was handed out last counts as not handled: with a cursor it comes again.
 function Reader:close()
-  if self.waits > 0 then
+  if self.follow and not self.is_closed then
     core.journal_wake(self.log[1])
   end
   if self.cursor then
@@ -496,7 +513,6 @@ function M.new(log, given, what)
     batch = {},
     index = 0,
     stored = 0,
-    waits = 0,
     is_closed = false,
   }, Reader)
   self.entries = new_entries(self)

@@ -736,6 +736,20 @@ function core.journal_emit(box, name, payload, holders, timeout, key) end
 ---@return holt.Error? err
 function core.journal_read(box, position, max, filter, limit, key) end
 
+---As `journal_read`, but the loop reads no disk if the task can wait. The error `busy` means that retention is dropping the entry.
+---@param box userdata
+---@param position integer
+---@param max integer
+---@param filter? string|table<string, boolean>
+---@param limit? integer
+---@param key? string
+---@param timeout? number
+---@param reader? table As in `journal_wait`.
+---@return table[]|nil entries
+---@return integer|holt.Error next
+---@return holt.Error? err
+function core.journal_fetch(box, position, max, filter, limit, key, timeout, reader) end
+
 ---Wait until there is an entry at this position or behind it.
 ---@param box userdata
 ---@param position integer

@@ -1,5 +1,4 @@
-/* journal_read.c - entries of a journal as tables of Lua, and waiting for the next one. Nothing of a journal
- * lies in memory between two reads. */
+/* journal_read.c - entries of a journal as tables of Lua, and waiting for the next one. */
 #include <math.h>
 #include <string.h>
 
@@ -128,65 +127,207 @@ static int push_read(lua_State *L, const struct lua_journal *journal, uint64_t n
   return 3;
 }
 
+/* The places of the stack in journal_read and journal_fetch. */
+enum { FILTER = 4, KEY = 6, TIMEOUT, READER, FETCH, AUTHOR, HOLDER, NODE, LIST };
+
+/* The query has no names: those stay on the stack. */
+static struct holt_journal_query check_query(lua_State *L, const struct lua_journal *journal) {
+  lua_Integer from = luaL_checkinteger(L, 2), max = luaL_checkinteger(L, 3);
+  luaL_argcheck(L, from >= 0, 2, "a position is 1 or more");
+  if (!lua_isnoneornil(L, FILTER) && lua_type(L, FILTER) != LUA_TSTRING)
+    luaL_checktype(L, FILTER, LUA_TTABLE);
+  lua_Integer limit = luaL_optinteger(L, 5, INT64_MAX);
+  size_t key_len;
+  const char *key = luaL_optlstring(L, KEY, NULL, &key_len);
+  uint64_t end = holt_journal_next(journal->journal);
+  if (limit >= 0 && (uint64_t)limit < end) end = (uint64_t)limit;
+  return (struct holt_journal_query){.from = (uint64_t)from,
+                                     .to = end,
+                                     .count_max = max > 0 ? (size_t)max : 0,
+                                     .key = holt_buf(key, key_len)};
+}
+
+static struct shared push_list(lua_State *L) {
+  lua_settop(L, NODE);
+  lua_newtable(L);
+  return (struct shared){.author_at = AUTHOR, .holder_at = HOLDER, .node_at = NODE};
+}
+
+enum source { FROM_DISK, FROM_MEMORY };
+
+static int read_one(struct holt_journal *j, const struct holt_journal_query *query, enum source source,
+                    uint64_t *position, struct holt_journal_entry *out) {
+  if (source == FROM_MEMORY) return holt_journal_read_tail(j, position, out);
+  if (query->key.len > 0) *position = holt_journal_find_key(j, query->key, *position);
+  return *position < query->to ? holt_journal_read(j, position, out) : HOLT_EEOF;
+}
+
+static bool has_key(const struct holt_journal_entry *entry, struct holt_buf key) {
+  return key.len == 0 || (entry->key.len == key.len && memcmp(entry->key.data, key.data, key.len) == 0);
+}
+
+/* Returns the number of results, which is 0 if memory lacks the first entry. */
+static int push_entries(lua_State *L, const struct lua_journal *journal,
+                        const struct holt_journal_query *query, enum source source) {
+  struct shared shared = push_list(L);
+  uint64_t position = query->from;
+  size_t bytes = 0, count = 0;
+  for (int scanned = 0; scanned < SCAN_MAX && position < query->to; scanned++) {
+    struct holt_journal_entry entry;
+    if (count >= query->count_max || bytes >= READ_BYTES) break;
+    int rc = read_one(journal->journal, query, source, &position, &entry);
+    if (rc == HOLT_EAGAIN && position == query->from) return 0;
+    if (rc == HOLT_EAGAIN) break;
+    if (rc == HOLT_EEOF || (rc == 0 && entry.position >= query->to)) {
+      position = query->to;
+      break;
+    }
+    if (rc != 0) return push_read(L, journal, position, rc, rc == HOLT_ECORRUPT ? position - 1 : position);
+    if (!is_wanted(L, FILTER, &entry) || !has_key(&entry, query->key)) continue;
+    bytes += entry.payload.len;
+    push_entry(L, &shared, &entry);
+    lua_rawseti(L, LIST, (lua_Integer)++count);
+  }
+  return push_read(L, journal, position, 0, 0);
+}
+
 /* journal_read(box, position, max, filter, limit, key) -> list, next, err. At most `max` entries from
  * `position` on that lie before `limit` (nil: none); an empty list may have a `next` that has moved on. With
  * `err` the entry behind the list could not be read: `next` lies behind it when it is damaged, else at it. */
 static int l_journal_read(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
-  lua_Integer from = luaL_checkinteger(L, 2), max = luaL_checkinteger(L, 3);
-  luaL_argcheck(L, from >= 0, 2, "a position is 1 or more");
-  if (!lua_isnoneornil(L, 4) && lua_type(L, 4) != LUA_TSTRING) luaL_checktype(L, 4, LUA_TTABLE);
-  lua_Integer limit = luaL_optinteger(L, 5, INT64_MAX);
-  size_t key_len;
-  const char *key = luaL_optlstring(L, 6, NULL, &key_len);
-  lua_settop(L, 9);
-  struct shared shared = {.author_at = 7, .holder_at = 8, .node_at = 9};
-  lua_newtable(L);
-  uint64_t end = holt_journal_next(journal->journal);
-  if (limit >= 0 && (uint64_t)limit < end) end = (uint64_t)limit;
-  uint64_t position = (uint64_t)from;
-  size_t bytes = 0;
-  lua_Integer count = 0;
-  for (int scanned = 0; scanned < SCAN_MAX && count < max && bytes < READ_BYTES && position < end;
-       scanned++) {
-    struct holt_journal_entry entry;
-    if (key != NULL) position = holt_journal_find_key(journal->journal, holt_buf(key, key_len), position);
-    uint64_t at = position;
-    int rc = at < end ? holt_journal_read(journal->journal, &position, &entry) : HOLT_EEOF;
-    if (rc == HOLT_EEOF) {
-      position = end;
-      break;
-    }
-    if (rc != 0) return push_read(L, journal, position, rc, rc == HOLT_ECORRUPT ? position - 1 : at);
-    if (entry.position >= end) { /* behind the limit */
-      position = end;
-      break;
-    }
-    if (!is_wanted(L, 4, &entry)) continue;
-    if (key != NULL && (entry.key.len != key_len || memcmp(entry.key.data, key, key_len) != 0)) continue;
-    bytes += entry.payload.len;
-    push_entry(L, &shared, &entry);
-    lua_rawseti(L, 10, ++count);
-  }
-  return push_read(L, journal, position, 0, 0);
+  struct holt_journal_query query = check_query(L, journal);
+  return push_entries(L, journal, &query, FROM_DISK);
 }
 
-/* --- Waiting ------------------------------------------------------------------------------------------- */
+/* --- Reading off the loop ------------------------------------------------------------------------------- */
 
-/* Whether the table at 4 says `is_closed`. */
-static bool is_reader_closed(lua_State *L) {
-  if (!lua_istable(L, 4)) return false;
+#define FETCH_TYPE "holt.journal_fetch"
+
+/* Whether the table at `index` says `is_closed`. */
+static bool is_reader_closed(lua_State *L, int index) {
+  if (!lua_istable(L, index)) return false;
   lua_pushliteral(L, "is_closed");
-  lua_rawget(L, 4);
+  lua_rawget(L, index);
   bool is_closed = lua_toboolean(L, -1);
   lua_pop(L, 1);
   return is_closed;
 }
 
+/* A userdata on the stack of the task that waits. The collector frees the page of a canceled task. */
+struct fetch {
+  struct lua_journal *journal; /* Counted; NULL once released. */
+  struct holt_journal_page *page;
+  struct holt_writer names;
+};
+
+static void release_fetch(struct fetch *fetch) {
+  holt_journal_page_free(fetch->page);
+  holt_writer_free(&fetch->names);
+  if (fetch->journal != NULL) holt__journal_release(fetch->journal);
+  *fetch = (struct fetch){0};
+}
+
+static int l_fetch_gc(lua_State *L) {
+  release_fetch(luaL_checkudata(L, 1, FETCH_TYPE));
+  return 0;
+}
+
+static struct fetch *push_fetch(lua_State *L, struct lua_journal *journal) {
+  struct fetch *fetch = lua_newuserdatauv(L, sizeof *fetch, 0);
+  *fetch = (struct fetch){0};
+  if (luaL_newmetatable(L, FETCH_TYPE)) {
+    lua_pushcfunction(L, l_fetch_gc);
+    lua_setfield(L, -2, "__gc");
+  }
+  lua_setmetatable(L, -2);
+  fetch->journal = journal;
+  journal->refs++;
+  return fetch;
+}
+
+static void write_name(lua_State *L, int index, struct holt_writer *out) {
+  size_t len;
+  if (lua_type(L, index) != LUA_TSTRING) return;
+  const char *name = lua_tolstring(L, index, &len);
+  if (len > UINT8_MAX) return; /* No entry has such a name. */
+  holt_write_u8(out, (uint8_t)len);
+  holt_write_bytes(out, name, len);
+}
+
+static void write_names(lua_State *L, struct holt_writer *out) {
+  write_name(L, FILTER, out);
+  if (!lua_istable(L, FILTER)) return;
+  for (lua_pushnil(L); lua_next(L, FILTER) != 0; lua_pop(L, 1))
+    if (lua_toboolean(L, -1)) write_name(L, -2, out);
+}
+
+static int push_page(lua_State *L, const struct lua_journal *journal, const struct holt_journal_page *page) {
+  struct shared shared = push_list(L);
+  struct holt_journal_entry entry;
+  size_t count = 0;
+  uint64_t position;
+  while (holt_journal_page_entry(journal->journal, page, count, &entry)) {
+    push_entry(L, &shared, &entry);
+    lua_rawseti(L, LIST, (lua_Integer)++count);
+  }
+  int rc = holt_journal_page_end(journal->journal, page, &position);
+  struct holt_journal_query query = check_query(L, journal);
+  if (rc == 0 || position > query.from) return push_read(L, journal, position, 0, 0);
+  if (rc == HOLT_EBUSY) return holt_lua_fail_code(L, rc);
+  if (rc != HOLT_ECORRUPT) return push_read(L, journal, position, rc, position);
+  query.to = position + 1; /* The disk has just answered for this entry. */
+  return push_entries(L, journal, &query, FROM_DISK);
+}
+
+static int go_fetch(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
+  struct lua_journal *journal = owner;
+  struct fetch *fetch = lua_touserdata(L, FETCH);
+  bool is_done = holt_journal_page_is_done(fetch->page);
+  int results;
+  if (journal->journal == NULL || is_reader_closed(L, READER))
+    results = holt_lua_fail_code(L, HOLT_ECLOSED);
+  else if (is_done)
+    results = push_page(L, journal, fetch->page);
+  else if (status != 0)
+    results = holt_lua_fail_code(L, status);
+  else
+    return holt__pend(L, &journal->waits, deadline_ms, go_fetch, journal);
+  release_fetch(fetch);
+  return results;
+}
+
+static void on_page(void *arg) {
+  struct lua_journal *journal = arg;
+  holt__pending_wake(&journal->waits);
+}
+
+/* journal_fetch(box, position, max, filter, limit, key, timeout, reader) -> as journal_read | nil, err. If
+ * the entries are not in memory, a worker reads them while the task waits; where none can wait, the loop
+ * does. */
+static int l_journal_fetch(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  struct holt_journal_query query = check_query(L, journal);
+  uint64_t deadline_ms = holt__deadline(L, TIMEOUT);
+  int results = push_entries(L, journal, &query, FROM_MEMORY);
+  if (results > 0) return results;
+  if (!holt_wait_is_possible(L)) return push_entries(L, journal, &query, FROM_DISK);
+  lua_settop(L, FETCH - 1);
+  struct fetch *fetch = push_fetch(L, journal);
+  write_names(L, &fetch->names);
+  query.has_names = !lua_isnil(L, FILTER);
+  query.names = holt_buf(fetch->names.data, fetch->names.len);
+  fetch->page = holt_journal_page_read(journal->journal, &query, on_page, journal);
+  return go_fetch(L, journal, 0, deadline_ms);
+}
+
+/* --- Waiting ------------------------------------------------------------------------------------------- */
+
 static int go_wait(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_journal *journal = owner;
-  if (journal->journal == NULL || is_reader_closed(L)) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (journal->journal == NULL || is_reader_closed(L, 4)) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (holt_journal_next(journal->journal) > (uint64_t)lua_tointeger(L, 2)) {
     lua_pushboolean(L, 1);
     return 1;
@@ -279,6 +420,7 @@ static int l_journal_bounds(lua_State *L) {
 }
 
 const luaL_Reg holt__journal_reading[] = {{"journal_read", l_journal_read},
+                                          {"journal_fetch", l_journal_fetch},
                                           {"journal_wait", l_journal_wait},
                                           {"journal_wake", l_journal_wake},
                                           {"journal_find", l_journal_find},

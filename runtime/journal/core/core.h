@@ -98,6 +98,7 @@ struct holt_journal {
   struct holt__writeback *writeback;
   struct holt__notes *notes;
   struct holt__chunks *chunks;
+  struct holt__tail *tail;
   struct holt__cursors *cursors;
   struct holt__authors *authors;
   struct holt__exchanges *exchanges;

@@ -10,6 +10,11 @@ void holt__exchanges_init(struct holt_journal *j) {
   holt_list_init(&j->exchanges->list);
 }
 
+void holt__exchanges_stop(struct holt_journal *j) {
+  HOLT_LIST_EACH(&j->exchanges->list, at, next)
+    holt__exchange_drop_page(HOLT_CONTAINER(at, struct holt__exchange, node));
+}
+
 void holt__exchanges_free(struct holt_journal *j) {
   HOLT_LIST_EACH(&j->exchanges->list, at, next)
     holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
@@ -74,6 +79,7 @@ void holt__exchange_close(struct holt_journal *j, struct holt__exchange *x) {
     holt__replicas_restart(j);
     holt__journal_stir(j);
   }
+  holt__exchange_drop_page(x);
   holt_writer_free(&x->proofs_sent);
   holt__replica_free(j, x->replica);
   holt_list_remove(&x->node);

@@ -31,6 +31,7 @@ struct holt__received {
 
 void holt__exchanges_init(struct holt_journal *j);
 /* Closes those that are left. */
+void holt__exchanges_stop(struct holt_journal *j);
 void holt__exchanges_free(struct holt_journal *j);
 /* The index was replaced, and the replicas are linked to the new one. */
 void holt__exchanges_reset(struct holt_journal *j);

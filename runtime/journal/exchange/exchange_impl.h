@@ -25,6 +25,8 @@ struct holt__exchange {
   struct holt__journal_peer *peer;
   struct holt__replica *replica;   /* Owned. */
   uint64_t cursor;                 /* The next position to look at. */
+  struct holt_journal_page *page;  /* Owned, or NULL: the entries from the cursor on, read by a worker. */
+  bool is_seeking;                 /* The page will tell where the cursor belongs. */
   uint64_t range_next, range_to;   /* The numbers of `range_chain` that were asked for. */
   uint32_t range_chain;            /* HOLT_DAG_NO_CHAIN: none. */
   enum holt_dag_interest interest; /* By the flags of its last message. */
@@ -68,6 +70,8 @@ void holt__exchange_ask(struct holt_journal *j, const struct holt__exchange *x,
 
 /* Move the cursor to the first entry that the neighbour lacks. */
 void holt__exchange_put_cursor(struct holt_journal *j, struct holt__exchange *x);
+/* Free the page, and cancel its read. */
+void holt__exchange_drop_page(struct holt__exchange *x);
 /* Send entries as far as there is credit. True: there is more to send than the loop should wait for. */
 bool holt__exchange_pump(struct holt_journal *j, struct holt__exchange *x);
 

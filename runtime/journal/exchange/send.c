@@ -1,5 +1,11 @@
-/* send.c - the entries that a neighbour lacks or has asked for, read from the log and sent as runs. */
+/* send.c - the entries that a neighbour lacks or has asked for, sent as runs.
+ *
+ * - A neighbour that is up to date gets the newest entries from memory.
+ * - For one that is behind, a worker finds the first entry that it lacks, and reads one page at a time.
+ * - A page cannot be read: it is requested again.
+ * - Entries that were asked for by hash, as in a repair, are read on the loop. */
 #include "journal/exchange/exchange_impl.h"
+#include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
 
 enum {
@@ -7,16 +13,21 @@ enum {
   LOOK_ENTRIES = 4096     /* So many entries are looked at for one link before the loop turns. */
 };
 
-/* The position of `number` of `chain`, or of the first entry of it that is kept behind that. */
-static uint64_t place_of(struct holt_journal *j, uint32_t chain_number, uint64_t number) {
-  uint64_t position = 0;
+/* The first number of the chain, from this one on, that the log has. 0: there is none. */
+static uint64_t first_kept(const struct holt_journal *j, uint32_t chain_number, uint64_t number) {
   struct holt_dag_chain chain;
   struct holt_dag_author author;
   holt_dag_chain(j->dag, chain_number, &chain);
   holt_dag_author(j->dag, chain.author, &author);
   if (number <= author.horizon) number = author.horizon + 1;
-  int rc =
-      number > chain.tip ? HOLT_ENOTFOUND : holt__journal_entry(j, chain_number, number, NULL, &position);
+  return number > chain.tip ? 0 : number;
+}
+
+/* The position of `number` of `chain`, or of the first entry of it that is kept behind that. */
+static uint64_t place_of(struct holt_journal *j, uint32_t chain, uint64_t number) {
+  uint64_t position = 0;
+  number = first_kept(j, chain, number);
+  int rc = number == 0 ? HOLT_ENOTFOUND : holt__journal_entry(j, chain, number, NULL, &position);
   return rc == 0 && position > 0 ? position : holt_logstore_next(j->log);
 }
 
@@ -30,16 +41,62 @@ static bool is_cut(const struct holt_journal *j, uint32_t chain_number) {
   return author.horizon > 0;
 }
 
+/* --- The cursor and its page ---------------------------------------------------------------------------- */
+
+static void on_page(void *arg) {
+  holt__journal_stir(arg);
+}
+
+void holt__exchange_drop_page(struct holt__exchange *x) {
+  holt_journal_page_free(x->page);
+  x->page = NULL;
+  x->is_seeking = false;
+}
+
 void holt__exchange_put_cursor(struct holt_journal *j, struct holt__exchange *x) {
+  struct holt_writer starts = {0};
   uint32_t chains = holt_dag_chain_count(j->dag);
+  holt__exchange_drop_page(x);
   x->cursor = holt_logstore_next(j->log);
   for (uint32_t chain = 0; chain < chains; chain++) {
     uint64_t from = holt_dag_link_lacks_from(link_of(x), chain);
+    if (from == 0) continue;
     if (from == 1 && is_cut(j, chain)) holt__exchange_send_opening(j, x, chain);
-    uint64_t position = from > 0 ? place_of(j, chain, from) : x->cursor;
-    if (position < x->cursor) x->cursor = position;
+    struct holt__page_start start = {.chain = chain, .number = first_kept(j, chain, from)};
+    if (start.number > 0) holt_write_bytes(&starts, &start, sizeof start);
   }
+  size_t bytes = x->interest == HOLT_DAG_NAMED ? 0 : SEND_BYTES; /* It would only hold the memory. */
+  x->is_seeking = starts.len > 0;
+  if (x->is_seeking)
+    x->page = holt__page_of_runs(j, x->cursor, holt_buf(starts.data, starts.len), bytes, on_page, j);
+  holt_writer_free(&starts);
 }
+
+/* Whether the entry at the cursor is in memory. If a worker has to read it, the journal gets a turn then. */
+static bool load_cursor(struct holt_journal *j, struct holt__exchange *x) {
+  struct holt_logstore_entry entry;
+  if (x->page != NULL && !holt_journal_page_is_done(x->page)) return false;
+  if (x->is_seeking) x->cursor = holt__page_range(x->page).from;
+  x->is_seeking = false;
+  if (x->cursor < holt_logstore_first(j->log)) x->cursor = holt_logstore_first(j->log);
+  if (x->page != NULL && x->cursor < holt__page_range(x->page).to) return true;
+  holt__exchange_drop_page(x);
+  if (x->cursor >= holt_logstore_next(j->log)) return false;
+  if (holt__tail_get(j, x->cursor, &entry)) return true;
+  x->page = holt__page_of_runs(j, x->cursor, holt_buf(NULL, 0), SEND_BYTES, on_page, j);
+  return false;
+}
+
+/* As holt_logstore_scan_next, but it ends where the entries in memory end. */
+static int next_loaded(struct holt_journal *j, const struct holt__exchange *x, uint64_t position,
+                       struct holt_logstore_entry *out) {
+  struct holt_buf key;
+  if (x->page == NULL) return holt__tail_get(j, position, out) ? 0 : HOLT_ENOTFOUND;
+  struct holt__page_range range = holt__page_range(x->page);
+  return position < range.to ? holt__page_get(x->page, position - range.from, out, &key) : HOLT_ENOTFOUND;
+}
+
+/* --- Runs ----------------------------------------------------------------------------------------------- */
 
 /* The horizons that an entry's parents may lie below. */
 static void note_parents(struct holt_journal *j, struct holt__exchange *x, struct holt_buf entry,
@@ -100,8 +157,8 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
   holt__exchange_begin(j, 0);
   holt_dag_pack_begin(&pack, &j->exchanges->out);
   holt_logstore_scan(&scan, j->log, at);
-  while (*looks > 0) {
-    int rc = holt_logstore_scan_next(&scan, &entry);
+  for (uint64_t next = at; *looks > 0; next++) {
+    int rc = to > 0 ? holt_logstore_scan_next(&scan, &entry) : next_loaded(j, x, next, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) {
       if (rc != HOLT_ENOTFOUND) *looks = 0; /* again on a later turn */
       break;
@@ -166,7 +223,7 @@ bool holt__exchange_pump(struct holt_journal *j, struct holt__exchange *x) {
   while (link != NULL && holt_link_is_up(link) && holt_dag_link_is_ready(link_of(x))) {
     if (holt_link_room(link, HOLT_LANE_JOURNAL, SEND_BYTES) != 0) return false; /* on_room follows */
     if (send_range(j, x)) continue;
-    if (x->interest == HOLT_DAG_NAMED || x->cursor >= holt_logstore_next(j->log)) return false;
+    if (x->interest == HOLT_DAG_NAMED || !load_cursor(j, x)) return false;
     if (looks == 0) return true;
     send_run(j, x, &x->cursor, 0, &looks);
   }

@@ -132,6 +132,10 @@ int holt_logstore_identify(const struct holt_logstore *ls, struct holt_kv_txn *t
 int holt_logstore_find_time(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t time_ms,
                             uint64_t *from);
 
+/* A copy of the bounds as they are now, with which a worker can ask in a read of the store (but not by hash).
+ * Entries that are dropped meanwhile count as damaged. Free it with holt_logstore_close. */
+struct holt_logstore *holt_logstore_snapshot(const struct holt_logstore *ls);
+
 /* Reading on in order of arrival; on the loop, in a transaction of its own: close it before the loop turns.
  */
 struct holt_logstore_scan {
@@ -189,6 +193,8 @@ int holt_logstore_end(struct holt_logstore *ls);
 /* On the loop, before the job begins: entries below `up_to` will be dropped by it. They may be gone from here
  * on, before that is settled; that is no damage. */
 void holt_logstore_will_drop(struct holt_logstore *ls, uint64_t up_to);
+/* Whether the entry is dropped, or will be by the job in flight. */
+bool holt_logstore_is_dropping(const struct holt_logstore *ls, uint64_t arrival);
 /* On the loop: how the job ended, 0 or a code. */
 void holt_logstore_settle(struct holt_logstore *ls, int status);
 

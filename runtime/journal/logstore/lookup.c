@@ -1,4 +1,5 @@
 /* lookup.c - reading the log: by arrival, by chain and number, by time, and in order. */
+#include "base/mem.h"
 #include "journal/logstore/logstore_impl.h"
 
 enum { MARK_VALUE = 24 };
@@ -24,6 +25,16 @@ uint64_t holt_logstore_bytes(const struct holt_logstore *ls) {
   return ls->now.bytes - ls->now.dropped;
 }
 
+struct holt_logstore *holt_logstore_snapshot(const struct holt_logstore *ls) {
+  struct holt_logstore *copy = holt_alloc(sizeof *copy);
+  copy->log = ls->log;
+  copy->runs = ls->runs;
+  copy->state = ls->state;
+  copy->label = ls->label;
+  copy->now = ls->now;
+  return copy;
+}
+
 static int get_value(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t arrival,
                      struct holt_buf *value) {
   uint8_t key[8];
@@ -42,6 +53,10 @@ int holt_logstore_get(const struct holt_logstore *ls, struct holt_kv_txn *txn, u
 
 void holt_logstore_will_drop(struct holt_logstore *ls, uint64_t up_to) {
   ls->dropping = up_to;
+}
+
+bool holt_logstore_is_dropping(const struct holt_logstore *ls, uint64_t arrival) {
+  return arrival < ls->now.first || arrival < ls->dropping;
 }
 
 bool holt_logstore_is_missing(const struct holt_logstore *ls, struct holt_kv_txn *txn, uint64_t arrival) {

@@ -13,6 +13,22 @@ struct holt__chunks {
   uint32_t entry_cap;
 };
 
+struct holt_logstore_entry holt__chunk_entry(const struct holt__chunk *chunk, uint32_t index) {
+  uint32_t place = chunk->skip + index;
+  return (struct holt_logstore_entry){
+      .chain = chunk->chain,
+      .number = chunk->first + index,
+      .bytes = holt_dag_run_entry(&chunk->run, place),
+      .hash = chunk->run.items[place].hash,
+      .signature = place + 1 == chunk->run.count ? chunk->run.signature : NULL,
+      .is_kept = chunk->first + index == 1}; /* openings: who comes later needs the certificate */
+}
+
+void holt__chunk_free(struct holt__chunk *chunk) {
+  holt_dag_run_free(&chunk->run);
+  free(chunk);
+}
+
 void holt__chunks_init(struct holt_journal *j) {
   j->chunks = holt_alloc(sizeof *j->chunks);
   holt_list_init(&j->chunks->queued);
@@ -21,7 +37,8 @@ void holt__chunks_init(struct holt_journal *j) {
 
 void holt__chunks_free(struct holt_journal *j) {
   holt__chunks_collect(j);
-  holt__chunks_release(j);
+  HOLT_LIST_EACH(&j->chunks->collected, at, next)
+    holt__chunk_free(HOLT_CONTAINER(at, struct holt__chunk, node));
   free(j->chunks->entries);
   free(j->chunks);
 }
@@ -70,27 +87,20 @@ const struct holt_list *holt__chunks_collected(const struct holt_journal *j) {
   return &j->chunks->collected;
 }
 
-static int append_chunk(const struct holt_journal *j, struct holt_kv_txn *txn,
-                        const struct holt__chunk *chunk, uint64_t now_ms) {
+static int append_chunk(const struct holt_journal *j, struct holt_kv_txn *txn, struct holt__chunk *chunk,
+                        uint64_t now_ms) {
   struct holt__chunks *c = j->chunks;
   if (c->entry_cap < chunk->count) {
     c->entry_cap = chunk->count;
     c->entries = holt_realloc(c->entries, c->entry_cap * sizeof *c->entries);
   }
   for (uint32_t i = 0; i < chunk->count; i++) {
-    uint32_t place = chunk->skip + i;
-    c->entries[i] = (struct holt_logstore_entry){
-        .chain = chunk->chain,
-        .number = chunk->first + i,
-        .time_ms = holt_dag_entry_time(holt_dag_run_entry(&chunk->run, place)),
-        .bytes = holt_dag_run_entry(&chunk->run, place),
-        .hash = chunk->run.items[place].hash,
-        .signature = place + 1 == chunk->run.count ? chunk->run.signature : NULL,
-        .is_kept = chunk->first + i == 1}; /* openings: who comes later needs the certificate */
+    c->entries[i] = holt__chunk_entry(chunk, i);
+    c->entries[i].time_ms = holt_dag_entry_time(c->entries[i].bytes);
   }
   const struct holt_dag_certificate *opening = chunk->run.certificate;
   int rc = opening == NULL ? 0 : holt__view_name(j->all, txn, chunk->run.author, opening->node);
-  return rc != 0 ? rc : holt_logstore_append(j->log, c->entries, chunk->count, now_ms, NULL);
+  return rc != 0 ? rc : holt_logstore_append(j->log, c->entries, chunk->count, now_ms, &chunk->position);
 }
 
 int holt__chunks_write(const struct holt_journal *j, struct holt_kv_txn *txn, uint64_t now_ms) {
@@ -101,11 +111,14 @@ int holt__chunks_write(const struct holt_journal *j, struct holt_kv_txn *txn, ui
 }
 
 void holt__chunks_release(struct holt_journal *j) {
-  HOLT_LIST_EACH(&j->chunks->collected, at, next) {
+  if (!holt_list_is_empty(&j->chunks->collected)) holt__tail_trim(j);
+  for (struct holt_list *at; (at = holt_list_shift(&j->chunks->collected)) != NULL;) {
     struct holt__chunk *chunk = HOLT_CONTAINER(at, struct holt__chunk, node);
+    bool is_durable = chunk->position > 0 && chunk->position < holt_logstore_next(j->log);
     j->chunks->bytes -= chunk->run.bytes.len;
-    holt_dag_run_free(&chunk->run);
-    free(chunk);
+    if (is_durable && !holt__journal_has_ended(j))
+      holt__tail_add(j, chunk);
+    else
+      holt__chunk_free(chunk);
   }
-  holt_list_init(&j->chunks->collected);
 }

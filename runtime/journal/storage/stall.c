@@ -3,6 +3,7 @@
  * - The meter gets samples only while work is under way or the disk is stalled: an idle node has no timer.
  * - The disk is stalled: the log says so once, and each journal has that problem. Emits keep waiting.
  * - A compaction may take any time. It counts as a write once it has made no progress for a while.
+ * - A read on a worker is judged by its own duration, because writes may go on beside it.
  * - Sealing and checking count as work, because hanging syncs can occupy all worker threads. */
 #include <stdlib.h>
 
@@ -14,6 +15,7 @@
 
 /* The unit is twice that of a member, since a commit does more than a sync. */
 enum { UNIT_MS = 1000, SAMPLE_MS = UNIT_MS / 4 };
+enum { READ_MS = 4 * UNIT_MS };
 enum { COMPACT_GRACE_MS = 16000 }; /* One sync of a compaction may cover the whole file. */
 
 struct holt__stall {
@@ -53,16 +55,19 @@ static void on_sample(void *arg) {
   bool has_work;
   struct holt_health_sample sample = take_sample(all, &has_work);
   holt_health_update(&s->meter, &sample);
-  bool is_stalled = s->meter.state.health == HOLT_STALLED;
+  uint64_t since_ms;
+  bool is_reading = holt_kv_is_reading(all->kv, &since_ms);
+  bool is_write_stalled = s->meter.state.health == HOLT_STALLED;
+  bool is_stalled = is_write_stalled || (is_reading && sample.now_ms - since_ms >= READ_MS);
   if (is_stalled && s->error.code == 0) {
     holt_err_set(&s->error, HOLT_ESTALLED, "the store in '%s' is stalled: %s", all->directory,
-                 holt_health_reason(s->meter.state));
+                 is_write_stalled ? holt_health_reason(s->meter.state) : "a read does not end");
     holt_log(HOLT_LOG_WARN, "%s: %s; journals wait for it", all->node_name, s->error.message);
   } else if (!is_stalled && s->error.code != 0) {
     s->error.code = 0;
     holt_log(HOLT_LOG_INFO, "%s: the store in '%s' writes again", all->node_name, all->directory);
   }
-  if (has_work || is_stalled) holt_timer_start(&s->timer, SAMPLE_MS);
+  if (has_work || is_reading || is_stalled) holt_timer_start(&s->timer, SAMPLE_MS);
 }
 
 void holt__stall_init(struct holt_journals *all) {
@@ -79,10 +84,14 @@ void holt__stall_free(struct holt_journals *all) {
   free(all->stall);
 }
 
-void holt__stall_begin(struct holt_journals *all, enum holt__stall_work work) {
-  all->stall->in_flight[work]++;
+void holt__stall_watch(struct holt_journals *all) {
   if (all->directory == NULL || holt_timer_is_active(&all->stall->timer)) return;
   holt_timer_start(&all->stall->timer, SAMPLE_MS);
+}
+
+void holt__stall_begin(struct holt_journals *all, enum holt__stall_work work) {
+  all->stall->in_flight[work]++;
+  holt__stall_watch(all);
 }
 
 void holt__stall_progress(struct holt_journals *all) {

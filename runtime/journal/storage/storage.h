@@ -1,6 +1,7 @@
 /* storage.h - the store that all journals of a node share, and what one journal has in it.
  *
- * Every read here runs on the loop. Functions that a commit calls on its worker say so. */
+ * Reads here run on the loop; pages.h has those that do not. Functions that a commit calls on its worker say
+ * so. */
 #ifndef HOLT_JOURNAL_STORAGE_STORAGE_H
 #define HOLT_JOURNAL_STORAGE_STORAGE_H
 
@@ -37,6 +38,8 @@ void holt__stall_free(struct holt_journals *all);
 /* Work has gone to a worker thread, and has returned. */
 void holt__stall_begin(struct holt_journals *all, enum holt__stall_work work);
 void holt__stall_end(struct holt_journals *all, enum holt__stall_work work);
+/* A read has gone to the store's worker. */
+void holt__stall_watch(struct holt_journals *all);
 /* The loop has computed something itself. */
 void holt__stall_progress(struct holt_journals *all);
 /* NULL unless the disk is stalled. */
@@ -125,7 +128,12 @@ struct holt__chunk {
   uint32_t skip, count, author, chain;
   uint64_t first;                /* The number of the first entry that counts. */
   struct holt__inbound *inbound; /* The message that brought it, or NULL. */
+  uint64_t position;             /* Of the first entry that counts. The worker of its commit sets it. */
 };
+
+/* The entry `index` of those that count, without `arrival` and `time_ms`. It borrows from the chunk. */
+struct holt_logstore_entry holt__chunk_entry(const struct holt__chunk *chunk, uint32_t index);
+void holt__chunk_free(struct holt__chunk *chunk);
 
 void holt__chunks_init(struct holt_journal *j);
 void holt__chunks_free(struct holt_journal *j);
@@ -140,9 +148,24 @@ const struct holt__chunk *holt__chunks_find(const struct holt_journal *j, uint32
 /* The steps of a commit. The first adds all queued chunks to it, and the second runs on the worker. */
 void holt__chunks_collect(struct holt_journal *j);
 int holt__chunks_write(const struct holt_journal *j, struct holt_kv_txn *txn, uint64_t now_ms);
+/* After holt_logstore_settle. Chunks that have become durable go to tail.c. */
 void holt__chunks_release(struct holt_journal *j);
 /* The chunks of the commit, until they are released. */
 const struct holt_list *holt__chunks_collected(const struct holt_journal *j);
+
+/* --- tail.c: the newest durable entries, in memory ------------------------------------------------------ */
+
+void holt__tail_init(struct holt_journal *j);
+void holt__tail_stop(struct holt_journal *j);
+void holt__tail_free(struct holt_journal *j);
+/* Make room before the chunks of a commit are added. Those all stay, whatever their size. */
+void holt__tail_trim(struct holt_journal *j);
+/* `chunk` is taken. */
+void holt__tail_add(struct holt_journal *j, struct holt__chunk *chunk);
+/* An entry with its hash, and its key. Both are borrowed until the loop turns. False: only the disk has it.
+ */
+bool holt__tail_get(struct holt_journal *j, uint64_t position, struct holt_logstore_entry *out);
+bool holt__tail_key(struct holt_journal *j, const struct holt_logstore_entry *entry, struct holt_buf *key);
 
 /* --- entries.c: single entries and records -------------------------------------------------------------- */
 
