@@ -3,7 +3,8 @@
  * - A job goes to a worker: begin, the caller's callback, commit; then it is told on the loop, and the next
  * one goes. Checkpoints and compactions are jobs too. In memory there is nothing to wait for, and the loop
  * does the work.
- * - The callback refuses, or there is no room: the transaction is undone, the store is as it was.
+ * - The callback refuses, or there is no room: the transaction is undone, the store is as it was. See
+ * kv_reserve.c for what can still be written then.
  * - The disk fails: that is the end of writing, since what is on it can no longer be known.
  * - All reads of one turn share a transaction, as beginning one takes system calls. It ends with each job
  * too: so readers see what was told, and none stands in the way of a checkpoint. */
@@ -60,14 +61,6 @@ uint64_t holt_kv_free_bytes(struct holt_kv *kv) {
 
 /* --- Jobs ----------------------------------------------------------------------------------------- */
 
-/* A commit whose sync has failed is still in the log, and would count after a crash. An empty one goes over
- * it. */
-static void overwrite_refused(struct holt_kv *kv) {
-  int64_t version;
-  if (holt__kv_ask(&kv->writer, &version, "PRAGMA user_version") == 0)
-    holt__kv_exec(&kv->writer, "PRAGMA user_version = %d", (int)version);
-}
-
 /* After one long wait for another program the jobs behind it fail quickly. */
 static int begin_writing(struct holt_kv *kv) {
   enum { CONTENDED_MS = 100 };
@@ -77,16 +70,38 @@ static int begin_writing(struct holt_kv *kv) {
   return rc;
 }
 
+static int transact(struct holt_kv *kv, const struct holt_kv_job *job) {
+  int rc = begin_writing(kv);
+  if (rc == 0) {
+    rc = job->write(job->arg, &kv->writer);
+    if (rc == 0) rc = holt__kv_flush(&kv->writer);
+    if (rc == 0) rc = holt__kv_reserve_pages(kv);
+    rc = holt__kv_end(&kv->writer, rc);
+  }
+  /* A commit whose sync has failed is still in the log, and would count after a crash. */
+  if (rc == HOLT_ENOSPC || rc == HOLT_EIO) (void)holt__kv_commit_nothing(kv);
+  return rc;
+}
+
+/* On a full disk a closing store leaves its log as it is: it might not get the blocks back. */
+static int checkpoint(struct holt_kv *kv) {
+  if (holt__kv_reserve_can_compact(kv)) return holt__kv_reserve_compact(kv);
+  bool empties_log = kv->is_settled && holt_kv_shortage(kv) == 0;
+  return holt__kv_checkpoint(kv, empties_log ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE);
+}
+
 static int carry_out(struct holt_kv *kv, const struct holt_kv_job *job) {
-  if (job == &kv->checkpoint)
-    return holt__kv_checkpoint(kv, kv->is_settled ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE);
+  if (job == &kv->checkpoint) return checkpoint(kv);
   int rc = kv->is_wal_inherited ? holt__kv_checkpoint(kv, SQLITE_CHECKPOINT_PASSIVE) : 0;
   if (rc != 0) return rc;
   if (job == &kv->compaction) return kv->dir == NULL ? 0 : holt__kv_vacuum(kv);
-  rc = begin_writing(kv);
-  if (rc == 0) rc = holt__kv_end(&kv->writer, job->write(job->arg, &kv->writer));
-  if (rc == HOLT_ENOSPC || rc == HOLT_EIO) overwrite_refused(kv);
-  if (rc == HOLT_ENOSPC) kv->is_checkpoint_due = true; /* then the log's room is used again */
+  rc = transact(kv, job);
+  if (rc == HOLT_ENOSPC) {
+    int recycled = holt__kv_reserve_recycle(kv);
+    if (recycled == HOLT_EIO) return recycled;
+    if (recycled == 0 && job->is_repeatable) rc = transact(kv, job);
+  }
+  if (rc == HOLT_ENOSPC || holt__kv_reserve_can_compact(kv)) kv->is_checkpoint_due = true;
   return rc;
 }
 

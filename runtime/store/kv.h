@@ -89,6 +89,9 @@ uint64_t holt_kv_jobs_ended(const struct holt_kv *kv);
 uint64_t holt_kv_compact_steps(const struct holt_kv *kv);
 /* Whether the files could grow by so many bytes now. Tries it with a file of its own, without a sync. */
 bool holt_kv_has_room(struct holt_kv *kv, size_t bytes);
+/* 0, unless the disk was found full and has not shown room since. Then it is the size of the reserve: a job
+ * that adds nothing, and changes or deletes well below so many bytes, can still be written. */
+size_t holt_kv_shortage(const struct holt_kv *kv);
 
 /* The table of this name (1 to 127 bytes, not "store"), made when it is missing; `*table` stays valid
  * until the close. Holds the loop up, behind a job under way too: for start. Errors: HOLT_EFULL
@@ -194,6 +197,7 @@ struct holt_kv_job {
   holt_kv_write_cb write;
   holt_kv_done_cb done; /* exactly once, on the loop, never inside holt_kv_submit() */
   void *arg;
+  bool is_repeatable;    /* On a full disk `write` may run again, after the store has made room. */
   struct holt_list node; /* the rest is the store's */
   struct holt_err err;
 };

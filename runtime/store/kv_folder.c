@@ -20,8 +20,7 @@
 
 enum {
   APPLICATION = 0x686f6c74, /* "holt" */
-  CHECKED_BYTES = 32 << 20, /* up to this size all pages are checked at the opening */
-  WAL_BYTES_KEPT = 16 << 20
+  CHECKED_BYTES = 32 << 20  /* up to this size all pages are checked at the opening */
 };
 
 /* --- Files ---------------------------------------------------------------------------------------- */
@@ -194,11 +193,12 @@ static int open_database(struct holt_kv *kv, const struct holt_kv_options *optio
   rc = holt__kv_exec(&kv->writer,
                      "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA journal_size_limit = %d;"
                      "PRAGMA user_version",
-                     WAL_BYTES_KEPT);
+                     HOLT__KV_WAL_BYTES_KEPT);
   holt__kv_wal_watch(kv);
   kv->is_wal_inherited = holt__kv_size_of(kv, HOLT__KV_FILE "-wal") > 0;
   int copied = rc == 0 ? holt__kv_checkpoint(kv, SQLITE_CHECKPOINT_PASSIVE) : rc;
   rc = copied == HOLT_ENOSPC ? rc : copied; /* reading needs no room */
+  if (rc == 0) holt__kv_reserve_open(kv);
   sqlite3_db_release_memory(kv->writer.db);
   if (rc == 0) rc = open_reader(kv, &kv->reader);
   if (rc == 0 && holt__kv_has_real_disk(kv)) rc = open_reader(kv, &kv->scanner);

@@ -15,6 +15,9 @@
 #define HOLT__KV_MARK    "damaged"
 
 enum { HOLT__KV_PAGE = 4096, HOLT__KV_PACK_ITEMS = 64, HOLT__KV_NAME_MAX = 127, HOLT__KV_BUSY_MS = 5000 };
+enum { HOLT__KV_WAL_BYTES_KEPT = 16 << 20 };
+/* A file control of both VFS: have the blocks for a file of `*(sqlite3_int64 *)arg` bytes. SQLITE_FULL. */
+enum { HOLT__KV_ALLOCATE = 0x686f6c74 };
 
 enum holt__kv_query {
   HOLT__KV_FORWARD, /* the rows from a key on, that one included */
@@ -110,6 +113,9 @@ struct holt_kv {
   int wal_pages;
   bool is_contended; /* the last transaction waited for another program's lock in vain */
   bool is_checkpoint_due;
+  int64_t allocated_bytes;           /* The database is known to have blocks up to here. */
+  int64_t short_at_bytes;            /* The size of the database when the disk was last found full. */
+  atomic_size_t short_reserve_bytes; /* See holt_kv_shortage. */
   /* The log is of an earlier process, whose last sync may have failed: the system then shows commits that it
    * will never write. Nothing is built on it before it is written again. */
   bool is_wal_inherited;
@@ -147,6 +153,10 @@ int holt__kv_do(struct holt_kv_txn *txn, sqlite3_stmt *statement);
 int holt__kv_do_kept(struct holt_kv_txn *txn, sqlite3_stmt **kept, const char *sql);
 struct holt_buf holt__kv_column(sqlite3_stmt *statement, int column);
 int holt__kv_begin(struct holt_kv_txn *txn);
+/* Write the changes that lists keep in memory. */
+int holt__kv_flush(struct holt_kv_txn *txn);
+/* A transaction of the writer that changes nothing, and is written to the log all the same. */
+int holt__kv_commit_nothing(struct holt_kv *kv);
 /* Commit if `status` is 0, else undo. Returns how it ended. */
 int holt__kv_end(struct holt_kv_txn *txn, int status);
 /* Reset the statement that was left standing, and leave this one (may be NULL). */
@@ -195,6 +205,14 @@ void holt__kv_wal_watch(struct holt_kv *kv);
 int holt__kv_wal_enter(struct holt_kv *kv);
 void holt__kv_wal_leave(struct holt_kv *kv);
 int holt__kv_checkpoint(struct holt_kv *kv, int mode);
+
+/* kv_reserve.c: with the writer's lock. */
+void holt__kv_reserve_open(struct holt_kv *kv);
+void holt__kv_reserve_keep(struct holt_kv *kv);   /* After the log was emptied. */
+int holt__kv_reserve_pages(struct holt_kv *kv);   /* Before a commit. HOLT_ENOSPC: it must be undone. */
+int holt__kv_reserve_recycle(struct holt_kv *kv); /* After a job has met a full disk. */
+bool holt__kv_reserve_can_compact(struct holt_kv *kv);
+int holt__kv_reserve_compact(struct holt_kv *kv);
 
 /* kv_vacuum.c: with the writer's lock. */
 int holt__kv_vacuum(struct holt_kv *kv);

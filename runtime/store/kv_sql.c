@@ -120,9 +120,21 @@ int holt__kv_begin(struct holt_kv_txn *txn) {
   return rc;
 }
 
-int holt__kv_end(struct holt_kv_txn *txn, int status) {
+int holt__kv_flush(struct holt_kv_txn *txn) {
+  int rc = 0;
   HOLT_LIST_EACH(&txn->used, node, next)
-    if (status == 0) status = holt__kv_list_flush(HOLT_CONTAINER(node, struct holt__kv_table, node));
+    if (rc == 0) rc = holt__kv_list_flush(HOLT_CONTAINER(node, struct holt__kv_table, node));
+  return rc;
+}
+
+int holt__kv_commit_nothing(struct holt_kv *kv) {
+  int64_t version;
+  int rc = holt__kv_ask(&kv->writer, &version, "PRAGMA user_version");
+  return rc == 0 ? holt__kv_exec(&kv->writer, "PRAGMA user_version = %d", (int)version) : rc;
+}
+
+int holt__kv_end(struct holt_kv_txn *txn, int status) {
+  if (status == 0) status = holt__kv_flush(txn);
   holt__kv_walk(txn, NULL, NULL);
   /* After some errors SQLite has rolled back by itself. */
   if (status == 0)

@@ -103,8 +103,11 @@ static int file_is_reserved(sqlite3_file *base, int *is_reserved) {
 }
 
 static int file_control(sqlite3_file *base, int op, void *arg) {
-  (void)base, (void)op, (void)arg;
-  return SQLITE_NOTFOUND;
+  struct file *f = (struct file *)base;
+  if (op != HOLT__KV_ALLOCATE) return SQLITE_NOTFOUND;
+  sqlite3_int64 size = *(sqlite3_int64 *)arg;
+  if (size <= size_of(f->vfs, f->name)) return SQLITE_OK;
+  return run(f->vfs, (struct holt_file_op){.type = HOLT_FILE_ALLOCATE, .name = f->name, .len = (size_t)size});
 }
 
 static int file_sector(sqlite3_file *base) {

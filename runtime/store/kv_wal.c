@@ -71,6 +71,7 @@ static int on_commit(void *arg, sqlite3 *db, const char *name, int pages) {
   (void)db;
   (void)name;
   if (pages / CHECKPOINT_PAGES > kv->wal_pages / CHECKPOINT_PAGES) kv->is_checkpoint_due = true;
+  if (pages < kv->wal_pages) kv->allocated_bytes = 0; /* Another program has made a checkpoint. */
   kv->wal_pages = pages;
   return SQLITE_OK;
 }
@@ -131,6 +132,8 @@ int holt__kv_checkpoint(struct holt_kv *kv, int mode) {
   sqlite3_busy_timeout(kv->writer.db, HOLT__KV_BUSY_MS);
   if (rc == 0 && copied == pages) kv->wal_pages = 0; /* the next commit starts the log over */
   kv->is_checkpoint_due = false;
+  kv->allocated_bytes = 0; /* SQLite has cut the database to its pages. */
+  if (rc == 0 && mode == SQLITE_CHECKPOINT_TRUNCATE) holt__kv_reserve_keep(kv);
   if (rc == 0 && is_inherited) look_behind_end(kv, pages);
   return rc == HOLT_ELOCKED ? 0 : rc; /* another program reads; the log keeps what it has */
 }

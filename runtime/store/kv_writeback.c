@@ -1,7 +1,10 @@
-/* kv_writeback.c - the VFS of kv_locks.c with two additions. During a long run of writes the disk starts on
+/* kv_writeback.c - the VFS of kv_locks.c with three additions. During a long run of writes the disk starts on
  * the first ones, so that the sync at the end has less to wait for. Durability rests on that sync alone.
- * And the reads of the loop's thread are watched, since a hanging one holds up the process. */
+ * The reads of the loop's thread are watched, since a hanging one holds up the process. A file can
+ * get its blocks before it is written: see kv_reserve.c. */
+#include <errno.h>
 #include <fcntl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "env/hang.h"
@@ -37,6 +40,12 @@ static struct writeback *writeback_of(sqlite3_file *file) {
   return (struct writeback *)((char *)file + inner_vfs->szOsFile);
 }
 
+/* -1: the process has no descriptor left. */
+static int descriptor_of(struct writeback *w) {
+  if (w->fd < 0) w->fd = open(w->path, O_RDWR | O_CLOEXEC);
+  return w->fd;
+}
+
 static int on_read(sqlite3_file *file, void *into, int len, sqlite3_int64 offset) {
   struct writeback *w = writeback_of(file);
   if (!watches_reads) return w->inner->xRead(file, into, len, offset);
@@ -51,8 +60,8 @@ static int on_write(sqlite3_file *file, const void *data, int len, sqlite3_int64
   count_step();
   if ((w->waiting_bytes += len) > STEP_BYTES) {
     w->waiting_bytes = 0;
-    if (w->fd < 0) w->fd = open(w->path, O_RDONLY | O_CLOEXEC);
-    if (w->fd >= 0) (void)sync_file_range(w->fd, 0, offset - offset % STEP_BYTES, SYNC_FILE_RANGE_WRITE);
+    if (descriptor_of(w) >= 0)
+      (void)sync_file_range(w->fd, 0, offset - offset % STEP_BYTES, SYNC_FILE_RANGE_WRITE);
   }
   return w->inner->xWrite(file, data, len, offset);
 }
@@ -61,6 +70,27 @@ static int on_sync(sqlite3_file *file, int flags) {
   count_step();
   writeback_of(file)->waiting_bytes = 0;
   return writeback_of(file)->inner->xSync(file, flags);
+}
+
+/* The size of the file stays. A file system that cannot allocate goes without. */
+static int allocate(sqlite3_file *file, sqlite3_int64 wanted) {
+  struct writeback *w = writeback_of(file);
+  struct rlimit limit;
+  sqlite3_int64 size;
+  int result = w->inner->xFileSize(file, &size);
+  if (result != SQLITE_OK || wanted <= size) return result;
+  if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && (rlim_t)wanted > limit.rlim_cur) return SQLITE_FULL;
+  if (descriptor_of(w) < 0) return SQLITE_OK;
+  while (fallocate(w->fd, FALLOC_FL_KEEP_SIZE, size, wanted - size) != 0) {
+    if (errno == ENOSPC || errno == EDQUOT || errno == EFBIG) return SQLITE_FULL;
+    if (errno != EINTR) break;
+  }
+  return SQLITE_OK;
+}
+
+static int on_control(sqlite3_file *file, int op, void *arg) {
+  if (op == HOLT__KV_ALLOCATE) return allocate(file, *(sqlite3_int64 *)arg);
+  return writeback_of(file)->inner->xFileControl(file, op, arg);
 }
 
 /* Closing any descriptor ends the POSIX locks of the process on that file. Only the writer has one of ours,
@@ -81,6 +111,7 @@ static int on_open(sqlite3_vfs *self, const char *path, sqlite3_file *file, int 
   w->methods.xRead = on_read;
   w->methods.xWrite = on_write;
   w->methods.xSync = on_sync;
+  w->methods.xFileControl = on_control;
   w->methods.xClose = on_close;
   file->pMethods = &w->methods;
   return SQLITE_OK;

@@ -206,7 +206,8 @@ describe("a journal on a full disk", function()
     end
     a:eval("fill()")
     local refused = 0
-    for i = 21, 60 do -- a few may fit into pages that are there
+    a:eval("repeat until emit(21) ~= true") -- These fit into the room that the store has.
+    for i = 22, 60 do
       local outcome = a:eval(("return emit(%d)"):format(i))
       if outcome ~= true then
         assert.same("disk_full", outcome)

@@ -94,13 +94,21 @@ static bool is_state_changed(const struct holt_logstore *ls) {
   return d->next != now->next || d->first != now->first || d->labels != now->labels;
 }
 
-int holt_logstore_end(struct holt_logstore *ls) {
+static int end(struct holt_logstore *ls, bool works_on_hashes) {
   HOLT_ASSERT(ls->txn != NULL);
   int rc = holt__logstore_keys_work(ls);
   if (rc == 0 && is_state_changed(ls)) rc = holt__logstore_put_state(ls);
-  if (rc == 0) rc = holt__logstore_hash_work(ls);
+  if (rc == 0 && works_on_hashes) rc = holt__logstore_hash_work(ls);
   ls->txn = NULL;
   return rc;
+}
+
+int holt_logstore_end(struct holt_logstore *ls) {
+  return end(ls, true);
+}
+
+int holt_logstore_end_lean(struct holt_logstore *ls) {
+  return end(ls, false);
 }
 
 void holt_logstore_settle(struct holt_logstore *ls, int status) {

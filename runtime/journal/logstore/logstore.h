@@ -189,6 +189,8 @@ int holt_logstore_mend(struct holt_logstore *ls, const struct holt_logstore_entr
 int holt_logstore_drop(struct holt_logstore *ls, uint64_t up_to, size_t max);
 /* The last call of the transaction: the state and the slice of work on the hash index. */
 int holt_logstore_end(struct holt_logstore *ls);
+/* The same without that slice, which needs room. A later transaction does it. */
+int holt_logstore_end_lean(struct holt_logstore *ls);
 
 /* On the loop, before the job begins: entries below `up_to` will be dropped by it. They may be gone from here
  * on, before that is settled; that is no damage. */

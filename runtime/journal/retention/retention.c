@@ -8,7 +8,10 @@
  * cuts cause no further cuts, here or at other holders.
  *
  * With confirmers, a cut ends at the first entry that one of them lacks, by what it has said on its present
- * connection. Confirmations are not saved: after a restart of either side they come again. */
+ * connection. Confirmations are not saved: after a restart of either side they come again.
+ *
+ * On a full disk a cut must fit into the store's reserve. What it needs depends on the keys and authors of
+ * its entries, so the step shrinks after a failure, and grows slowly after a success. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -16,6 +19,7 @@
 #include "journal/storage/storage.h"
 
 enum { CUT_ENTRIES = 8192, CUT_LEAST = 64, LOOK_MS = 1000, LOOK_LATEST_MS = 60000 };
+enum { STEP_BYTES_LEAST = 8 << 10 };
 enum { PART = 8 }; /* what is kept may be this part of it too much: marks, and what a cut is worth */
 /* Of a horizon besides its authors: directory, count, signature. */
 enum { HORIZON_BYTES = HOLT_DAG_KEY + 2 + HOLT_DAG_SIGNATURE + 16 };
@@ -32,7 +36,9 @@ struct plan {
   uint64_t up_to;                   /* positions below it go */
   uint64_t first_users, last_users; /* positions of users' entries that go; 0: none */
   struct holt__usage left;
+  size_t bytes;
   bool has_damage;
+  bool is_whole_step; /* It ends at `step_bytes`. */
 };
 
 static struct cut *cut_of(struct plan *plan, uint32_t chain) {
@@ -53,6 +59,7 @@ static void plan_add(const struct holt_journal *j, struct plan *plan,
   struct cut *cut = cut_of(plan, entry->chain);
   cut->number = entry->number;
   plan->up_to = entry->arrival + 1;
+  plan->bytes += entry->bytes.len;
   if (!holt__is_users(j, entry->bytes)) return;
   cut->users_number = entry->number;
   plan_loss(plan, entry->arrival);
@@ -174,9 +181,10 @@ static bool is_far_over(const struct holt_journal *j) {
 }
 
 /* Whether the cut is worth an entry that tells of it. */
-static bool is_worth(const struct holt_journal *j, const struct plan *plan, uint64_t old_to) {
+static bool is_worth(const struct holt_journal *j, const struct plan *plan, uint64_t old_to, bool is_urgent) {
   uint64_t first = holt_logstore_first(j->log);
   if (plan->last_users == 0) return false;
+  if (is_urgent || plan->is_whole_step) return true;
   if (!has_limit(j)) return plan->up_to - first >= CUT_LEAST;
   return plan->first_users < old_to || j->retention->usage.entries - plan->left.entries >= CUT_LEAST ||
          is_far_over(j);
@@ -200,6 +208,7 @@ static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan
   struct holt_logstore_scan scan;
   struct holt_logstore_entry entry;
   uint64_t first = holt_logstore_first(j->log);
+  size_t step_bytes = j->retention->step_bytes;
   *plan = (struct plan){.up_to = first, .left = j->retention->usage};
   holt_logstore_scan(&scan, j->log, first);
   while (plan->up_to - first < CUT_ENTRIES || plan->last_users == 0) {
@@ -216,7 +225,10 @@ static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan
       continue;
     }
     if (j->retention->confirmer_count > 0 && !is_confirmed(j, &entry)) break;
-    if (holt_dag_label(entry.bytes).len == 0) plan_add(j, plan, &entry);
+    if (holt_dag_label(entry.bytes).len > 0) continue;
+    plan_add(j, plan, &entry);
+    plan->is_whole_step = step_bytes > 0 && plan->bytes >= step_bytes;
+    if (plan->is_whole_step && plan->last_users > 0) break;
   }
   holt_logstore_scan_close(&scan);
 }
@@ -235,7 +247,26 @@ static uint64_t behind_old(struct holt_journal *j) {
   return rc == 0 ? up_to : 0;
 }
 
-struct holt__cut holt__retention_cut(struct holt_journal *j) {
+static void fit_step(struct holt_journal *j) {
+  size_t most = holt_kv_shortage(j->all->kv) / 4;
+  if (j->retention->step_bytes == 0 || j->retention->step_bytes > most) j->retention->step_bytes = most;
+}
+
+void holt__retention_settle(struct holt_journal *j, int status) {
+  size_t *step_bytes = &j->retention->step_bytes;
+  if (status == 0) *step_bytes += *step_bytes / 32;
+  if (status == HOLT_ENOSPC && *step_bytes > STEP_BYTES_LEAST) *step_bytes /= 4;
+  if (status != 0) holt__notes_discard(j, "dropped"); /* Readers have missed nothing. */
+}
+
+void holt__retention_disk_full(struct holt_journals *all) {
+  HOLT_LIST_EACH(&all->journals, at, next) {
+    struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
+    if (may_drop(j)) look_in(j, 0);
+  }
+}
+
+struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
   struct plan plan;
   struct holt__cut result = {0};
   uint64_t now = holt_env_now_ms(j->all->env);
@@ -250,8 +281,9 @@ struct holt__cut holt__retention_cut(struct holt_journal *j) {
     return result;
   }
   uint64_t old_to = behind_old(j);
+  fit_step(j);
   make_plan(j, old_to, &plan);
-  if (is_worth(j, &plan, old_to)) result = cut(j, &plan);
+  if (is_worth(j, &plan, old_to, is_urgent)) result = cut(j, &plan);
   free(plan.cuts);
   j->retention->due_ms = result.up_to > 0 ? 0 : now + LOOK_MS; /* After a cut there may be more. */
   return result;

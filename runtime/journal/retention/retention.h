@@ -30,8 +30,13 @@ void holt__retention_free(struct holt_journal *j);
 void holt__retention_look_soon(struct holt_journal *j);
 /* This replica has told what it holds. */
 void holt__retention_confirm(struct holt_journal *j, const struct holt__replica *replica);
-/* Call it only while all that the index has is durable. */
-struct holt__cut holt__retention_cut(struct holt_journal *j);
+/* Call it only while all that the index has is durable. `is_urgent`: entries wait for room on the disk, so
+ * even the smallest cut is made. */
+struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent);
+/* The commit of a cut has ended. */
+void holt__retention_settle(struct holt_journal *j, int status);
+/* A commit has met a full disk: every journal of the store looks for entries to drop. */
+void holt__retention_disk_full(struct holt_journals *all);
 
 /* --- age.c ---------------------------------------------------------------------------------------------- */
 

@@ -40,7 +40,8 @@ struct holt__retention {
   bool is_suspended;
 
   struct holt_timer timer;
-  uint64_t due_ms; /* No cut is planned before this time. */
+  uint64_t due_ms;   /* No cut is planned before this time. */
+  size_t step_bytes; /* The most that one cut drops while the disk is short of room; else 0. */
   struct holt__age age;
   struct holt__usage usage;
   struct holt__unconfirmed unconfirmed;

@@ -76,6 +76,13 @@ void holt__numbers_save(struct holt_journal *j, const char *key, const uint64_t 
   holt_writer_free(&note);
 }
 
+void holt__notes_discard(struct holt_journal *j, const char *prefix) {
+  HOLT_LIST_EACH(&j->notes->list, at, next) {
+    struct note *note = HOLT_CONTAINER(at, struct note, node);
+    if (strncmp(note->key, prefix, strlen(prefix)) == 0) note_free(note);
+  }
+}
+
 /* --- With a commit -------------------------------------------------------------------------------------- */
 
 void holt__notes_collect(struct holt_journal *j) {

@@ -109,6 +109,8 @@ void holt__notes_free(struct holt_journal *j);
 /* A note of `count` numbers. False: there is none, and `numbers` is unchanged. */
 bool holt__numbers_load(struct holt_journal *j, const char *key, uint64_t *numbers, size_t count);
 void holt__numbers_save(struct holt_journal *j, const char *key, const uint64_t *numbers, size_t count);
+/* Undo the unwritten changes of the notes whose keys begin like this. Call it between commits. */
+void holt__notes_discard(struct holt_journal *j, const char *prefix);
 /* The steps of a commit. The second runs on the worker. */
 void holt__notes_collect(struct holt_journal *j);
 int holt__notes_write(const struct holt_journal *j);

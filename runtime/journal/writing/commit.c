@@ -3,7 +3,8 @@
  * - Each module collects its part on the loop, writes it on the worker, and hears the outcome on the loop.
  * - A full disk, or another program's lock: nothing of the commit happened. Its emits are told so, the index
  *   is loaded again from what is durable, and the journal pauses. A commit without entries is tried each
- *   second; when one succeeds, everything begins with a full exchange.
+ *   second; when one succeeds, everything begins with a full exchange. On a full disk that commit also drops
+ *   entries, with the store's reserve.
  * - Any other failure: the journal is broken until the next start. */
 #include <stdlib.h>
 
@@ -27,6 +28,7 @@ struct holt__commit {
   struct holt_writer authors; /* See holt__journal_index_collect. */
   uint64_t now_ms;            /* See holt__age_stamp. */
   uint64_t cut_to;            /* Positions below it are dropped. 0: none. */
+  bool is_lean;               /* The disk is short of room, and the commit has no entries. */
 };
 
 void holt__commit_init(struct holt_journal *j) {
@@ -53,21 +55,36 @@ static int write_all(void *arg, struct holt_kv_txn *txn) {
   const struct holt__commit *c = j->commit;
   holt_logstore_begin(j->log, txn);
   int rc = holt__chunks_write(j, txn, c->now_ms);
+  if (rc == 0) rc = holt__damages_write(j);
+  /* The rest can use the pages that this frees. */
+  if (rc == 0 && c->cut_to > 0) rc = holt_logstore_drop(j->log, c->cut_to, SIZE_MAX);
   if (rc == 0) rc = holt__journal_index_write(j, &c->authors);
   if (rc == 0) rc = holt__cursors_write(j);
   if (rc == 0) rc = holt__notes_write(j);
   if (rc == 0) rc = holt__authors_write(j, txn);
-  if (rc == 0) rc = holt__damages_write(j);
-  if (rc == 0 && c->cut_to > 0) rc = holt_logstore_drop(j->log, c->cut_to, SIZE_MAX);
-  return rc == 0 ? holt_logstore_end(j->log) : rc;
+  if (rc != 0) return rc;
+  return c->is_lean ? holt_logstore_end_lean(j->log) : holt_logstore_end(j->log);
 }
 
-/* Returns the position below which this commit drops entries, or 0. Retention does not run while the journal
- * is paused, as on a full disk, nor while entries are on their way into the log. */
+/* Whether a journal of this store has met a full disk, and has written no entry since. */
+static bool is_room_wanted(const struct holt_journals *all) {
+  HOLT_LIST_EACH(&all->journals, at, next)
+    if (HOLT_CONTAINER(at, struct holt_journal, node)->commit->room_wanted > 0) return true;
+  return false;
+}
+
+/* A paused journal tries once a second, and only against a full disk. */
+static bool may_cut(const struct holt_journal *j) {
+  if (j->state == HOLT__WRITABLE) return true;
+  return j->failure.code == HOLT_ENOSPC && holt__writeback_is_due(j);
+}
+
+/* Returns the position below which this commit drops entries, or 0. Retention does not run while entries
+ * are on their way into the log. */
 static uint64_t apply_retention(struct holt_journal *j) {
-  if (j->state != HOLT__WRITABLE) return 0;
+  if (!may_cut(j)) return 0;
   if (holt__sealing_is_busy(j) || holt__chunks_are_queued(j)) return 0;
-  struct holt__cut cut = holt__retention_cut(j);
+  struct holt__cut cut = holt__retention_cut(j, holt_kv_shortage(j->all->kv) > 0 && is_room_wanted(j->all));
   struct holt_reader in = holt_reader(holt_buf(cut.horizons.data, cut.horizons.len));
   while (holt_reader_left(&in) > 0)
     holt__emit_queue_add_own(j, HOLT_DAG_HORIZON, "horizon", holt_read_bytes(&in, holt_read_u32(&in)));
@@ -90,8 +107,9 @@ void holt__commit_start(struct holt_journal *j, holt_kv_done_cb done) {
   holt__notes_collect(j);
   holt__damages_collect(j);
   holt_logstore_will_drop(j->log, c->cut_to);
+  c->is_lean = !has_entries && holt_kv_shortage(j->all->kv) > 0;
   c->is_busy = true;
-  c->job = (struct holt_kv_job){.write = write_all, .done = done, .arg = j};
+  c->job = (struct holt_kv_job){.write = write_all, .done = done, .arg = j, .is_repeatable = true};
   holt_kv_submit(j->all->kv, &c->job);
   holt__stall_begin(j->all, HOLT__STALL_COMMIT);
 }
@@ -170,6 +188,8 @@ static bool is_transient(int status) {
 static void failed(struct holt_journal *j, int status, const struct holt_err *why) {
   struct holt_err err = *why;
   bool is_told = j->state == HOLT__PAUSED && j->failure.code == status;
+  /* A retry that has not changed the index leaves it alone, and with it what the replicas have confirmed. */
+  bool is_index_durable = is_told && j->commit->authors.len == 0 && j->commit->cut_to == 0;
   j->failure = err;
   holt__journal_move(j, is_transient(status) ? HOLT__PAUSED : HOLT__BROKEN);
   if (status != HOLT_ENOSPC)
@@ -186,7 +206,8 @@ static void failed(struct holt_journal *j, int status, const struct holt_err *wh
     holt__journal_tell(j, HOLT_JOURNAL_DISK_ERROR, "", 0, &err);
   }
   if (j->state == HOLT__BROKEN) return;
-  if (roll_back(j, &j->failure) != 0) holt__journal_move(j, HOLT__BROKEN);
+  if (!is_index_durable && roll_back(j, &j->failure) != 0) holt__journal_move(j, HOLT__BROKEN);
+  if (status == HOLT_ENOSPC) holt__retention_disk_full(j->all);
   holt__writeback_retry(j);
 }
 
@@ -200,6 +221,7 @@ void holt__commit_finish(struct holt_journal *j, int status, const struct holt_e
   holt__unconfirmed_committed(j, status);
   holt__cursors_settle(j, status);
   holt__notes_settle(j, status);
+  if (j->commit->cut_to > 0) holt__retention_settle(j, status);
   if (status == 0)
     succeeded(j);
   else

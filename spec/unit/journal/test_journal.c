@@ -283,7 +283,7 @@ static void a_full_disk_refuses_and_goes_on_when_there_is_room(void **state) {
   meet(&h[0], &h[1]);
   emit_now(&h[0], "before");
   struct holt_sim_disk *disk = holt_sim_disk_of(room, "h0", "journal");
-  holt_sim_disk_limit(disk, 1);
+  holt_sim_disk_lack(disk, HOLT_FILE_WRITE, HOLT_ENOSPC, 0);
   emit(&h[0], &emitted, "refused", 0);
   holt_sim_run(room, 100);
   assert_true(emitted.is_done);
@@ -293,7 +293,7 @@ static void a_full_disk_refuses_and_goes_on_when_there_is_room(void **state) {
   holt_sim_run(room, 3000);
   read_all(&h[0]);
   assert_int_equal(h[0].read, 1); /* reading goes on */
-  holt_sim_disk_limit(disk, 0);
+  holt_sim_disk_lack(disk, 0, 0, 0);
   holt_sim_run(room, 4000);
   emit_now(&h[0], "after");
   holt_sim_run(room, 2000);

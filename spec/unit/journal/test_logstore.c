@@ -716,13 +716,13 @@ static void test_a_full_disk_refuses_and_goes_on(void **state) {
   begin_as(&m, ON_HOST, 8);
   struct holt_sim_disk *disk = holt_sim_disk_of(m.sim, "n1", m.path);
   append(&m, 0, 1, 100);
-  holt_sim_disk_limit(disk, 1);
+  holt_sim_disk_lack(disk, HOLT_FILE_WRITE, HOLT_ENOSPC, 0);
   b = (struct batch){.m = &m};
   make(&b.made[b.count++], 0, 101);
   assert_int_equal(commit(&b), HOLT_ENOSPC);
   assert_int_equal(commit(&b), HOLT_ENOSPC);
   assert_int_equal(check_chain(&m, 0), 100);
-  holt_sim_disk_limit(disk, 0);
+  holt_sim_disk_lack(disk, 0, 0, 0);
   append(&m, 0, 101, 200);
   assert_int_equal(check_chain(&m, 0), 200);
   end(&m);
