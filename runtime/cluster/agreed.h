@@ -1,4 +1,4 @@
-/* agreed.h - what the leader settles for all members through the log: the quota and the version. */
+/* agreed.h - what the leader settles for all members through the log: the quota, the version and its mark. */
 #ifndef HOLT_CLUSTER_AGREED_H
 #define HOLT_CLUSTER_AGREED_H
 
@@ -26,6 +26,12 @@ void holt__quota_note_shortage(struct holt_cluster *c);
 /* A member's holt_cluster_admit. */
 bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve);
 
+/* --- history.c ----------------------------------------------------------------------------------------- */
+
+void holt__history_init(struct holt_cluster *c);
+void holt__history_free(struct holt_cluster *c);
+void holt__history_turn(struct holt_cluster *c);
+
 /* --- version.c ----------------------------------------------------------------------------------------- */
 
 void holt__version_init(struct holt_cluster *c);
@@ -44,6 +50,8 @@ void holt__version_status(struct holt_cluster *c, struct holt_cluster_status *ou
 bool holt__version_is_settled(struct holt_cluster *c);
 /* Whether this leader has proposed a version that is not applied yet. */
 bool holt__version_is_rising(const struct holt_cluster *c);
+/* The version under which the next entry of this leader will be applied, as far as it knows. */
+uint8_t holt__version_coming(const struct holt_cluster *c);
 /* 0; HOLT_EVERSION: the node does not support the log's version; HOLT_EBUSY: its version is not known yet.
  * NULL: no link to it. */
 int holt__version_check_joiner(struct holt_cluster *c, const struct holt__neighbour *joiner,

@@ -250,6 +250,7 @@ static void tick(struct holt_cluster *c) {
   holt__membership_tick(c);
   holt__outbox_tick(c);
   holt__version_tick(c);
+  holt__history_turn(c);
   holt__outdated_tick(c);
   holt__time_tick(c);
   holt__clock_tick(c);
@@ -278,6 +279,7 @@ static void turn(struct holt_cluster *c) {
     holt__snapshot_turn(c);
     if (holt_raft_driver_has_work(&c->driver)) holt_raft_driver_turn(&c->driver, holt__cluster_now(c));
   }
+  holt__history_turn(c);
   holt__requests_turn(c);
   holt__clock_turn(c);
   if (c->proxy) c->proxy->turn(c->proxy_arg);
@@ -325,6 +327,7 @@ static void init_modules(struct holt_cluster *c) {
   holt__storage_init(c, on_installed);
   holt__quota_init(c);
   holt__version_init(c);
+  holt__history_init(c);
   holt__time_init(c);
   holt__clock_init(c);
   holt__checkup_init(c);
@@ -344,6 +347,7 @@ static void free_modules(struct holt_cluster *c) {
   holt__time_free(c);
   holt__checkup_free(c);
   holt__clock_free(c);
+  holt__history_free(c);
   holt__version_free(c);
   holt__quota_free(c);
   holt__storage_free(c);

@@ -42,6 +42,21 @@ bool holt_cluster_is_ready(const struct holt_cluster *cluster);
 uint64_t holt_cluster_id(const struct holt_cluster *cluster); /* 0: none yet */
 uint64_t holt_cluster_applied_index(const struct holt_cluster *cluster);
 
+/* --- Histories: see core/marks.h ----------------------------------------------------------------------- */
+
+/* Whether this member's log has what another node has seen. WELCOME carries these numbers. */
+enum holt_history {
+  HOLT_HISTORY_SAME,
+  HOLT_HISTORY_OTHER,
+  HOLT_HISTORY_UNKNOWN, /* There is no mark, or it may have been dropped. */
+};
+
+/* The mark that vouches for all entries that are applied here; 0: their last term has none. */
+uint64_t holt_cluster_mark(const struct holt_cluster *cluster);
+/* Judge a revision by the mark that vouched for it. A member may lag, so only HOLT_HISTORY_SAME is certain
+ * without a barrier. */
+enum holt_history holt_cluster_judge(const struct holt_cluster *cluster, uint64_t mark, uint64_t revision);
+
 /* --- Sessions. A list of them is a run of u64 of at most HOLT_CLUSTER_LIST_BYTES -------------------------
  */
 

@@ -25,6 +25,7 @@
 struct holt__version {
   uint8_t of_founders; /* the version that all founders support, by their hellos; 0: unknown */
   uint64_t index;      /* of the last version that this leader has proposed; 0: none */
+  uint8_t proposed;    /* that version */
   uint64_t asked_ms;
   bool is_hold_told;
 };
@@ -138,6 +139,7 @@ static void propose(struct holt_cluster *c, uint8_t version) {
   if (version <= agreed(c)) return;
   if (c->version->asked_ms != 0 && now < c->version->asked_ms + holt__cluster_repeat_ms(c)) return;
   c->version->asked_ms = now;
+  c->version->proposed = version;
   uint8_t data[10] = {HOLT__ENTRY_VERSION, version};
   holt_put_u64(data + 2, holt__quota_of_voters(c));
   c->version->index = holt__cluster_propose(c, data, version >= 3 ? sizeof data : 2);
@@ -197,6 +199,10 @@ int holt_cluster_lift_hold(struct holt_cluster *c, struct holt_err *err) {
 
 bool holt__version_is_rising(const struct holt_cluster *c) {
   return c->machine.applied < c->version->index;
+}
+
+uint8_t holt__version_coming(const struct holt_cluster *c) {
+  return holt__version_is_rising(c) ? c->version->proposed : agreed(c);
 }
 
 bool holt__version_is_settled(struct holt_cluster *c) {

@@ -9,7 +9,7 @@
  *   scrub.c                         asks for a scrub, and follows it at all members
  *   hello.c serving.c               what this member tells the others of itself
  *   checkup.c health.c              the health of this member, and of the others
- *   clock.c version.c quota.c       what the leader agrees on through the log
+ *   clock.c version.c quota.c       what the leader agrees on through the log; beside them history.c
  *   time/                           the cluster's time of day; clients use a part of it
  *   storage/                        the data folder, snapshots and backups
  *   peers/                          the linked nodes, their rights, and Raft's messages to them
@@ -84,6 +84,7 @@ struct holt_cluster {
   struct holt__scrubber *scrubber;
   struct holt__quota *quota;
   struct holt__version *version;
+  struct holt__history *history;
   struct holt__time *time;
   struct holt__clock *clock;
   struct holt__checkup *checkup;

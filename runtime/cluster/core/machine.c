@@ -20,6 +20,7 @@ void holt__machine_free(struct holt__machine *machine) {
   holt_collections_free(machine->collections);
   holt_sessions_free(&machine->sessions);
   holt__roster_free(&machine->roster);
+  holt__marks_free(&machine->marks);
   free(machine->labels);
   free(machine->clients);
   memset(machine, 0, sizeof *machine);
@@ -285,6 +286,7 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   applied->is_operation = false;
   applied->code = 0;
   applied->answer = holt_buf(NULL, 0);
+  if (entry->term != machine->applied_term) holt__marks_end_term(&machine->marks, machine->applied);
   machine->applied = entry->index;
   machine->applied_term = entry->term;
   holt_collections_set_chance(machine->collections, chance_of(machine));
@@ -308,6 +310,8 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
             holt_buf(in.at, holt_reader_left(&in)), applied);
   else if (what == HOLT__ENTRY_SCRUB)
     scrub(machine, entry->index);
+  else if (what == HOLT__ENTRY_MARK && holt_collections_version(machine->collections) >= HOLT__MARKS_VERSION)
+    holt__marks_add(&machine->marks, holt_read_u64(&in));
   else if (what >= HOLT__ENTRY_CLIENT_OPEN && what <= HOLT__ENTRY_RELAYED &&
            holt_collections_version(machine->collections) >= 3)
     apply_for_client(machine, entry->index, what, &in, applied);
@@ -320,6 +324,7 @@ uint64_t holt__machine_hash(const struct holt__machine *machine) {
   for (size_t i = 0; i < machine->client_count; i++)
     hash += holt_hash_u64(machine->clients[i].id ^ holt_hash_u64(machine->clients[i].member));
   hash += machine->roster.hash + 3 * machine->roster.sessions.hash + machine->scrub_index;
+  hash += holt__marks_hash(&machine->marks);
   if (quota_bytes(machine) == 0) return hash;
   uint64_t found_bytes = holt_collections_quota(machine->collections).found_bytes;
   return hash + holt_hash_u64(machine->voters_bytes ^
@@ -336,7 +341,8 @@ struct holt__head {
 
 /* Head: its length u32, labels u32, each {id, name, address}, clients u32, each {id, member, boot}, sessions;
  * with a quota or a roster, the quota of the voters, that of an operator and its found_bytes, each u64; then
- * the roster, unless it is empty. After a scrub all of these are there, and then its index u64. */
+ * the roster, unless it is empty. With a scrub or marks all of these are there, then the index of the scrub
+ * u64, and then the marks, if there are any. */
 void holt__machine_freeze(const struct holt__machine *machine, struct holt__freeze *freeze) {
   memset(freeze, 0, sizeof *freeze);
   freeze->head = holt_alloc(sizeof *freeze->head);
@@ -356,14 +362,16 @@ void holt__machine_freeze(const struct holt__machine *machine, struct holt__free
     holt_write_u64(head, machine->clients[i].boot);
   }
   holt_sessions_encode(&machine->sessions, head);
-  bool has_roster = machine->roster.by_session.count > 0 || machine->scrub_index != 0;
+  bool has_scrub = machine->scrub_index != 0 || machine->marks.count > 0;
+  bool has_roster = machine->roster.by_session.count > 0 || has_scrub;
   if (quota_bytes(machine) != 0 || has_roster) {
     holt_write_u64(head, machine->voters_bytes);
     holt_write_u64(head, machine->set_bytes);
     holt_write_u64(head, holt_collections_quota(machine->collections).found_bytes);
   }
   if (has_roster) holt__roster_encode(&machine->roster, head);
-  if (machine->scrub_index != 0) holt_write_u64(head, machine->scrub_index);
+  if (has_scrub) holt_write_u64(head, machine->scrub_index);
+  if (machine->marks.count > 0) holt__marks_encode(&machine->marks, head);
   holt_put_u32(head->data, (uint32_t)(head->len - 4));
   freeze->frozen = holt_collections_freeze(machine->collections);
 }
@@ -420,6 +428,7 @@ static int read_head(struct holt__thaw *thaw, struct holt_buf bytes) {
   }
   if (rc == 0 && holt_reader_left(&in) > 0) rc = holt__roster_decode(&machine->roster, &in);
   if (rc == 0 && holt_reader_left(&in) > 0) machine->scrub_index = holt_read_u64(&in);
+  if (rc == 0 && holt_reader_left(&in) > 0) rc = holt__marks_decode(&machine->marks, &in);
   return rc == 0 && !in.failed && holt_reader_left(&in) == 0 ? 0 : HOLT_EPROTOCOL;
 }
 

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "cluster/core/marks.h"
 #include "cluster/core/roster.h"
 #include "collections/quota.h"
 #include "raft/raft.h"
@@ -24,6 +25,7 @@ enum {
   HOLT__ENTRY_CLIENT_CLOSE, /* sessions u64 */
   HOLT__ENTRY_RELAYED,      /* session, seq, low u64, then a command */
   HOLT__ENTRY_SCRUB,        /* no data: see cluster/scrub.h */
+  HOLT__ENTRY_MARK,         /* u64: see marks.h */
 };
 enum { HOLT__SCRUB_VERSION = 6 };
 enum { HOLT__RELAYED_HEAD = 25 };
@@ -51,6 +53,7 @@ struct holt__machine {
   uint64_t applied, applied_term;
   uint64_t voters_bytes, set_bytes; /* the quota of the voters, and that of an operator; 0: none */
   uint64_t scrub_index;             /* of the last entry SCRUB; 0: none */
+  struct holt__marks marks;
 };
 
 /* What applying one entry came to. */
