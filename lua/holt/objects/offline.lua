@@ -7,6 +7,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local ranges = require("holt.objects.range")
+local registry = require("holt.objects.registry")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 
@@ -106,7 +107,7 @@ end
 
 function Offline:watch(opts)
   local watch, state, control = self.nearby:watch(narrowed(self, "watch", opts))
-  watch.era = self.kept and self.kept.history.era
+  watch.era = self.kept and self.kept.history.era or watch.era
   self.open_watches[watch] = true
   return watch, state, control
 end
@@ -204,6 +205,20 @@ local function class_of(base)
 end
 
 local class
+
+---The open handle whose copy has this key, or without a key all keys.
+---@param node holt.Node
+---@param name string
+---@param key? any
+---@return holt.Map|nil
+function M.with_copy_of(node, name, key)
+  for _, handle in ipairs(registry.open_objects(node, "map", name)) do
+    local copy = rawget(handle, "kept")
+    if copy and copy.entries and covers(handle, key) then
+      return handle
+    end
+  end
+end
 
 ---Turn a new handle of a map into an offline one.
 ---@param self table

@@ -46,6 +46,18 @@ local function options_of(kind, agreement)
   return given, has_unknown
 end
 
+---@param node holt.Node
+---@param name string
+---@param timeout? number
+---@return { kind: string, options: string }|nil about
+---@return holt.Error? err
+local function describe(node, name, timeout)
+  if timeout then
+    node.backend.limit_read(name, timeout)
+  end
+  return node.backend.describe(node, name)
+end
+
 ---An object that this node does not know may be new: the lookup is repeated after a barrier, or once this member has the state.
 ---@param node holt.Node
 ---@param name string
@@ -53,7 +65,7 @@ end
 ---@return { kind: string, options: string }|nil about
 ---@return holt.Error? err
 local function look_up(node, name, opts)
-  local about, problem = node.backend.describe(node, name)
+  local about, problem = describe(node, name, opts.timeout)
   if not about and not problem then
     local ok, err = true, nil ---@type boolean|nil, holt.Error|nil
     if opts.linearizable ~= false then
@@ -64,7 +76,7 @@ local function look_up(node, name, opts)
     if not ok then
       return nil, err
     end
-    return node.backend.describe(node, name)
+    return describe(node, name, opts.timeout)
   end
   return about, problem
 end

@@ -20,10 +20,31 @@ local function found(value)
   return { found = value ~= nil, value = value }
 end
 
+---The handle whose offline copy can answer a local read of this key, or of all keys.
+---@param call holt.api.Call
+---@param request table
+---@param key? any
+---@return holt.Map|nil
+local function offline_handle(call, request, key)
+  if request.stale and not call:is_at_member() then
+    return require("holt.objects.offline").with_copy_of(call.node, request.name, key)
+  end
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
 local function get(call, request)
+  local copied = offline_handle(call, request, request.key)
+  if copied and request.key ~= nil then
+    return found((must(copied:get(request.key, call:reading(request)))))
+  elseif copied then
+    local list = {}
+    for key, value in copied:pairs(call:reading(request)) do
+      list[#list + 1] = { key, value }
+    end
+    return found(list)
+  end
   local handle, reading = call:find(request, { kinds = { "map", "record", "queue", "counter" } }), call:reading(request)
   if handle.kind == "queue" then
     return found((must(handle:peek(reading))))
@@ -85,7 +106,7 @@ end
 ---@return any[]
 local function keys(call, request)
   if request.name then
-    local handle = call:find(request, { kinds = { "map", "record", "emitter" } })
+    local handle = offline_handle(call, request) or call:find(request, { kinds = { "map", "record", "emitter" } })
     return handle.kind == "emitter" and handle.subscriptions:events() or collect(handle:pairs(call:reading(request)))
   elseif not request.stale then
     must(call:cluster():barrier(call.timeout))
@@ -101,7 +122,7 @@ end
 ---@param request table
 ---@return any[]
 local function key_range(call, request)
-  local map = call:find(request, { kinds = { "map" } })
+  local map = offline_handle(call, request, request.prefix) or call:find(request, { kinds = { "map" } })
   local is_valid, iterator, state, first = pcall(map.keys, map, { prefix = request.prefix, after = request.after,
     limit = request.limit or math.maxinteger, linearizable = not request.stale, timeout = call.timeout })
   if not is_valid then

@@ -2,6 +2,8 @@
 -- The other side is holt.backend.server.producers.
 -- @module holt.backend.client.producer
 local ask = require("holt.backend.client.ask")
+local snapshots = require("holt.backend.client.snapshot")
+local targets = require("holt.backend.client.target")
 
 local M = {}
 
@@ -19,7 +21,9 @@ end
 ---@return holt.ProducerView|nil
 ---@return holt.Error? err
 function M.describe(node, name)
-  return ask.call(node, node.cluster_settings.request_timeout, "producers.describe", name)
+  local target = targets.named(node, "object", name)
+  local timeout = target and snapshots.take_timeout(target) or node.cluster_settings.request_timeout
+  return ask.call(node, timeout, "producers.describe", name)
 end
 
 return M
