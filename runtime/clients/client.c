@@ -7,7 +7,8 @@
  * - The home cluster is back: the client moves once a probe has reached it.
  * - The member has too many clients: a probe reaches the new address, then the client says MOVING until the
  *   member has released it from its calls. If that takes too long, the client stays.
- * - The client accepts a cluster with another id: the session and all revisions are void. */
+ * - The client accepts a cluster with another id: the session and all revisions are void.
+ * - The cluster has gone back, under the same id: the same, see history.c. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -97,7 +98,7 @@ static void change_cluster(struct holt_client *c, uint64_t id) {
                 "goes on with it",
       holt_link_name(c->channel.link), c->name);
   holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
-  c->seen = 0;
+  holt__history_forget(c);
   if (!holt_cluster_ids_are_related(id, c->cluster_id)) holt_cluster_replace(c->end.cluster);
   if (!is_back && (!is_foreign || c->home_id != 0)) return;
   c->home_id = is_back ? 0 : c->cluster_id;
@@ -166,8 +167,13 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   bool has_session = holt_read_u8(in) != 0,
        is_other = c->cluster_id != 0 && c->cluster_id != c->view.cluster_id;
   if (holt_reader_left(in) > 0) holt_read_text8(in, c->told_name); /* A member of 0.3 sends no name. */
+  uint8_t history = holt_reader_left(in) > 0 ? holt_read_u8(in) : HOLT_HISTORY_SAME;
   if (in->failed || c->state != HOLT__WAITING || c->view.cluster_id == 0) return false;
   if (is_other) change_cluster(c, c->view.cluster_id);
+  if (history != HOLT_HISTORY_SAME) {
+    holt__history_begin_era(c, history);
+    is_other = true;
+  }
   c->cluster_id = c->view.cluster_id;
   c->loyalty_ms = c->view.loyalty_ms;
   holt_link_hold(c->channel.link, false);
@@ -206,6 +212,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_CHANGE) c->was_active = true;
   if (kind == HOLT__M_FOLLOWING || kind == HOLT__M_CHANGE) return holt__follows_record(c, kind, in);
   if (kind == HOLT__M_TIME) return holt__client_clock_record(c, in);
+  if (kind == HOLT__M_MARK) return holt__history_record(c, in);
   if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind != HOLT__M_MOVE) return holt__writes_record(c, kind, in);
   const struct holt_cluster_member *target = find(&c->view, holt_read_u64(in));
@@ -215,7 +222,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
 
 static void on_batch(void *arg, uint64_t index) {
   struct holt_client *c = arg;
-  if (holt__is_served(c) && index > c->seen) c->seen = index;
+  if (holt__is_served(c)) holt__history_advance(c, index);
 }
 
 /* --- The link ------------------------------------------------------------------------------------------ */
@@ -245,8 +252,9 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   holt_write_u64(out, c->cluster_id);
   holt_write_u64(out, c->seen);
   holt_write_u64(out, c->session);
-  holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME);
+  holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME | HOLT__KEEPS_MARK);
   holt__client_clock_greet(c, out);
+  holt__history_greet(c, out);
 }
 
 static void link_down(struct holt_clients_end *end, struct holt_link *link) {

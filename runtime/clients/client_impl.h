@@ -2,6 +2,7 @@
  *
  *   client.c     its states, its member, and when it moves; the backend of its cluster object
  *   idle.c       whether it is idle, and so pings and dials rarely
+ *   history.c    which history of the cluster it has seen
  *   writes.c     its session, operations and barriers
  *   questions.c  reads and waits
  *   follows.c    changes of objects
@@ -65,6 +66,10 @@ struct holt_client {
   uint32_t stakes;               /* Number of leases, and of questions that are not passive. */
   uint64_t traffic;              /* holt_link_traffic at the last tick. */
   uint64_t active_ms, served_ms; /* When it was last active, and last served. */
+  /* history.c */
+  uint64_t mark, marked; /* The latest mark, or 0, and the highest index for which it vouches. */
+  bool is_marked;        /* That mark also vouches for the next batch of this connection. */
+  uint32_t era;
   /* writes.c */
   uint64_t session;         /* 0: none */
   bool is_opening;          /* this member was asked for one */
@@ -102,6 +107,13 @@ static inline struct holt_writer *holt__to_member(struct holt_client *c, uint8_t
 
 void holt__client_idle_tick(struct holt_client *c);
 
+/* Append the mark to the HELLO of a new connection. */
+void holt__history_greet(struct holt_client *c, struct holt_writer *hello);
+bool holt__history_record(struct holt_client *c, struct holt_reader *in);
+void holt__history_advance(struct holt_client *c, uint64_t index); /* A batch has ended. */
+void holt__history_forget(struct holt_client *c);
+void holt__history_begin_era(struct holt_client *c, enum holt_history history);
+
 /* Each `record` returns false for a malformed one. `welcome`: a member serves from now on. */
 bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in);
 void holt__writes_renew(struct holt_client *c); /* go on without a session, under a new id */
@@ -113,6 +125,7 @@ void holt__questions_welcome(struct holt_client *c);
 void holt__questions_turn(struct holt_client *c);
 /* End those with a deadline up to `due_ms`. */
 void holt__questions_end(struct holt_client *c, uint64_t due_ms, int code);
+void holt__questions_end_passive(struct holt_client *c, int code);
 uint64_t holt__questions_latest_ms(const struct holt_client *c); /* the first deadline, with its slack */
 void holt__questions_cancel(struct holt_cluster *cluster, struct holt_cluster_request *request);
 

@@ -109,6 +109,16 @@ void holt__questions_end(struct holt_client *c, uint64_t due_ms, int code) {
   holt_cluster_requests_end(&due, code);
 }
 
+void holt__questions_end_passive(struct holt_client *c, int code) {
+  struct holt_list passive;
+  holt_list_init(&passive);
+  HOLT_LIST_EACH(&c->questions, at, next) {
+    struct question *question = HOLT_CONTAINER(at, struct question, node);
+    if (question->is_passive) holt_list_push(&passive, &withdraw(c, question)->node);
+  }
+  holt_cluster_requests_end(&passive, code);
+}
+
 uint64_t holt__questions_latest_ms(const struct holt_client *c) {
   uint64_t first_ms = UINT64_MAX;
   HOLT_LIST_EACH(&c->questions, at, next) {

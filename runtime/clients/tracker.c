@@ -32,6 +32,16 @@ uint64_t holt_tracker_seen(const struct holt_tracker *tracker) {
   return tracker->client != NULL ? tracker->client->seen : 0;
 }
 
+uint64_t holt_tracker_mark(const struct holt_tracker *tracker) {
+  return tracker->is_unbroken && tracker->client->is_marked ? tracker->client->mark : 0;
+}
+
+/* A process that has left its cluster and joined again has another id. */
+uint64_t holt_tracker_boot(const struct holt_tracker *tracker) {
+  if (!tracker->is_unbroken) return 0;
+  return holt_link_boot(tracker->client->channel.link) ^ tracker->client->view.member;
+}
+
 void holt__trackers_check(struct holt_client *c) {
   bool had_contact = c->has_contact;
   c->has_contact = c->leader != 0;

@@ -29,5 +29,9 @@ void holt_tracker_stop(struct holt_tracker *tracker); /* It may be called twice.
 bool holt_tracker_arm(struct holt_tracker *tracker);
 /* The highest index that a member has told the client. */
 uint64_t holt_tracker_seen(const struct holt_tracker *tracker);
+/* While contact is unbroken: the mark that vouches for that index, and the boot of the member. Each is 0 if
+ * there is none. */
+uint64_t holt_tracker_mark(const struct holt_tracker *tracker);
+uint64_t holt_tracker_boot(const struct holt_tracker *tracker);
 
 #endif /* HOLT_CLIENTS_TRACKER_H */

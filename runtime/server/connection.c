@@ -57,6 +57,15 @@ bool holt__connection_is_choked(const struct holt__connection *conn) {
   return holt__connection_is_behind(conn, CHOKED_BYTES);
 }
 
+/* The mark goes in the batch for whose index it vouches. */
+static void tell_mark(struct holt__connection *conn) {
+  if (conn->state != HOLT__WELCOMED || !(conn->features & HOLT__KEEPS_MARK)) return;
+  uint64_t mark = holt_cluster_mark(conn->server->end.cluster);
+  if (mark == conn->told_mark) return;
+  conn->told_mark = mark;
+  holt_write_u64(holt_channel_record(&conn->channel, HOLT__M_MARK), mark);
+}
+
 void holt__connections_flush(void *server) {
   struct holt_server *s = server;
   struct holt_list turn;
@@ -69,6 +78,7 @@ void holt__connections_flush(void *server) {
       holt_link_reset(conn->channel.link); /* which frees the connection */
       continue;
     }
+    tell_mark(conn);
     conn->told_index = conn->state == HOLT__WELCOMED ? holt_cluster_applied_index(s->end.cluster) : 0;
     enum holt_flow flow = holt_channel_flush(&conn->channel, conn->told_index);
     s->backlog_bytes += holt_channel_backlog(&conn->channel);

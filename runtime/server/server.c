@@ -1,7 +1,7 @@
 /* server.c - the clients of a member: who is served, what they are told of the cluster, and their questions.
  *
  * - A client says HELLO: it gets STATE now and after each change, and WELCOME once this member has the state
- *   and has applied the index that the client has seen.
+ *   and has all that the client has seen (welcome.c).
  * - This member loses the state, or a client breaks the protocol or a bound: its connection is cut, at the
  *   end of the turn, and it moves to another member.
  * - What a turn has for a client goes as one batch. An idle client is told the index once a second. */
@@ -22,21 +22,6 @@ static struct holt__connection *connection_at(struct holt_list *node) {
 
 static void tell_state(struct holt__connection *conn) {
   holt_write_bytes(holt__to_client(conn, HOLT__M_STATE), conn->server->state.data, conn->server->state.len);
-}
-
-/* A client of another cluster needs a leader here: else this one may be what a recovery has left behind. */
-static void welcome(struct holt_server *s, struct holt__connection *conn) {
-  bool is_ours = conn->cluster_id == s->view.cluster_id;
-  if (is_ours ? holt_cluster_applied_index(s->end.cluster) < conn->seen
-              : conn->cluster_id != 0 && !s->view.is_ready)
-    return;
-  if (!is_ours ||
-      !holt_cluster_is_session_of(s->end.cluster, conn->session, holt_link_name(conn->channel.link)))
-    conn->session = 0;
-  holt__connection_enter(conn, HOLT__WELCOMED);
-  struct holt_writer *out = holt__to_client(conn, HOLT__M_WELCOME);
-  holt_write_u8(out, conn->session != 0);
-  holt_write_text8(out, s->name);
 }
 
 /* Tell all clients what has changed in the cluster. */
@@ -77,7 +62,7 @@ static void review(struct holt_server *s) {
   look_at_time(s, &holt_cluster_day_clock(s->end.cluster)->present);
   look_at_cluster(s);
   if (!s->view.can_serve) return;
-  HOLT_LIST_EACH(&s->waiting, at, next) welcome(s, connection_at(at));
+  HOLT_LIST_EACH(&s->waiting, at, next) holt__welcome_review(connection_at(at));
 }
 
 static void review_soon(void *server) {
@@ -157,7 +142,12 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
     holt__connection_enter(conn, HOLT__GREETED);
     tell_state(conn);
     review_soon(conn->server);
-    return !(conn->features & HOLT__TAKES_TIME) || on_ask_time(conn, in);
+    if ((conn->features & HOLT__TAKES_TIME) && !on_ask_time(conn, in)) return false;
+    if (conn->features & HOLT__KEEPS_MARK) {
+      conn->mark = holt_read_u64(in);
+      conn->marked = holt_read_u64(in);
+    }
+    return !in->failed;
   }
   holt__connection_enter(conn, HOLT__DENIED);
   struct holt_writer *out = holt__to_client(conn, HOLT__M_REFUSED);
@@ -213,6 +203,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
 }
 
 static void connection_free(struct holt__connection *conn) {
+  holt__welcome_cancel(conn);
   holt__proposals_cancel(conn);
   holt__feeds_cancel(conn);
   holt_list_remove(&conn->node);
@@ -265,6 +256,7 @@ static void end_all(struct holt_server *s, void (*end)(struct holt__connection *
 }
 
 static void dismiss(struct holt__connection *conn) {
+  holt__welcome_cancel(conn);
   holt__feeds_cancel(conn);
   if (conn->state == HOLT__WELCOMED) holt__connection_cut(conn);
 }

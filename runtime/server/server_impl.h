@@ -1,6 +1,7 @@
 /* server_impl.h - what the files of a member's server share. Each file uses only those below it:
  *
  *   server.c      who is served, and questions; the proxy of its cluster
+ *   welcome.c     when a client is served
  *   balance.c     which clients are asked to move
  *   expiry.c      the end of sessions
  *   duplicates.c  two clients of one name
@@ -13,7 +14,7 @@
 #include "clients/channel.h"
 #include "server/server.h"
 
-/*        HELLO             the member has applied `seen`
+/*        HELLO             see welcome.c
  *  NEW ─────────> GREETED ───────────────────────────────> WELCOMED
  *   └──> DENIED          any state ──> CUT: the link is reset at the end of the turn */
 enum holt__connection_state { HOLT__NEW, HOLT__DENIED, HOLT__GREETED, HOLT__WELCOMED, HOLT__CUT };
@@ -25,12 +26,14 @@ struct holt__connection {
   struct holt_channel channel;
   uint64_t number;
   enum holt__connection_state state;
-  uint64_t cluster_id, seen; /* as its hello says */
+  uint64_t cluster_id, seen, mark, marked; /* as its hello says */
+  struct holt_cluster_request barrier;
+  enum { HOLT__BARRIER_NONE, HOLT__BARRIER_ASKED, HOLT__BARRIER_PASSED } barrier_state;
   uint8_t features;
   bool has_asked, has_said_bye;
   bool is_held_up; /* the last flush has left something */
   bool is_idle;    /* The client wants no INDEX. */
-  uint64_t told_index;
+  uint64_t told_index, told_mark;
   uint64_t session; /* 0: none */
   struct holt_list relays;
   size_t relayed_bytes;
@@ -60,6 +63,7 @@ struct holt_server {
   struct holt_map topics;   /* see feeds.c */
   struct holt_list behind;  /* feeds */
   uint32_t crowded_periods; /* see balance.c */
+  uint64_t warning_ms;      /* welcome.c logs no warning before this time. */
   /* expiry.c */
   uint64_t timeout_ms, closes_seen, period_ms;
   struct holt_map silences; /* at the leader: a session -> periods without word of it */
@@ -90,6 +94,10 @@ void holt__feeds_on_snapshot(void *server, uint64_t applied_before);
 
 bool holt__proposals_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in);
 void holt__proposals_cancel(struct holt__connection *conn);
+
+/* Serve a waiting client if its time has come. The member must be able to serve. */
+void holt__welcome_review(struct holt__connection *conn);
+void holt__welcome_cancel(struct holt__connection *conn);
 
 void holt__expiry_tick(struct holt_server *s);
 void holt__expiry_on_present(void *server, struct holt_buf sessions);

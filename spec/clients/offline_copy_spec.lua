@@ -439,3 +439,29 @@ scenario("an offline copy reports a disk that hangs, and answers from its last r
   assert.is_nil(s:eval("c1", "prices:copy().problem_code"))
   assert.equal(4, (s:eval("c1", "prices:get('fig')")))
 end)
+
+scenario("get_all reads one revision of an offline copy, although a write of its client is answered meanwhile", {}, function(s)
+  assert.same({ 1, 3, 30 }, s:eval("c1", [[
+    local read = node.backend.with_keys(prices.nearby, { "apple", "fig" }, function(map)
+      local apple = map:get("apple")
+      assert(prices:set_all { apple = 10, fig = 30 })
+      return { apple, map:get("fig") }
+    end)
+    return { read[1], read[2], prices:get("fig") }]]))
+end)
+
+scenario("local commands read an offline copy, and others say that no member serves the client", {}, function(s)
+  boot_offline(s)
+  local ASK = [[
+    local operation, request = ...
+    local began = holt.now()
+    local api = require "holt.api"
+    local ok, answer = pcall(api.run, node, api.by_method[operation], request, { is_shell = true, timeout = 2 })
+    return ok and answer or { answer.code, holt.now() - began < 3 }]]
+  assert.same({ found = true, value = 3 }, s:eval("c1", ASK, "get", { name = "prices", key = "fig", stale = true }))
+  assert.same({ found = false }, s:eval("c1", ASK, "get", { name = "prices", key = "kiwi", stale = true }))
+  assert.equal(3, #s:eval("c1", ASK, "get", { name = "prices", stale = true }).value)
+  assert.equal(3, #s:eval("c1", ASK, "keys", { name = "prices", stale = true }))
+  assert.same({ "no_quorum", true }, s:eval("c1", ASK, "get", { name = "prices", key = "fig" }))
+  assert.same({ "no_quorum", true }, s:eval("c1", ASK, "get", { name = "other", key = "fig", stale = true }))
+end)

@@ -109,6 +109,7 @@ end
 function M.tells.rejoining(node)
   node.has_joined = false
   say(node, "rejoining")
+  notify("rejoining", node)
   node.events:fire("rejoining")
 end
 

@@ -5,12 +5,14 @@
 -- - The log confirms each end, since the holder's own acknowledgement may be under way.
 -- - A job is detached, or the outcome of its report is unknown: the end of its lease may be no cancel, and is left to the next renewal.
 -- - An older member cannot be asked. A worker then learns of a cancel at its next renewal.
+-- - The cluster of a client has gone back: all its leases are over, and nothing is reported, since other jobs may get their fences.
 -- @module holt.jobs.lease_watch
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
+local registry = require("holt.objects.registry")
 
 local M = {}
 
@@ -165,6 +167,36 @@ function M.on_close(queue)
     queue.lease_watch = core.go_uncounted(watch, queue, math.maxinteger)
   elseif queue.lease_watch and not is_needed then
     queue.lease_watch:cancel()
+  end
+end
+
+---@param queue holt.Queue
+local function void_jobs(queue)
+  for holder in pairs(queue.leases) do
+    local worker = not jobs.is_job(holder) and holder or nil
+    local job = worker and worker.job or holder
+    job.must_let_go = false
+    if not job.is_over then
+      job.is_over, job.is_revoked, job.is_void = true, true, true
+    end
+    if worker then
+      worker.lost:open()
+    else
+      queue.leases[job] = nil
+    end
+  end
+end
+
+---The cluster of this client has gone back.
+---@param node holt.Node
+function M.void_leases(node)
+  for _, queue in ipairs(registry.open_objects(node, "queue")) do
+    void_jobs(queue)
+  end
+  for queue in pairs(closed_handles) do
+    if queue.node == node then
+      void_jobs(queue)
+    end
   end
 end
 

@@ -59,7 +59,7 @@ local worker_of_task = {}
 ---@field give_back? fun(job: any, timeout?: number, delay?: number): true|nil, holt.Error? Ends an attempt that does not count.
 
 ---@class holt.Workers
----@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
+---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due.
 ---@field entry holt.ScopeEntry
 local Workers = {}
 Workers.__index = Workers
@@ -83,13 +83,15 @@ end
 
 -- The job was canceled, or another worker may have it: cancel the function.
 local function lose(worker, job)
-  worker.lost_fence = job.fence
+  job.is_loss_told = true
   local is_refused = worker.renewal:stop()
   if is_refused then
     jobs.revoke(job)
   end
   local text = "%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it"
-  if job.is_revoked and jobs.may_have_ended(job) then
+  if job.is_void then
+    text = "%s: queue '%s': the lease of job %s has ended, because the cluster has gone back"
+  elseif job.is_revoked and jobs.may_have_ended(job) then
     text = "%s: queue '%s': the lease of job %s has ended, perhaps by its worker's own report, whose outcome is unknown"
   elseif job.is_revoked then
     text = "%s: queue '%s': job %s was canceled while it ran"
@@ -112,7 +114,7 @@ local function watch_leases(self)
     self.lost:shut()
     for _, worker in ipairs(self.list) do
       local job = worker.job
-      if job and worker.lost_fence ~= job.fence and is_lost(job) then
+      if job and not job.is_loss_told and is_lost(job) then
         lose(worker, job)
         changed:wake_all()
       end

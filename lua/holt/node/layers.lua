@@ -3,6 +3,7 @@
 -- @module holt.node.layers
 local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
+local core = require("holt.core")
 local jobs_backend = require("holt.jobs.backend")
 local objects = require("holt.objects")
 local options = require("holt.util.options")
@@ -91,6 +92,9 @@ options.count_arguments(Node, "node")
 
 local M = { methods = tables.merged(objects.methods, Node), joined = objects.joined }
 
+---@type table<holt.Node, integer> The era of the leases that a client holds: see core.client_era.
+local eras = setmetatable({}, { __mode = "k" })
+
 ---@class holt.NodeBackend: holt.Backend, holt.JobsBackend, holt.ScheduleBackend
 
 ---@param node holt.Node
@@ -100,6 +104,22 @@ function M.attach(node)
     node.backend = tables.merged(require("holt.backend.client"), jobs_backend.client, schedule_backend.client)
   else
     node.backend = tables.merged(require("holt.backend.member"), jobs_backend.member, schedule_backend.member)
+  end
+end
+
+---A client whose cluster has gone back loses its leases together with its session.
+---@param node holt.Node
+function M.rejoining(node)
+  local era = core.client_era(node)
+  if era == (eras[node] or 0) then
+    return
+  end
+  eras[node] = era
+  if node.locks then
+    require("holt.objects.lock").void_leases(node)
+  end
+  if package.loaded["holt.jobs.lease_watch"] then
+    require("holt.jobs.lease_watch").void_leases(node)
   end
 end
 

@@ -315,7 +315,7 @@ local function watch(lease)
     finish(lease)
     leave(lease.door)
     if lease.renewal:is_replaced() then
-      lease.why_lost = "a new cluster has replaced the one that gave it"
+      lease.why_lost = lease.is_void and "the cluster has gone back" or "a new cluster has replaced the one that gave it"
     end
     for hold in pairs(lease.holds) do
       tell_lost(hold, "timeout", lease.why_lost or ("the cluster did not renew it within %g s"):format(lease.ttl))
@@ -333,6 +333,17 @@ local function confirm(lease)
   if is_held == false then
     lease.ends, lease.why_lost = core.now(), "it was destroyed"
     lease.ending:open()
+  end
+end
+
+---The cluster of this client has gone back, and may have given the tickets of its leases to other holders.
+---@param node holt.Node
+function M.void_leases(node)
+  for lease in pairs(node.locks) do
+    if lease.renewal:is_replaced() then
+      lease.ends, lease.is_void = core.now(), true
+      lease.ending:open()
+    end
   end
 end
 

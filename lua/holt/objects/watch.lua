@@ -22,6 +22,7 @@ local closing = {} -- luacheck: ignore 241
 ---@class holt.Watch
 ---@field loops table<thread, holt.WatchLoop>
 ---@field began? integer It returns the changes after this revision.
+---@field era integer That of its revisions: see core.client_era.
 ---@field unfetched integer The wanted changes after `next`, up to the revision `counted_upto`.
 ---@field ends_with_loop? boolean It was opened in the head of a `for` loop.
 ---@field is_replaced? boolean Its task has gone on to a newer watch from the same line.
@@ -284,6 +285,7 @@ function M.new(map, opts)
   map.watches = map.watches or map.node.backend.watches(map)
   local self = setmetatable({
     map = map,
+    era = core.client_era(map.node),
     prefix = opts.prefix,
     has_looked = not opts.since,
     timeout = opts.timeout,

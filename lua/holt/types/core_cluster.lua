@@ -114,6 +114,11 @@ function core.client_notify(node, bytes) end
 ---@param is_pinned boolean
 function core.client_pin(node, is_pinned) end
 
+---It rises when the cluster of this client has gone back, so that earlier revisions and fences have lost their meaning.
+---@param node holt.Node
+---@return integer era
+function core.client_era(node) end
+
 ---@param node holt.Node
 ---@return string name As a member has told it to this client, or "".
 function core.client_cluster_name(node) end
@@ -159,6 +164,14 @@ function core.forbid_waits(is_forbidden) end
 ---@return holt.Error? err
 function core.cluster_revision(node) end
 
+---Whether this member's log has a revision, for which that mark has vouched. Only "same" is certain without a barrier.
+---@param node holt.Node
+---@param mark? integer
+---@param revision integer
+---@return "same"|"other"|"unknown"|nil history
+---@return holt.Error? err
+function core.cluster_judge(node, mark, revision) end
+
 ---@param box holt.Box
 ---@return holt.Node node
 ---@return string kind
@@ -189,6 +202,7 @@ function core.object_about(box) end
 ---@field arm fun(self: holt.Tracker): boolean
 ---@field contact fun(self: holt.Tracker): boolean, number
 ---@field seen fun(self: holt.Tracker): integer
+---@field mark fun(self: holt.Tracker): integer|nil, integer|nil
 ---@field take fun(self: holt.Tracker): string
 ---@field close fun(self: holt.Tracker)
 

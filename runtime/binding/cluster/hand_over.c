@@ -2,6 +2,8 @@
  * table `readers` that its node was made with. Also what those and the member's side need of C. */
 #include "binding/cluster/hand_over.h"
 
+#include "cluster/proxy.h"
+
 bool holt__has_readers(const struct lua_node *node) {
   return node->readers_ref != LUA_NOREF && holt__open_cluster(node, NULL) != NULL;
 }
@@ -31,6 +33,18 @@ static int l_cluster_revision(lua_State *L) {
   return 1;
 }
 
+/* cluster_judge(node, mark, revision) -> "same" | "other" | "unknown" | nil, err; see holt_cluster_judge */
+static int l_cluster_judge(lua_State *L) {
+  static const char *const NAMES[] = {
+      [HOLT_HISTORY_SAME] = "same", [HOLT_HISTORY_OTHER] = "other", [HOLT_HISTORY_UNKNOWN] = "unknown"};
+  uint64_t mark = (uint64_t)luaL_optinteger(L, 2, 0), revision = (uint64_t)luaL_checkinteger(L, 3);
+  struct holt_err err;
+  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), &err);
+  if (cluster == NULL) return holt_lua_fail(L, &err);
+  lua_pushstring(L, NAMES[holt_cluster_judge(cluster, mark, revision)]);
+  return 1;
+}
+
 /* forbid_waits(is_forbidden): what unblockable does before and after its function; calls come in pairs */
 static int l_forbid_waits(lua_State *L) {
   luaL_checktype(L, 1, LUA_TBOOLEAN);
@@ -39,7 +53,9 @@ static int l_forbid_waits(lua_State *L) {
 }
 
 void holt__binding_hand_over(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"cluster_revision", l_cluster_revision}, {"forbid_waits", l_forbid_waits}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"cluster_revision", l_cluster_revision},
+                                       {"cluster_judge", l_cluster_judge},
+                                       {"forbid_waits", l_forbid_waits},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }

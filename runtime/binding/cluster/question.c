@@ -166,6 +166,13 @@ static int l_pin(lua_State *L) {
   return 0;
 }
 
+/* client_era(node) -> see holt_client_era; 0 at a member */
+static int l_era(lua_State *L) {
+  struct holt_client *client = open_client(L);
+  lua_pushinteger(L, client != NULL ? holt_client_era(client) : 0);
+  return 1;
+}
+
 /* client_cluster_name(node) -> the name that a member has told this client, or "" */
 static int l_client_cluster_name(lua_State *L) {
   struct holt_client *client = open_client(L);
@@ -180,6 +187,7 @@ void holt__binding_questions(lua_State *L) {
                                        {"client_may_produce", l_may_produce},
                                        {"client_notify", l_notify},
                                        {"client_pin", l_pin},
+                                       {"client_era", l_era},
                                        {"client_cluster_name", l_client_cluster_name},
                                        {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);

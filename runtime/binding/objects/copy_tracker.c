@@ -48,6 +48,21 @@ static int l_seen(lua_State *L) {
   return 1;
 }
 
+static void push_unless_zero(lua_State *L, uint64_t number) {
+  if (number != 0)
+    lua_pushinteger(L, (lua_Integer)number);
+  else
+    lua_pushnil(L);
+}
+
+/* tracker:mark() -> mark | nil, boot | nil */
+static int l_mark(lua_State *L) {
+  const struct holt_tracker *tracker = luaL_checkudata(L, 1, TRACKER);
+  push_unless_zero(L, holt_tracker_mark(tracker));
+  push_unless_zero(L, holt_tracker_boot(tracker));
+  return 2;
+}
+
 /* tracker:take() -> the bytes of `written` since the last call */
 static int l_take(lua_State *L) {
   struct holt_tracker *tracker = luaL_checkudata(L, 1, TRACKER);
@@ -63,7 +78,8 @@ static int l_close(lua_State *L) {
 
 void holt__binding_copy_tracker(lua_State *L) {
   static const luaL_Reg methods[] = {{"arm", l_arm},   {"contact", l_contact}, {"seen", l_seen},
-                                     {"take", l_take}, {"close", l_close},     {NULL, NULL}};
+                                     {"mark", l_mark}, {"take", l_take},       {"close", l_close},
+                                     {NULL, NULL}};
   static const luaL_Reg functions[] = {{"object_tracker", l_new}, {NULL, NULL}};
   holt__make_type(L, TRACKER, methods, l_close);
   holt__object_functions(L, functions);

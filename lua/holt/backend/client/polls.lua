@@ -4,6 +4,7 @@ local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local targets = require("holt.backend.client.target")
 local watches = require("holt.objects.watch")
 
@@ -69,13 +70,37 @@ function Polls:poll(watch, seconds)
   return poll.list, poll.upto
 end
 
+---The cluster has gone back, so the revision of a watch means nothing any more: it lists the entries again, or raises `compacted`.
+---@param box holt.Box
+---@param watch table
+---@param era integer
+local function begin_era(box, watch, era)
+  local ok, err = pcall(function()
+    local _, present = must(core.object_past(box))
+    watch.known = nil
+    watches.take(watch, false, present)
+  end)
+  if ok then
+    watch.era, watch.has_looked = era, true
+  elseif errors.is_transient(err, "closed") then
+    core.sleep(PAUSE)
+  else
+    error(err, 0)
+  end
+end
+
 ---Give a watch the member's next answer, for which it waits at most `seconds`.
 ---@param watch table
 ---@param seconds number
 function Polls:advance(watch, seconds)
-  local since = watch.next
+  local since, era = watch.next, core.client_era(watch.map.node)
+  if watch.era ~= era then
+    return begin_era(self.box, watch, era)
+  end
   local list, upto = self:poll(watch, watch.is_ahead and math.min(seconds, watches.CATCH_UP) or seconds)
   if upto == nil or watch.is_over or watch.map.closed or watch.next ~= since then -- or another task has read on
+    return
+  elseif core.client_era(watch.map.node) ~= era then -- The answer may be about another history.
     return
   end
   local ok, err = pcall(watches.take, watch, list, upto)

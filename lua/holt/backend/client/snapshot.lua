@@ -29,6 +29,7 @@ local OPENS_VIEW = { object_pairs = true, object_view = true, queue_view = true 
 ---@field node holt.Node
 ---@field series holt.Series
 ---@field at? integer
+---@field era? integer That of `at`: see core.client_era.
 ---@field stamps string[]
 ---@field replies table<string, string> By read.
 ---@field views? table<integer, string> The views that it has asked for and no reader has taken: their reads, by id.
@@ -195,12 +196,13 @@ local function fetch(snapshot, target, reads)
   if at == "unsure" then
     at, replies, stamps = M.ask(target, "reads.all", id, reads, snapshot.at, earlier)
   end
+  local era = core.client_era(snapshot.node)
   if not at then
     return nil, replies
-  elseif at == "stale" then
+  elseif at == "stale" or era ~= (snapshot.era or era) then
     fail(snapshot, errors.new("contended", ("%s: others changed what was read each time before the deadline"):format(target.subject)))
   end
-  snapshot.at = at
+  snapshot.at, snapshot.era = at, era
   for i, reply in ipairs(replies) do
     snapshot.replies[reads[i]], earlier[#earlier + 1] = reply, stamps[i] or nil
   end

@@ -17,11 +17,19 @@ local LOST = "%s has changed, and the state that this loop or export reads is go
 ---@field private opening string The read that opened it.
 ---@field private id integer
 ---@field private revision integer Of the object.
+---@field private era integer That of the revision: see core.client_era.
 ---@field private turns any[] Method and bytes of each page so far.
 ---@field private heard number When the member last heard of it.
 ---@field is_closed boolean
 local View = {}
 View.__index = View
+
+---Open the view again at a member that does not hold it. False if the object has changed.
+---@return boolean
+function View:resume()
+  local is_resumed = must(snapshots.ask(self.target, "views.resume", self.id, self.opening, self.revision, self.turns))
+  return is_resumed and self.era == core.client_era(self.target.node)
+end
 
 ---@param method string
 ---@param bytes integer
@@ -35,7 +43,7 @@ function View:turn(method, bytes)
       table.move({ method, bytes }, 1, 2, #turns + 1, turns)
       self.heard = core.now()
       return page, flag
-    elseif not must(snapshots.ask(target, "views.resume", self.id, self.opening, self.revision, turns)) then
+    elseif not self:resume() then
       snapshots.lose(target.node, errors.new("compacted", LOST:format(target.subject)))
     end
   end
@@ -109,6 +117,7 @@ end
 ---@return holt.ClientView
 function M.new(target, opening, id, revision, is_closed)
   local view = { target = target, opening = opening, id = id, revision = revision, turns = {}, heard = core.now(), is_closed = is_closed }
+  view.era = core.client_era(target.node)
   if not is_closed then
     core.client_pin(target.node, true) -- the next member has the view only if the object is unchanged
   end

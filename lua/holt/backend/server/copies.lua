@@ -105,17 +105,15 @@ end
 
 ---Whether a comparison costs clearly fewer bytes than the retained changes after a revision, as when few keys have changed often.
 ---It says no if listeners would miss a clear, or if the difference is too large to be told to them.
----@param asker holt.Asker
----@param text string
----@param since? integer Default: the present revision.
+---@param target holt.ServedTarget
+---@param since integer
 ---@param prefix? string
 ---@param limits { keys: integer, bytes: integer } Of the difference, with old and new values.
 ---@return boolean
-function M.later.is_cheaper(asker, text, since, prefix, limits)
-  local target, present = targets.of(asker, text), must(core.cluster_revision(asker.node))
-  assert(target.kind == "map", "not a map")
+local function is_cheaper(target, since, prefix, limits)
+  local present = must(core.cluster_revision(target.node))
   local firsts, lasts, saving = {}, {}, 0 -- By key, the lengths of its first and last value; false where it is absent.
-  while since and since < present do
+  while since < present do
     local list, upto = watches.past(target, since, prefix)
     if not list then
       return false
@@ -145,6 +143,25 @@ function M.later.is_cheaper(asker, text, since, prefix, limits)
     return false
   end
   return saving > SAVING_MIN + must(core.object_size(target.box)) // CHUNK * CHUNK_COST
+end
+
+---The first question of a copy. The client has passed a barrier, so this member does not lag behind the copy.
+---@param asker holt.Asker
+---@param text string
+---@param since? integer The revision of the copy, if it has one of this cluster.
+---@param prefix? string
+---@param limits { keys: integer, bytes: integer }
+---@param mark? integer It has vouched for that revision.
+---@return boolean is_cheaper Whether to compare, although the changes may be retained.
+---@return string? verdict Whether the cluster's history has that revision, as from core.cluster_judge.
+function M.later.is_cheaper(asker, text, since, prefix, limits, mark)
+  local target = targets.of(asker, text)
+  assert(target.kind == "map", "not a map")
+  if not since then
+    return false
+  end
+  local verdict = must(core.cluster_judge(asker.node, mark, since))
+  return verdict ~= "other" and is_cheaper(target, since, prefix, limits), verdict
 end
 
 return M

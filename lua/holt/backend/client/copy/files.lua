@@ -8,6 +8,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
+local families = require("holt.backend.client.copy.family")
 local hex = require("holt.hex")
 local must = require("holt.util.must")
 local tables = require("holt.util.tables")
@@ -24,6 +25,8 @@ local DAMAGE = { end_of_stream = true, not_found = true, too_large = true }
 ---@class holt.CopyState
 ---@field revision integer
 ---@field cluster string The id of the cluster that the revision belongs to.
+---@field mark? integer The mark of a leader, by which a member can tell whether its history has the revision.
+---@field boot? integer Names the process of the member that has sent the revision.
 ---@field stamp holt.CopyStamp
 
 ---@class holt.CopyHead: holt.CopyState
@@ -35,7 +38,7 @@ local DAMAGE = { end_of_stream = true, not_found = true, too_large = true }
 
 ---@class holt.CopyFolder
 ---@field handle holt.Folder
----@field stored table<string, true> The ids that have a head.
+---@field families table<string, holt.CopyFamily> By map.
 
 ---@type table<holt.Node, holt.CopyFolder>
 local folders = setmetatable({}, { __mode = "k" })
@@ -73,17 +76,33 @@ local function covers(outer, inner)
   return inner ~= nil and inner:sub(1, #outer) == outer
 end
 
+---@param a? string
+---@param b? string
+---@return boolean
+local function overlaps(a, b)
+  return covers(a, b) or covers(b, a)
+end
+
 ---@return holt.CopyFolder
 function Files:folder()
   local node = self.copy.node
   if not folders[node] then
     local handle, names = must(core.object_folder(self.copy.box, self.path))
-    folders[node] = { handle = handle, stored = {} }
-    for id in names:gmatch("([%x-]+)%.head/") do
-      folders[node].stored[id] = true
+    local by_map = {}
+    for id, family in names:gmatch("((%x+)%-%x+)%.head/") do
+      by_map[family] = by_map[family] or families.new()
+      by_map[family]:add_unread(id)
     end
+    folders[node] = { handle = handle, families = by_map }
   end
   return folders[node]
+end
+
+---@return holt.CopyFamily
+function Files:stored()
+  local by_map = self:folder().families
+  by_map[self.family] = by_map[self.family] or families.new()
+  return by_map[self.family]
 end
 
 ---@param is_sound boolean
@@ -165,22 +184,38 @@ function Files:read_log(name, length, tree)
   end
 end
 
----The readable heads of this map's copies with other prefixes or codecs.
+---The readable heads of this map's other copies that share keys with this one.
 ---@param skipped table<string, any> The ids to leave out, among them this copy's.
 ---@return { id: string, head: holt.CopyHead }[]
 function Files:siblings(skipped)
-  local list = {}
-  for _, id in ipairs(tables.keys(self:folder().stored)) do
-    if not skipped[id] and covers(self.family, id) then
+  local prefix, stored, list = self.copy.prefix, self:stored(), {}
+  for _, id in ipairs(stored:candidates(prefix)) do
+    if not skipped[id] then
       local is_read, head = pcall(self.read_head, self, id)
-      if is_read then
-        list[#list + 1] = { id = id, head = head }
-      elseif (head --[[@as holt.Error]]).code == "canceled" then
+      if is_read and stored:has(id) then
+        stored:add(id, head.prefix)
+      elseif not is_read and (head --[[@as holt.Error]]).code == "canceled" then
         error(head, 0)
+      end
+      if is_read and overlaps(head.prefix, prefix) then
+        list[#list + 1] = { id = id, head = head }
       end
     end
   end
   return list
+end
+
+---Under different marks the higher revision may be of a history that the cluster has lost, so the times must agree with that order.
+---@param head holt.CopyHead
+---@param other holt.CopyHead
+---@return boolean
+local function is_newer(head, other)
+  if head.cluster ~= other.cluster or head.revision <= other.revision then
+    return false
+  elseif head.mark == other.mark or not (head.stamp and other.stamp) then
+    return true
+  end
+  return head.stamp.cluster_time >= other.stamp.cluster_time
 end
 
 ---Fill a tree from the copy's own files, or from a newer copy that has all of its keys.
@@ -189,11 +224,10 @@ end
 function Files:load(tree)
   self:run("sync_dir", "") -- An earlier process may have ended between its rename and its sync.
   local id = self.id
-  local head = self:folder().stored[id] and self:read_head(id) or nil
+  local head = self:stored():has(id) and self:read_head(id) or nil
   for _, other in ipairs(self:siblings({ [id] = true })) do
     local fits = other.head.codecs == self.copy.codecs and covers(other.head.prefix, self.copy.prefix)
-    local is_newer = not head or (other.head.cluster == head.cluster and other.head.revision > head.revision)
-    if fits and is_newer then
+    if fits and (not head or is_newer(other.head, head)) then
       id, head = other.id, other.head
     end
   end
@@ -213,7 +247,7 @@ function Files:write_head(head)
   self:run("write", name, 0, frame(must(core.msgpack_encode(head))))
   self:run("sync", name)
   self.is_unsure = true
-  self:folder().stored[self.id] = true
+  self:stored():add(self.id, self.copy.prefix)
   self:run("rename", name, self.id .. ".head")
   self:run("sync_dir", "")
   self.head, self.is_unsure = head, false
@@ -240,7 +274,7 @@ end
 
 ---@param id string
 function Files:remove(id)
-  self:folder().stored[id] = nil
+  self:stored():remove(id)
   self:run("unlink", id .. ".head")
   self:run("sync_dir", "")
   for _, suffix in ipairs({ ".0", ".1", ".new" }) do
@@ -290,10 +324,8 @@ end
 ---Remove the copies that share keys with this one, and are not open: a rollback to them would read older values.
 ---@param open table<string, holt.Copy> By id.
 function Files:remove_outdated(open)
-  local prefix = self.copy.prefix
   for _, other in ipairs(self:siblings(open)) do
-    local overlaps = covers(prefix, other.head.prefix) or covers(other.head.prefix, prefix)
-    if overlaps and not open[other.id] then
+    if not open[other.id] then
       self:remove(other.id)
     end
   end

@@ -1,7 +1,9 @@
 --- The task that keeps an offline copy in step with the cluster.
 --
 -- - Load the copy, and wait for contact. A barrier makes sure that the member does not lag behind the copy.
--- - Poll for changes, as a watch does. If they are gone or cost far more, or the cluster is another one, compare the entries.
+-- - The member judges the mark of the copy. Unless that shows that the copy is of the cluster's history, compare the entries.
+-- - There are no marks before version 6 of the shared objects. A copy is then trusted only by the process that has sent it.
+-- - Poll for changes, as a watch does. If they are gone or cost far more, compare the entries.
 -- - Each step builds a new tree and stores it. Only then do reads and listeners see it.
 -- - Contact ends, or a step fails: the copy stays as it is, and the task begins again.
 -- @module holt.backend.client.copy.follower
@@ -13,6 +15,7 @@ local defer = require("holt.util.defer")
 local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
+local replay = require("holt.backend.client.copy.replay")
 
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
@@ -20,6 +23,8 @@ local OLD_POLL = 60 -- A member of an older release reports an import only at th
 local TOLD_MAX, TOLD_BYTES = 10000, 4 << 20 -- Listeners get `resync` in place of a larger difference.
 -- After these errors the stored copy is replaced, and after `io` if a member can send another. Otherwise it is loaded again.
 local UNUSABLE = { corrupt = true, protocol = true, wrong_version = true }
+
+---@alias holt.CopyVerdict "same"|"other"|"unknown" Whether the cluster's history has the revision of a copy.
 
 local function no_pages() end
 
@@ -36,6 +41,7 @@ local function question(copy, is_idle, ...)
   local _ <close> = defer(task.cancel, task)
   while copy.tracker:contact() do
     if results then
+      copy.member_mark, copy.member_boot = copy.tracker:mark()
       return must(table.unpack(results, 1, results.n))
     elseif is_idle and copy:is_behind() then
       return
@@ -74,45 +80,14 @@ local function net_changes(old, new, revision)
   return list
 end
 
+---What is stored with a revision that the member has told in its latest reply, or before.
 ---@param copy holt.Copy
 ---@param cluster string
-local function step_by_comparing(copy, cluster)
-  local old, began = copy.entries, core.now()
-  copy.is_in_step = false
-  if not copy.draft then
-    copy.draft = { entries = old and old:share() or copy:empty(), since = copy.revision }
-  end
-  local revision = compare(copy, copy.draft, function(...) return question(copy, false, ...) end)
-  local tree = copy.draft.entries
-  local is_same_history = cluster == copy.cluster and revision >= copy.revision
-  local list = old and is_same_history and net_changes(old, tree, revision)
-  local state = { revision = revision, cluster = cluster, stamp = copy.age:stamp(began) }
-  copy:store(state, tree, old and entries.difference(old, tree) or no_pages)
-  if old and not is_same_history then
-    copy:log("warn", "the cluster was restored or replaced, and the copy has taken its entries")
-    copy.history.era = copy.history.era + 1
-  end
-  copy.draft = nil
-  copy.age:confirm(began)
-  copy.age:freeze()
-  copy:publish(state, tree, list and { from = copy.revision, upto = revision, list = list, is_net = true } or nil)
-end
-
----@param copy holt.Copy
----@param list any[]
----@return string page The changes after the last clear.
----@return boolean is_cleared
-local function page_of(copy, list)
-  local parts, is_cleared = {}, false
-  for at = 1, #list, FIELDS do
-    if list[at] == "clear" then
-      parts, is_cleared = {}, true
-    else
-      assert(list[at + 4] > copy.revision)
-      parts[#parts + 1] = entries.pack(list[at + 1], list[at + 3], list[at + 4])
-    end
-  end
-  return table.concat(parts), is_cleared
+---@param revision integer
+---@param confirmed? number
+---@return holt.CopyState
+local function state_of(copy, cluster, revision, confirmed)
+  return { revision = revision, cluster = cluster, mark = copy.member_mark, boot = copy.member_boot, stamp = copy.age:stamp(confirmed) }
 end
 
 ---A watch gets only the clear of a map that is destroyed.
@@ -128,18 +103,73 @@ end
 ---@param upto integer
 ---@param confirmed? number When these were all changes that there are.
 local function step_by_changes(copy, list, upto, confirmed)
-  local page, is_cleared = page_of(copy, list)
+  local page, is_cleared = replay.page_of(list, copy.revision)
   local has_ended = is_cleared and is_destroyed(copy)
   local tree = is_cleared and copy:empty() or copy.entries:share()
   local unused <close> = defer(entries.free, tree)
   must(tree:apply(page))
-  local state = { revision = upto, cluster = copy.cluster, stamp = copy.age:stamp(confirmed) }
+  local state = state_of(copy, copy.cluster, upto, confirmed)
   local pages = { page }
   copy:store(state, tree, is_cleared and entries.difference(copy.entries, tree) or function() return table.remove(pages) end)
   unused:dismiss()
   copy:publish(state, tree, { from = copy.revision, upto = upto, list = list })
   if has_ended then
     copy:tell("destroy")
+  end
+end
+
+---Bring the draft to the member's present revision.
+---@param copy holt.Copy
+---@return integer revision
+local function fill_draft(copy)
+  copy.is_in_step = false
+  if not copy.draft then
+    copy.draft = { entries = copy.entries and copy.entries:share() or copy:empty(), since = copy.revision }
+  end
+  return compare(copy, copy.draft, function(...) return question(copy, false, ...) end)
+end
+
+---@param copy holt.Copy
+---@param state holt.CopyState
+---@param began number When the comparison began.
+---@param verdict holt.CopyVerdict The difference is right in any history, so "unknown" is told as "same" is.
+local function step_to_draft(copy, state, began, verdict)
+  local old, tree = copy.entries, copy.draft.entries
+  local is_same_history = verdict ~= "other" and state.revision >= copy.revision
+  local list = old and is_same_history and net_changes(old, tree, state.revision)
+  copy:store(state, tree, old and entries.difference(old, tree) or no_pages)
+  if old and not is_same_history then
+    copy:log("warn", "the cluster was restored or replaced, and the copy has taken its entries")
+    copy.history.era = copy.history.era + 1
+  end
+  copy.draft = nil
+  copy.age:confirm(began)
+  copy.age:freeze()
+  copy:publish(state, tree, list and { from = copy.revision, upto = state.revision, list = list, is_net = true } or nil)
+end
+
+---@param copy holt.Copy
+---@param cluster string
+---@param verdict holt.CopyVerdict
+local function step_by_comparing(copy, cluster, verdict)
+  local began = core.now()
+  local revision = fill_draft(copy)
+  step_to_draft(copy, state_of(copy, cluster, revision, began), began, verdict)
+end
+
+---Compare a copy of unknown history, and still tell its listeners each change if the member retains them.
+---@param copy holt.Copy
+local function step_by_verifying(copy)
+  local began = core.now()
+  local revision = fill_draft(copy)
+  local steps = replay.fetch(copy, revision, function(...) return question(copy, false, ...) end)
+  if not steps or not replay.leads_to(copy, steps, copy.draft.entries) or revision < copy.revision then
+    return step_to_draft(copy, state_of(copy, copy.cluster, revision, began), began, steps and "other" or "unknown")
+  end
+  entries.free(copy.draft.entries)
+  copy.draft = nil
+  for _, step in ipairs(steps) do
+    step_by_changes(copy, step.list, step.upto)
   end
 end
 
@@ -154,7 +184,7 @@ local function poll(copy)
   if list == nil then
     return
   elseif not list or upto < copy.revision then
-    return step_by_comparing(copy, copy.cluster)
+    return step_by_comparing(copy, copy.cluster, "same")
   end
   local is_complete = #list == 0 or upto >= seen
   local confirmed = is_idle and core.now() - copy.age:get() or began
@@ -165,6 +195,22 @@ local function poll(copy)
   end
 end
 
+---@param copy holt.Copy
+---@param cluster string
+---@param verdict? holt.CopyVerdict The member's. One of an earlier release has none.
+---@return holt.CopyVerdict
+local function judge(copy, cluster, verdict)
+  local _, boot = copy.tracker:mark()
+  if cluster ~= copy.cluster then
+    return "other"
+  elseif verdict == "same" or verdict == "other" then
+    return verdict --[[@as holt.CopyVerdict]]
+  elseif boot and boot == copy.boot then -- The state of a process never goes back.
+    return "same"
+  end
+  return "unknown"
+end
+
 ---It ends only by an error.
 ---@param copy holt.Copy
 ---@param pauses holt.Backoff
@@ -173,17 +219,20 @@ local function follow(copy, pauses)
   local cluster = must(core.cluster_status(copy.node)).id
   local since = cluster == copy.cluster and copy.revision or nil
   local limits = { keys = TOLD_MAX, bytes = TOLD_BYTES }
-  local can_compare, answer = pcall(question, copy, false, "copies.is_cheaper", copy.target.text, since, copy.prefix, limits)
+  local can_compare, answer, verdict =
+    pcall(question, copy, false, "copies.is_cheaper", copy.target.text, since, copy.prefix, limits, copy.mark)
   if not can_compare and answer.code ~= "wrong_version" then
     error(answer, 0)
   end
   copy.poll_seconds = can_compare and POLL or OLD_POLL
-  if cluster ~= copy.cluster then
-    copy:rebase_writes()
-  end
-  local must_compare = cluster ~= copy.cluster or copy.draft
-  if must_compare or answer == true then
-    step_by_comparing(copy, cluster)
+  copy:rebase_writes()
+  verdict = judge(copy, cluster, verdict)
+  if verdict == "other" or answer == true then
+    step_by_comparing(copy, cluster, verdict)
+  elseif verdict == "unknown" then
+    step_by_verifying(copy)
+  elseif copy.draft then
+    step_by_comparing(copy, cluster, verdict)
   end
   while true do
     poll(copy)
@@ -199,7 +248,7 @@ local function load(copy)
   local state = copy.files:load(tree)
   copy.draft, copy.problem = nil, nil
   if state then
-    copy.entries, copy.revision, copy.cluster = tree, state.revision, state.cluster
+    copy:adopt(state, tree)
     copy.age:restore(state.stamp)
     copy.history:restart(state.revision)
   end
@@ -207,7 +256,8 @@ end
 
 ---@param copy holt.Copy
 local function store_age(copy)
-  copy:store({ revision = copy.revision, cluster = copy.cluster, stamp = copy.age:stamp() }, copy.entries, no_pages)
+  local state = { revision = copy.revision, cluster = copy.cluster, mark = copy.mark, boot = copy.boot, stamp = copy.age:stamp() }
+  copy:store(state, copy.entries, no_pages)
 end
 
 ---Run `f(copy, …)`, and note its failure.

@@ -35,6 +35,11 @@ local open = setmetatable({}, { __mode = "k" })
 ---@field entries? holt.Entries Nil until there is a copy.
 ---@field revision integer
 ---@field cluster? string
+---@field mark? integer See holt.CopyState.
+---@field boot? integer
+---@field member_mark? integer The same two, as of the member's latest reply.
+---@field member_boot? integer
+---@field pinned table<thread, holt.Entries> The revision from which a task is reading several keys.
 ---@field draft? holt.CopyDraft
 ---@field files? holt.CopyFiles Nil without a data folder.
 ---@field age holt.CopyAge
@@ -99,7 +104,7 @@ function Copy:settle(revision)
   self:notify()
 end
 
----The cluster is another one, which may never reach the revisions of earlier writes.
+---A cluster that was restored or replaced may never reach the revisions of earlier writes.
 function Copy:rebase_writes()
   self:is_behind()
   for key, needed in pairs(self.awaited) do
@@ -236,6 +241,13 @@ function Copy:tell(type, ...)
   end
 end
 
+---@param state holt.CopyState
+---@param tree holt.Entries
+function Copy:adopt(state, tree)
+  self.entries, self.revision, self.problem = tree, state.revision, nil
+  self.cluster, self.mark, self.boot = state.cluster, state.mark, state.boot
+end
+
 ---Show a revision that is stored.
 ---@param state holt.CopyState
 ---@param tree holt.Entries
@@ -243,7 +255,7 @@ end
 function Copy:publish(state, tree, step)
   assert(not step or state.revision >= self.revision)
   entries.free(self.entries)
-  self.entries, self.revision, self.cluster, self.problem = tree, state.revision, state.cluster, nil
+  self:adopt(state, tree)
   self:settle(state.revision)
   if not step then
     self.history:restart(state.revision)
@@ -320,7 +332,7 @@ local function new(handle, id)
   local node, box = handle.node, handle[1]
   local self = setmetatable({ id = id, node = node, box = box, target = targets.of(box), prefix = handle.prefix, codecs = handle.agreement,
     revision = 0, is_in_step = false, awaited = {}, handles = {}, wake = core.gate(), loaded = core.gate(),
-    moved = wait_queue.new() }, Copy)
+    moved = wait_queue.new(), pinned = setmetatable({}, { __mode = "k" }) }, Copy)
   self.tracker = core.object_tracker(box, self.wake)
   self.has_earlier_writes = self.tracker:arm()
   self.age, self.history = ages.new(node, self.tracker), histories.new(self)

@@ -17,6 +17,10 @@ local PAGE = 256 -- entries
 ---@return holt.Entries|nil
 ---@return holt.Error? err
 local function tree_of(copy, box, key)
+  local pinned = copy.pinned[coroutine.running()]
+  if pinned and key then
+    return pinned
+  end
   return copy:await(key, snapshots.take_timeout(targets.of(box)))
 end
 
@@ -42,7 +46,8 @@ function M.object_item(copy, box, key)
   return ok and revision, value
 end
 
----Run `f(map, keys)` once none of its reads has to wait, so that all see one revision.
+---Run `f(map, keys)` on one revision, which has the client's earlier writes to these keys.
+---A write that is answered while `f` runs would make its next read wait for a newer revision, so `f` reads from a tree of its own.
 ---@param copy holt.Copy
 ---@param map holt.Map
 ---@param keys any[]
@@ -50,8 +55,9 @@ end
 ---@return any ...
 function M.with_keys(copy, map, keys, f)
   local deadline = core.now() + snapshots.take_timeout(targets.of(map[1]))
+  local before
   repeat
-    local before = copy.entries
+    before = copy.entries
     for _, key in ipairs(keys) do
       local tree, err = copy:await(core.object_encode(map[1], key, true), deadline - core.now())
       if not tree then
@@ -59,6 +65,15 @@ function M.with_keys(copy, map, keys, f)
       end
     end
   until copy.entries == before
+  if not before then -- There are no keys.
+    return f(map, keys)
+  end
+  local thread, view = coroutine.running(), before:share()
+  copy.pinned[thread] = view
+  local _ <close> = defer(function()
+    copy.pinned[thread] = nil
+    entries.free(view)
+  end)
   return f(map, keys)
 end
 
