@@ -29,7 +29,7 @@ void holt_dag_set_authors(struct holt_dag *dag, const struct holt_dag_options *o
 struct holt_dag *holt_dag_new(const struct holt_dag_options *options) {
   struct holt_dag *dag = holt_alloc(sizeof *dag);
   dag->options = *options;
-  dag->first_head = dag->first_changed = dag->last_changed = HOLT__DAG_NONE;
+  dag->first_head = dag->first_changed = dag->last_changed = dag->newest = HOLT__DAG_NONE;
   holt_list_init(&dag->pen);
   holt_list_init(&dag->done);
   holt_dag_set_authors(dag, options);
@@ -89,7 +89,10 @@ uint32_t holt__dag_author_add(struct holt_dag *dag, const uint8_t *key) {
   }
   uint32_t id = dag->author_count++;
   struct holt__dag_author *a = &dag->authors[id];
-  *a = (struct holt__dag_author){.chain = HOLT__DAG_NONE, .last_chain = HOLT__DAG_NONE};
+  *a = (struct holt__dag_author){.chain = HOLT__DAG_NONE,
+                                 .last_chain = HOLT__DAG_NONE,
+                                 .older = HOLT__DAG_NONE,
+                                 .newer = HOLT__DAG_NONE};
   memcpy(a->key, key, HOLT_DAG_KEY);
   a->same = first_of(dag, key_hash(key));
   holt_map_set(&dag->by_key, key_hash(key),
@@ -98,7 +101,24 @@ uint32_t holt__dag_author_add(struct holt_dag *dag, const uint8_t *key) {
   return id;
 }
 
+static void make_newest(struct holt_dag *dag, uint32_t author) {
+  struct holt__dag_author *a = &dag->authors[author];
+  a->revision = ++dag->revision;
+  if (dag->newest == author) return;
+  if (a->older != HOLT__DAG_NONE) dag->authors[a->older].newer = a->newer;
+  if (a->newer != HOLT__DAG_NONE) dag->authors[a->newer].older = a->older;
+  if (dag->newest != HOLT__DAG_NONE) dag->authors[dag->newest].newer = author;
+  a->older = dag->newest;
+  a->newer = HOLT__DAG_NONE;
+  dag->newest = author;
+}
+
 void holt__dag_changed(struct holt_dag *dag, uint32_t author) {
+  make_newest(dag, author);
+  holt__dag_unsaved(dag, author);
+}
+
+void holt__dag_unsaved(struct holt_dag *dag, uint32_t author) {
   struct holt__dag_author *a = &dag->authors[author];
   if (a->is_changed) return;
   a->is_changed = true;
@@ -118,6 +138,29 @@ bool holt_dag_next_changed(struct holt_dag *dag, uint32_t *author) {
   if (dag->first_changed == HOLT__DAG_NONE) dag->last_changed = HOLT__DAG_NONE;
   a->is_changed = false;
   return true;
+}
+
+uint64_t holt_dag_revision(const struct holt_dag *dag) {
+  return dag->revision;
+}
+
+void holt_dag_set_revision(struct holt_dag *dag, uint64_t revision) {
+  HOLT_ASSERT(dag->author_count == 0);
+  dag->revision = revision;
+}
+
+uint32_t holt_dag_changed_since(const struct holt_dag *dag, uint64_t revision) {
+  uint32_t first = HOLT_DAG_NO_AUTHOR;
+  for (uint32_t at = dag->newest; at != HOLT__DAG_NONE; at = dag->authors[at].older) {
+    if (dag->authors[at].revision <= revision) break;
+    first = at;
+  }
+  return first;
+}
+
+uint32_t holt_dag_changed_after(const struct holt_dag *dag, uint32_t author) {
+  HOLT_ASSERT(author < dag->author_count);
+  return dag->authors[author].newer;
 }
 
 /* --- Chains and heads ------------------------------------------------------------------------------- */
@@ -277,7 +320,8 @@ void holt_dag_author(const struct holt_dag *dag, uint32_t author, struct holt_da
                                   .excused = a->excused,
                                   .chain = a->chain,
                                   .chain_count = a->chain_count,
-                                  .is_forked = a->is_forked};
+                                  .is_forked = a->is_forked,
+                                  .revision = a->revision};
   memcpy(out->key, a->key, HOLT_DAG_KEY);
   memcpy(out->directory, a->directory, HOLT_DAG_KEY);
   memcpy(out->horizon_hash, a->horizon_hash, HOLT_DAG_HASH);

@@ -171,6 +171,7 @@ struct holt_dag_author {
   uint32_t chain;       /* its first one; HOLT_DAG_NO_CHAIN: it is only excused */
   uint32_t chain_count; /* buried ones too */
   bool is_forked;       /* ever */
+  uint64_t revision;    /* The revision of the index at its last change. */
 };
 struct holt_dag_chain {
   uint32_t author, next; /* next: the author's next chain, or HOLT_DAG_NO_CHAIN */
@@ -202,6 +203,19 @@ struct holt_dag_status {
   uint64_t branches_refused;
 };
 void holt_dag_status(const struct holt_dag *dag, struct holt_dag_status *out);
+
+/* --- Following changes ------------------------------------------------------------------------------ */
+/* Each change of an author's tips or horizons raises the revision of the index. So a reader that remembers a
+ * revision need not look at the authors that have no news. Revisions are not saved. */
+
+#define HOLT_DAG_NO_AUTHOR UINT32_MAX
+
+uint64_t holt_dag_revision(const struct holt_dag *dag);
+/* Let an index that was just made go on from the revision of the index that it replaces. */
+void holt_dag_set_revision(struct holt_dag *dag, uint64_t revision);
+/* The first author whose revision is higher, and the author that follows one. Else HOLT_DAG_NO_AUTHOR. */
+uint32_t holt_dag_changed_since(const struct holt_dag *dag, uint64_t revision);
+uint32_t holt_dag_changed_after(const struct holt_dag *dag, uint32_t author);
 
 /* --- Keeping the index ------------------------------------------------------------------------------ */
 /* One record an author, rewritten in the same transaction as the entries that changed it. Opening a journal

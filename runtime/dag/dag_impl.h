@@ -17,6 +17,8 @@ struct holt__dag_author {
   uint32_t live;                           /* of these not buried */
   uint32_t same;                           /* next author whose key has the same hash */
   uint32_t next_changed;
+  uint32_t older, newer; /* Its neighbours in the order of revisions. */
+  uint64_t revision;
   bool has_opening, is_forked, is_changed, is_newly_excused;
 };
 
@@ -56,6 +58,8 @@ struct holt_dag {
   uint32_t chain_count, chain_cap;
   uint32_t first_head, head_count;
   uint32_t first_changed, last_changed;
+  uint32_t newest; /* The author with the highest revision. */
+  uint64_t revision;
 
   struct holt_map barred; /* hashes of keys of authors that were refused: not demanded */
   struct holt_map told;   /* hash of source and key: struct holt__dag_told */
@@ -86,6 +90,8 @@ uint32_t holt__dag_author_of(const struct holt_dag *dag, const uint8_t *key); /*
 uint32_t holt__dag_author_add(struct holt_dag *dag, const uint8_t *key);
 void holt__dag_chain_at(struct holt_dag *dag, uint32_t id, uint32_t author, uint64_t first, uint32_t base);
 void holt__dag_changed(struct holt_dag *dag, uint32_t author);
+/* Its record must be saved, but its tips and horizons are the same, so its revision stays. */
+void holt__dag_unsaved(struct holt_dag *dag, uint32_t author);
 void holt__dag_head_update(struct holt_dag *dag, uint32_t chain);
 /* Nothing of the author is left here, except perhaps its opening. */
 bool holt__dag_is_spent(const struct holt_dag *dag, uint32_t author);

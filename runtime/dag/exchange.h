@@ -97,6 +97,9 @@ bool holt_dag_link_wants_news(const struct holt_dag_link *link, const struct hol
 /* The author's horizon, if the other has not been given it; it counts as given then, until they are reset. */
 bool holt_dag_link_next_horizon(struct holt_dag_link *link, uint32_t author, struct holt_dag_ref *out);
 void holt_dag_link_reset_horizons(struct holt_dag_link *link);
+/* The first author whose horizon may have moved since the last call or reset; else HOLT_DAG_NO_AUTHOR.
+ * holt_dag_changed_after gives the others. */
+uint32_t holt_dag_link_take_changes(struct holt_dag_link *link);
 
 /* The other takes entries of these directories only. Of other authors it lacks the opening, by which it sees
  * that it need not ask for them when somebody names them. */

@@ -35,6 +35,7 @@ struct holt_dag_link {
   enum holt_dag_interest interest;
   struct mention *mentions; /* of each author */
   uint32_t mention_cap;
+  uint64_t horizons_revision; /* The horizons were looked at up to this revision of the index. */
   bool owes_reveal;
   struct holt_map told; /* hash of the author's key: struct told */
   uint32_t told_count;
@@ -128,6 +129,7 @@ static struct mention *mention_of(struct holt_dag_link *link, uint32_t author) {
 }
 
 void holt_dag_link_set_interest(struct holt_dag_link *link, enum holt_dag_interest interest) {
+  if (link->interest != interest) link->horizons_revision = 0;
   link->interest = interest;
 }
 
@@ -166,7 +168,15 @@ bool holt_dag_link_next_horizon(struct holt_dag_link *link, uint32_t author, str
   return true;
 }
 
+uint32_t holt_dag_link_take_changes(struct holt_dag_link *link) {
+  uint64_t since = link->horizons_revision;
+  if (link->interest == HOLT_DAG_NAMED) return HOLT_DAG_NO_AUTHOR;
+  link->horizons_revision = link->dag->revision;
+  return holt_dag_changed_since(link->dag, since);
+}
+
 void holt_dag_link_reset_horizons(struct holt_dag_link *link) {
+  link->horizons_revision = 0;
   for (uint32_t author = 0; author < link->mention_cap; author++) link->mentions[author].horizon = 0;
 }
 
@@ -414,6 +424,7 @@ bool holt_dag_link_holds(const struct holt_dag_link *link, uint32_t chain, uint6
 
 bool holt_dag_link_is_in_step(const struct holt_dag_link *link) {
   if (!link->is_ready) return false;
+  if (link->interest == HOLT_DAG_NAMED) return true; /* It wants nothing. */
   for (uint32_t id = 0; id < link->dag->chain_count; id++)
     if (!holt__dag_is_buried(link->dag, id) && !is_unwanted(link, id, UINT64_MAX) &&
         !holt_dag_link_holds(link, id, link->dag->chains[id].tip))

@@ -305,7 +305,7 @@ static void cite_parents(struct holt_dag *dag, const struct holt_dag_run *run, u
       if (id == HOLT__DAG_NONE || number <= dag->chains[id].cited) continue;
       if (HOLT_BUG(8)) continue; /* heads that somebody has named stay heads */
       dag->chains[id].cited = number;
-      holt__dag_changed(dag, dag->chains[id].author);
+      holt__dag_unsaved(dag, dag->chains[id].author);
       holt__dag_head_update(dag, id);
     }
   }

@@ -255,6 +255,23 @@ size_t holt_journal_author_count(const struct holt_journal *journal);
 /* `index` from 0; false behind the last. */
 bool holt_journal_author(struct holt_journal *journal, size_t index, struct holt_journal_author *out);
 
+/* What the index in memory knows of an author. Unlike holt_journal_author, it never needs the disk. */
+struct holt_journal_tip {
+  uint8_t key[32];
+  size_t index;             /* For holt_journal_author. */
+  uint64_t number, horizon; /* As in struct holt_journal_author. */
+  uint64_t excused;         /* A neighbour has dropped its entries up to this number; 0: none has. */
+  uint64_t revision;        /* It rises with each change of any author, for as long as the journal is open. */
+  bool is_forked;
+};
+/* False: the author is unknown. */
+bool holt_journal_tip(struct holt_journal *journal, const uint8_t key[32], struct holt_journal_tip *out);
+/* Fill `out` with the authors whose revision is above `since`, the lowest first. Returns how many. */
+size_t holt_journal_tips(struct holt_journal *journal, uint64_t since, struct holt_journal_tip *out,
+                         size_t max);
+/* The field `holders` of the status, whose cost does not depend on the number of authors. */
+uint32_t holt_journal_holder_count(const struct holt_journal *journal);
+
 struct holt_journal_status {
   uint8_t id[32];                         /* the public key of this data directory */
   uint64_t first, next;                   /* positions */

@@ -55,6 +55,39 @@ bool holt_journal_author(struct holt_journal *j, size_t index, struct holt_journ
   return true;
 }
 
+static void fill_tip(struct holt_journal *j, uint32_t index, struct holt_journal_tip *out) {
+  struct holt_dag_author author;
+  struct holt_dag_chain chain;
+  holt_dag_author(j->dag, index, &author);
+  newest_chain(j, &author, &chain);
+  *out = (struct holt_journal_tip){.index = index,
+                                   .number = chain.tip,
+                                   .horizon = author.horizon,
+                                   .excused = author.excused,
+                                   .revision = author.revision,
+                                   .is_forked = author.is_forked};
+  memcpy(out->key, author.key, sizeof out->key);
+}
+
+bool holt_journal_tip(struct holt_journal *j, const uint8_t key[32], struct holt_journal_tip *out) {
+  uint32_t index;
+  if (holt_dag_author_find(j->dag, key, &index) != 0) return false;
+  fill_tip(j, index, out);
+  return true;
+}
+
+size_t holt_journal_tips(struct holt_journal *j, uint64_t since, struct holt_journal_tip *out, size_t max) {
+  size_t count = 0;
+  uint32_t index = holt_dag_changed_since(j->dag, since);
+  for (; index != HOLT_DAG_NO_AUTHOR && count < max; index = holt_dag_changed_after(j->dag, index))
+    fill_tip(j, index, &out[count++]);
+  return count;
+}
+
+uint32_t holt_journal_holder_count(const struct holt_journal *j) {
+  return holt__replicas_ready(j);
+}
+
 void holt_journal_status(struct holt_journal *j, struct holt_journal_status *out) {
   struct holt_dag_status dag;
   holt_dag_status(j->dag, &dag);

@@ -114,6 +114,22 @@ describe("a journal", function()
     return a, b, names
   end
 
+  it("gives a group with batches each entry of a forked author alone, and lets t:ack accept one for each sequence", function()
+    local a, _, names = forked_members()
+    a:eval(([[counts = node:map("counts")
+      log:on(%q, function(_, entries)
+        assert(#entries == 1)
+        calls = calls + 1
+        assert(node:txn(function(t)
+          t:set(counts, entries[1].sequence, (t:get(counts, entries[1].sequence) or 0) + 1)
+          t:ack(entries)
+        end))
+      end, { group = "g", batch = 10 })]]):format(names[1]))
+    a:wait_for(("calls == %d"):format(#names))
+    a:eval("for _, count in counts:pairs() do assert(count == 1) end")
+    assert.is_true(a:eval("return counts:size()") < #names)
+  end)
+
   -- The number of entries that a member handles before one that it writes now.
   local function take_over(member, name)
     member:eval(("serve(%q)"):format(name))

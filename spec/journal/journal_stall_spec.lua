@@ -33,6 +33,12 @@ describe("at an entry that cannot be read yet", function()
   for _, kind in ipairs({ "cursor", "group" }) do
     test.sim("a " .. kind .. " waits until the entry is given up", OPTIONS, function(s)
       stall(s, { [kind] = "totals" })
+      local shown = s:eval("n1", [[
+        local journal = require("holt.monitor.journals").of(node)[1]
+        for _, record in ipairs(require("holt.script.records").list(node)) do
+          if record.stall then return { journal.stall_count, journal.stall_backlog, record.backlog } end
+        end]])
+      assert.same({ 1, 2, 2 }, shown)
       assert(s:eval("n1", "sales:skip(sales:stats().stalls[1].position)"))
       s:run(1)
       assert.same({ 1, 3 }, s:eval("n1", "got"))

@@ -17,6 +17,20 @@ function serve(group)
 end
 ]]
 
+-- Counts the authors that the journal is asked about.
+local COUNT_LOOKS = [[
+local core = require("holt.core")
+looks = 0
+for _, name in ipairs({ "journal_authors", "journal_tips", "journal_tip", "journal_find_number" }) do
+  local ask = core[name]
+  core[name] = function(...)
+    local answer, more = ask(...)
+    looks = looks + 1 + (type(answer) == "table" and #answer or 0)
+    return answer, more
+  end
+end
+]]
+
 local function simulate(scenario)
   test.sim("place", { script = test.write("node.lua", SCRIPT), seeds = 1 }, function(s)
     s:ready()
@@ -48,6 +62,53 @@ describe("the place of a group", function()
       assert.is_true(s:eval("n3", "for _ in node:map('holt.places'):pairs({ prefix = 'j/g/E%@' }) do return true end"))
       step("n3", "log:off('E')")
       assert.equal(0, s:eval("n3", "log:drop_place('E', { group = 'g' }) and node:map('holt.places'):size()"))
+    end)
+  end)
+
+  it("costs no more after 300 starts of a writer than after 10, also at another member and after a new handler #slow", function()
+    simulate(function(s, step)
+      local function looks_of(node, code)
+        s:eval(node, "looks = 0")
+        step(node, code)
+        return s:eval(node, "looks")
+      end
+      local function costs_after(starts)
+        s:go("n3", [[for _ = 1, ... do
+          local shop = holt.node { name = "shop", connect = node:status().listen[1], cluster = { client = true } }
+          assert(shop:journal("j", { codec = "json", fetch = false }):emit("E", 1, { holders = 1 }))
+          shop:close()
+        end
+        has_ended = true]], starts)
+        s:wait_until("all starts have written", function() return s:eval("n3", "has_ended") end, 600)
+        s:eval("n3", "has_ended = false")
+        s:run(10)
+        step("n1", "log:off('E')")
+        step("n2", "serve('g')")
+        local turn = looks_of("n2", "write(1)")
+        step("n2", "log:off('E')")
+        return turn, looks_of("n1", "serve('g') write(1)")
+      end
+      step("n1", COUNT_LOOKS .. "open() serve('g')")
+      step("n2", COUNT_LOOKS .. "open()")
+      step("n3", "open()")
+      local turn, change = costs_after(10)
+      local late_turn, late_change = costs_after(290)
+      assert.same({ 304, true }, s:eval("n1", "{ totals:get('g'), log:stats().authors > 300 }"))
+      assert.is_true(late_turn <= 2 * turn, late_turn .. " looks for a turn, and at first " .. turn)
+      assert.is_true(late_change <= 2 * change, late_change .. " looks for a change of the member, and at first " .. change)
+    end)
+  end)
+
+  it("is read anew when it has gone back in a cluster that keeps its id", function()
+    simulate(function(s, step)
+      step("n1", "open() serve('g') write(2)")
+      step("n1", [[local places = node:map("holt.places")
+        for key in places:pairs() do
+          if key ~= "j/g/E#" then assert(places:remove(key)) end
+        end
+        assert(totals:remove("g"))
+        write(1)]])
+      assert.equal(3, s:eval("n1", "totals:get('g')"))
     end)
   end)
 

@@ -6,6 +6,7 @@
 -- "absent/AUTHOR" has that sequence if no later entry of the author has come either, and "absent" counts the changes of those notes.
 -- @module holt.journal.gaps
 local core = require("holt.core")
+local pending = require("holt.journal.pending")
 local quota = require("holt.cluster.quota")
 
 local M = {}
@@ -54,28 +55,52 @@ local function noted(log, key)
   return bytes and string.unpack("<i8", bytes) or 0
 end
 
--- The authors whose dropped entries reach beyond the place and were not reported, as a list of { group, author, node, sequence, count }.
+-- The sequence up to which the group has been told of an author's gaps.
+local function told(place, author)
+  return reported[place][author] or 0
+end
+
+-- The dropped entries of an author that reach beyond the place and were not reported, as { group, author, sequence, count }; or nil.
+local function gap_of(log, place, tip)
+  local author = tip.author
+  local done = math.max(place:done(author), told(place, author))
+  if tip.horizon <= done or place:seems_retired(tip) then
+    return nil
+  end
+  local last = noted(log, "dropped/" .. author)
+  return last > done and { group = place.group, author = author, sequence = last, count = last - math.max(done, 1) } or nil
+end
+
 local function beyond(log, place)
-  local heads, told = core.journal_authors(log[1]) or {}, reported[place] or {}
-  reported[place] = told
-  local forgotten, list = place:last_forgotten(heads), {}
-  for index, head in ipairs(heads) do
-    local author = head.author
-    local done = math.max(place:done(author), told[author] or 0)
-    local is_long_gone = index <= forgotten and head.sequence <= head.horizon
-    local seems_retired = done == 0 and is_long_gone
-    local may_have_missed = head.horizon > done and not seems_retired
-    local last = may_have_missed and noted(log, "dropped/" .. author) or 0
-    if last > done then
-      table.insert(list, { group = place.group, author = author, node = head.node, sequence = last, count = last - math.max(done, 1) })
-    end
+  local list = {}
+  for i, tip in ipairs(place:news()) do
+    list[#list + 1] = gap_of(log, place, tip)
+    pending.pace(i)
   end
   return list
+end
+
+---Whether an author may have a gap that was neither reported nor passed.
+---@param log holt.Log
+---@param place table A holt.Place.
+---@param tip holt.Tip
+---@return boolean
+function M.is_unchecked(log, place, tip)
+  local may_be_absent = tip.excused > math.max(tip.sequence, place:done(tip.author))
+  if may_be_absent and noted(log, "absent") ~= (checked[place] or 0) then
+    return true
+  end
+  return gap_of(log, place, tip) ~= nil
+end
+
+local function node_of(log, author)
+  return core.journal_node_of(log[1], author) or "?"
 end
 
 local function fire_gaps(log, place, list)
   local counts = {}
   for _, gap in ipairs(list) do
+    gap.node = node_of(log, gap.author)
     if not log.events:fire("gap", gap) then
       counts[gap.node] = (counts[gap.node] or 0) + gap.count
     end
@@ -88,15 +113,6 @@ local function report_to_group(log, place, list)
     reported[place][gap.author] = gap.sequence
   end
   fire_gaps(log, place, list)
-end
-
--- The name of each author's node.
-local function nodes_of(log)
-  local nodes = {}
-  for _, head in ipairs(core.journal_authors(log[1]) or {}) do
-    nodes[head.author] = head.node
-  end
-  return nodes
 end
 
 ---The place has gone back, so the earlier checks and reports do not cover what it lacks now.
@@ -138,6 +154,20 @@ function M.truncated_to(log, author)
   return sequence, times > 1 or dropped > 0
 end
 
+---The sequence up to which this member may lack entries of an author.
+---@param log holt.Log
+---@param place table A holt.Place.
+---@param author string
+---@param from integer The result is exact only if it reaches this sequence.
+---@return integer
+function M.lacks_to(log, place, author, from)
+  local tip = core.journal_tip(log[1], author)
+  if not tip or tip.horizon < from then -- Nearly every entry ends here, without a read of the disk.
+    return told(place, author)
+  end
+  return math.max(told(place, author), (M.truncated_to(log, author)))
+end
+
 ---The part of a range that a group is about to pass although this member could not read it. Each part is reported once.
 ---@param log holt.Log
 ---@param place table A holt.Place.
@@ -145,17 +175,16 @@ end
 ---@return holt.SequenceRange|nil
 function M.lacking(log, place, range)
   local author, from = range.author, range.from
-  local told = (reported[place] or {})[author] or 0
-  local to = math.min(range.to, math.max(told, (M.truncated_to(log, author))))
+  local to = math.min(range.to, M.lacks_to(log, place, author, from))
   while from <= to and core.journal_find_number(log[1], author, from) do
     from = from + 1
   end
   if from > to then
     return nil
   end
-  if to > told then
-    local count = to - math.max(from - 1, told)
-    local gap = { group = place.group, author = author, node = nodes_of(log)[author], sequence = to, count = count }
+  if to > told(place, author) then
+    local count = to - math.max(from - 1, told(place, author))
+    local gap = { group = place.group, author = author, sequence = to, count = count }
     gap.may_be_more = true -- The neighbour that has dropped these entries may have dropped whole authors, and does not name those.
     report_to_group(log, place, { gap })
   end
@@ -165,11 +194,12 @@ end
 -- The authors whose last entries never came here and lie beyond the place.
 local function absent_authors(log, place)
   local list = {}
-  for _, head in ipairs(core.journal_authors(log[1]) or {}) do
-    local last = noted(log, "absent/" .. head.author)
-    if last > math.max(head.sequence, place:done(head.author)) then
-      table.insert(list, { author = head.author, node = head.node, sequence = last, held = head.sequence })
+  for i, tip in ipairs(place:news()) do
+    local last = tip.excused > 0 and noted(log, "absent/" .. tip.author) or 0
+    if last > math.max(tip.sequence, place:done(tip.author)) then
+      table.insert(list, { author = tip.author, sequence = last, held = tip.sequence })
     end
+    pending.pace(i)
   end
   return list
 end
@@ -189,8 +219,7 @@ function M.check_absent(log, place)
     local map, key = place:absent_key(last.author)
     local count = last.sequence - math.max(place:done(last.author), last.held, map:get(key) or 1)
     if count > 0 then
-      list[#list + 1] = { group = place.group, author = last.author, node = last.node, sequence = last.sequence, count = count,
-        may_be_more = true }
+      list[#list + 1] = { group = place.group, author = last.author, sequence = last.sequence, count = count, may_be_more = true }
     end
   end
   if place.is_marked then
@@ -212,8 +241,11 @@ end
 ---@param position integer
 function M.pass(log, place, position)
   local last = noted(log, "dropped")
-  if last > 0 and last < position then
-    local list = beyond(log, place)
+  if last == 0 or last >= position then
+    return
+  end
+  local list = beyond(log, place)
+  if noted(log, "dropped") < position then -- Retention may have gone on while other tasks ran.
     place:recall(list)
     place:cover(list)
   end
@@ -243,10 +275,10 @@ end
 
 local function warn_of_truncated(log)
   pcall(core.sleep, GATHER)
-  local sequences, nodes, counts = gathered[log], nodes_of(log), {}
+  local sequences, counts = gathered[log], {}
   gathered[log] = nil
   for author, sequence in pairs(sequences) do
-    local node = nodes[author] or "?"
+    local node = node_of(log, author)
     counts[node] = (counts[node] or 0) + sequence - 1
   end
   warn_of_nodes(log, "a linked holder has dropped entries before this node had them; if it needs them all, raise keep there", counts)

@@ -19,6 +19,7 @@
 -- @module holt.journal.group
 local acks = require("holt.journal.acks")
 local arguments = require("holt.util.arguments")
+local batches = require("holt.journal.batches")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -33,6 +34,7 @@ local M = {}
 
 local LOCK = { ttl = 5, wait = 60, cancel = true }
 local SAVE_ENTRIES, SAVE_AFTER = 100, 0.1 -- a save is due after so many entries, or so many seconds after the first of them
+local SAVE_ACKED_AFTER = 1 -- The same if `t:ack` has recorded them. A batch then counts as one entry.
 local PASS_AFTER = 5 -- seconds until the place also covers the entries that the handler does not want
 local WINDOW = 4096 -- positions that are read before other tasks run
 local AGAIN = 0.25 -- seconds after a failure
@@ -56,7 +58,9 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field is_off? boolean
 ---@field is_waiting? boolean Taking it away cancels its task.
 ---@field lock? holt.Lock During a turn.
----@field entry? holt.Entry Under way.
+---@field batch? integer
+---@field entry? holt.Entry Under way; of a batch, the first.
+---@field entries? holt.Entry[] The batch that is under way.
 ---@field member? holt.GroupMember
 
 ---One member's part in a group.
@@ -175,67 +179,153 @@ local function is_active(handler)
   return not handler.is_off and not M.is_lost(handler)
 end
 
--- An acknowledgement of this entry would cover the entries before it that this member lacks, so they are saved first.
+---An entry on its way to the handler, which may change the entry's own table.
+---@class holt.GroupItem
+---@field entry holt.Entry
+---@field author string
+---@field sequence integer
+---@field position integer
+---@field hash string
+---@field late? holt.SequenceRange
+
+-- Run the handler, and note in the place what it has dealt with.
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
----@param entry holt.Entry
-local function save_lacking(self, lock, entry)
-  if self.place:pass_lacking(entry.author, entry.sequence - 1) then
-    save(self, lock)
+---@param items holt.GroupItem[]
+---@return holt.GroupItem[][] again The batches that must still be handled.
+local function call(self, lock, items)
+  local handler, entries = self.handler, {}
+  for i, item in ipairs(items) do
+    entries[i], item.entry.fence = item.entry, lock.fence
+    acks.offer(item.entry, self.place, item.late)
   end
+  handler.entry, handler.entries = entries[1], handler.batch and entries
+  local is_handled = self.handle(handler.log, handler, entries[1])
+  handler.entry, handler.entries = nil, nil
+  local is_skipped = not is_handled and #items == 1 and is_active(handler)
+  local rest, state = {}, nil
+  for _, item in ipairs(items) do
+    state = acks.withdraw(item.entry)
+    if state == "refused" or not (is_handled or is_skipped) then
+      rest[#rest + 1] = item
+    else
+      if item.late then
+        self.place:recover(item.late)
+      end
+      self.place:mark_handled(item.author, item.sequence, item.hash)
+    end
+  end
+  if #rest == #items then
+    return #items > 1 and { batches.halves(items) } or { items }
+  elseif state == "committed" then
+    self.unsaved, self.save_at = self.unsaved + 1, math.min(self.save_at, core.now() + SAVE_ACKED_AFTER)
+  else
+    self.unsaved, self.save_at = self.unsaved + #items - #rest, math.min(self.save_at, core.now() + SAVE_AFTER)
+  end
+  return { rest[1] and rest }
+end
+
+-- Handle an entry or a batch. False: the turn ends, or `position` has moved back.
+---@param self holt.GroupMember
+---@param lock holt.Lock
+---@param items holt.GroupItem[]
+---@return boolean may_go_on
+local function deliver(self, lock, items)
+  local handler = self.handler
+  if not is_active(handler) then
+    return false
+  end
+  local again = call(self, lock, items)
+  for _, part in ipairs(again) do
+    if not deliver(self, lock, part) then
+      return false
+    end
+  end
+  self.position = items[#items].position + 1
+  handler.is_off = handler.is_off or handler.is_once
+  return not handler.is_off and not save_due(self, lock)
+end
+
+-- The next new entry of a window, or nil. With `is_gathering` it does not wait at an entry that cannot be read.
+---@param self holt.GroupMember
+---@param entries holt.Reader
+---@param is_gathering boolean
+---@return holt.Entry|nil
+local function read(self, entries, is_gathering)
+  local handler = self.handler
+  while is_active(handler) do
+    handler.is_waiting = true
+    local ok, result = pcall(is_gathering and reader.gather or entries.next, entries) ---@type boolean, any
+    handler.is_waiting = false
+    if ok then
+      return result
+    elseif not (errors.is(result) and (result.code == "corrupt" or result.entry)) then
+      error(result, 0)
+    end
+    self.report(handler.log, result) -- damaged, or not decoded: the reader goes on behind it
+  end
+end
+
+-- The batch that begins with an entry, and the entry that was read but must begin another batch.
+---@param self holt.GroupMember
+---@param lock holt.Lock
+---@param entries holt.Reader
+---@param entry holt.Entry|nil
+---@return holt.GroupItem[]
+---@return holt.Entry|nil left_over
+local function gather(self, lock, entries, entry)
+  local place, items, last = self.place, {}, {}
+  while entry and place:may_follow(entry, last[entry.author]) do
+    local author, sequence = entry.author, entry.sequence
+    if not last[author] and place:pass_lacking(author, sequence - 1) then
+      save(self, lock) -- An acknowledgement of this entry would cover the entries before it that this member lacks.
+    end
+    items[#items + 1] = { entry = entry, author = author, sequence = sequence, position = entry.position, hash = entry.hash,
+      late = place:late_range(author, sequence, last[author] or 0) }
+    last[author] = sequence
+    if #items == (self.handler.batch or 1) or place:has_forked(author) then
+      return items
+    end
+    entry = read(self, entries, true)
+  end
+  return items, entry
 end
 
 -- Handle the new entries of the next positions.
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
 local function handle_window(self, lock)
-  local handler, log = self.handler, self.handler.log
-  local entries <close> = reader.for_place(log, { from = self.position, filter = handler.filter, key = handler.key }, self.place, WINDOW)
-  while is_active(handler) do
-    handler.is_waiting = true
-    local ok, entry = pcall(entries.next, entries)
-    handler.is_waiting = false
-    if ok and entry then
-      save_lacking(self, lock, entry)
-    end
-    if not ok then
-      local err = entry --[[@as any]]
-      if not (errors.is(err) and (err.code == "corrupt" or err.entry)) then
-        error(err, 0)
-      end
-      self.report(log, err) -- damaged, or not decoded: the reader goes on behind it
-    elseif not entry then
-      self.position = math.max(self.position, entries.position)
+  local handler = self.handler
+  local wanted = { from = self.position, filter = handler.filter, key = handler.key }
+  local entries <close> = reader.for_place(handler.log, wanted, self.place, WINDOW)
+  local entry = read(self, entries, false)
+  while entry do
+    local items, left_over = gather(self, lock, entries, entry)
+    if not deliver(self, lock, items) then
       return
-    elseif is_active(handler) then
-      handler.entry, entry.fence = entry, lock.fence
-      local author, sequence, position, hash = entry.author, entry.sequence, entry.position, entry.hash -- the handler may change its table
-      local late = self.place:late_range(author, sequence)
-      acks.offer(entry, self.place, late)
-      local is_handled = self.handle(log, handler, entry)
-      acks.withdraw(entry)
-      handler.entry = nil
-      if not is_handled and not is_active(handler) then
-        return
-      elseif late then
-        self.place:recover(late)
-      end
-      self.place:mark_handled(author, sequence, hash)
-      self.position, self.unsaved, self.save_at = position + 1, self.unsaved + 1, math.min(self.save_at, core.now() + SAVE_AFTER)
-      handler.is_off = handler.is_off or handler.is_once
-      if not handler.is_off and save_due(self, lock) then
-        return
-      end
+    elseif left_over and self.place:is_new(left_over) then
+      entry = left_over
+    else
+      entry = read(self, entries, false)
     end
   end
+  if is_active(handler) then
+    self.position = math.max(self.position, entries.position)
+  end
+end
+
+---@param self holt.GroupMember
+---@return boolean
+local function has_read_all(self)
+  local first, following = core.journal_bounds(self.handler.log[1])
+  return first ~= nil and self.position >= following
 end
 
 -- Whether the member has handled all that it has, and its journal takes no more.
 ---@param self holt.GroupMember
 ---@return boolean
 local function is_stuck(self)
-  local status = core.journal_status(self.handler.log[1])
-  return status ~= nil and not status.writable and self.position >= status.next
+  return core.journal_is_writable(self.handler.log[1]) == false and has_read_all(self)
 end
 
 -- How long a client has handled all that it has, and gets no entries of others; nil if it does, and at a member.
@@ -243,8 +333,7 @@ end
 ---@return number|nil seconds
 local function idle_alone(self)
   local log = self.handler.log
-  local status = log.node.backend.has_one_link and core.journal_status(log[1])
-  if not status or status.holders > 0 then
+  if not log.node.backend.has_one_link or core.journal_holders(log[1]) ~= 0 then
     self.alone_since, self.has_warned = nil, false
     return nil
   end
@@ -256,7 +345,8 @@ local function idle_alone(self)
     core.log("warn", ("%s: journal '%s': group '%s' gets no entries of other nodes, since member '%s' does not share the journal with "
       .. "this client; open the journal at every member"):format(log.node.name, log.name, self.handler.group, member))
   end
-  return (status.entries == 0 or self.position >= status.next) and seconds or nil
+  local first, following = core.journal_bounds(log[1])
+  return (first == following or has_read_all(self)) and seconds or nil
 end
 
 ---@param self holt.GroupMember
@@ -284,11 +374,7 @@ end
 ---@param self holt.GroupMember
 ---@return boolean
 local function may_idle(self)
-  local status = core.journal_status(self.handler.log[1])
-  if not status or self.place:has_fork() then
-    return false
-  end
-  return self.position >= status.next
+  return has_read_all(self) and not self.place:has_fork()
 end
 
 ---@param self holt.GroupMember
@@ -353,7 +439,7 @@ end
 
 ---@param self holt.GroupMember
 local function take_turn(self)
-  local handler, log, place = self.handler, self.handler.log, self.place
+  local handler, log = self.handler, self.handler.log
   handler.is_waiting = true
   if self.idle_in then
     await_entry(self)
@@ -365,8 +451,13 @@ local function take_turn(self)
   handler.lock = lock
   locks.set_patience(lock, self.patience)
   local _ <close> = defer(function() handler.is_waiting = false end)
-  local has_begun = place:load()
+  self.place = places.unpark(log, self.id) or self.place
+  local place = self.place
+  local has_begun, has_gone_back = place:load()
   handler.is_waiting = false
+  if has_gone_back then
+    self.idle_in = nil
+  end
   if not has_begun then
     place:begin((must(reader.resolve(log, handler.from, handler.what))))
   end
@@ -379,7 +470,7 @@ local function take_turn(self)
   stalls.pass(log, ("group '%s'"):format(self.id), start)
   self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
   local ok, raised = pcall(follow, self, lock)
-  handler.entry, handler.is_waiting = nil, false
+  handler.entry, handler.entries, handler.is_waiting = nil, nil, false
   pcall(core.sleep, 0) -- a cancel that met the end of a wait is raised here, and not in the last save
   if lock:is_held() then
     local has_new_fork = place:pass(self.position)
@@ -387,6 +478,7 @@ local function take_turn(self)
     if place:is_saved() and not has_new_fork then
       self.idle_in = cluster
     end
+    place:park()
   elseif not handler.is_off then
     self.patience = math.max(self.patience, 2 * locks.unattended(lock))
     core.log("warn", ("%s: journal '%s': group '%s' has lost its lock; the last entries may be handled twice"):format(

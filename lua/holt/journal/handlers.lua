@@ -4,6 +4,7 @@
 local acks = require("holt.journal.acks")
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
+local batches = require("holt.journal.batches")
 local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -22,6 +23,7 @@ local stalls = require("holt.journal.stalls")
 local M = {}
 
 local RULES = {
+  batch = { "integer", min = 1, max = batches.MAX },
   cursor = { "string" },
   from = { "string|table|integer" },
   group = { "string" },
@@ -83,7 +85,11 @@ end
 ---@return holt.Outcome|nil
 ---@return any problem
 local function call(handler, entry)
-  local outcome, problem = invoke.try(handler.record, handler.f, entry.payload, entry)
+  local payload, subject = entry.payload, entry
+  if handler.entries then
+    payload, subject = batches.arguments(handler.entries)
+  end
+  local outcome, problem = invoke.try(handler.record, handler.f, payload, subject)
   if outcome == "raised" then
     pieces.finish()
     return outcome, problem
@@ -115,15 +121,29 @@ local function note_failure(handler, outcome, problem, entry, attempt)
   return report.error
 end
 
+-- A batch of several entries has failed. The caller halves it.
+local function note_batch_failure(handler, outcome, problem, entry)
+  local err = outcome == "raised" and problem.value or problem
+  if errors.is(err) and err.code == "too_large" then
+    batches.warn_of_size(handler, err)
+  else
+    note_failure(handler, outcome, problem, entry, 1)
+  end
+end
+
 -- Run the handler for one entry until it succeeds, or its retries are used up. Whether it has succeeded.
+-- With the option `batch` it gets `handler.entries`, which begin with this entry. Several entries have only one attempt.
 local function handle(log, handler, entry)
   local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
   stalls.begin_entry(handler, entry.position)
   for attempt = 1, math.huge do
     local outcome, problem = call(handler, entry)
-    local ok = not outcome or acks.is_repeated(entry)
+    local ok = not outcome or acks.is_refused(entry)
     if ok or handler.is_off or has_lost_lock(handler) then
       return ok
+    elseif handler.entries and handler.entries[2] then
+      note_batch_failure(handler, outcome, problem, entry)
+      return false
     end
     local err = note_failure(handler, outcome, problem, entry, attempt)
     handler.failure = err
@@ -140,10 +160,10 @@ local function handle(log, handler, entry)
   end
 end
 
-local function next_entry(log, handler)
+local function next_entry(log, handler, read)
   while true do
     handler.is_waiting = true
-    local ok, entry = pcall(handler.reader)
+    local ok, entry = pcall(read or handler.reader, read and handler.reader)
     handler.is_waiting = false
     if ok then
       return entry
@@ -167,6 +187,44 @@ local function remove(log, handler)
     handler.reader:close()
   end
   lists.remove(log.handlers, handler)
+end
+
+-- Handle a batch of a handler without a group, and move its cursor.
+local function handle_batch(log, handler, entries)
+  local last = entries[#entries]
+  handler.entry, handler.entries = entries[1], entries
+  local is_handled = handle(log, handler, entries[1])
+  handler.entry, handler.entries = nil, nil
+  if is_handled or (#entries == 1 and not handler.is_off) then
+    handler.position = last.position + 1
+    reader.settle(handler.reader, last)
+    handler.is_off = handler.is_off or handler.is_once
+    return
+  end
+  for _, half in ipairs({ batches.halves(entries) }) do
+    if not handler.is_off then
+      handle_batch(log, handler, half)
+    end
+  end
+end
+
+local function handle_batches(log, handler)
+  while not handler.is_off do
+    local entries = { next_entry(log, handler) }
+    for count = 2, entries[1] and handler.batch or 0 do
+      entries[count] = next_entry(log, handler, reader.gather)
+      if not entries[count] then
+        break
+      end
+    end
+    if not entries[1] or handler.is_off then
+      return
+    end
+    handle_batch(log, handler, entries)
+    if not handler.is_off then
+      pause(handler, 0)
+    end
+  end
 end
 
 local function handle_all(log, handler)
@@ -203,7 +261,7 @@ end
 
 local function run(log, handler)
   local _ <close> = defer(function()
-    handler.entry, handler.lock = nil, nil
+    handler.entry, handler.entries, handler.lock = nil, nil, nil
     scope.changed:wake_all()
     stalls.forget(handler)
     remove(log, handler)
@@ -213,7 +271,7 @@ local function run(log, handler)
   if handler.group then
     scope.as_work(groups().serve, handler, handle, M.report)
   else
-    scope.as_work(handle_all, log, handler)
+    scope.as_work(handler.batch and handle_batches or handle_all, log, handler)
   end
 end
 
@@ -293,9 +351,13 @@ local HANDLER = scope.kind({
 })
 
 -- The entries behind the one that is being handled, of any name. A handler that waits for entries has none.
+-- One that waits at an unreadable entry has that entry and all behind it.
 -- A member of a group learns only in its turn which new entries are left, so until then they count as one.
 local function backlog_of(handler)
-  if handler.is_off or not (handler.entry or handler.member) then
+  local stall = stalls.of(handler)
+  if stall and not handler.entry then
+    return stall.backlog
+  elseif handler.is_off or not (handler.entry or handler.member) then
     return 0
   end
   local first, following = core.journal_bounds(handler.log[1])
@@ -339,10 +401,14 @@ function M.add(log, method, name, f, given)
     cursor = given.cursor,
     group = given.group,
     key = given.key,
+    batch = given.batch,
     from = given.from or (is_kept and "start" or "now"),
     retries = given.retries or (retries_always and math.huge or 0),
     retries_returned = given.retry_returned,
   }
+  if given.batch and given.retry_returned == nil then -- One bad entry must not take the rest of its batch with it.
+    handler.retries_returned = true
+  end
   if handler.group then
     if log.closed then
       return errors.fail("closed", ("%s: the journal '%s' is closed"):format(what, log.name))
@@ -356,6 +422,7 @@ function M.add(log, method, name, f, given)
   end
   log.handlers[#log.handlers + 1] = handler
   records.add_backlog(handler.record, handler, backlog_of)
+  records.add_stall(handler.record, handler, stalls.of)
   if handler.group then -- its lock orders it after its predecessor
     records.tie(handler.record, scope.add(HANDLER, handler, log.node))
     offices.at_term_end(log.node, function()

@@ -4,6 +4,9 @@
 -- The shared map `holt.places` has `{ sequence, round }` under `ID#AUTHOR`, and `true` under `ID#` once the group has begun. A save
 -- writes only the authors that have moved, and `round` counts the saves.
 --
+-- A member reads all records once. They only rise, so what it remembers is a lower bound: a later turn reads only the records of the
+-- authors in holt.journal.pending.
+--
 -- - An author has forked: a sequence names several entries, so holt.journal.forks tells which of its entries are new.
 -- - Retention has dropped the entries of an author: after a margin its record moves to holt.journal.retired. That is read
 --   only for an author without a record whose entries would otherwise count as new.
@@ -15,16 +18,22 @@ local forks = require("holt.journal.forks")
 local gaps = require("holt.journal.gaps")
 local missed = require("holt.journal.missed")
 local must = require("holt.util.must")
+local pending = require("holt.journal.pending")
 local quota = require("holt.cluster.quota")
 local retired = require("holt.journal.retired")
+local roster = require("holt.journal.roster")
 
 local M = {}
 
 local MAP = "holt.places"
 local OPENING = 1 -- the sequence of an author's first entry, which is no event
-local MARGIN = 256 -- the least number of dropped authors that stay
 local WRITE_KEYS = 256 -- in one command
 local BUCKETS = 32 -- in one read or transaction
+local LARGE = 256 -- A place with so many authors outlives its handler, so that a reload need not read it again.
+local LINEARIZABLE = { linearizable = true }
+
+---@type table<holt.Log, table<string, holt.Place>> By id.
+local parked = setmetatable({}, { __mode = "k" })
 
 ---@class holt.Place
 ---@field private log holt.Log
@@ -34,6 +43,11 @@ local BUCKETS = 32 -- in one read or transaction
 ---@field private cluster any The id of the cluster that it was loaded from.
 ---@field private recalled table<string, integer> By retired author. Another member may have raised it since an earlier turn.
 ---@field private is_current table<string, true> The authors that were recalled in this turn.
+---@field private scan "due"|"current"|"past" Whether all records were read: not yet, in this turn, or in an earlier one.
+---@field private pending holt.PendingAuthors
+---@field private roster holt.Roster
+---@field private witness? { author: string, sequence: integer } The last record that was saved or read.
+---@field private mark? integer The revision of the key which says that the group has begun.
 ---@field private sequences table<string, integer> By author.
 ---@field private rounds table<string, integer> By author: the save in which it moved last.
 ---@field private round integer Of the next save.
@@ -53,43 +67,99 @@ Place.__index = Place
 ---@param group? string
 ---@return holt.Place
 function M.new(log, id, group)
-  return setmetatable({ log = log, prefix = id .. "#", sequences = {}, rounds = {}, round = 1, moved = {}, dropped = {}, forked = {},
-    is_marked = false, group = group, id = id, recalled = {}, is_current = {}, missed = {}, lacked = {}, recovered = {},
-    forks = forks.new(log, MAP, id, group) }, Place)
+  local self = setmetatable({ log = log, prefix = id .. "#", group = group, id = id, is_marked = false, missed = {} }, Place)
+  self:reset()
+  return self
 end
 
----Read the place from the cluster; what this member could not save stays. Raises an error table.
----@return boolean has_begun
-function Place:load()
-  local sequences, rounds, is_marked = {}, {}, false
-  for key, value in self.log.node:map(MAP):pairs({ prefix = self.prefix, linearizable = true }) do
-    local author = key:sub(#self.prefix + 1)
-    if author == "" then
-      is_marked = true
-    else
-      sequences[author], rounds[author] = value[1], value[2]
-      self.round = math.max(self.round, value[2] + 1)
+---Take the place that an earlier turn has parked.
+---@param log holt.Log
+---@param id string
+---@return holt.Place|nil
+function M.unpark(log, id)
+  local places = parked[log] or {}
+  local place = places[id]
+  places[id] = nil
+  return place
+end
+
+---A turn has ended. The next one at this node may be that of another handler.
+function Place:park()
+  if self.roster:size() >= LARGE then
+    parked[self.log] = parked[self.log] or {}
+    parked[self.log][self.id] = self
+  end
+end
+
+---Discard all that this member remembers.
+---@package
+function Place:reset()
+  self.sequences, self.rounds, self.round, self.recalled, self.is_current = {}, {}, 1, {}, {}
+  self.moved, self.dropped, self.lacked, self.recovered, self.forked = {}, {}, {}, {}, {}
+  self.forks = forks.new(self.log, MAP, self.id, self.group)
+  self.pending, self.roster, self.scan, self.witness = pending.new(self.log), roster.new(), "due", nil
+  gaps.reset(self)
+end
+
+---Read keys of the map during a turn. No other node writes them, so a member needs no barrier after that of `load`.
+---@private
+---@param keys string[]
+---@param most integer In one read.
+---@return table<string, any>
+function Place:read(keys, most)
+  local node, values = self.log.node, {}
+  local opts = not node.backend.reads_locally and LINEARIZABLE or nil
+  for first = 1, #keys, most do
+    for key, value in pairs(must(node:map(MAP):get_all(table.move(keys, first, first + most - 1, 1, {}), opts))) do
+      values[key] = value
+    end
+    if keys[first + most] then
+      core.sleep(0)
     end
   end
+  return values
+end
+
+---Whether the cluster has lost a record, as after a restore from copies of its data directories, which keeps its id.
+---@private
+---@return boolean
+function Place:has_gone_back()
+  if not self.witness then
+    return false
+  end
+  local author = self.witness.author
+  local key, bucket_key = self.prefix .. author, retired.key(self.id, author)
+  local stored = self:read({ key, bucket_key }, BUCKETS)
+  local record = stored[key] or { 0 }
+  return math.max(record[1], (retired.find(stored[bucket_key], author))) < self.witness.sequence
+end
+
+---Begin a turn; what this member could not save stays. Raises an error table.
+---@return boolean has_begun
+---@return boolean has_gone_back Entries that earlier turns have dealt with may be new again.
+function Place:load()
   local map, key = self:missed_key()
-  self.missed = must(map:get_all({ key }, { linearizable = true }))[key] or {}
-  local cluster = (core.cluster_status(self.log.node) or {}).id
-  local was_dropped = self.is_marked and not is_marked
-  if cluster ~= self.cluster or was_dropped then
-    self.moved, self.recalled, self.lacked, self.recovered = {}, {}, {}, {}
-    self.forks = forks.new(self.log, MAP, self.id, self.group)
-    gaps.reset(self)
+  local mark = must(map:entry(self.prefix, LINEARIZABLE))
+  self.missed = self:read({ key }, 1)[key] or {}
+  local cluster, revision = (core.cluster_status(self.log.node) or {}).id, mark and mark.revision
+  local was_dropped = self.is_marked and (not mark or revision ~= (self.mark or revision))
+  local has_gone_back = cluster ~= self.cluster or was_dropped or self:has_gone_back()
+  if has_gone_back then
+    self:reset()
+  elseif self.scan == "current" then
+    self.scan = "past"
   end
   self.forks:invalidate()
   for _, range in ipairs(self.recovered) do
     self.missed = missed.without(self.missed, range)
   end
-  self.cluster, self.is_current = cluster, {}
+  self.cluster, self.is_current, self.is_marked, self.mark = cluster, {}, mark ~= nil, revision
+  local unsaved = {}
   for author in pairs(self.moved) do
-    sequences[author], rounds[author] = math.max(sequences[author] or 0, self.sequences[author]), self.round
+    unsaved[#unsaved + 1] = { author = author, sequence = math.maxinteger }
   end
-  self.sequences, self.rounds, self.dropped, self.is_marked = sequences, rounds, {}, is_marked
-  return is_marked
+  self:recall(unsaved) -- Another member may have got further, and a save must not lower a record.
+  return self.is_marked, has_gone_back
 end
 
 ---Whether the cluster has all that is known here.
@@ -108,32 +178,85 @@ function Place:done(author)
   return math.max(self.sequences[author] or 0, self.recalled[author] or 0)
 end
 
----Look among the retired authors for those of these entries that seem new. Raises an error table.
----@param entries { author: string, sequence: integer }[]
----@return boolean has_waited
-function Place:recall(entries)
-  local keys, authors = {}, {}
-  for _, entry in ipairs(entries) do
-    local author = entry.author
-    local is_known = self.sequences[author] or self.is_current[author]
-    if not is_known and entry.sequence > self:done(author) then
+---The cluster has this record of an author.
+---@private
+---@param author string
+---@param record integer[]
+function Place:take_record(author, record)
+  local sequence, round = record[1], record[2]
+  if sequence >= self:done(author) then
+    self.sequences[author], self.rounds[author] = sequence, round
+    self.witness = { author = author, sequence = sequence }
+  end
+  self.round, self.is_current[author] = math.max(self.round, round + 1), true
+end
+
+---@private
+---@param authors string[]
+function Place:recall_records(authors)
+  local keys = {}
+  for i, author in ipairs(authors) do
+    keys[i] = self.prefix .. author
+  end
+  local records = self:read(keys, WRITE_KEYS)
+  for i, author in ipairs(authors) do
+    if records[keys[i]] then
+      self:take_record(author, records[keys[i]])
+    elseif not self.moved[author] then
+      self:drop_record(author)
+    end
+  end
+end
+
+---@private
+---@param authors string[]
+function Place:recall_retired(authors)
+  local keys, waiting = {}, {}
+  for i, author in ipairs(authors) do
+    if not self.is_current[author] then
       local key = retired.key(self.id, author)
-      if not authors[key] then
-        keys[#keys + 1], authors[key] = key, {}
+      if not waiting[key] then
+        keys[#keys + 1], waiting[key] = key, {}
       end
-      table.insert(authors[key], author)
+      table.insert(waiting[key], author)
+    end
+    pending.pace(i)
+  end
+  local buckets = self:read(keys, BUCKETS)
+  for i, key in ipairs(keys) do
+    for _, author in ipairs(waiting[key]) do
+      self.recalled[author], self.is_current[author] = retired.find(buckets[key], author), true
+    end
+    pending.pace(i)
+  end
+end
+
+---Read how far the group is with the authors of those of these entries that seem new. Raises an error table.
+---@param entries { author: string, sequence: integer }[]
+---@return boolean has_read
+function Place:recall(entries)
+  local authors = {}
+  for _, entry in ipairs(entries) do
+    if not self.is_current[entry.author] and entry.sequence > self:done(entry.author) then
+      authors[#authors + 1] = entry.author
     end
   end
-  for first = 1, #keys, BUCKETS do
-    local batch = table.move(keys, first, first + BUCKETS - 1, 1, {})
-    local buckets = must(self.log.node:map(MAP):get_all(batch, { linearizable = true }))
-    for _, key in ipairs(batch) do
-      for _, author in ipairs(authors[key]) do
-        self.recalled[author], self.is_current[author] = retired.find(buckets[key], author), true
-      end
-    end
+  if not authors[1] then
+    return false
+  elseif self.scan ~= "current" then
+    self:recall_records(authors)
   end
-  return #keys > 0
+  self:recall_retired(authors)
+  return true
+end
+
+---An author's record has moved to its bucket, or it never had one.
+---@private
+---@param author string
+function Place:drop_record(author)
+  self.recalled[author] = self:done(author)
+  self.sequences[author], self.rounds[author], self.is_current[author] = nil, nil, nil
+  self.roster:forget(author)
 end
 
 ---The sequence with which an author was retired, or 0.
@@ -156,19 +279,20 @@ function Place:retire(opts)
     for i = first, #self.dropped do
       local author = self.dropped[i]
       local key, _, ack_key = retired.key(self.id, author), self:ack_key(author)
-      local sequence = math.max(self:done(author), t:get(map, ack_key) or 0)
-      t:set(map, key, retired.with(t:get(map, key), author, sequence))
-      t:remove(map, self.prefix .. author)
-      t:remove(map, ack_key)
+      local record = t:get(map, self.prefix .. author)
+      if record then -- Otherwise another member has retired it.
+        local sequence = math.max(record[1], t:get(map, ack_key) or 0)
+        t:set(map, key, retired.with(t:get(map, key), author, sequence))
+        t:remove(map, self.prefix .. author)
+        t:remove(map, ack_key)
+      end
     end
   end, { timeout = opts.timeout })
   if not ok then
     return nil, err
   end
   for _ = first, #self.dropped do
-    local author = table.remove(self.dropped)
-    self.recalled[author] = self:done(author)
-    self.sequences[author], self.rounds[author], self.is_current[author] = nil, nil, nil
+    self:drop_record(table.remove(self.dropped))
   end
   return true
 end
@@ -229,6 +353,7 @@ end
 ---@param opts { fence: integer, timeout?: number }
 ---@return boolean was_there
 function Place:drop(opts)
+  M.unpark(self.log, self.id)
   local map, keys = self.log.node:map(MAP), {}
   for _, kind in ipairs({ "#", "%#", "%@", "%-", "%!", "%?", "%~" }) do
     for key in map:pairs({ prefix = self.id .. kind, linearizable = true, timeout = opts.timeout }) do
@@ -279,6 +404,9 @@ function Place:save(opts)
     for _, author in ipairs(authors) do
       self.moved[author] = nil
     end
+    if authors[1] then
+      self.witness = { author = authors[1], sequence = self.sequences[authors[1]] }
+    end
   end
   self.round = self.round + 1
   return true
@@ -296,7 +424,10 @@ end
 ---@param entry holt.Entry
 ---@return boolean
 function Place:is_new(entry)
-  if not self.sequences[entry.author] then
+  if not self.is_current[entry.author] and entry.sequence > self:done(entry.author) then
+    if self.scan ~= "due" then
+      self:recall_held((self.pending:fetch())) -- One read serves the authors whose entries follow.
+    end
     self:recall({ entry })
   end
   if self.forked[entry.author] then
@@ -310,10 +441,11 @@ end
 ---The missed entries that are dealt with once this entry is. Nil if it is not a missed one.
 ---@param author string
 ---@param sequence integer
+---@param after integer The entries up to this one belong to an earlier entry of the same batch.
 ---@return holt.SequenceRange|nil
-function Place:late_range(author, sequence)
+function Place:late_range(author, sequence, after)
   local range = missed.find(self.missed, author, sequence)
-  return range and missed.held_part(self.log, range, sequence)
+  return range and missed.held_part(self.log, { author = author, from = math.max(range.from, after + 1), to = range.to }, sequence)
 end
 
 ---These missed entries are dealt with.
@@ -338,6 +470,19 @@ function Place:pass_lacking(author, sequence)
     self:advance(author, range.to)
   end
   return range ~= nil
+end
+
+---Whether one acknowledgement can cover an entry and the earlier entries of its author in a batch.
+---@param entry holt.Entry
+---@param previous integer|nil The sequence of the last of those.
+---@return boolean
+function Place:may_follow(entry, previous)
+  if not previous then
+    return true
+  elseif entry.sequence <= previous or self.forked[entry.author] then
+    return false
+  end
+  return gaps.lacks_to(self.log, self, entry.author, previous + 1) <= previous
 end
 
 ---@param author string
@@ -374,18 +519,18 @@ end
 
 -- A position before which this holder has no entry of an author between two sequences. Nil if it has none at all.
 ---@param log holt.Log
----@param head holt.Head
+---@param tip holt.Tip
 ---@param from integer
 ---@param to integer
 ---@return integer|nil
-local function start_of(log, head, from, to)
-  local position, err = core.journal_find_number(log[1], head.author, from)
-  if not position and head.horizon >= from then
-    local truncated, is_scattered = gaps.truncated_to(log, head.author)
+local function start_of(log, tip, from, to)
+  local position, err = core.journal_find_number(log[1], tip.author, from)
+  if not position and tip.horizon >= from then
+    local truncated, is_scattered = gaps.truncated_to(log, tip.author)
     if is_scattered and truncated > from then
       return (core.journal_bounds(log[1]))
-    elseif head.horizon < to then
-      position, err = core.journal_find_number(log[1], head.author, head.horizon + 1)
+    elseif tip.horizon < to then
+      position, err = core.journal_find_number(log[1], tip.author, tip.horizon + 1)
     end
   end
   if err and err.code ~= "not_found" then -- What is not found is dropped, or not on the disk yet.
@@ -396,16 +541,16 @@ end
 
 -- Whether this holder may have entries of a range at `position` or behind it.
 ---@param log holt.Log
----@param head holt.Head
+---@param tip holt.Tip
 ---@param range holt.SequenceRange
 ---@param position integer
 ---@return boolean
-local function may_fill(log, head, range, position)
-  local behind = core.journal_find_number(log[1], head.author, math.max(range.to, head.horizon) + 1)
+local function may_fill(log, tip, range, position)
+  local behind = core.journal_find_number(log[1], tip.author, math.max(range.to, tip.horizon) + 1)
   if behind and behind < position then
     return false
   end
-  return start_of(log, head, range.from, range.to) ~= nil
+  return start_of(log, tip, range.from, range.to) ~= nil
 end
 
 ---Ask the handling member for a turn if this member holds entries that the group has missed. The caller repeats it, also after a failure.
@@ -413,15 +558,9 @@ end
 ---@param ttl number Seconds for which the request stands.
 function Place:request_turn(position, ttl)
   local map, key = self:missed_key()
-  local ranges, heads = map:get(key), {}
-  if not ranges then
-    return
-  end
-  for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
-    heads[head.author] = head
-  end
-  for _, range in ipairs(ranges) do
-    if heads[range.author] and may_fill(self.log, heads[range.author], range, position) then
+  for _, range in ipairs(map:get(key) or {}) do
+    local tip = core.journal_tip(self.log[1], range.author)
+    if tip and may_fill(self.log, tip, range, position) then
       local _ <close> = quota.use_reserve()
       map:set(self.id .. "%?", true, { ttl = ttl })
       return
@@ -435,47 +574,109 @@ function Place:is_turn_requested()
   return self.missed[1] ~= nil and self.log.node:map(MAP):get(self.id .. "%?") == true
 end
 
+---Read all records.
+---@private
+function Place:scan_records()
+  local count = 0
+  for key, record in self.log.node:map(MAP):pairs({ prefix = self.prefix, linearizable = not self.log.node.backend.reads_locally }) do
+    local author = key:sub(#self.prefix + 1)
+    if author ~= "" then
+      self:take_record(author, record)
+      self.roster:note(author, (core.journal_tip(self.log[1], author)), record[1], record[2])
+    end
+    count = count + 1
+    pending.pace(count)
+  end
+  self.scan = "current"
+end
+
+---Recall the authors of which this holder has entries.
+---@private
+---@param tips holt.Tip[]
+function Place:recall_held(tips)
+  local held = {}
+  for _, tip in ipairs(tips) do
+    if tip.sequence > math.max(tip.horizon, OPENING) then
+      held[#held + 1] = tip
+    end
+  end
+  self:recall(held)
+end
+
+---Look no more at those of these authors that have nothing to handle, to pass or to report, until they change.
+---@private
+---@param tips holt.Tip[]
+function Place:settle(tips)
+  for i, tip in ipairs(tips) do
+    local author = tip.author
+    if self.sequences[author] then
+      self.roster:note(author, tip, self.sequences[author], self.rounds[author])
+    end
+    local has_work = tip.forked or tip.sequence > math.max(self:done(author), tip.horizon, OPENING)
+    if self.is_marked and not has_work and not gaps.is_unchecked(self.log, self, tip) then
+      self.pending:remove(tip)
+    end
+    pending.pace(i)
+  end
+end
+
+---Learn which authors have news, and how far the group is with them. Raises an error table.
+---@private
+function Place:survey()
+  if self.scan == "due" then
+    self:scan_records()
+  end
+  repeat
+    local page, has_more = self.pending:fetch()
+    self:recall_held(page)
+    self:settle(page)
+  until not has_more
+  self:recall_held(self.pending:list())
+end
+
+---The authors that may have news. It does not wait.
+---@return holt.Tip[]
+function Place:news()
+  return self.pending:list()
+end
+
 ---The position of this holder before which no entry is new. It takes a few look-ups for each author that has new entries.
 ---Raises an error table.
 ---@return integer
 function Place:find_start()
-  local box, held, heads = self.log[1], {}, {}
-  for _, head in ipairs(core.journal_authors(box) or {}) do
-    if head.sequence > math.max(head.horizon, OPENING) then
-      held[#held + 1] = head
-    end
-  end
-  self:recall(held)
-  gaps.check_place(self.log, self) -- Nothing waits after this, so the journal stays as it is.
+  self:survey()
+  local box = self.log[1]
   local first, start = must(core.journal_bounds(box))
-  for _, head in ipairs(core.journal_authors(box) or {}) do
-    heads[head.author] = head
-    self.forked[head.author] = head.forked or nil
-    local done = math.max(self:done(head.author), OPENING)
-    if head.forked then
-      start = first
-    elseif head.sequence > done then
-      start = math.min(start, start_of(self.log, head, done + 1, head.sequence) or start)
+  for i, listed in ipairs(self:news()) do
+    local tip = core.journal_tip(box, listed.author) -- Retention may have moved its horizon while other tasks ran.
+    local done = math.max(self:done(listed.author), OPENING)
+    if tip and tip.forked then
+      self.forked[tip.author], start = true, first
+    elseif tip and tip.sequence > done then
+      start = math.min(start, start_of(self.log, tip, done + 1, tip.sequence) or start)
     end
+    pending.pace(i)
   end
   for _, range in ipairs(self.missed) do
-    if heads[range.author] then
-      start = math.min(start, start_of(self.log, heads[range.author], range.from, range.to) or start)
+    local tip = core.journal_tip(box, range.author)
+    if tip then
+      start = math.min(start, start_of(self.log, tip, range.from, range.to) or start)
     end
   end
+  gaps.check_place(self.log, self) -- The reader notices what retention drops after this.
   return start
 end
 
 -- The highest sequence above `low` of an entry of this author that lies before `position`.
 ---@param log holt.Log
----@param head holt.Head
+---@param tip holt.Tip
 ---@param low integer
 ---@param position integer
 ---@return integer|nil
-local function last_before(log, head, low, position)
-  local found, high, probe = nil, head.sequence, low + 1
+local function last_before(log, tip, low, position)
+  local found, high, probe = nil, tip.sequence, low + 1
   while low < high do
-    if (core.journal_find_number(log[1], head.author, probe) or position) < position then
+    if (core.journal_find_number(log[1], tip.author, probe) or position) < position then
       found, low = probe, probe
     else
       high = probe - 1
@@ -485,49 +686,25 @@ local function last_before(log, head, low, position)
   return found
 end
 
----Let the next save retire the oldest of the authors whose handled entries are all dropped here.
----@private
----@param horizons table<string, integer> By author.
-function Place:prune(horizons)
-  local gone, newest, kept = {}, 0, 0
-  for author, sequence in pairs(self.sequences) do
-    if (horizons[author] or 0) >= sequence then
-      gone[#gone + 1], newest = author, math.max(newest, self.rounds[author])
-    else
-      kept = kept + (horizons[author] and 1 or 0)
-    end
-  end
-  for author, round in pairs(self.rounds) do
-    if not horizons[author] and round < newest then -- it was dropped before this holder could learn of it
-      gone[#gone + 1] = author
-    end
-  end
-  table.sort(gone, function(a, b)
-    return self.rounds[a] < self.rounds[b]
-  end)
-  self.dropped = table.move(gone, 1, #gone - math.max(MARGIN, kept), 1, {})
-end
-
 ---Count the entries up to these as dealt with.
 ---@param entries { author: string, sequence: integer }[]
 function Place:cover(entries)
-  for _, last in ipairs(entries) do
+  for i, last in ipairs(entries) do
     self:pass_lacking(last.author, last.sequence)
     self:advance(last.author, last.sequence)
+    pending.pace(i)
   end
 end
 
----The index in `heads` up to which an author without a record and without entries counts as retired when gaps are looked for.
----@param heads holt.Head[] In the order of their arrival.
----@return integer
-function Place:last_forgotten(heads)
-  local known, last = 0, 0
-  for index, head in ipairs(heads) do
-    if self.sequences[head.author] then
-      known, last = known + 1, index
-    end
+---Whether an author has neither a record nor entries, and is so old that it counts as retired when gaps are looked for.
+---@param tip holt.Tip
+---@return boolean
+function Place:seems_retired(tip)
+  local is_read = self.scan == "current" or self.is_current[tip.author]
+  if not is_read or self:done(tip.author) > 0 then
+    return false
   end
-  return known >= MARGIN and last or 0
+  return tip.sequence <= tip.horizon and self.roster:is_early(tip)
 end
 
 ---Where the sequence is stored up to which the absent entries of an author were reported.
@@ -542,17 +719,18 @@ end
 ---@param position integer
 ---@return boolean has_new_fork Entries before the position may be new: find the start again.
 function Place:pass(position)
+  self:survey()
   gaps.check_absent(self.log, self)
   gaps.pass(self.log, self, position)
-  local horizons, passed, has_new_fork = {}, {}, false
-  for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
-    local author = head.author
-    horizons[author] = head.horizon
-    has_new_fork = has_new_fork or (head.forked and not self.forked[author])
-    local last = last_before(self.log, head, math.max(self:done(author), OPENING, head.horizon), position)
+  local tips, passed, has_new_fork = self:news(), {}, false
+  for i, tip in ipairs(tips) do
+    local author = tip.author
+    has_new_fork = has_new_fork or (tip.forked and not self.forked[author])
+    local last = last_before(self.log, tip, math.max(self:done(author), OPENING, tip.horizon), position)
     if last then
       passed[#passed + 1] = { author = author, sequence = last }
     end
+    pending.pace(i)
   end
   self:recall(passed)
   self:cover(passed)
@@ -561,7 +739,8 @@ function Place:pass(position)
       self:recover(missed.held_part(self.log, range, range.to))
     end
   end
-  self:prune(horizons)
+  self:settle(tips)
+  self.roster:take_due(self.dropped)
   return has_new_fork
 end
 
@@ -569,11 +748,13 @@ end
 ---@param position integer
 function Place:begin(position)
   self:pass(position)
-  for _, head in ipairs(core.journal_authors(self.log[1]) or {}) do
-    local truncated = head.horizon > 0 and gaps.truncated_to(self.log, head.author)
-    if truncated and not start_of(self.log, head, OPENING + 1, truncated) then
-      self:advance(head.author, truncated)
+  for i, tip in ipairs(self:news()) do
+    local truncated = tip.horizon > 0 and gaps.truncated_to(self.log, tip.author)
+    if truncated and not start_of(self.log, tip, OPENING + 1, truncated) then
+      self:recall({ { author = tip.author, sequence = truncated } })
+      self:advance(tip.author, truncated)
     end
+    pending.pace(i)
   end
 end
 

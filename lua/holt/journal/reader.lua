@@ -4,6 +4,7 @@
 -- @module holt.journal.reader
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local filters = require("holt.journal.filters")
 local gaps = require("holt.journal.gaps")
@@ -146,6 +147,7 @@ end
 ---@field private batch holt.Entry[]
 ---@field private stall table|nil The error of the entry that it has to wait at.
 ---@field private index integer
+---@field package is_gathering? boolean See `gather`.
 ---@field private at integer|nil The position of the entry that was handed out last.
 local Reader = {}
 Reader.__index = Reader
@@ -154,7 +156,9 @@ habits.no_table(Reader, "write: for entry in reader do")
 -- All before `position` is dealt with. A cursor that another reader has stays where it is.
 local function move_cursor(self, position)
   local owner = self.cursor and self.log.cursors_used[self.cursor]
-  if self.cursor and position > self.stored and (not owner or owner == self.owner) then
+  if self.is_gathering then
+    return
+  elseif self.cursor and position > self.stored and (not owner or owner == self.owner) then
     self.stored = position
     core.journal_set_cursor(self.log[1], self.cursor, position)
   end
@@ -389,7 +393,9 @@ function Reader:next(opts)
     if not self.stall then
       found, err = fill(self, deadline)
     end
-    if self.stall then
+    if self.is_gathering and not found then
+      return nil
+    elseif self.stall then
       if not wait_readable(self, deadline) then
         return errors.fail("timeout", ("the entry at position %d was not readable within %g s"):format(self.position, timeout))
       end
@@ -411,6 +417,15 @@ function Reader:next(opts)
   end
   self:close()
   return nil
+end
+
+---A further entry for a batch, or nil if the reader would have to wait for one. The cursor stays where it is.
+---@param reader holt.Reader
+---@return holt.Entry|nil
+function M.gather(reader)
+  local _ <close> = defer(function() reader.is_gathering = false end)
+  reader.is_gathering = true
+  return reader:next()
 end
 
 ---After the reader's end: this entry counts as dealt with all the same, unless somebody else moves the cursor by now.

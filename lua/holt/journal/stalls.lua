@@ -15,6 +15,17 @@ local HANDLER_STALL = 30 -- Seconds that a handler may spend on one entry before
 local LINGER = 2 -- Seconds that a stall stays listed after a wait, such as between two turns of a group.
 local PLACE_POLL = 2 -- Seconds between two reads of the place of a group. Another process moves it, and a watch would report each save.
 
+---@param log table
+---@param position integer
+---@param code string
+---@param message string
+---@return holt.JournalStall
+local function describe(log, position, code, message)
+  local first, following = core.journal_bounds(log[1])
+  local backlog = first and math.max(0, following - math.max(first, position)) or 0
+  return { position = position, code = code, message = message, backlog = backlog }
+end
+
 ---Let those who wait try again.
 ---@param log table
 function M.wake(log)
@@ -126,7 +137,32 @@ local function stall_of(handler)
   local cause = handler.failure and ("keeps failing (%s)"):format(handler.failure.message) or "has not returned"
   local text = "%s has been at position %d for over %d s and %s; later entries wait: mend the cause, or reload the script"
   local message = text:format(name_of(handler), handler.busy_at, HANDLER_STALL, cause)
-  return { position = handler.busy_at, code = "stuck_handler", message = show.utf8(message) }
+  return describe(handler.log, handler.busy_at, "stuck_handler", show.utf8(message))
+end
+
+---@param log table
+---@param who string
+---@return holt.JournalStall|nil
+local function wait_of(log, who)
+  local stall = log.stalls[who]
+  if stall and stall.ends > core.now() and stall.position > log.skipped_to then
+    return describe(log, stall.position, stall.code, stall.message)
+  end
+end
+
+---What holds a handler up, if anything does.
+---@param handler table
+---@return holt.JournalStall|nil
+function M.of(handler)
+  if handler.entry then
+    return handler.is_stalled and stall_of(handler) or nil
+  elseif handler.is_off then
+    return nil
+  elseif handler.member then
+    return wait_of(handler.log, ("group '%s'"):format(handler.member.id))
+  elseif handler.cursor then
+    return wait_of(handler.log, ("cursor '%s'"):format(handler.cursor))
+  end
 end
 
 -- One task serves many entries, and ends when it finds the handler idle or stalled.
@@ -170,10 +206,7 @@ end
 function M.list(log)
   local list = {}
   for _, who in ipairs(lists.keys(log.stalls)) do
-    local stall = log.stalls[who]
-    if stall.ends > core.now() and stall.position > log.skipped_to then
-      list[#list + 1] = { position = stall.position, code = stall.code, message = stall.message }
-    end
+    list[#list + 1] = wait_of(log, who)
   end
   for _, handler in ipairs(log.stalled_handlers) do
     if handler.entry then

@@ -57,7 +57,10 @@ end
 ---@param record holt.HandlerFigures
 ---@return boolean
 function M.is_troubled(record)
-  return M.is_failing(record) or M.is_hung(record) or (record.backlog or 0) >= BACKLOG_MIN
+  if M.is_failing(record) or M.is_hung(record) then
+    return true
+  end
+  return record.stall ~= nil or (record.backlog or 0) >= BACKLOG_MIN
 end
 
 ---All records. The troubled ones come first, then those that have computed most.
@@ -185,6 +188,9 @@ function M.line(record)
   local parts = { record.has_ended and "ended by an error" or nil }
   if record.running > 0 then
     parts[#parts + 1] = ("%d running, the oldest for %.0f s"):format(record.running, record.oldest)
+  end
+  if record.stall then
+    parts[#parts + 1] = "stalled"
   end
   if (record.backlog or 0) > 0 then
     parts[#parts + 1] = ("backlog %d"):format(record.backlog)

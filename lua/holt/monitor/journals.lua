@@ -7,6 +7,8 @@ local M = {}
 
 ---@class holt.JournalStatus: holt.JournalStats
 ---@field name string
+---@field stall_count integer
+---@field stall_backlog integer
 
 ---Of each journal: the name without holt_, the field that has the value, the help.
 M.METRICS = {
@@ -23,6 +25,8 @@ M.METRICS = {
   { "journal_waiting_runs", "penned", "Runs of entries that wait for earlier ones." },
   { "journal_holders", "holders", "Other holders that are linked." },
   { "journal_holders_in_step", "holders_in_step", "Linked holders that have all entries of this holder." },
+  { "journal_stalls", "stall_count", "Cursors, groups and handlers that wait at an unreadable entry, or have spent 30 s on one entry." },
+  { "journal_stall_backlog", "stall_backlog", "Entries from the oldest such entry on, of any name." },
 }
 
 ---Of their common database; any journal has the values.
@@ -40,6 +44,10 @@ function M.of(node)
     local stats = log:stats() --[[@as holt.JournalStatus|nil]]
     if stats then
       stats.name, stats.problem = show.utf8(name), stats.problem and show.utf8(stats.problem)
+      stats.stall_count, stats.stall_backlog = 0, 0
+      for count, stall in ipairs(stats.stalls or {}) do
+        stats.stall_count, stats.stall_backlog = count, math.max(stats.stall_backlog, stall.backlog)
+      end
       list[#list + 1] = stats
     end
   end
@@ -94,7 +102,8 @@ function M.line(journal)
     line = ("%s, %d unshared"):format(line, journal.unshared)
   end
   for _, stall in ipairs(journal.stalls or {}) do
-    line = ("%s; %s"):format(line, stall.message)
+    local backlog = stall.backlog and (" (backlog %d)"):format(stall.backlog) -- A node of 0.4.0 does not tell it.
+    line = ("%s; STALLED%s: %s"):format(line, backlog or "", stall.message)
   end
   return line .. (journal.problem and "; NOT WRITABLE: " .. journal.problem or "")
 end

@@ -42,6 +42,7 @@ end
 --- Journals -----------------------------------------------------------------------------------------------------------
 
 txn.register_ack("author", "holt.journal.acks")
+txn.register_ack(1, "holt.journal.acks") -- A batch is a list of entries.
 
 --- Schedules and remote maps ------------------------------------------------------------------------------------------
 

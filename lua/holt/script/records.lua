@@ -42,6 +42,7 @@ local HELD_BY_CORE = { event = true, service = true }
 ---@field ends_by_error? boolean It is a loop in a background task, which nothing starts again.
 ---@field has_ended? boolean
 ---@field backlogs table<any, fun(source: any, node: any): integer|nil>
+---@field stalls? table<any, fun(source: any): { message: string }|nil>
 ---@field handlers? table<any, fun(handler: any): any> See `tie`.
 ---@field is_tied? boolean Its latest handler is among `handlers`.
 
@@ -58,6 +59,7 @@ local HELD_BY_CORE = { event = true, service = true }
 ---@field oldest number The age of the oldest of these, in seconds.
 ---@field backlog? integer Absent if this node cannot know it.
 ---@field has_ended? boolean An error has ended its loop.
+---@field stall? string What holds it up.
 
 ---The records of one node, or of the process.
 ---@class holt.RecordSet
@@ -329,6 +331,17 @@ function M.add_backlog(record, source, count)
   end
 end
 
+---Show what `describe(source)` says holds the handler up, as long as `source` lives. `describe` must not wait.
+---@param record holt.HandlerRecord
+---@param source any
+---@param describe fun(source: any): { message: string }|nil
+function M.add_stall(record, source, describe)
+  if record ~= M.NONE then
+    record.stalls = record.stalls or setmetatable({}, WEAK_KEYS)
+    record.stalls[source] = describe
+  end
+end
+
 ---What waits for this handler waits elsewhere, so its record has no backlog.
 ---@param record holt.HandlerRecord
 ---@return holt.HandlerRecord record
@@ -338,6 +351,17 @@ function M.without_backlog(record)
 end
 
 --- Reading -------------------------------------------------------------------------------------------------------------
+
+---@param record holt.HandlerRecord
+---@return string|nil
+local function stall_of(record)
+  for source, describe in pairs(record.stalls or {}) do
+    local stall = describe(source)
+    if stall then
+      return stall.message
+    end
+  end
+end
 
 ---@param record holt.HandlerRecord
 ---@return holt.HandlerFigures
@@ -351,7 +375,8 @@ local function figures_of(record)
   local last = record.last_error
   return { kind = record.kind, name = record.name, place = show.utf8(record.places[scope.latest] or record.place), calls = calls,
     errors = record.errors, last_error = last and { message = last.message, age = core.now() - last.at }, seconds = seconds,
-    bytes = bytes, running = running, oldest = oldest, backlog = is_known and backlog + queued or nil, has_ended = record.has_ended }
+    bytes = bytes, running = running, oldest = oldest, backlog = is_known and backlog + queued or nil, has_ended = record.has_ended,
+    stall = stall_of(record) }
 end
 
 ---The handlers of a node, then those of its process, each in the order of their registration. It does not wait.

@@ -922,9 +922,9 @@ function Txn:abort(err) end
 ---Acknowledge a job with the writes of this transaction, which therefore happen exactly once. If the lease is lost, the transaction fails
 ---with `timeout`.
 ---
----The handler of a journal's group can acknowledge its entry in the same way. The transaction fails with `exists` if the entry is
----already acknowledged, and with `fenced` if another member has taken over.
----@param job holt.Job|holt.Entry
+---The handler of a journal's group can acknowledge its entry, or the list of its batch, in the same way. The transaction fails with
+---`exists` if an entry is already acknowledged, and with `fenced` if another member has taken over.
+---@param job holt.Job|holt.Entry|holt.Entry[]
 ---@param options? { result?: any }
 function Txn:ack(job, options) end
 

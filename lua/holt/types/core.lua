@@ -820,6 +820,43 @@ function core.journal_status(box) end
 ---@return holt.Error? err
 function core.journal_authors(box) end
 
+---What a journal knows of an author without reading its disk.
+---@class holt.Tip
+---@field author string
+---@field index integer From 1 on, in the order in which the authors have arrived.
+---@field sequence integer Of its newest entry.
+---@field horizon integer Entries up to this number are gone.
+---@field excused integer A neighbour has dropped the entries up to this number.
+---@field forked boolean
+---@field revision integer It rises with each change of any author.
+
+---@param box userdata
+---@param author string
+---@return holt.Tip|nil tip Nil if the author is unknown.
+function core.journal_tip(box, author) end
+
+---A page of the authors that have changed since a revision, in the order of their revisions.
+---@param box userdata
+---@param revision integer
+---@return holt.Tip[]|nil
+---@return boolean|holt.Error has_more
+function core.journal_tips(box, revision) end
+
+---@param box userdata
+---@param author string
+---@return string|nil name Of the author's node.
+function core.journal_node_of(box, author) end
+
+---@param box userdata
+---@return boolean|nil
+---@return holt.Error? err
+function core.journal_is_writable(box) end
+
+---@param box userdata
+---@return integer|nil count The linked holders.
+---@return holt.Error? err
+function core.journal_holders(box) end
+
 ---What the author of an entry had seen of others, where it was news.
 ---@param box userdata
 ---@param position integer

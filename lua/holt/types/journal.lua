@@ -39,8 +39,9 @@
 ---@field group? string Run on one member of the cluster at a time, and keep the place in the cluster. Not with `cursor`.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; "now" without cursor or group.
 ---@field key? string Only entries with this key.
+---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
 ---@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
----@field retry_returned? boolean A returned `nil, err` is retried like a raised error. Default: it is logged, and the entry is handled.
+---@field retry_returned? boolean A returned `nil, err` is retried like a raised error. Default: only with `batch`; else it is logged.
 
 ---The newest entry of an author.
 ---@class holt.Head
@@ -59,6 +60,7 @@
 ---@field position integer Of the entry.
 ---@field code string `corrupt` or `schema`; `stuck_handler` for a handler that has spent 30 s on the entry.
 ---@field message string Who waits, and for what.
+---@field backlog integer The entries from `position` on, of any name.
 
 ---@class holt.JournalStats
 ---@field id string The same as `log.id`.
@@ -133,7 +135,7 @@ function Log:emit(name, message, options) end
 
 ---Run `f(message, entry)` for each entry with this message, one after the other; with `cursor` or `group` from where it stopped.
 ---@param name string
----@param f fun(message: any, entry: holt.Entry)
+---@param f fun(message: any, entry: holt.Entry|holt.Entry[])
 ---@param options? holt.HandlerOptions
 ---@return holt.Log|nil self
 ---@return holt.Error? err schema, closed

@@ -138,6 +138,79 @@ static int l_journal_authors(lua_State *L) {
   return 1;
 }
 
+static void push_tip(lua_State *L, const struct holt_journal_tip *tip) {
+  lua_createtable(L, 0, 7);
+  set_hex(L, "author", tip->key);
+  set_integer(L, "index", tip->index + 1);
+  set_integer(L, "sequence", tip->number);
+  set_integer(L, "horizon", tip->horizon);
+  set_integer(L, "excused", tip->excused);
+  set_integer(L, "revision", tip->revision);
+  set_bool(L, "forked", tip->is_forked);
+}
+
+/* The author at 2. False: it is unknown. */
+static bool find_tip(lua_State *L, struct lua_journal *journal, struct holt_journal_tip *out) {
+  uint8_t key[32];
+  size_t len;
+  const char *text = luaL_checklstring(L, 2, &len);
+  return len == 2 * sizeof key && holt__read_hex(key, text, len) &&
+         holt_journal_tip(journal->journal, key, out);
+}
+
+/* journal_tip(box, author) -> table | nil */
+static int l_journal_tip(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  struct holt_journal_tip tip;
+  if (!find_tip(L, journal, &tip)) return 0;
+  push_tip(L, &tip);
+  return 1;
+}
+
+/* journal_tips(box, revision) -> list, has_more | nil, err */
+static int l_journal_tips(lua_State *L) {
+  enum { PAGE = 256 };
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  struct holt_journal_tip tips[PAGE];
+  size_t count = holt_journal_tips(journal->journal, (uint64_t)luaL_checkinteger(L, 2), tips, PAGE);
+  lua_createtable(L, (int)count, 0);
+  for (size_t i = 0; i < count; i++) {
+    push_tip(L, &tips[i]);
+    lua_rawseti(L, -2, (lua_Integer)i + 1);
+  }
+  lua_pushboolean(L, count == PAGE);
+  return 2;
+}
+
+/* journal_node_of(box, author) -> name | nil */
+static int l_journal_node_of(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  struct holt_journal_tip tip;
+  struct holt_journal_author author;
+  if (!find_tip(L, journal, &tip) || !holt_journal_author(journal->journal, tip.index, &author)) return 0;
+  lua_pushstring(L, author.node);
+  return 1;
+}
+
+/* journal_is_writable(box) -> boolean | nil, err */
+static int l_journal_is_writable(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  lua_pushboolean(L, holt_journal_problem(journal->journal) == NULL);
+  return 1;
+}
+
+/* journal_holders(box) -> count | nil, err */
+static int l_journal_holders(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  lua_pushinteger(L, holt_journal_holder_count(journal->journal));
+  return 1;
+}
+
 /* journal_parents(box, position) -> list of { author, sequence, hash }: what the author of that entry had
  * seen of others, where it was news */
 static int l_journal_parents(lua_State *L) {
@@ -216,9 +289,18 @@ static int l_journal_compact(lua_State *L) {
   return go_compact(L, journal, 0, HOLT__NO_DEADLINE);
 }
 
-const luaL_Reg holt__journal_looking[] = {
-    {"journal_cursor", l_journal_cursor},   {"journal_set_cursor", l_journal_set_cursor},
-    {"journal_note", l_journal_note},       {"journal_set_note", l_journal_set_note},
-    {"journal_status", l_journal_status},   {"journal_authors", l_journal_authors},
-    {"journal_parents", l_journal_parents}, {"journal_verify", l_journal_verify},
-    {"journal_compact", l_journal_compact}, {NULL, NULL}};
+const luaL_Reg holt__journal_looking[] = {{"journal_cursor", l_journal_cursor},
+                                          {"journal_set_cursor", l_journal_set_cursor},
+                                          {"journal_note", l_journal_note},
+                                          {"journal_set_note", l_journal_set_note},
+                                          {"journal_status", l_journal_status},
+                                          {"journal_authors", l_journal_authors},
+                                          {"journal_parents", l_journal_parents},
+                                          {"journal_verify", l_journal_verify},
+                                          {"journal_compact", l_journal_compact},
+                                          {"journal_tip", l_journal_tip},
+                                          {"journal_tips", l_journal_tips},
+                                          {"journal_node_of", l_journal_node_of},
+                                          {"journal_is_writable", l_journal_is_writable},
+                                          {"journal_holders", l_journal_holders},
+                                          {NULL, NULL}};

@@ -55,7 +55,8 @@ void holt__exchange_post_horizons(struct holt_journal *j, struct holt__exchange 
 
 void holt__exchange_tell_horizons(struct holt_journal *j, struct holt__exchange *x) {
   struct holt_writer refs = {0};
-  for (uint32_t author = 0; author < holt_dag_author_count(j->dag); author++)
+  uint32_t author = holt_dag_link_take_changes(link_of(x));
+  for (; author != HOLT_DAG_NO_AUTHOR; author = holt_dag_changed_after(j->dag, author))
     if (holt_dag_link_shows(link_of(x), author)) holt__exchange_note_horizon(x, author, &refs);
   holt__exchange_post_horizons(j, x, &refs);
   holt__replica_settle(x->replica, HOLT__OWE_HORIZONS);

@@ -165,6 +165,12 @@ bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, u
   return false;
 }
 
+uint32_t holt__replicas_ready(const struct holt_journal *j) {
+  uint32_t count = 0;
+  HOLT_LIST_EACH(&j->replicas->list, at, next) count += holt_dag_link_is_ready(replica_at(at)->link);
+  return count;
+}
+
 void holt__replicas_status(const struct holt_journal *j, struct holt_journal_status *out) {
   HOLT_LIST_EACH(&j->replicas->list, at, next) {
     const struct holt__replica *r = replica_at(at);

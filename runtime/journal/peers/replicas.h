@@ -67,5 +67,7 @@ bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, u
                                uint64_t number);
 /* Adds to `holders` and `holders_in_step`. */
 void holt__replicas_status(const struct holt_journal *j, struct holt_journal_status *out);
+/* How many have told their tips. */
+uint32_t holt__replicas_ready(const struct holt_journal *j);
 
 #endif /* HOLT_JOURNAL_PEERS_REPLICAS_H */

@@ -17,8 +17,10 @@ static int load_author(void *arg, struct holt_buf key, struct holt_buf record) {
 }
 
 int holt__journal_index_load(struct holt_journal *j, struct holt_err *err) {
+  uint64_t revision = j->dag != NULL ? holt_dag_revision(j->dag) : 0;
   holt_dag_free(j->dag);
   j->dag = holt_dag_new(&j->options);
+  holt_dag_set_revision(j->dag, revision);
   struct loading loading = {.dag = j->dag};
   struct holt_kv_txn *txn;
   int rc = holt_kv_begin(j->all->kv, &txn);

@@ -186,7 +186,7 @@ local function line_of(screen, columns, index)
   return table.concat(parts, GAP)
 end
 
----The titles, then each row with its last error below it.
+---The titles, then each row with its stall and its last error below it.
 ---@param screen holt.Screen
 ---@param rows holt.TopRow[]
 ---@param order string Its column is never dropped.
@@ -212,6 +212,9 @@ function M.lines(screen, rows, order, width)
   add("bold", line_of(screen, columns, 1))
   for i, row in ipairs(rows) do
     add(handlers.is_troubled(row) and "yellow" or "plain", line_of(screen, columns, i + 1))
+    if row.stall then
+      add("yellow", "  stalled: " .. show.line(row.stall))
+    end
     if row.last_error then
       local what = row.has_ended and "ended by an error" or "error"
       add("dim", ("  %s %s ago: %s"):format(what, jobs.span(row.last_error.age), show.line(row.last_error.message)))

@@ -6,7 +6,7 @@ local M = {}
 ---@type table<string, any>
 M.class = {}
 
-local acknowledgers = {} ---@type { field: string, module: string }[]
+local acknowledgers = {} ---@type { field: string|integer, module: string }[]
 
 ---The first call of one of these methods replaces it by that of the module.
 ---@param module string It has the table `methods`.
@@ -23,7 +23,7 @@ function M.register(module, names)
 end
 
 ---Let `t:ack` take another kind of message, which is a table with this field.
----@param field string
+---@param field string|integer
 ---@param module string It has the function `acknowledge(t, message, opts)`.
 function M.register_ack(field, module)
   acknowledgers[#acknowledgers + 1] = { field = field, module = module }
