@@ -117,6 +117,9 @@ bool holt_dag_link_is_ready(const struct holt_dag_link *link);
 uint64_t holt_dag_link_lacks_from(const struct holt_dag_link *link, uint32_t chain);
 /* Does it lack this entry? For each entry that the cursor meets. Always false before it is ready. */
 bool holt_dag_link_lacks(const struct holt_dag_link *link, uint32_t chain, uint64_t number);
+/* Has it told a tip beyond all of this chain, and is no fork of the author known? Then it holds the whole
+ * chain, unless the author has forked unnoticed. */
+bool holt_dag_link_is_ahead(const struct holt_dag_link *link, uint32_t chain);
 /* Has it this entry on its disk, by its own word? */
 bool holt_dag_link_holds(const struct holt_dag_link *link, uint32_t chain, uint64_t number);
 /* Does it hold all that is here, by its own word? */

@@ -270,6 +270,18 @@ static bool must_ask(const struct holt_dag_link *link, uint32_t author, const st
   return false;
 }
 
+bool holt_dag_link_is_ahead(const struct holt_dag_link *link, uint32_t chain) {
+  uint32_t author = link->dag->chains[chain].author;
+  const uint8_t *key = link->dag->authors[author].key;
+  bool is_ahead = false;
+  for (const struct told *t = told_of(link, key); t; t = t->next) {
+    if (!is_of(t, key)) continue;
+    if (must_ask(link, author, t)) return false;
+    is_ahead = true;
+  }
+  return is_ahead;
+}
+
 static void ask(struct holt_dag_link *link, uint32_t author, struct told *t) {
   if (t->is_wanted || !must_ask(link, author, t)) return;
   t->is_wanted = true;

@@ -75,7 +75,7 @@ static int transact(struct holt_kv *kv, const struct holt_kv_job *job) {
   if (rc == 0) {
     rc = job->write(job->arg, &kv->writer);
     if (rc == 0) rc = holt__kv_flush(&kv->writer);
-    if (rc == 0) rc = holt__kv_reserve_pages(kv);
+    if (rc == 0) rc = holt__kv_reserve_pages(kv, job->is_growing);
     rc = holt__kv_end(&kv->writer, rc);
   }
   /* A commit whose sync has failed is still in the log, and would count after a crash. */

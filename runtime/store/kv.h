@@ -198,6 +198,7 @@ struct holt_kv_job {
   holt_kv_done_cb done; /* exactly once, on the loop, never inside holt_kv_submit() */
   void *arg;
   bool is_repeatable;    /* On a full disk `write` may run again, after the store has made room. */
+  bool is_growing;       /* It adds data, so it must leave the spare pages that a deletion needs. */
   struct holt_list node; /* the rest is the store's */
   struct holt_err err;
 };

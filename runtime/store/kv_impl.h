@@ -208,8 +208,10 @@ int holt__kv_checkpoint(struct holt_kv *kv, int mode);
 
 /* kv_reserve.c: with the writer's lock. */
 void holt__kv_reserve_open(struct holt_kv *kv);
-void holt__kv_reserve_keep(struct holt_kv *kv);   /* After the log was emptied. */
-int holt__kv_reserve_pages(struct holt_kv *kv);   /* Before a commit. HOLT_ENOSPC: it must be undone. */
+void holt__kv_reserve_keep(struct holt_kv *kv);  /* After the log was emptied. */
+void holt__kv_reserve_spare(struct holt_kv *kv); /* After a checkpoint. */
+/* Before a commit. HOLT_ENOSPC: it must be undone. */
+int holt__kv_reserve_pages(struct holt_kv *kv, bool is_growing);
 int holt__kv_reserve_recycle(struct holt_kv *kv); /* After a job has met a full disk. */
 bool holt__kv_reserve_can_compact(struct holt_kv *kv);
 int holt__kv_reserve_compact(struct holt_kv *kv);

@@ -4,6 +4,8 @@
  * has, which no other file can take meanwhile. That needs a checkpoint that cannot fail for lack of room:
  *
  * - Before a commit, the database gets the blocks for its new pages. Without them the commit is refused.
+ * - A deletion may take new pages before it frees any. So the database keeps spare pages, which a job that
+ * adds data must leave.
  * - A job meets a full disk: the log is copied into the database, and shrinks to the size of the reserve. The
  *   store is short of room from then on, and its owner deletes in steps that fit into the log.
  * - Deleted pages stay in the database. If the store is short and what is left fits into the log, it is
@@ -18,6 +20,7 @@ enum {
   RESERVE_LEAST = 96 << 10, /* Enough to delete one value. */
   RESERVE_MOST = 2 << 20,   /* The size of the log between two checkpoints. */
   SMALL_BYTES = 256 << 10,  /* A smaller database is not worth a reserve, or a compaction. */
+  SPARE_MOST = 64 << 10,
   AHEAD_MOST = 256 << 10
 };
 
@@ -66,12 +69,25 @@ void holt__kv_reserve_open(struct holt_kv *kv) {
   if (bytes >= SMALL_BYTES && !holt_kv_has_room(kv, RESERVE_LEAST)) note_shortage(kv);
 }
 
-int holt__kv_reserve_pages(struct holt_kv *kv) {
+/* The size that a database of `bytes` needs with its spare pages. Its free pages count among them. */
+static int64_t with_spare(struct holt_kv *kv, int64_t bytes) {
+  if (bytes < SMALL_BYTES) return bytes;
+  int64_t unused = bytes_of(kv, "freelist_count");
+  int64_t spare = bytes / 16 < SPARE_MOST ? bytes / 16 : SPARE_MOST;
+  return unused >= spare ? bytes : bytes - unused + spare;
+}
+
+void holt__kv_reserve_spare(struct holt_kv *kv) {
+  (void)allocate(kv, SQLITE_FCNTL_FILE_POINTER, with_spare(kv, bytes_of(kv, "page_count")));
+}
+
+int holt__kv_reserve_pages(struct holt_kv *kv, bool is_growing) {
   if (kv->dir == NULL) return 0;
   int64_t bytes = bytes_of(kv, "page_count");
-  if (bytes <= kv->allocated_bytes) return 0;
-  int64_t wanted = bytes + (bytes / 8 < AHEAD_MOST ? bytes / 8 : AHEAD_MOST);
-  if (holt_kv_shortage(kv) > 0) wanted = bytes;
+  if (bytes + SPARE_MOST <= kv->allocated_bytes) return 0;
+  int64_t wanted = is_growing ? with_spare(kv, bytes) : bytes;
+  if (wanted <= kv->allocated_bytes) return 0;
+  if (holt_kv_shortage(kv) == 0) wanted += bytes / 8 < AHEAD_MOST ? bytes / 8 : AHEAD_MOST;
   int rc = allocate(kv, SQLITE_FCNTL_FILE_POINTER, wanted);
   if (rc != 0) return rc;
   kv->allocated_bytes = wanted;

@@ -133,6 +133,7 @@ int holt__kv_checkpoint(struct holt_kv *kv, int mode) {
   if (rc == 0 && copied == pages) kv->wal_pages = 0; /* the next commit starts the log over */
   kv->is_checkpoint_due = false;
   kv->allocated_bytes = 0; /* SQLite has cut the database to its pages. */
+  if (rc == 0) holt__kv_reserve_spare(kv);
   if (rc == 0 && mode == SQLITE_CHECKPOINT_TRUNCATE) holt__kv_reserve_keep(kv);
   if (rc == 0 && is_inherited) look_behind_end(kv, pages);
   return rc == HOLT_ELOCKED ? 0 : rc; /* another program reads; the log keeps what it has */

@@ -156,11 +156,19 @@ bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint
   return false;
 }
 
+/* A replica that is ahead confirms nothing until its tip is here. A paused journal cannot fetch that tip, and
+ * on a full disk it would wait for ever. */
+static bool confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
+                     uint64_t number) {
+  if (holt_dag_link_holds(r->link, chain, number)) return true;
+  return j->state == HOLT__PAUSED && holt_dag_link_is_ahead(r->link, chain);
+}
+
 bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, uint32_t chain,
                                uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next) {
     const struct holt__replica *r = replica_at(at);
-    if (strcmp(r->peer->name, node) == 0) return holt_dag_link_holds(r->link, chain, number);
+    if (strcmp(r->peer->name, node) == 0) return confirms(j, r, chain, number);
   }
   return false;
 }

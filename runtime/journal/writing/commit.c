@@ -109,7 +109,8 @@ void holt__commit_start(struct holt_journal *j, holt_kv_done_cb done) {
   holt_logstore_will_drop(j->log, c->cut_to);
   c->is_lean = !has_entries && holt_kv_shortage(j->all->kv) > 0;
   c->is_busy = true;
-  c->job = (struct holt_kv_job){.write = write_all, .done = done, .arg = j, .is_repeatable = true};
+  c->job = (struct holt_kv_job){
+      .write = write_all, .done = done, .arg = j, .is_repeatable = true, .is_growing = has_entries};
   holt_kv_submit(j->all->kv, &c->job);
   holt__stall_begin(j->all, HOLT__STALL_COMMIT);
 }
