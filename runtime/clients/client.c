@@ -288,6 +288,8 @@ static bool is_tired(const struct holt_client *c) {
   if (rounds == 0 && holt__is_served(c) && is_electing(&c->view)) patience_ms *= ELECTION_FACTOR;
   if (choices < 2 && patience_ms < LINGER_MS) patience_ms = LINGER_MS;
   if (c->state == HOLT__WAITING && c->cluster_id != 0 && c->moves + 1 < choices) patience_ms /= 8;
+  uint64_t answer_ms = holt_link_answer_ms(c->channel.link);
+  if (!holt__is_served(c) && patience_ms < answer_ms) patience_ms = answer_ms;
   if (c->state == HOLT__SERVED && c->view.is_closing && rounds == 0)
     patience_ms = c->ops->needs_member(c->arg) ? LINGER_MS : 0;
   if (c->is_refused && patience_ms < c->dialer.idle_pause_ms) patience_ms = c->dialer.idle_pause_ms;
@@ -485,6 +487,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   c->arg = arg;
   snprintf(c->name, sizeof c->name, "%s", config->name);
   c->election_ms = config->election_ms;
+  c->has_slow_heartbeat = config->has_slow_heartbeat;
   c->dialer.silence_ms = 2 * c->election_ms;
   holt__dialer_init(&c->dialer, env, links);
   holt_timer_init(&c->pump, env, flush, c);

@@ -61,10 +61,13 @@ struct holt_client {
   uint64_t loyalty_ms, probe_ms;
   /* idle.c */
   bool is_idle;
+  bool has_slow_heartbeat;       /* Of its settings. */
   bool is_refused;               /* The present node has said REFUSED. */
   bool was_active;               /* An answer or a change has come since the last tick. */
   uint32_t stakes;               /* Number of leases, and of questions that are not passive. */
   uint64_t traffic;              /* holt_link_traffic at the last tick. */
+  uint64_t journal_traffic;      /* holt_link_journal_traffic at the last tick. */
+  uint64_t journal_ms;           /* When that last changed. */
   uint64_t active_ms, served_ms; /* When it was last active, and last served. */
   /* history.c */
   uint64_t mark, marked; /* The latest mark, or 0, and the highest index for which it vouches. */

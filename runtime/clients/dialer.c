@@ -141,12 +141,15 @@ void holt__dialer_probe(struct holt__dialer *d, const char *text) {
 }
 
 /* A dial and its handshake each get `silence_ms`. From the second time-out in a row they get twice as long,
- * then four times: the members are far away, or busy with the handshakes of a crowd. */
+ * then four times: the members are far away, or busy with the handshakes of a crowd. They also get as
+ * long as an answer took on the last link, whose bytes may still fill the path. */
 void holt__dialer_tick(struct holt__dialer *d) {
   uint64_t now = holt_env_now_ms(d->env), limit_ms = d->silence_ms * (d->slow_dials < 2    ? 1
                                                                       : d->slow_dials == 2 ? 2
                                                                                            : 4);
   struct holt_link *link = holt_links_first(d->links);
+  if (link != NULL && d->is_proven) d->answer_ms = holt_link_answer_ms(link);
+  if (!d->is_proven && limit_ms < d->answer_ms) limit_ms = d->answer_ms;
   if (link != NULL) holt_link_pace(link, limit_ms, d->silence_ms);
   if (d->reached != NULL && now > d->reached_ms + REACHED_MS) d->reached = NULL;
   EACH_ADDRESS(d, address) {

@@ -28,6 +28,7 @@ struct holt__dialer {
   uint32_t rounds;               /* through all addresses, since the last link that lasted */
   uint32_t slow_dials;           /* that have timed out since a member served */
   uint64_t silence_ms;           /* that the client bears of a member; set by the client */
+  uint64_t answer_ms;            /* holt_link_answer_ms when a member last served the client */
   uint64_t idle_pause_ms;        /* Raises the ceiling of the pauses; set by the client. */
   struct holt__address *present; /* of the connection; NULL: none */
   uint64_t up_ms;                /* when its link came up; set by the client; 0: it is not up */

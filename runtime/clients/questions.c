@@ -26,8 +26,9 @@ void holt_client_ask(struct holt_client *c, struct holt_cluster_request *request
   question->tag = ++c->last_tag;
   question->slack_ms = slack_ms;
   question->asked_ms = holt_env_now_ms(c->env);
-  question->is_passive = is_passive;
-  c->stakes += !is_passive;
+  question->is_passive = is_passive || c->has_slow_heartbeat;
+  c->stakes += !question->is_passive;
+  if (!is_passive) c->was_active = true;
   question->len = bytes.len;
   if (bytes.len > 0) memcpy(question->bytes, bytes.data, bytes.len);
   holt_list_init(&request->node);

@@ -35,12 +35,22 @@ void holt_links_set_tag(struct holt_links *links, uint32_t tag);
 uint32_t holt_link_tag(const struct holt_link *link);
 /* While it is held, a connection carries no numbered message from this node. It begins without a hold. */
 void holt_link_hold(struct holt_link *link, bool is_held);
-/* An idle connection pings rarely, and bears a longer silence. That silence is well below the time for which
- * members keep events for a client that moves. A connection does not begin idle. */
+/* How closely a client watches its member. A connection begins with the first. */
+enum holt_heartbeat {
+  HOLT_HEARTBEAT_FAST,       /* The limit for silence is that of holt_link_pace, with four pings in it. */
+  HOLT_HEARTBEAT_ON_SILENCE, /* The same limit, but the first ping comes after half of it. */
+  HOLT_HEARTBEAT_SLOW,       /* The client pings rarely, and bears a longer silence. */
+};
+/* Of the slow heartbeat. Its silence is well below the time for which members keep events for a client. */
 enum { HOLT_IDLE_PING_MS = 12000, HOLT_IDLE_SILENCE_MS = 18000 };
-void holt_link_set_idle(struct holt_link *link, bool is_idle);
-/* A number that changes with each numbered message in either direction. */
+void holt_link_set_heartbeat(struct holt_link *link, enum holt_heartbeat heartbeat);
+/* How long the path alone may delay an answer, by what the connection has measured; 0 while it is down. */
+uint64_t holt_link_answer_ms(const struct holt_link *link);
+/* A number that changes with each event and call in either direction, and with holt_link_count_entries. */
 uint64_t holt_link_traffic(const struct holt_link *link);
+/* The same for the messages of journals; whether one of this node's has no acknowledgement yet. */
+uint64_t holt_link_journal_traffic(const struct holt_link *link);
+bool holt_link_has_entries(const struct holt_link *link);
 /* End the pause before the next dial, if there is one. */
 void holt_links_dial_now(struct holt_links *links);
 /* Say goodbye, and dial another member. `why` is reported. Not from a callback of the links. */

@@ -318,6 +318,14 @@ void holt_link_pulse(struct holt_link *link, struct holt_buf body, uint64_t vali
 /* The remote takes pieces. Until this connection ends, large messages of all lanes go in pieces, and no more
  * is written than keeps the queues on the way at about `target_ms`. */
 void holt_link_use_pieces(struct holt_link *link, uint32_t target_ms);
+/* As holt_link_use_pieces, for a path that may be very narrow. Posts then wait their turn, too. A client's
+ * connection begins so. It does nothing between two members, or if the remote is of release 0.4 or older. */
+void holt_link_adapt(struct holt_link *link);
+/* How many bytes the next message of a journal's backlog should have, at the measured speed of the link.
+ * SIZE_MAX: it is not measured. 0: enough waits already, and on_room follows. */
+size_t holt_link_portion(struct holt_link *link);
+/* Entries of a journal have come over the link: see holt_link_traffic in failover.h. */
+void holt_link_count_entries(struct holt_link *link);
 /* Whether a whole message of Raft has come in part, and bytes of it came after `since_ms`. */
 bool holt_link_is_post_arriving(const struct holt_link *link, uint64_t since_ms);
 /* True while the lane of a present peer holds more than its window; on_room follows when that has gone down,

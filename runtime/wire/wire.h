@@ -94,8 +94,9 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
 #define HOLT_WIRE_TAKES_CHOICES 1u
 #define HOLT_WIRE_TAKES_CLIENTS 2u /* it is a member of a cluster */
 #define HOLT_WIRE_IS_CLIENT     4u
-#define HOLT_WIRE_FALLS_BACK    8u /* a client that dials again as a plain node if it finds no member */
-#define HOLT_WIRE_TAG_SHIFT     8  /* the bits from here on stand for the cluster of a member */
+#define HOLT_WIRE_FALLS_BACK    8u  /* a client that dials again as a plain node if it finds no member */
+#define HOLT_WIRE_TAKES_PIECES  16u /* also those of a journal between those of other lanes */
+#define HOLT_WIRE_TAG_SHIFT     8   /* the bits from here on stand for the cluster of a member */
 
 /* First message of each side. */
 struct holt_hello {

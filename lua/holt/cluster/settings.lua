@@ -11,6 +11,7 @@ M.RULES = {
   members = { "integer", min = 1, max = 16 },
   client = { "boolean" },
   client_timeout = { "seconds", min = 0.1 },
+  slow_heartbeat = { "boolean" },
   join = { "string|list" },
   election_timeout = { "seconds", min = 0.01 },
   heartbeat = { "seconds", min = 0.001 },

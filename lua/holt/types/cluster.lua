@@ -31,8 +31,11 @@ local Node = {}
 ---docs/run/full-state.md.
 ---@field max_state_bytes? integer
 ---Use the shared objects through the members in `connect`, and hold none. A client takes `name`, `join`,
----`secret` and `election_timeout`. See docs/use/clients.md.
+---`secret`, `election_timeout` and `slow_heartbeat`. See docs/use/clients.md.
 ---@field client? boolean
+---A client is [idle](../use/clients.md#idle-clients) also while it listens, serves or waits for jobs. That saves traffic, but its failover
+---takes up to 18 s. Members ignore this option.
+---@field slow_heartbeat? boolean Default false.
 ---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
 ---@class holt.ReadOptions

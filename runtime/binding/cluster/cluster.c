@@ -65,6 +65,7 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
   config->entry_bytes_max = (uint32_t)field_integer(L, "max_entry_bytes", config->entry_bytes_max);
   config->holds_version = field_bool(L, "hold_version", false);
   config->is_client = field_bool(L, "client", false);
+  config->has_slow_heartbeat = field_bool(L, "slow_heartbeat", false);
   config->client_timeout_ms = field_ms(L, "client_timeout", config->client_timeout_ms);
   config->name = field_text(L, "name", "default");
   node->advertise = field_text(L, "address", "");

@@ -156,6 +156,8 @@ int holt__exchange_receive(struct holt_journal *j, struct holt__exchange *x, uin
   int rc = holt_dag_message_decode(body, &message);
   if (rc != 0) return rc;
   take_flags(x, flags);
+  holt_link_adapt(x->peer->link);
+  if (message.type == HOLT_DAG_RUN) holt_link_count_entries(x->peer->link);
   if (message.type == HOLT_DAG_HAVE) return take_have(j, x, flags, &message, out);
   if (message.type == HOLT_DAG_WANT) return take_want(j, x, &message);
   if (message.type == HOLT_DAG_TAKES)

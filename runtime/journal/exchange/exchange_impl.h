@@ -28,6 +28,7 @@ struct holt__exchange {
   struct holt_journal_page *page;  /* Owned, or NULL: the entries from the cursor on, read by a worker. */
   bool is_seeking;                 /* The page will tell where the cursor belongs. */
   uint64_t range_next, range_to;   /* The numbers of `range_chain` that were asked for. */
+  size_t portion;                  /* The size of the next run: see holt_link_portion. */
   uint32_t range_chain;            /* HOLT_DAG_NO_CHAIN: none. */
   enum holt_dag_interest interest; /* By the flags of its last message. */
   bool owes_greeting;

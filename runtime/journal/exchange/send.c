@@ -9,7 +9,7 @@
 #include "journal/storage/storage.h"
 
 enum {
-  SEND_BYTES = 128 << 10, /* The size of one message of a run. */
+  SEND_BYTES = 128 << 10, /* The size of one message of a run, unless the link is too narrow for it. */
   LOOK_ENTRIES = 4096     /* So many entries are looked at for one link before the loop turns. */
 };
 
@@ -167,7 +167,7 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
     bool is_wanted = rc == 0 && (to > 0 || holt_dag_link_lacks(link_of(x), entry.chain, entry.number));
     if (is_wanted && to > 0) is_wanted = entry.chain == x->range_chain; /* It may have no right to another. */
     if (pack.count > 0 && (!is_wanted || entry.chain != chain || at != began + pack.count)) break;
-    if (pack.cut_count > 0 && pack.cut >= SEND_BYTES) break;
+    if (pack.cut_count > 0 && pack.cut >= x->portion) break;
     if (to > 0 && pack.cut_count > 0 && first + pack.cut_count > to) break;
     --*looks;
     if (!is_wanted) {
@@ -222,6 +222,9 @@ bool holt__exchange_pump(struct holt_journal *j, struct holt__exchange *x) {
   struct holt_link *link = x->peer->link;
   while (link != NULL && holt_link_is_up(link) && holt_dag_link_is_ready(link_of(x))) {
     if (holt_link_room(link, HOLT_LANE_JOURNAL, SEND_BYTES) != 0) return false; /* on_room follows */
+    size_t portion = holt_link_portion(link);
+    if (portion == 0) return false;
+    x->portion = portion < SEND_BYTES ? portion : SEND_BYTES;
     if (send_range(j, x)) continue;
     if (x->interest == HOLT_DAG_NAMED || !load_cursor(j, x)) return false;
     if (looks == 0) return true;

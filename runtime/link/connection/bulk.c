@@ -4,6 +4,8 @@
  * - Bulk of the raft lane and of the numbered lanes takes turns, a step each: neither starves the other.
  * - After holt_link_use_pieces a frame larger than a step goes in pieces, and bulk waits here while the
  * window (flight.h) is full. So it does not pile up in the socket, where nothing can pass it.
+ * - After holt_link_adapt the same holds with an adaptive flight. Posts are then bulk too, and journals take
+ *   turns of their own, so that neither a long run nor a large answer holds up a call.
  * - The path slows down at once, or the remote takes no pieces: bulk does pile up. The pulse between its
  * steps then shows the remote that the sender is still there.
  * - The connection ends: posts are lost, and a numbered message is sent again from its beginning. */
@@ -25,7 +27,7 @@ static size_t step_of(const struct holt_bulk *bulk) {
 }
 
 static bool has_room(const struct holt_bulk *bulk) {
-  return !bulk->is_cutting || holt__flight_has_room(&bulk->flight);
+  return !bulk->is_cutting || bulk->is_parting || holt__flight_has_room(&bulk->flight);
 }
 
 /* --- Marks and the pulse ------------------------------------------------------------------------------- */
@@ -44,6 +46,25 @@ static void put_pulse(struct holt_conn *conn, struct holt_writer *out) {
     holt__put_frame(out, HOLT_WIRE_RAFT, HOLT_LANE_RAFT, 0, bulk->pulse, bulk->pulse_len);
 }
 
+static void put_next_mark(struct holt_conn *conn, struct holt_writer *out) {
+  struct holt_mark mark = holt__flight_mark(&conn->bulk.flight, holt_env_now_ms(conn->links->env));
+  put_mark(out, HOLT_WIRE_MARK, &mark);
+}
+
+/* A mark needs a new position, so it counts its own header. */
+static void put_wanted_mark(struct holt_conn *conn, struct holt_writer *out) {
+  struct holt_flight *flight = &conn->bulk.flight;
+  conn->bulk.is_mark_wanted = false;
+  if (flight->marked > flight->arrived) return;
+  flight->sent += HOLT_WIRE_HEADER;
+  put_next_mark(conn, out);
+}
+
+static void resume_flight(struct holt_conn *conn) {
+  if (conn->bulk.flight.is_adaptive)
+    holt__flight_resume(&conn->bulk.flight, holt_env_now_ms(conn->links->env));
+}
+
 /* `out` ends in so many new bytes of bulk: add what is due behind them. */
 static void count_sent(struct holt_conn *conn, struct holt_writer *out, size_t bytes) {
   struct holt_bulk *bulk = &conn->bulk;
@@ -51,9 +72,8 @@ static void count_sent(struct holt_conn *conn, struct holt_writer *out, size_t b
   if (bulk->since_pulse >= step_of(bulk)) put_pulse(conn, out);
   if (!bulk->is_cutting) return;
   bulk->flight.sent += bytes;
-  if (!holt__flight_is_mark_due(&bulk->flight)) return;
-  struct holt_mark mark = holt__flight_mark(&bulk->flight, holt_env_now_ms(conn->links->env));
-  put_mark(out, HOLT_WIRE_MARK, &mark);
+  bulk->flight.written_ms = holt_env_now_ms(conn->links->env);
+  if (holt__flight_is_mark_due(&bulk->flight)) put_next_mark(conn, out);
 }
 
 /* --- Taking turns -------------------------------------------------------------------------------------- */
@@ -107,6 +127,8 @@ static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t
   if (conn->is_held) return false;
   uint64_t now = holt_env_now_ms(conn->links->env);
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
+    bool is_apart = HOLT_NUMBERED[i] == HOLT_LANE_JOURNAL && conn->bulk.flight.is_adaptive;
+    if (is_apart != (conn->bulk.turn == HOLT_BULK_JOURNAL)) continue;
     for (struct holt_msg *msg; (msg = holt__resend_next(conn->resend, HOLT_NUMBERED[i])) != NULL;) {
       put_message(&conn->bulk, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
       if (out->len >= limit) return true;
@@ -129,18 +151,50 @@ static bool take_turn(struct holt_conn *conn, struct holt_writer *out) {
   return has_more;
 }
 
+/* Gives the turn to the next side that has more. False: none has. */
+static bool pass_turn(struct holt_bulk *bulk, const bool has_more[HOLT_BULK_SIDES]) {
+  for (unsigned i = 1; i <= HOLT_BULK_SIDES; i++) {
+    enum holt_bulk_side side = (enum holt_bulk_side)((bulk->turn + i) % HOLT_BULK_SIDES);
+    if (!has_more[side]) continue;
+    bulk->turn = side;
+    return true;
+  }
+  return false;
+}
+
+/* Whether the bytes of journals that wait here are less than the path takes next. */
+static bool wants_portion(const struct holt_conn *conn) {
+  const struct holt_cut *cut = &conn->bulk.cuts[HOLT_BULK_JOURNAL];
+  uint64_t bytes = holt__resend_pending_bytes(conn->resend, HOLT_LANE_JOURNAL);
+  if (cut->msg != NULL) bytes += cut->msg->len - cut->sent;
+  return bytes < conn->bulk.flight.window;
+}
+
 void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out) {
   struct holt_bulk *bulk = &conn->bulk;
   if (bulk->is_echo_due) put_mark(out, HOLT_WIRE_ECHO, &bulk->echo);
   bulk->is_echo_due = false;
+  resume_flight(conn);
+  if (bulk->is_mark_wanted) put_wanted_mark(conn, out);
   if (!has_room(bulk)) count_sent(conn, out, 0); /* a window that has shrunk may be full without a mark */
-  bool has_more[HOLT_BULK_SIDES] = {
-      [HOLT_BULK_RAFT] = holt__bulk_backlog(bulk) > 0, [HOLT_BULK_NUMBERED] = true};
-  while ((has_more[0] || has_more[1]) && out->len < HOLT_OUT_BATCH && has_room(bulk)) {
-    enum holt_bulk_side other = bulk->turn == HOLT_BULK_RAFT ? HOLT_BULK_NUMBERED : HOLT_BULK_RAFT;
-    if (has_more[other]) bulk->turn = other;
+  bool has_more[HOLT_BULK_SIDES] = {[HOLT_BULK_RAFT] = holt__bulk_backlog(bulk) > 0,
+                                    [HOLT_BULK_NUMBERED] = true,
+                                    [HOLT_BULK_JOURNAL] = bulk->flight.is_adaptive};
+  size_t limit = holt__bulk_batch(bulk);
+  while (out->len < limit && has_room(bulk) && pass_turn(bulk, has_more))
     has_more[bulk->turn] = take_turn(conn, out);
+  if (bulk->is_portion_owed && wants_portion(conn)) {
+    bulk->is_portion_owed = false;
+    holt_env_post(conn->links->env, &conn->links->room);
   }
+}
+
+size_t holt__conn_portion(struct holt_conn *conn) {
+  struct holt_bulk *bulk = &conn->bulk;
+  if (!bulk->flight.is_adaptive) return SIZE_MAX;
+  if (wants_portion(conn)) return bulk->flight.window;
+  bulk->is_portion_owed = true;
+  return 0;
 }
 
 void holt__conn_hold(struct holt_conn *conn, bool is_held) {
@@ -162,25 +216,17 @@ static int check_post(const struct holt_conn *conn, size_t len) {
   return conn->control.len + holt__bulk_backlog(&conn->bulk) + len > HOLT_POST_MAX ? HOLT_EFULL : 0;
 }
 
-int holt__conn_post(struct holt_conn *conn, enum holt_wire_type type, struct holt_buf body) {
-  int rc = check_post(conn, body.len);
-  if (rc != 0) return rc;
-  holt__put_frame(&conn->control, type, HOLT_LANE_RAFT, 0, body.data, body.len);
-  holt__conn_weigh(conn);
-  holt__conn_wake(conn);
-  return 0;
-}
-
 /* A small message with nothing in its way joins the control frames, which saves a copy. */
-static int queue_post(struct holt_conn *conn, struct holt_buf body) {
+static int queue_post(struct holt_conn *conn, enum holt_wire_type type, struct holt_buf body) {
   int rc = check_post(conn, body.len);
   if (rc != 0) return rc;
   struct holt_bulk *bulk = &conn->bulk;
+  resume_flight(conn);
   if (holt__bulk_backlog(bulk) == 0 && body.len <= step_of(bulk) && has_room(bulk) && !conn->is_blocked) {
-    holt__put_frame(&conn->control, HOLT_WIRE_RAFT, HOLT_LANE_RAFT, 0, body.data, body.len);
+    holt__put_frame(&conn->control, type, HOLT_LANE_RAFT, 0, body.data, body.len);
     count_sent(conn, &conn->control, holt__cost(body.len));
   } else {
-    struct holt_msg *msg = holt_msg_new(HOLT_WIRE_RAFT, body.len);
+    struct holt_msg *msg = holt_msg_new(type, body.len);
     if (msg == NULL) return HOLT_ENOMEM;
     memcpy(msg->data, body.data, body.len);
     holt__ring_push(&bulk->posts, msg);
@@ -190,8 +236,21 @@ static int queue_post(struct holt_conn *conn, struct holt_buf body) {
   return 0;
 }
 
+int holt__conn_post(struct holt_conn *conn, enum holt_wire_type type, struct holt_buf body) {
+  if (conn->bulk.flight.is_adaptive) {
+    holt__conn_wake(conn);
+    return queue_post(conn, type, body);
+  }
+  int rc = check_post(conn, body.len);
+  if (rc != 0) return rc;
+  holt__put_frame(&conn->control, type, HOLT_LANE_RAFT, 0, body.data, body.len);
+  holt__conn_weigh(conn);
+  holt__conn_wake(conn);
+  return 0;
+}
+
 int holt__conn_post_in_turn(struct holt_conn *conn, struct holt_buf body) {
-  int rc = queue_post(conn, body);
+  int rc = queue_post(conn, HOLT_WIRE_RAFT, body);
   if (rc == 0) holt__conn_wake(conn);
   return rc;
 }
@@ -207,7 +266,7 @@ void holt__bulk_linger(void *arg) {
 }
 
 int holt__conn_post_with_next(struct holt_conn *conn, struct holt_buf body) {
-  int rc = queue_post(conn, body);
+  int rc = queue_post(conn, HOLT_WIRE_RAFT, body);
   if (rc == 0) holt_env_post(conn->links->env, &conn->linger);
   return rc;
 }
@@ -229,4 +288,11 @@ void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms) {
   if (conn->bulk.is_cutting) return;
   conn->bulk.is_cutting = true;
   holt__flight_init(&conn->bulk.flight, target_ms);
+}
+
+void holt__conn_adapt(struct holt_conn *conn) {
+  bool is_of_members = conn->links->config.takes_clients && conn->greeting.takes_clients;
+  if (conn->bulk.is_cutting || is_of_members || !conn->greeting.takes_pieces) return;
+  conn->bulk.is_cutting = true;
+  holt__flight_init_adaptive(&conn->bulk.flight);
 }

@@ -167,6 +167,7 @@ void holt__conn_establish(struct holt_conn *conn, struct holt__resend *resend, u
   conn->silence_ms = silence_ms;
   conn->link_ops = ops;
   conn->link = link;
+  if (conn->links->config.is_client || conn->greeting.is_client) holt__conn_adapt(conn);
   holt__keepalive_established(conn);
   holt__ingress_established(&conn->links->conns->ingress, &conn->ticket);
   holt__conn_move(conn, HOLT_CONN_UP);

@@ -6,6 +6,7 @@
 #ifndef HOLT_LINK_CONNECTION_CONNECTION_H
 #define HOLT_LINK_CONNECTION_CONNECTION_H
 
+#include "link/failover.h"
 #include "link/resend/resend.h"
 
 struct holt_conn;
@@ -14,7 +15,7 @@ struct holt_conn;
 struct holt_greeting {
   struct holt_hello hello;
   uint32_t tag; /* See failover.h. */
-  bool takes_choices, takes_clients, is_client, falls_back;
+  bool takes_choices, takes_pieces, takes_clients, is_client, falls_back;
 };
 
 /* How a connection has ended. All is borrowed. */
@@ -100,7 +101,7 @@ void holt__conn_send_hello(struct holt_conn *conn, uint32_t features, const stru
 void holt__conn_send_reason(struct holt_conn *conn, enum holt_wire_type type, const char *word,
                             const char *text);
 void holt__conn_ping(struct holt_conn *conn);
-/* Bytes of the control frames and posts that are written next. */
+/* Bytes of the control frames and posts that wait. */
 size_t holt__conn_queued(const struct holt_conn *conn);
 
 /* --- flush.c ------------------------------------------------------------------------------------------- */
@@ -121,6 +122,8 @@ int holt__conn_post_with_next(struct holt_conn *conn, struct holt_buf body);
 bool holt__conn_has_backlog(const struct holt_conn *conn);
 void holt__conn_pulse(struct holt_conn *conn, struct holt_buf body, uint64_t valid_ms);
 void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms);
+void holt__conn_adapt(struct holt_conn *conn);
+size_t holt__conn_portion(struct holt_conn *conn);
 void holt__conn_hold(struct holt_conn *conn, bool is_held);
 
 /* --- reassembly.c -------------------------------------------------------------------------------------- */
@@ -141,12 +144,14 @@ struct holt_conn_activity {
 struct holt_conn_activity holt__conn_activity(const struct holt_conn *conn);
 /* The silence after which the connection is given up. */
 uint64_t holt__conn_limit_ms(const struct holt_conn *conn);
+/* As holt_link_answer_ms. */
+uint64_t holt__conn_answer_ms(const struct holt_conn *conn);
 /* Set the timer for pings and time-outs; stop it. */
 void holt__conn_watch(struct holt_conn *conn);
 void holt__conn_unwatch(struct holt_conn *conn);
-/* These need a connection that is up: see holt_link_pace, holt_link_set_idle and holt_upkeep. */
+/* These need a connection that is up: see holt_link_pace, holt_link_set_heartbeat and holt_upkeep. */
 void holt__conn_set_silence(struct holt_conn *conn, uint64_t silence_ms);
-void holt__conn_set_idle(struct holt_conn *conn, bool is_idle);
+void holt__conn_set_heartbeat(struct holt_conn *conn, enum holt_heartbeat heartbeat);
 void holt__conn_skip(struct holt_conn *conn, uint64_t skipped_ms);
 /* Ping, unless a probe is under way. on_alive follows with the next bytes. */
 void holt__conn_probe(struct holt_conn *conn);

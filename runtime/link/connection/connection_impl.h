@@ -17,9 +17,9 @@
  */
 enum holt_conn_state { HOLT_CONN_OPENING, HOLT_CONN_UP, HOLT_CONN_CLOSED };
 
-/* Bulk is the messages that wait their turn: see bulk.c. Its two sides take turns, and each has at most one
- * frame under way in pieces. */
-enum holt_bulk_side { HOLT_BULK_RAFT, HOLT_BULK_NUMBERED, HOLT_BULK_SIDES };
+/* Bulk is the messages that wait their turn: see bulk.c. Its sides take turns, and each has at most one frame
+ * under way in pieces. A connection that is not adaptive sends journals with the other numbered lanes. */
+enum holt_bulk_side { HOLT_BULK_RAFT, HOLT_BULK_NUMBERED, HOLT_BULK_JOURNAL, HOLT_BULK_SIDES };
 
 /* A frame that goes out in pieces. */
 struct holt_cut {
@@ -30,7 +30,10 @@ struct holt_cut {
 
 /* Zero-initialised: frames go whole, and there is no window. */
 struct holt_bulk {
-  bool is_cutting; /* holt_link_use_pieces */
+  bool is_cutting;      /* holt_link_use_pieces, or holt_link_adapt */
+  bool is_parting;      /* What is left goes out without regard to the window. */
+  bool is_mark_wanted;  /* The next write measures the round trip. */
+  bool is_portion_owed; /* holt_link_portion has returned 0. */
   enum holt_bulk_side turn;
   struct holt_ring posts; /* HOLT_POST_MAX bytes at most */
   struct holt_cut cuts[HOLT_BULK_SIDES];
@@ -50,6 +53,18 @@ struct holt_bulk {
 static inline uint64_t holt__bulk_backlog(const struct holt_bulk *bulk) {
   const struct holt_msg *cut = bulk->cuts[HOLT_BULK_RAFT].msg;
   return bulk->posts.bytes + (cut != NULL ? cut->len : 0);
+}
+
+/* Bytes of the pieces that have come. */
+static inline uint64_t holt__bulk_joined(const struct holt_bulk *bulk) {
+  uint64_t bytes = 0;
+  for (int side = 0; side < HOLT_BULK_SIDES; side++) bytes += bulk->joined[side].len;
+  return bytes;
+}
+
+/* The size of a write. On a narrow path it is one step, so that a TLS record holds back no mark. */
+static inline size_t holt__bulk_batch(const struct holt_bulk *bulk) {
+  return bulk->is_cutting && bulk->flight.step < HOLT_STEP_MIN ? bulk->flight.step : HOLT_OUT_BATCH;
 }
 
 /* See throttle.c. */
@@ -91,11 +106,12 @@ struct holt_conn {
   struct holt_timer timer;
   uint64_t watch_ms; /* when the timer is due */
   uint64_t began_ms, heard_ms, said_ms;
-  uint64_t pinged_ms;  /* by the timer */
-  uint64_t silence_ms; /* holt_link_pace */
-  uint64_t grace_ms;   /* A client allows so much more silence until its first pong. */
-  uint64_t woken_ms;   /* When it ceased to be idle. Earlier silence does not count. */
-  bool is_idle;        /* holt_link_set_idle */
+  uint64_t pinged_ms;            /* by the timer */
+  uint64_t timed_ms;             /* When a ping last had a mark behind it. */
+  uint64_t silence_ms;           /* holt_link_pace */
+  uint64_t grace_ms;             /* A client allows so much more silence until its first pong. */
+  uint64_t woken_ms;             /* When it ceased to be idle. Earlier silence does not count. */
+  enum holt_heartbeat heartbeat; /* holt_link_set_heartbeat */
   bool has_answered, has_answered_tls, is_probed;
 };
 
@@ -124,7 +140,7 @@ void holt__conn_fail(struct holt_conn *conn, const struct holt_err *err);
 
 /* bulk.c */
 void holt__bulk_free(struct holt_bulk *bulk);
-/* Add to `out` what may be sent now, up to about HOLT_OUT_BATCH. */
+/* Add to `out` what may be sent now, up to about holt__bulk_batch. */
 void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out);
 /* Posts run before and after the script has its turn: see holt_link_post_with_next. */
 void holt__bulk_linger(void *conn);

@@ -1,7 +1,7 @@
 /* flush.c - writes a connection's frames to its stream.
  *
- * Control frames go first, then acknowledgements, then the lanes (bulk.c), in batches of 128 KiB. While the
- * stream is full, nothing is taken from the lanes. */
+ * Control frames go first, then acknowledgements, then the lanes (bulk.c), in batches of 128 KiB, or of one
+ * step on a narrow path. While the stream is full, nothing is taken from the lanes. */
 #include "link/connection/connection_impl.h"
 
 static void put_acks(struct holt_conn *conn, struct holt_writer *out) {
@@ -32,7 +32,8 @@ void holt__conn_flush(struct holt_conn *conn) {
     conn->is_blocked = rc != 0; /* below 0: on_end follows on a later turn */
     conn->unsent = rc == 1 ? out->len : 0;
     holt__conn_weigh(conn);
-    if (out->len < HOLT_OUT_BATCH) return; /* that was all: what came meanwhile has made it dirty again */
+    /* That was all: what came meanwhile has made it dirty again. */
+    if (out->len < holt__bulk_batch(&conn->bulk)) return;
   }
 }
 
@@ -44,6 +45,7 @@ void holt_links_flush(struct holt_links *links) {
 void holt__conn_say_bye(struct holt_conn *conn, const char *word, const char *why) {
   if (conn->state == HOLT_CONN_UP) {
     holt__resend_ack_all(conn->resend); /* or the remote would count it as lost */
+    conn->bulk.is_parting = conn->bulk.flight.is_adaptive;
     holt__conn_wake(conn);
   }
   holt__conn_flush(conn);

@@ -4,15 +4,33 @@
  * - This side has said nothing for a quarter of the limit (its own or the other side's, the smaller): it
  *   pings. A client pings whatever else it says, since its member has a longer limit and would not speak in
  *   time.
+ * - The limit of a client grows with the round trip of its marks, since TCP needs several round trips to
+ *   repair a loss. Some of its pings have a mark behind them.
  * - A connection that came in is not up within handshake_timeout: it is closed. dial/timeouts.c has the
  *   limits of those that this node dials. */
 #include "link/connection/connection_impl.h"
-#include "link/failover.h"
+
+enum {
+  TRIPS = 4,           /* So many round trips are no silence yet. */
+  SHORT_TRIP_MS = 125, /* A longer round trip is measured at each ping, */
+  TIMING_MS = 2000,    /* a shorter one after this time. */
+};
+
+static uint64_t trips_ms(const struct holt_conn *conn) {
+  const struct holt_flight *flight = &conn->bulk.flight;
+  uint64_t ms = flight->is_adaptive ? TRIPS * (uint64_t)flight->trip_ms : 0;
+  return ms < HOLT_IDLE_SILENCE_MS ? ms : HOLT_IDLE_SILENCE_MS;
+}
+
+uint64_t holt__conn_answer_ms(const struct holt_conn *conn) {
+  return trips_ms(conn) > conn->grace_ms ? trips_ms(conn) : conn->grace_ms;
+}
 
 uint64_t holt__conn_limit_ms(const struct holt_conn *conn) {
   uint64_t limit = conn->links->config.timeout_ms;
   uint64_t paced = conn->silence_ms;
-  if (conn->is_idle && paced < HOLT_IDLE_SILENCE_MS) paced = HOLT_IDLE_SILENCE_MS;
+  if (paced != 0 && paced < trips_ms(conn)) paced = trips_ms(conn);
+  if (conn->heartbeat == HOLT_HEARTBEAT_SLOW && paced < HOLT_IDLE_SILENCE_MS) paced = HOLT_IDLE_SILENCE_MS;
   return paced != 0 && paced < limit ? paced : limit;
 }
 
@@ -29,19 +47,35 @@ static uint64_t idle_period_ms(const struct holt_conn *conn) {
   return limit / 5 < HOLT_IDLE_PING_MS ? limit / 5 + 1 : HOLT_IDLE_PING_MS;
 }
 
+static uint64_t silent_since_ms(const struct holt_conn *conn) {
+  return conn->heard_ms > conn->woken_ms ? conn->heard_ms : conn->woken_ms;
+}
+
 static uint64_t ping_due_ms(const struct holt_conn *conn) {
-  if (conn->is_idle) return conn->pinged_ms + idle_period_ms(conn);
-  return (conn->links->config.is_client ? conn->pinged_ms : conn->said_ms) + quarter_ms(conn);
+  if (conn->heartbeat == HOLT_HEARTBEAT_SLOW) return conn->pinged_ms + idle_period_ms(conn);
+  uint64_t due_ms = (conn->links->config.is_client ? conn->pinged_ms : conn->said_ms) + quarter_ms(conn);
+  if (conn->heartbeat == HOLT_HEARTBEAT_FAST) return due_ms;
+  uint64_t half_ms = silent_since_ms(conn) + 2 * quarter_ms(conn);
+  return half_ms > due_ms ? half_ms : due_ms;
+}
+
+static void ping(struct holt_conn *conn, uint64_t now) {
+  const struct holt_flight *flight = &conn->bulk.flight;
+  conn->said_ms = conn->pinged_ms = now;
+  holt__conn_offer(conn, HOLT_WIRE_PING);
+  if (conn->heartbeat == HOLT_HEARTBEAT_ON_SILENCE)
+    holt__resend_ack_all(conn->resend); /* It saves a packet. */
+  if (!conn->links->config.is_client || !flight->is_adaptive || conn->heartbeat != HOLT_HEARTBEAT_FAST)
+    return;
+  if (flight->trip_ms <= SHORT_TRIP_MS && now < conn->timed_ms + TIMING_MS) return;
+  conn->bulk.is_mark_wanted = true;
+  conn->timed_ms = now;
 }
 
 /* When the handshake of a connection that came in has to be finished; UINT64_MAX: it is, or it went out. */
 static uint64_t handshake_deadline_ms(const struct holt_conn *conn) {
   if (conn->state == HOLT_CONN_UP || conn->is_dialled) return UINT64_MAX;
   return conn->began_ms + conn->links->config.handshake_timeout_ms;
-}
-
-static uint64_t silent_since_ms(const struct holt_conn *conn) {
-  return conn->heard_ms > conn->woken_ms ? conn->heard_ms : conn->woken_ms;
 }
 
 void holt__conn_watch(struct holt_conn *conn) {
@@ -62,6 +96,7 @@ static void forgive_own_delay(struct holt_conn *conn, uint64_t now) {
   uint64_t limit = holt__conn_limit_ms(conn), quarter = quarter_ms(conn), delay = now - conn->watch_ms;
   if (delay >= conn->links->config.handshake_timeout_ms / 4) conn->began_ms += delay;
   if (delay < quarter) return;
+  holt__flight_forgive(&conn->bulk.flight);
   if (now - conn->heard_ms + quarter >= limit) conn->heard_ms = now - limit + quarter;
 }
 
@@ -94,10 +129,7 @@ static void on_timer(void *arg) {
     end_handshake(conn);
     return;
   }
-  if (conn->state == HOLT_CONN_UP && now >= ping_due_ms(conn)) {
-    conn->said_ms = conn->pinged_ms = now;
-    holt__conn_offer(conn, HOLT_WIRE_PING);
-  }
+  if (conn->state == HOLT_CONN_UP && now >= ping_due_ms(conn)) ping(conn, now);
   holt__conn_watch(conn);
 }
 
@@ -110,8 +142,9 @@ void holt__keepalive_init(struct holt_conn *conn) {
 
 /* The handshake has shown a client how far its member is. */
 void holt__keepalive_established(struct holt_conn *conn) {
-  if (conn->links->config.is_client)
-    conn->grace_ms = 2 * (holt_env_now_ms(conn->links->env) - conn->began_ms);
+  if (!conn->links->config.is_client) return;
+  conn->grace_ms = 2 * (holt_env_now_ms(conn->links->env) - conn->began_ms);
+  conn->bulk.is_mark_wanted = conn->bulk.flight.is_adaptive;
 }
 
 void holt__conn_set_silence(struct holt_conn *conn, uint64_t silence_ms) {
@@ -120,15 +153,16 @@ void holt__conn_set_silence(struct holt_conn *conn, uint64_t silence_ms) {
   holt__conn_watch(conn);
 }
 
-void holt__conn_set_idle(struct holt_conn *conn, bool is_idle) {
-  if (conn->is_idle == is_idle) return;
-  conn->is_idle = is_idle;
-  if (!is_idle) conn->woken_ms = holt_env_now_ms(conn->links->env);
+void holt__conn_set_heartbeat(struct holt_conn *conn, enum holt_heartbeat heartbeat) {
+  if (conn->heartbeat == heartbeat) return;
+  if (conn->heartbeat == HOLT_HEARTBEAT_SLOW) conn->woken_ms = holt_env_now_ms(conn->links->env);
+  conn->heartbeat = heartbeat;
   holt__conn_watch(conn);
 }
 
 void holt__conn_skip(struct holt_conn *conn, uint64_t skipped_ms) {
   conn->heard_ms += skipped_ms;
+  holt__flight_forgive(&conn->bulk.flight);
   holt__conn_watch(conn);
 }
 

@@ -25,7 +25,7 @@ void holt__conn_weigh(struct holt_conn *conn) {
   if (conn->state == HOLT_CONN_CLOSED) return;
   uint64_t bytes = conn->in.len + conn->control.len + (conn->unsent > 2 * HOLT_OUT_BATCH ? conn->unsent : 0);
   bytes += holt__bulk_backlog(&conn->bulk);
-  bytes += conn->bulk.joined[HOLT_BULK_RAFT].len + conn->bulk.joined[HOLT_BULK_NUMBERED].len;
+  bytes += holt__bulk_joined(&conn->bulk);
   links->conns->memory += bytes - conn->memory;
   conn->memory = bytes;
   if (links->conns->memory > holt__links_half_memory(links)) holt_env_post(links->env, &links->eviction);
@@ -68,5 +68,5 @@ void holt__conn_offer(struct holt_conn *conn, enum holt_wire_type type) {
 }
 
 size_t holt__conn_queued(const struct holt_conn *conn) {
-  return conn->control.len;
+  return conn->control.len + holt__bulk_backlog(&conn->bulk);
 }

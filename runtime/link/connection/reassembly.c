@@ -1,7 +1,6 @@
 /* reassembly.c - the receiving side of bulk.c: pieces are joined to frames, marks are echoed.
  *
- * - The raft lane has one frame under way in pieces, and the numbered lanes have one together. Whole frames
- *   come between the pieces.
+ * - Each side of the bulk has one frame under way in pieces. Whole frames come between the pieces.
  * - Of the marks that come before the next write, only the last is echoed.
  * - Pieces that make no frame, or an echo of no mark: the caller ends the connection. */
 #include "base/mem.h"
@@ -33,11 +32,15 @@ int holt__pieces_on_mark(struct holt_conn *conn, uint8_t type, struct holt_buf b
   return 0;
 }
 
+static enum holt_bulk_side side_of(uint8_t lane) {
+  if (lane == HOLT_LANE_RAFT) return HOLT_BULK_RAFT;
+  return lane == HOLT_LANE_JOURNAL ? HOLT_BULK_JOURNAL : HOLT_BULK_NUMBERED;
+}
+
 int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct holt_buf piece,
                       struct holt_writer *whole, struct holt_err *err) {
   uint8_t lane = frame->lane;
-  struct holt_writer *joined =
-      &conn->bulk.joined[lane == HOLT_LANE_RAFT ? HOLT_BULK_RAFT : HOLT_BULK_NUMBERED];
+  struct holt_writer *joined = &conn->bulk.joined[side_of(lane)];
   holt_write_bytes(joined, piece.data, piece.len);
   if (joined->len < HOLT_WIRE_HEADER)
     return holt_err_set(err, HOLT_EPROTOCOL, "the first piece of a frame came without its header");
@@ -53,8 +56,7 @@ int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct h
 }
 
 bool holt__conn_is_in_frame(const struct holt_conn *conn) {
-  const struct holt_writer *joined = conn->bulk.joined;
-  return conn->in.len + joined[HOLT_BULK_RAFT].len + joined[HOLT_BULK_NUMBERED].len > 0;
+  return conn->in.len + holt__bulk_joined(&conn->bulk) > 0;
 }
 
 bool holt__conn_is_post_arriving(const struct holt_conn *conn, uint64_t since_ms) {

@@ -129,8 +129,12 @@ void holt_link_hold(struct holt_link *link, bool is_held) {
   if (link->conn != NULL) holt__conn_hold(link->conn, is_held);
 }
 
-void holt_link_set_idle(struct holt_link *link, bool is_idle) {
-  if (holt_link_is_up(link)) holt__conn_set_idle(link->conn, is_idle);
+void holt_link_set_heartbeat(struct holt_link *link, enum holt_heartbeat heartbeat) {
+  if (holt_link_is_up(link)) holt__conn_set_heartbeat(link->conn, heartbeat);
+}
+
+uint64_t holt_link_answer_ms(const struct holt_link *link) {
+  return holt_link_is_up(link) ? holt__conn_answer_ms(link->conn) : 0;
 }
 
 uint64_t holt__link_redial_ms(const struct holt_link *link) {

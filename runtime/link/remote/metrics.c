@@ -18,7 +18,20 @@ uint64_t holt_link_heard_ms(const struct holt_link *link) {
 }
 
 uint64_t holt_link_traffic(const struct holt_link *link) {
-  return holt__resend_traffic(link->resend);
+  return holt__resend_traffic(link->resend, HOLT_LANE_CALL) +
+         holt__resend_traffic(link->resend, HOLT_LANE_BUS) + link->entry_messages;
+}
+
+void holt_link_count_entries(struct holt_link *link) {
+  link->entry_messages++;
+}
+
+uint64_t holt_link_journal_traffic(const struct holt_link *link) {
+  return holt__resend_traffic(link->resend, HOLT_LANE_JOURNAL);
+}
+
+bool holt_link_has_entries(const struct holt_link *link) {
+  return holt__resend_cost(link->resend, HOLT_LANE_JOURNAL) > 0;
 }
 
 uint64_t holt__link_events(const struct holt_link *link, uint64_t max) {

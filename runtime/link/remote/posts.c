@@ -35,6 +35,14 @@ void holt_link_use_pieces(struct holt_link *link, uint32_t target_ms) {
   if (holt_link_is_up(link)) holt__conn_use_pieces(link->conn, target_ms);
 }
 
+void holt_link_adapt(struct holt_link *link) {
+  if (holt_link_is_up(link)) holt__conn_adapt(link->conn);
+}
+
+size_t holt_link_portion(struct holt_link *link) {
+  return holt_link_is_up(link) ? holt__conn_portion(link->conn) : SIZE_MAX;
+}
+
 bool holt_link_is_post_arriving(const struct holt_link *link, uint64_t since_ms) {
   return holt_link_is_up(link) && holt__conn_is_post_arriving(link->conn, since_ms);
 }

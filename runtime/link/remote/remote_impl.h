@@ -38,6 +38,7 @@ struct holt_link {
   int refusal;
   uint64_t last_connection, connects;
   uint64_t redial_ms, silence_ms; /* holt_link_pace */
+  uint64_t entry_messages;        /* holt_link_count_entries */
   uint64_t absent_since_ms;
   struct holt_timer age_timer; /* while absent */
 

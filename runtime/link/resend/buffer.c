@@ -79,11 +79,12 @@ uint64_t holt__resend_lag_ms(struct holt__resend *resend) {
   return now > born_ms ? now - born_ms : 0;
 }
 
-uint64_t holt__resend_traffic(const struct holt__resend *resend) {
-  uint64_t sum = 0;
-  for (int lane = 0; lane < HOLT_LANE_COUNT; lane++)
-    sum += resend->in[lane].done + resend->out[lane].base + resend->out[lane].unacked.count;
-  return sum;
+uint64_t holt__resend_traffic(const struct holt__resend *resend, enum holt_lane lane) {
+  return resend->in[lane].done + resend->out[lane].base + resend->out[lane].unacked.count;
+}
+
+uint64_t holt__resend_pending_bytes(const struct holt__resend *resend, enum holt_lane lane) {
+  return resend->out[lane].pending.bytes;
 }
 
 void holt__resend_status(const struct holt__resend *resend, struct holt_link_status *status) {
