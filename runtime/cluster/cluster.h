@@ -279,6 +279,16 @@ struct holt_cluster_status {
   struct holt_cluster_member members[HOLT_RAFT_MEMBERS_MAX];
 };
 void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_status *out);
+struct holt_cluster_voter {
+  const char *name;
+  const struct holt_link *link; /* NULL: it is this node, or not linked under its id. */
+  uint8_t role;                 /* enum holt_raft_member_role */
+  bool is_self;
+};
+/* At a member: the voters of the newest membership in its log, borrowed until the loop turns. Returns their
+ * number. */
+size_t holt_cluster_voters(struct holt_cluster *cluster, struct holt_cluster_voter out[HOLT_RAFT_MEMBERS_MAX],
+                           bool *has_quorum);
 /* The health of this member, or of the member that serves this client. A client without one is healthy. */
 struct holt_diagnosis holt_cluster_health(const struct holt_cluster *cluster);
 /* While it is watched, HOLT_CLUSTER_STATUS tells each change of: the health, the quota, the answers of

@@ -28,6 +28,24 @@ const char *holt__member_name(struct holt_cluster *c, uint64_t id) {
   return label ? label->name : "";
 }
 
+size_t holt_cluster_voters(struct holt_cluster *c, struct holt_cluster_voter out[HOLT_RAFT_MEMBERS_MAX],
+                           bool *has_quorum) {
+  size_t count = 0;
+  *has_quorum = c->raft != NULL && holt__quorum_is_there(c);
+  if (c->raft == NULL) return 0;
+  const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
+  for (uint32_t i = 0; i < conf->count; i++) {
+    const struct holt_raft_member *member = &conf->members[i];
+    if (member->role == HOLT_RAFT_LEARNER) continue;
+    const struct holt__neighbour *next = holt__neighbour_by_id(c, member->id);
+    out[count++] = (struct holt_cluster_voter){.name = holt_cluster_member_name(c, member->id),
+                                               .link = next == NULL ? NULL : next->link,
+                                               .role = member->role,
+                                               .is_self = member->id == c->self};
+  }
+  return count;
+}
+
 static void fill_member(struct holt_cluster *c, const struct holt_raft_status *raft,
                         const struct holt_raft_member *member, struct holt_cluster_member *out) {
   const struct holt__label *label = holt__label_of(c, member->id);

@@ -50,6 +50,20 @@ struct holt_journal_notice {
   struct holt_err err;
 };
 
+enum { HOLT_JOURNAL_VOTERS_MAX = 31 };
+
+/* The voters of the cluster of which this node is a member. Borrowed until the loop turns. */
+struct holt_journal_voters {
+  bool is_member, has_quorum;
+  size_t count;
+  struct holt_journal_voter {
+    const char *name;
+    const struct holt_link *link; /* NULL: it is this node, or not linked. */
+    bool is_self;
+    bool is_old, is_new; /* Both, unless the membership is changing. */
+  } list[HOLT_JOURNAL_VOTERS_MAX];
+};
+
 struct holt_journals_ops {
   void (*on_event)(void *arg, const struct holt_journal_notice *notice);
   /* The node's keys, as in transport/tls.h. Without `identity`, or if it gives NULL, the node has none. */
@@ -58,6 +72,8 @@ struct holt_journals_ops {
   int (*check)(void *arg, const char *purpose, struct holt_buf statement, struct holt_buf proof,
                struct holt_signatory *out);
   bool (*is_own_proof)(void *arg, struct holt_buf proof);
+  /* May be NULL. A node that is no member leaves `out` as it is. */
+  void (*voters)(void *arg, struct holt_journal_voters *out);
 };
 
 /* `directory`: where the node's journals lie (made when missing); NULL: in memory. Opened with the first
@@ -99,8 +115,9 @@ struct holt_journal_config {
    * Copied. */
   const char (*confirmers)[HOLT_NAME_MAX + 1];
   size_t confirmer_count;
-  bool is_one_way; /* send entries and take none; `authors` is ignored */
-  bool can_retry;  /* the caller would rather try again later than have the loop wait for the store */
+  bool needs_majority; /* The same for a majority of the cluster's voters. */
+  bool is_one_way;     /* send entries and take none; `authors` is ignored */
+  bool can_retry;      /* the caller would rather try again later than have the loop wait for the store */
   /* With `can_retry`: a worker makes a new journal, and the opening gives HOLT_EBUSY until it is done. */
   bool has_timeout;
   bool is_keep_suspended; /* Entries age, but none is dropped. */
@@ -133,6 +150,7 @@ struct holt_journal_emit {
   void (*cb)(void *arg, int code, const uint8_t hash[32]);
   void *arg;
   uint32_t holders;    /* how many other holders must have it on their disks before `cb` runs */
+  bool needs_majority; /* So must a majority of the cluster's voters. */
   struct holt_buf key; /* what the event is about, up to 255 bytes; empty: nothing. Copied */
   /* From here on the journal's; readable while it waits. */
   uint32_t have;   /* others that have it */
@@ -286,6 +304,8 @@ struct holt_journal_status {
   bool is_full;                      /* the disk is */
 };
 void holt_journal_status(struct holt_journal *journal, struct holt_journal_status *out);
+/* Why retention or an emit waits for a majority of the voters; "" if neither does. */
+void holt_journal_majority_problem(const struct holt_journal *journal, char out[256]);
 /* Why the journal cannot write; NULL if its last commit succeeded, or the cause has gone. After a full disk
  * this tries whether there is room. Borrowed until the loop turns. */
 const struct holt_err *holt_journal_problem(struct holt_journal *journal);

@@ -5,6 +5,8 @@
 #include "journal/pipeline.h"
 
 #include "journal/exchange/exchange.h"
+#include "journal/exchange/majority.h"
+#include "journal/retention/retention.h"
 #include "journal/teardown.h"
 #include "journal/writing/writing.h"
 
@@ -55,6 +57,9 @@ static void on_turn(void *arg) {
   holt__journal_tell_report(j);
   start_stages(j);
   holt__exchanges_turn(j, holt__commit_is_settled(j));
+  if (!holt__majority_turn(j)) return;
+  holt__retention_look_soon(j);
+  holt__emit_queue_look(j);
 }
 
 void holt__journal_pipeline_init(struct holt_journal *j) {

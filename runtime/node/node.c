@@ -260,7 +260,27 @@ static bool is_own_proof(void *arg, struct holt_buf proof) {
   return holt_transport_tls_is_own_proof(node->transport, proof);
 }
 
+_Static_assert((int)HOLT_JOURNAL_VOTERS_MAX == (int)HOLT_RAFT_MEMBERS_MAX, "a journal knows every voter");
+
+static void list_voters(void *arg, struct holt_journal_voters *out) {
+  const struct holt_node *node = arg;
+  struct holt_cluster_voter voters[HOLT_RAFT_MEMBERS_MAX];
+  if (node->server == NULL) return;
+  out->count = holt_cluster_voters(node->cluster, voters, &out->has_quorum);
+  out->is_member = out->count > 0;
+  for (size_t i = 0; i < out->count; i++) {
+    uint8_t role = voters[i].role;
+    out->list[i] =
+        (struct holt_journal_voter){.name = voters[i].name,
+                                    .link = voters[i].link,
+                                    .is_self = voters[i].is_self,
+                                    .is_old = role != HOLT_RAFT_INCOMING,
+                                    .is_new = role == HOLT_RAFT_VOTER || role == HOLT_RAFT_INCOMING};
+  }
+}
+
 static const struct holt_journals_ops journals_ops = {.on_event = on_journal,
+                                                      .voters = list_voters,
                                                       .identity = own_identity,
                                                       .prove = prove,
                                                       .check = check_proof,

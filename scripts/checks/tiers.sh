@@ -23,7 +23,7 @@ slow=(
   'spec/cli/up_stop_spec.lua' 'spec/project/guide_launch_spec.lua'
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'
   'spec/http/libraries_(conformance|python)_spec.lua'
-  'spec/journal/journal_(authors|beside|cli|damage|disk|full|health|key|store|tool)_spec.lua'
+  'spec/journal/journal_(authors|beside|cli|damage|disk|full|health|key|majority|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"
   'spec/project/released_spec.lua'

@@ -51,4 +51,23 @@ describe("a journal's holder of the older release", function()
     assert.same({ 1, 0 }, gateway:eval("return { #log:heads(), refused }"))
     assert.equal(0, centre:eval("return refused"))
   end)
+
+  releases.one("HOLT_PREVIOUS", "confirms nothing for a majority, and is asked nothing, until its upgrade", function(OLD, NEW)
+    local OPEN = [[
+      node = require("holt").node { cluster = %s }
+      log, refused = assert(node:journal("orders", { codec = "json" })), 0
+      log.events:on("refused", function() refused = refused + 1 end)]]
+    local options = { name = "office", program = OLD, script = OPEN:format("{ members = 1 }"),
+      flags = { "--data", nodes.folder() .. "/office" } }
+    local office = nodes.start(options)
+    local shop = nodes.start({ name = "shop", listen = false, connect = { office }, script = OPEN:format("{ client = true }") })
+    shop:eval("assert(log:emit('Changed', 1, { holders = 1 }))")
+    local message = shop:eval("return select(2, log:emit('Changed', 2, { majority = true, timeout = 0.2 })).message")
+    assert.matches("'office' runs an older holt", message, 1, true)
+    assert.equal(0, office:eval("return refused"))
+    options.program, options.listen = NEW, office:address()
+    office:stop()
+    nodes.start(options)
+    assert.is_string(shop:eval("return assert(log:emit('Changed', 3, { majority = true, timeout = 20 }))", 25))
+  end)
 end)

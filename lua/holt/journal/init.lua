@@ -40,7 +40,13 @@ local KEEP_RULES = {
   bytes = { "integer", min = 1 },
   confirmed_by = { "string|list" },
 }
-local EMIT_RULES = { holders = { "integer", min = 0, max = 1000 }, timeout = { "seconds" }, key = { "string" }, raw = { "boolean" } }
+local EMIT_RULES = {
+  holders = { "integer", min = 0, max = 1000 },
+  majority = { "boolean" },
+  timeout = { "seconds" },
+  key = { "string" },
+  raw = { "boolean" },
+}
 local VERIFY_RULES = { progress = { "function" }, timeout = { "seconds" } }
 local EVENTS = {
   "ready",
@@ -91,10 +97,11 @@ function Log:emit(name, message, opts)
   options.check("log:emit", opts, EMIT_RULES)
   reader.check_key(opts.key, "log:emit")
   local timeout = opts.timeout
-  if not timeout and (opts.holders or 0) > 0 then
+  local waits_for_others = opts.majority or (opts.holders or 0) > 0
+  if waits_for_others and not timeout then
     timeout = self.node.cluster_settings.request_timeout
   end
-  return unsendable.pass(emit(self[1], full, bytes, opts.holders, timeout, opts.key))
+  return unsendable.pass(emit(self[1], full, bytes, opts.holders, timeout, opts.key, opts.majority))
 end
 
 --- Handling and reading ----------------------------------------------------------------------------------------------
@@ -304,10 +311,11 @@ function Log:__tostring()
 end
 
 local function check_confirmers(names, node)
-  if #names == 0 then
-    return "'confirmed_by' needs the name of at least one node"
+  if #names == 0 and names.majority ~= true then
+    return "'confirmed_by' needs the name of at least one node, or { majority = true }"
   elseif #names > 1 and node.backend.has_one_link then
-    return "'confirmed_by' needs a link to each of its nodes at the same time, and a client has one link; name one, or run no client"
+    return "'confirmed_by' needs a link to each of its nodes at the same time, and a client has one link; name one, "
+      .. "or write { majority = true }"
   end
   for _, name in ipairs(names) do
     if name == "" or #name > 64 or name:find("%c") then

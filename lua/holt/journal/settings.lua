@@ -43,6 +43,13 @@ function M.confirmers(keep)
   return type(names) == "string" and { names } or names
 end
 
+---Whether `keep.confirmed_by` asks for a majority of the voters.
+---@param keep table
+---@return boolean
+function M.needs_majority(keep)
+  return type(keep.confirmed_by) == "table" and keep.confirmed_by.majority == true
+end
+
 ---The options as the runtime takes them.
 ---@param name string
 ---@param given table
@@ -60,6 +67,7 @@ function M.config(name, given, is_tentative)
     keep_entries = keep.entries,
     keep_bytes = keep.bytes,
     confirmers = M.confirmers(keep),
+    needs_majority = M.needs_majority(keep),
     one_way = given.fetch == false,
     has_timeout = given.timeout ~= nil,
     is_keep_suspended = is_tentative,

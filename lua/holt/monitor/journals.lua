@@ -48,6 +48,7 @@ function M.of(node)
       for count, stall in ipairs(stats.stalls or {}) do
         stats.stall_count, stats.stall_backlog = count, math.max(stats.stall_backlog, stall.backlog)
       end
+      stats.majority_problem = stats.majority_problem and show.utf8(stats.majority_problem)
       list[#list + 1] = stats
     end
   end
@@ -100,6 +101,9 @@ function M.line(journal)
   end
   if (journal.unshared or 0) > 0 then
     line = ("%s, %d unshared"):format(line, journal.unshared)
+  end
+  if journal.majority_problem then
+    line = ("%s; waits for a majority: %s"):format(line, journal.majority_problem)
   end
   for _, stall in ipairs(journal.stalls or {}) do
     local backlog = stall.backlog and (" (backlog %d)"):format(stall.backlog) -- A node of 0.4.0 does not tell it.

@@ -694,7 +694,7 @@ function core.path_is_shared(path) end
 -- Journals ----------------------------------------------------------------------------------------------------------
 
 ---@param node holt.Node
----@param options table name, authors, author_names, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers
+---@param options table name, authors, author_names, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers, needs_majority
 ---@return userdata|nil box
 ---@return holt.Error? err locked, wrong_version, corrupt, io, disk_full, permission, closed; try again after busy and again
 function core.journal_open(node, options) end
@@ -720,9 +720,10 @@ function core.journal_close(box) end
 ---@param holders? integer
 ---@param timeout? number
 ---@param key? string
+---@param needs_majority? boolean
 ---@return string|nil hash
 ---@return holt.Error? err
-function core.journal_emit(box, name, payload, holders, timeout, key) end
+function core.journal_emit(box, name, payload, holders, timeout, key, needs_majority) end
 
 ---At most `max` entries from a position on that lie before `limit`. With an error the entry behind them could not be read.
 ---@param box userdata

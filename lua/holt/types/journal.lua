@@ -11,7 +11,8 @@
 ---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
----@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
+---`confirmed_by = { majority = true }` stands for a majority of the cluster's voters.
+---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[]|{ majority: boolean } }
 ---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
 ---@field announce? boolean Write an entry `EventPeer` that says where this node listens. Default true.
@@ -21,6 +22,7 @@
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
 ---@field raw? boolean The message is bytes, as `log:read { raw = true }` gives them. The schema may lack its name.
 ---@field holders? integer Wait until this many other holders have the entry on their disks.
+---@field majority? boolean Wait until a majority of the cluster's voters has the entry on disk.
 ---@field timeout? number Seconds to wait for them. Default: the option `request_timeout` of the node.
 
 ---@class holt.JournalReadOptions
@@ -85,6 +87,7 @@
 ---@field holders integer Currently linked.
 ---@field holders_in_step integer Linked holders that have all of this holder's entries. They may have more.
 ---@field authors integer
+---@field majority_problem? string Why `keep` or an emit waits for a majority of the voters.
 ---@field disk_full boolean
 ---@field writable boolean False after a failed commit, until its cause has gone, and while the disk hangs.
 ---@field problem? string Why it cannot write.

@@ -124,6 +124,8 @@ static struct holt_journal_config read_config(lua_State *L) {
   config.keep_entries = field_integer(L, "keep_entries");
   config.keep_bytes = field_integer(L, "keep_bytes");
   read_confirmers(L, &config);
+  lua_getfield(L, 2, "needs_majority");
+  config.needs_majority = lua_toboolean(L, -1);
   lua_getfield(L, 2, "one_way");
   config.is_one_way = lua_toboolean(L, -1);
   lua_getfield(L, 2, "has_timeout");

@@ -86,10 +86,15 @@ static int fail_taken(lua_State *L, const struct holt_err *err, const struct hol
   return count;
 }
 
-static int fail_late(lua_State *L, const struct holt_journal_emit *told, bool is_durable) {
+static int fail_late(lua_State *L, const struct holt_journal_emit *told, bool is_durable, const char *why) {
   struct holt_err err;
   if (!is_durable) {
     holt_err_set(&err, HOLT_ETIMEOUT, "emit: not on the disk in time; it is still being written");
+    return fail_taken(L, &err, told, is_durable);
+  }
+  if (told->needs_majority) {
+    holt_err_set(&err, HOLT_ETIMEOUT, "emit: on the disk here, but not at a majority of the voters: %s",
+                 why[0] != '\0' ? why : "no member has confirmed it yet");
     return fail_taken(L, &err, told, is_durable);
   }
   holt_err_set(&err, HOLT_ETIMEOUT,
@@ -100,7 +105,10 @@ static int fail_late(lua_State *L, const struct holt_journal_emit *told, bool is
 
 static int fail_shut(lua_State *L, const struct holt_journal_emit *told, bool is_durable) {
   struct holt_err err;
-  if (is_durable)
+  if (is_durable && told->needs_majority)
+    holt_err_set(&err, HOLT_ECLOSED,
+                 "emit: closed; it is on the disk here, and no majority had confirmed it");
+  else if (is_durable)
     holt_err_set(&err, HOLT_ECLOSED,
                  "emit: closed; it is on the disk here, and was at %u of the %u other holders that were "
                  "asked for",
@@ -118,8 +126,12 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
   bool is_durable = is_shut ? emit->is_durable : holt_journal_emit_is_durable(&told);
   char hash[HOLT__HEX];
   holt__write_hex(hash, emit->hash);
+  char why[256] = "";
+  bool is_explained = code == HOLT_ETIMEOUT && told.needs_majority;
+  if (is_explained && emit->journal->journal != NULL)
+    holt_journal_majority_problem(emit->journal->journal, why);
   emit_free(emit);
-  if (code == HOLT_ETIMEOUT) return fail_late(L, &told, is_durable);
+  if (code == HOLT_ETIMEOUT) return fail_late(L, &told, is_durable, why);
   if (is_shut) return fail_shut(L, &told, is_durable);
   struct holt_err err;
   if (code != 0) {
@@ -175,6 +187,7 @@ static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   emit->emit.cb = on_written;
   emit->emit.arg = emit;
   emit->emit.holders = (uint32_t)lua_tointeger(L, 4);
+  emit->emit.needs_majority = lua_toboolean(L, 7);
   emit->emit.key = key;
   int rc = holt_journal_emit(journal->journal, &emit->emit, name, payload);
   if (rc != 0) {
@@ -192,8 +205,8 @@ static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   return holt_wait_park(L, &emit->wait);
 }
 
-/* journal_emit(box, name, payload, holders, timeout, key) -> hash | nil, err. Without a time limit it waits
- * for as long as it takes. */
+/* journal_emit(box, name, payload, holders, timeout, key, needs_majority) -> hash | nil, err. Without a time
+ * limit it waits for as long as it takes. */
 int holt__l_journal_emit(lua_State *L) {
   struct lua_journal *journal = holt__check_journal(L, 1);
   luaL_checkstring(L, 2);
@@ -201,7 +214,7 @@ int holt__l_journal_emit(lua_State *L) {
   lua_Integer holders = luaL_optinteger(L, 4, 0);
   luaL_argcheck(L, holders >= 0 && holders < 65536, 4, "a number of holders was expected");
   uint64_t deadline_ms = holt__deadline(L, 5);
-  lua_settop(L, 6);
+  lua_settop(L, 7);
   lua_pushinteger(L, holders);
   lua_replace(L, 4);
   holt_wait_check(L);

@@ -101,6 +101,12 @@ static int l_journal_status(lua_State *L) {
   set_integer(L, "holders_in_step", status.holders_in_step);
   set_integer(L, "authors", holt_journal_author_count(journal->journal));
   set_bool(L, "disk_full", status.is_full);
+  char why[256];
+  holt_journal_majority_problem(journal->journal, why);
+  if (why[0] != '\0') {
+    lua_pushstring(L, why);
+    lua_setfield(L, -2, "majority_problem");
+  }
   const struct holt_err *problem = holt_journal_problem(journal->journal);
   set_bool(L, "writable", problem == NULL);
   if (problem == NULL) return 1;

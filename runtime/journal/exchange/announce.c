@@ -6,6 +6,7 @@
 void holt__exchange_begin(struct holt_journal *j, uint8_t flags) {
   j->exchanges->out.len = 0;
   if (j->options.author_count == 0 || j->options.author_count > HOLT_DAG_TAKES_MAX) flags |= TAKES_ALL;
+  flags |= KNOWS_MAJORITY;
   holt_write_text8(&j->exchanges->out, j->name);
   holt_write_u8(&j->exchanges->out, flags | SELECTS | TAKES_PROOFS | (j->options.is_one_way ? ONE_WAY : 0));
 }

@@ -8,9 +8,11 @@
 void holt__exchanges_init(struct holt_journal *j) {
   j->exchanges = holt_alloc(sizeof *j->exchanges);
   holt_list_init(&j->exchanges->list);
+  holt__majority_init(j);
 }
 
 void holt__exchanges_stop(struct holt_journal *j) {
+  holt_timer_stop(&j->exchanges->majority.timer);
   HOLT_LIST_EACH(&j->exchanges->list, at, next)
     holt__exchange_drop_page(HOLT_CONTAINER(at, struct holt__exchange, node));
 }
@@ -19,6 +21,7 @@ void holt__exchanges_free(struct holt_journal *j) {
   HOLT_LIST_EACH(&j->exchanges->list, at, next)
     holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
   holt_writer_free(&j->exchanges->out);
+  free(j->exchanges->majority.awaited.list);
   free(j->exchanges);
 }
 
@@ -81,6 +84,7 @@ void holt__exchange_close(struct holt_journal *j, struct holt__exchange *x) {
   }
   holt__exchange_drop_page(x);
   holt_writer_free(&x->proofs_sent);
+  holt__majority_end(j, x);
   holt__replica_free(j, x->replica);
   holt_list_remove(&x->node);
   free(x);
@@ -113,6 +117,7 @@ void holt__exchanges_warn_of_lists(const struct holt_journal *j) {
 static void take_flags(struct holt__exchange *x, uint8_t flags) {
   enum holt_dag_interest interest = flags & SELECTS ? HOLT_DAG_KEPT : HOLT_DAG_ALL;
   x->takes_proofs = flags & TAKES_PROOFS;
+  x->knows_majority = flags & KNOWS_MAJORITY;
   if (flags & TAKES_ALL) holt_dag_link_takes_all(link_of(x));
   x->interest = (flags & ONE_WAY) || !x->may_fetch ? HOLT_DAG_NAMED : interest;
   holt_dag_link_set_interest(link_of(x), x->interest);
@@ -132,6 +137,7 @@ static int take_have(struct holt_journal *j, struct holt__exchange *x, uint8_t f
   if (is_begun) {
     x->proofs_sent.len = 0; /* A failed commit over there may have lost them. */
     holt__replica_owe(x->replica, HOLT__OWE_PROOFS);
+    holt__majority_begin(j, x);
     holt__exchange_put_cursor(j, x);
   }
   out->kind = is_begun ? HOLT__GOT_FULL_HAVE : HOLT__GOT_TIPS;
@@ -153,6 +159,8 @@ int holt__exchange_receive(struct holt_journal *j, struct holt__exchange *x, uin
     out->kind = HOLT__GOT_PROOF;
     return 0;
   }
+  uint8_t type = body.len > 0 ? body.data[0] : 0;
+  if (type >= MAJORITY_QUESTION && type <= ON_DISK) return holt__majority_receive(j, x, body);
   int rc = holt_dag_message_decode(body, &message);
   if (rc != 0) return rc;
   take_flags(x, flags);

@@ -6,18 +6,42 @@
 
 /* Holders of 0.1.0 ignore all flags but the first. */
 enum {
-  ASKS = 1,          /* answer with all that you have */
-  SELECTS = 2,       /* the sender understands greetings and withheld authors */
-  ONE_WAY = 4,       /* the sender takes no entries */
-  WAITS = 8,         /* the last message of a full "have" that has no end yet */
-  TAKES_PROOFS = 16, /* the sender understands the next flag */
-  PROOF = 32,        /* the message is the key of a chain and its proof: see authors/authors.h */
-  TAKES_ALL = 64     /* a list of folders that the sender has sent earlier is void */
+  ASKS = 1,            /* answer with all that you have */
+  SELECTS = 2,         /* the sender understands greetings and withheld authors */
+  ONE_WAY = 4,         /* the sender takes no entries */
+  WAITS = 8,           /* the last message of a full "have" that has no end yet */
+  TAKES_PROOFS = 16,   /* the sender understands the next flag */
+  PROOF = 32,          /* the message is the key of a chain and its proof: see authors/authors.h */
+  TAKES_ALL = 64,      /* a list of folders that the sender has sent earlier is void */
+  KNOWS_MAJORITY = 128 /* the sender understands the types below */
+};
+
+/* Types of messages, after those of dag/exchange.h. */
+enum { MAJORITY_QUESTION = 6, MAJORITY_ANSWER = 7, ON_DISK = 8 };
+enum { MARK_BYTES = HOLT_DAG_KEY + 8, MARKS_MAX = 256 };
+
+/* The entries of an author up to a number. */
+struct holt__mark {
+  uint8_t author[HOLT_DAG_KEY];
+  uint64_t number, since_ms;
+};
+
+struct holt__marks {
+  struct holt__mark *list;
+  size_t count;
+};
+
+struct holt__majority {
+  struct holt__marks awaited; /* By this node, the oldest first. */
+  size_t question_count;      /* Neighbours that wait for an answer. */
+  struct holt_timer timer;
+  bool is_tick, has_news, has_warned;
 };
 
 struct holt__exchanges {
   struct holt_list list;
   struct holt_writer out; /* The message that is being made. */
+  struct holt__majority majority;
 };
 
 struct holt__exchange {
@@ -36,6 +60,10 @@ struct holt__exchange {
   bool was_caught_up; /* That is told once a connection. */
   bool may_fetch, takes_proofs;
   struct holt_writer proofs_sent; /* `proof_version` + 1 of each author, 4 bytes each. */
+  bool knows_majority, is_on_disk, owes_question;
+  struct holt_writer question, answer; /* The marks that it waits for, and what it was told of them. */
+  struct holt__marks vouched;          /* What it has answered. */
+  char *reason;                        /* Why it cannot vouch for more; or NULL. */
 };
 
 static inline struct holt_dag_link *link_of(const struct holt__exchange *x) {
@@ -66,6 +94,24 @@ void holt__exchange_tell_proof(struct holt_journal *j, struct holt__exchange *x,
 void holt__exchange_tell_reissued(struct holt_journal *j, struct holt__exchange *x);
 void holt__exchange_ask(struct holt_journal *j, const struct holt__exchange *x,
                         const struct holt_dag_ref *ref);
+
+/* --- vouch.c -------------------------------------------------------------------------------------------- */
+
+struct holt__voters;
+int holt__vouch_hear(struct holt_journal *j, struct holt__exchange *x, struct holt_buf question);
+/* Answer the neighbour's question if all is confirmed; at a tick also in part. */
+void holt__vouch_answer(struct holt_journal *j, const struct holt__voters *voters, struct holt__exchange *x,
+                        bool is_tick);
+void holt__vouch_forget(struct holt_journal *j, struct holt__exchange *x);
+
+/* --- majority.c ----------------------------------------------------------------------------------------- */
+
+void holt__majority_init(struct holt_journal *j);
+/* The neighbour has sent a full HAVE; its exchange is closed. */
+void holt__majority_begin(struct holt_journal *j, struct holt__exchange *x);
+void holt__majority_end(struct holt_journal *j, struct holt__exchange *x);
+/* A message of one of the three types. */
+int holt__majority_receive(struct holt_journal *j, struct holt__exchange *x, struct holt_buf body);
 
 /* --- send.c --------------------------------------------------------------------------------------------- */
 

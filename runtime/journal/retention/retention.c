@@ -8,13 +8,15 @@
  * cuts cause no further cuts, here or at other holders.
  *
  * With confirmers, a cut ends at the first entry that one of them lacks, by what it has said on its present
- * connection. Confirmations are not saved: after a restart of either side they come again.
+ * connection. Confirmations are not saved: after a restart of either side they come again. The same
+ * holds for a majority of the voters. A node that is no member asks for that once a cut is worth it.
  *
  * On a full disk a cut must fit into the store's reserve. What it needs depends on the keys and authors of
  * its entries, so the step shrinks after a failure, and grows slowly after a success. */
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "journal/exchange/majority.h"
 #include "journal/retention/retention_impl.h"
 #include "journal/storage/storage.h"
 
@@ -139,9 +141,13 @@ static bool has_limit(const struct holt_journal *j) {
   return j->retention->keep_ms > 0 || has_size_limit(j);
 }
 
+static bool needs_confirmation(const struct holt_journal *j) {
+  return j->retention->confirmer_count > 0 || j->retention->needs_majority;
+}
+
 static bool may_drop(const struct holt_journal *j) {
   if (j->retention->is_suspended) return false;
-  return has_limit(j) || j->retention->confirmer_count > 0;
+  return has_limit(j) || needs_confirmation(j);
 }
 
 static void look_in(struct holt_journal *j, uint64_t wait_ms) {
@@ -190,7 +196,9 @@ static bool is_worth(const struct holt_journal *j, const struct plan *plan, uint
          is_far_over(j);
 }
 
-static bool is_confirmed(const struct holt_journal *j, const struct holt_logstore_entry *entry) {
+/* Without `voters`, any holder stands in for the majority. */
+static bool is_confirmed(struct holt_journal *j, const struct holt__voters *voters,
+                         const struct holt_logstore_entry *entry) {
   struct holt_dag_chain chain;
   struct holt_dag_author author;
   if (entry->chain >= holt_dag_chain_count(j->dag)) return false;
@@ -199,12 +207,17 @@ static bool is_confirmed(const struct holt_journal *j, const struct holt_logstor
   if (entry->number <= author.horizon) return true; /* it is never sent, so it would wait for ever */
   for (size_t i = 0; i < j->retention->confirmer_count; i++)
     if (!holt__replicas_node_holds(j, j->retention->confirmers[i], entry->chain, entry->number)) return false;
-  return true;
+  if (!j->retention->needs_majority) return true;
+  if (voters == NULL) return holt__replicas_any_holds(j, entry->chain, entry->number);
+  if (holt__majority_holds(j, voters, entry->chain, entry->number)) return true;
+  if (voters->cluster.is_member) holt__majority_await(j, entry->chain, entry->number);
+  return false;
 }
 
 /* Takes entries from the front while they lie below `old_to` or exceed a limit. A label goes only with its
  * event. With confirmers, a damaged entry goes only with a confirmed one behind it. */
-static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan) {
+static void make_plan(struct holt_journal *j, uint64_t old_to, const struct holt__voters *voters,
+                      struct plan *plan) {
   struct holt_logstore_scan scan;
   struct holt_logstore_entry entry;
   uint64_t first = holt_logstore_first(j->log);
@@ -217,20 +230,46 @@ static void make_plan(struct holt_journal *j, uint64_t old_to, struct plan *plan
     if (entry.arrival >= old_to && !is_over(j, &plan->left)) break;
     if (rc == HOLT_ECORRUPT) {
       plan->has_damage = true;
-      if (j->retention->confirmer_count > 0) continue;
+      if (needs_confirmation(j)) continue;
       plan->left.entries -= plan->left.entries > 0;
       plan->left.bytes = 0; /* Its size is unknown, and in doubt the rest stays. */
       plan->up_to = entry.arrival + 1;
       plan_loss(plan, entry.arrival);
       continue;
     }
-    if (j->retention->confirmer_count > 0 && !is_confirmed(j, &entry)) break;
+    if (needs_confirmation(j) && !is_confirmed(j, voters, &entry)) break;
     if (holt_dag_label(entry.bytes).len > 0) continue;
     plan_add(j, plan, &entry);
     plan->is_whole_step = step_bytes > 0 && plan->bytes >= step_bytes;
     if (plan->is_whole_step && plan->last_users > 0) break;
   }
   holt_logstore_scan_close(&scan);
+}
+
+/* Ask for the entries of the plan that no member has vouched for. True: there are none. */
+static bool ask_majority(struct holt_journal *j, const struct holt__voters *voters, const struct plan *plan) {
+  bool is_held = true;
+  for (size_t i = 0; i < plan->count; i++) {
+    if (holt__majority_holds(j, voters, plan->cuts[i].chain, plan->cuts[i].number)) continue;
+    holt__majority_await(j, plan->cuts[i].chain, plan->cuts[i].number);
+    is_held = false;
+  }
+  return is_held;
+}
+
+static void plan_with_majority(struct holt_journal *j, uint64_t old_to, bool is_urgent, struct plan *plan) {
+  struct holt__voters voters;
+  holt__voters_look(j, &voters);
+  if (!voters.cluster.is_member) {
+    make_plan(j, old_to, NULL, plan);
+    if (!is_worth(j, plan, old_to, is_urgent) || ask_majority(j, &voters, plan)) return;
+    free(plan->cuts);
+  }
+  make_plan(j, old_to, &voters, plan);
+}
+
+void holt_journal_majority_problem(const struct holt_journal *j, char out[256]) {
+  holt__majority_problem(j, j->retention->needs_majority, out);
 }
 
 /* The position below which entries may go whatever their number and size. */
@@ -282,7 +321,10 @@ struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
   }
   uint64_t old_to = behind_old(j);
   fit_step(j);
-  make_plan(j, old_to, &plan);
+  if (j->retention->needs_majority)
+    plan_with_majority(j, old_to, is_urgent, &plan);
+  else
+    make_plan(j, old_to, NULL, &plan);
   if (is_worth(j, &plan, old_to, is_urgent)) result = cut(j, &plan);
   free(plan.cuts);
   j->retention->due_ms = result.up_to > 0 ? 0 : now + LOOK_MS; /* After a cut there may be more. */
@@ -290,7 +332,7 @@ struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
 }
 
 void holt__retention_confirm(struct holt_journal *j, const struct holt__replica *replica) {
-  if (j->retention->confirmer_count > 0) holt__retention_look_soon(j);
+  if (needs_confirmation(j)) holt__retention_look_soon(j);
   holt__unconfirmed_confirm(j, replica);
 }
 
@@ -300,6 +342,7 @@ static void take_limits(struct holt_journal *j, const struct holt_journal_config
   j->retention->keep_ms = config->keep_ms;
   j->retention->keep_entries = config->keep_entries;
   j->retention->keep_bytes = config->keep_bytes;
+  j->retention->needs_majority = config->needs_majority;
   j->retention->is_suspended = config->is_keep_suspended;
   free(j->retention->confirmers);
   j->retention->confirmers = NULL;
@@ -335,6 +378,7 @@ void holt__retention_load(struct holt_journal *j, bool is_rebuilt) {
 
 void holt__retention_configure(struct holt_journal *j, const struct holt_journal_config *config) {
   take_limits(j, config);
+  holt__majority_reset(j);
   /* Entries between the former, wider marks would seem older than they are. */
   if (holt_logstore_set_marks(j->log, holt__retention_mark_ms(j)))
     j->retention->due_ms = holt_env_now_ms(j->all->env) + j->retention->keep_ms;

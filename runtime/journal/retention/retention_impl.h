@@ -37,7 +37,7 @@ struct holt__retention {
   uint64_t keep_ms, keep_entries, keep_bytes;
   char (*confirmers)[HOLT_NAME_MAX + 1];
   size_t confirmer_count;
-  bool is_suspended;
+  bool needs_majority, is_suspended;
 
   struct holt_timer timer;
   uint64_t due_ms;   /* No cut is planned before this time. */

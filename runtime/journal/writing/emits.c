@@ -1,10 +1,11 @@
 /* emits.c - own entries, from the call to the answer.
  *
  * Emits gather in a batch until the sealing before has ended. An emit is answered when its batch is durable,
- * or when as many other holders have it as it asks for. */
+ * or when as many other holders have it as it asks for, or a majority of the voters. */
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "journal/exchange/majority.h"
 #include "journal/peers/replicas.h"
 #include "journal/writing/writing_impl.h"
 
@@ -155,12 +156,27 @@ void holt__emit_queue_fail_all(struct holt_journal *j, int code) {
 void holt__emit_queue_look(struct holt_journal *j) {
   if (holt_list_is_empty(&j->emits->waiting) || j->self == UINT32_MAX) return;
   struct holt_dag_author author;
+  struct holt__voters voters;
+  bool has_voters = false;
   holt_dag_author(j->dag, j->self, &author);
   HOLT_LIST_EACH(&j->emits->waiting, at, next) {
     struct holt_journal_emit *emit = HOLT_CONTAINER(at, struct holt_journal_emit, node);
     emit->have = holt__replicas_holding(j, author.chain, emit->number);
-    if (emit->have >= emit->holders) answer(emit, 0);
+    if (emit->needs_majority && !has_voters) {
+      holt__voters_look(j, &voters);
+      has_voters = true;
+    }
+    if (emit->needs_majority && !holt__majority_holds(j, &voters, author.chain, emit->number))
+      holt__majority_await(j, author.chain, emit->number);
+    else if (emit->have >= emit->holders)
+      answer(emit, 0);
   }
+}
+
+static void await_majority(struct holt_journal *j, const struct holt_journal_emit *emit) {
+  struct holt_dag_author author;
+  holt_dag_author(j->dag, j->self, &author);
+  holt__majority_await(j, author.chain, emit->number);
 }
 
 static void batch_durable(struct holt_journal *j, struct holt__batch *batch) {
@@ -168,12 +184,13 @@ static void batch_durable(struct holt_journal *j, struct holt__batch *batch) {
     struct holt_journal_emit *emit = batch->items[i].emit;
     j->emits->waiting_bytes -= batch->items[i].payload_len;
     if (emit == NULL) continue;
-    if (emit->holders == 0) {
+    if (emit->holders == 0 && !emit->needs_majority) {
       answer(emit, 0);
       continue;
     }
     emit->batch = NULL;
     holt_list_push(&j->emits->waiting, &emit->node);
+    if (emit->needs_majority) await_majority(j, emit);
   }
   j->counts.emitted += batch->count;
   holt__emit_queue_discard(batch);

@@ -29,11 +29,13 @@ return {
     route = "POST /v1/journals/{name}/entries", rights = { name = "append" }, errors = { "not_found", "codec", "schema", "disk_full" },
     summary = "Append an entry. The answer comes once it is on the disk.",
     request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
-      holders = schema.integer("Also wait until this many other holders have it.", 0, 1000) }, "name", "type", "payload"),
+      holders = schema.integer("Also wait until this many other holders have it.", 0, 1000),
+      majority = schema.boolean("Also wait until a majority of the cluster's voters has it.") }, "name", "type", "payload"),
     answer = schema.object({ hash = HASH }, "hash"),
     run = function(call, request)
       local log = open(call, request.name)
-      local ok, hash, err = pcall(log.emit, log, request.type, request.payload, { key = request.key, holders = request.holders })
+      local options = { key = request.key, holders = request.holders, majority = request.majority }
+      local ok, hash, err = pcall(log.emit, log, request.type, request.payload, options)
       if not ok then
         error(type(hash) == "string" and errors.new("invalid", (hash:gsub("^[^\n]-%.lua:%d+: ", ""))) or hash, 0)
       end

@@ -1,0 +1,62 @@
+/* vouch.c - a member tells a neighbour how far a majority of the voters holds the entries of some authors.
+ *
+ * - A question names authors, and for each the number that the neighbour waits for. It replaces the one
+ * before.
+ * - Once a majority holds all of these, the answer is sent and the question is forgotten.
+ * - Until then, each tick sends the numbers so far and the reason for the wait, if they have changed. */
+#include "journal/exchange/exchange_impl.h"
+#include "journal/exchange/majority.h"
+
+void holt__vouch_forget(struct holt_journal *j, struct holt__exchange *x) {
+  j->exchanges->majority.question_count -= x->question.len > 0;
+  holt_writer_free(&x->question);
+  holt_writer_free(&x->answer);
+}
+
+int holt__vouch_hear(struct holt_journal *j, struct holt__exchange *x, struct holt_buf question) {
+  if (question.len == 0 || question.len % MARK_BYTES != 0) return HOLT_EPROTOCOL;
+  if (question.len / MARK_BYTES > MARKS_MAX) return HOLT_EPROTOCOL;
+  holt__vouch_forget(j, x);
+  holt_write_bytes(&x->question, question.data, question.len);
+  j->exchanges->majority.question_count++;
+  return 0;
+}
+
+/* Returns the first mark of the question that is not reached; NULL if all are. */
+static const uint8_t *write_marks(struct holt_journal *j, const struct holt__voters *voters,
+                                  struct holt__exchange *x, struct holt_writer *out) {
+  const uint8_t *open = NULL;
+  for (size_t at = 0; at < x->question.len; at += MARK_BYTES) {
+    const uint8_t *author = x->question.data + at;
+    uint64_t reach = holt__exchange_may_see(j, x, author) ? holt__voters_reach(j, voters, author) : 0;
+    holt_write_bytes(out, author, HOLT_DAG_KEY);
+    holt_write_u64(out, reach);
+    if (open == NULL && reach < holt_get_u64(author + HOLT_DAG_KEY)) open = author;
+  }
+  return open;
+}
+
+static bool is_repeated(const struct holt__exchange *x, const struct holt_writer *answer) {
+  return x->answer.len == answer->len && memcmp(x->answer.data, answer->data, answer->len) == 0;
+}
+
+void holt__vouch_answer(struct holt_journal *j, const struct holt__voters *voters, struct holt__exchange *x,
+                        bool is_tick) {
+  struct holt_writer answer = {0};
+  char why[256] = "";
+  holt_write_u8(&answer, MAJORITY_ANSWER);
+  holt_write_u16(&answer, (uint16_t)(x->question.len / MARK_BYTES));
+  const uint8_t *open = write_marks(j, voters, x, &answer);
+  if (open != NULL && is_tick) holt__voters_explain(j, voters, open, holt_get_u64(open + HOLT_DAG_KEY), why);
+  holt_write_text8(&answer, why);
+  if (open != NULL && (!is_tick || is_repeated(x, &answer))) {
+    holt_writer_free(&answer);
+    return;
+  }
+  holt__exchange_begin(j, 0);
+  holt_write_bytes(&j->exchanges->out, answer.data, answer.len);
+  holt__exchange_post(j, x);
+  holt_writer_free(&x->answer);
+  x->answer = answer;
+  if (open == NULL) holt__vouch_forget(j, x);
+}

@@ -1,0 +1,215 @@
+-- Entries that wait for a majority of the cluster's voters: `keep.confirmed_by` and the option `majority` of an emit.
+local test = require("holt.test")
+
+-- Its arguments are the options of the journal as Lua, or "closed"; and the kind of node.
+local SCRIPT = [[
+  local holt = require "holt"
+  local is_shop = arg[2] == "shop"
+  node = holt.node { cluster = is_shop and { client = true } or { members = 3 } }
+  function open(options) log = assert(node:journal("sales", options)) end
+  if arg[1] ~= "closed" then open(load("return " .. arg[1])()) end
+  function write(count)
+    for _ = 1, count do assert(log:emit("Sale", "tea")) end
+  end
+  function count()
+    local found = 0
+    for _ in log:read { from = "start", filter = "Sale" } do found = found + 1 end
+    return found
+  end
+  function confirm()
+    local hash, err = log:emit("Sale", "tea", { majority = true, timeout = 5 })
+    return hash and "confirmed" or err.code .. ": " .. err.message
+  end
+]]
+local SHOP = "{ fetch = false, keep = { confirmed_by = { majority = true } } }"
+local OFFICES = { "office1", "office2", "office3" }
+
+-- `setup` has the first argument of a script by the name of its node. With `diskless` only two offices have disks.
+local function simulate(setup, scenario)
+  local nodes = {}
+  for i, name in ipairs(OFFICES) do
+    nodes[i] = { name = name, args = { setup[name] or "{}", "office" }, connect = { table.unpack(OFFICES, 1, i - 1) } }
+  end
+  for i = 1, setup.diskless and 2 or 0 do
+    nodes[i].options = { data = "data" }
+  end
+  nodes[4] = { name = "shop", client = true, args = { setup.shop or SHOP, "shop" }, connect = OFFICES }
+  local options = { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = setup.seeds or 1, data = not setup.diskless }
+  local report = test.sim.run(options, function(s)
+    s:run(15)
+    scenario(s)
+  end)
+  assert(not report.failure, report.failure and report.failure.text)
+end
+
+local function count(s, name)
+  return s:eval(name, "return count()")
+end
+
+local function problem(s, name)
+  return s:eval(name, "return log:stats().majority_problem")
+end
+
+-- Let the shop reach only this office.
+local function link_shop(s, office)
+  s:heal()
+  for _, name in ipairs(OFFICES) do
+    if name ~= office then
+      s:cut("shop", name)
+    end
+  end
+  s:run(60)
+end
+
+local function sell(s, sales)
+  s:eval("shop", ("write(%d)"):format(sales))
+  s:run(30)
+end
+
+describe("a client that waits for a majority", function()
+  it("drops its entries through whichever member it is linked to, also those of earlier starts", function()
+    simulate({}, function(s)
+      for round, office in ipairs(OFFICES) do
+        s:cut("shop")
+        for _ = 1, 4 do
+          s:eval("shop", "write(25)")
+          s:restart("shop")
+          s:run(1)
+        end
+        assert.is_true(count(s, "shop") >= 100)
+        link_shop(s, office)
+        assert.equal(0, count(s, "shop"))
+        assert.equal(100 * round, count(s, "office2"))
+        assert.is_nil(problem(s, "shop"))
+      end
+    end)
+  end)
+
+  it("keeps what only its member has, and hands it to the others when that member's disk is lost", function()
+    simulate({}, function(s)
+      link_shop(s, "office1")
+      s:cut("office1", { "office2", "office3" })
+      sell(s, 100)
+      assert.same({ 100, 100, 0 }, { count(s, "shop"), count(s, "office1"), count(s, "office2") })
+      assert.equal("'office1' has no quorum", problem(s, "shop"))
+      s:replace("office1")
+      link_shop(s, "office2")
+      assert.same({ 0, 100, 100 }, { count(s, "shop"), count(s, "office2"), count(s, "office3") })
+    end)
+  end)
+
+  it("needs no more than a majority", function()
+    simulate({}, function(s)
+      s:crash("office3")
+      s:run(60)
+      sell(s, 100)
+      assert.equal(0, count(s, "shop"))
+    end)
+  end)
+
+  it("says which members have not opened the journal, and goes on when one does", function()
+    simulate({ office2 = "closed", office3 = "closed" }, function(s)
+      link_shop(s, "office2")
+      sell(s, 100)
+      assert.equal("no member that has opened the journal is linked", problem(s, "shop"))
+      link_shop(s, "office1")
+      s:run(60)
+      assert.equal(100, count(s, "shop"))
+      assert.matches("'office2' has not opened the journal", problem(s, "shop"), 1, true)
+      assert.matches("journal 'sales' waits for a majority of the voters", s:output("shop"), 1, true)
+      s:eval("office3", "open {}")
+      s:run(10)
+      assert.equal(0, count(s, "shop"))
+    end)
+  end)
+
+  it("counts no voter without a data directory, but is served by one", function()
+    simulate({ diskless = true, office2 = "closed" }, function(s)
+      link_shop(s, "office3")
+      sell(s, 100)
+      assert.equal(100, count(s, "shop"))
+      assert.matches("'office3' has no data directory", problem(s, "shop"), 1, true)
+      s:eval("office2", "open {}")
+      s:run(10)
+      assert.equal(0, count(s, "shop"))
+    end)
+  end)
+
+  it("follows the membership", function()
+    simulate({ office3 = "closed" }, function(s)
+      link_shop(s, "office1")
+      s:add({ name = "office4", args = { "closed", "office" }, connect = OFFICES })
+      s:run(30)
+      sell(s, 100)
+      assert.equal(100, count(s, "shop")) -- Two of four are no majority.
+      s:remove("office4")
+      s:run(30)
+      assert.equal(0, count(s, "shop"))
+    end)
+  end)
+
+  it("is not kept waiting by entries that the members have dropped", function()
+    local brief = "{ keep = { time = 20 } }"
+    simulate({ office1 = brief, office2 = brief, office3 = brief }, function(s)
+      sell(s, 50)
+      s:restart("shop")
+      s:run(60)
+      assert.equal(0, count(s, "office1"))
+      for _, office in ipairs(OFFICES) do
+        s:restart(office)
+        s:run(30)
+      end
+      sell(s, 50)
+      assert.equal(0, count(s, "shop"))
+    end)
+  end)
+
+  it("sends hardly more bytes than one that waits for its member", function()
+    local bytes = {}
+    for i, confirmers in ipairs({ "'office1'", "{ majority = true }" }) do
+      simulate({ shop = ("{ fetch = false, keep = { confirmed_by = %s } }"):format(confirmers) }, function(s)
+        link_shop(s, "office1")
+        local before = s:bytes("shop") + s:bytes(OFFICES, "shop")
+        for _ = 1, 130 do
+          s:eval("shop", "write(1)")
+          s:run(0.2)
+        end
+        bytes[i] = s:bytes("shop") + s:bytes(OFFICES, "shop") - before
+        assert.is_true(count(s, "shop") < 100)
+      end)
+    end
+    assert.is_true(bytes[2] - bytes[1] < 130 * 10, table.concat(bytes, " against "))
+  end)
+end)
+
+describe("a member that waits for a majority", function()
+  it("drops only what a majority has", function()
+    simulate({ office1 = "{ keep = { entries = 10, confirmed_by = { majority = true } } }", office2 = "closed", office3 = "closed" },
+      function(s)
+        s:eval("office1", "write(100)")
+        s:run(30)
+        assert.equal(100, count(s, "office1"))
+        assert.matches("'office3' has not opened the journal", problem(s, "office1"), 1, true)
+        s:eval("office2", "open {}")
+        s:run(10)
+        assert.same({ 10, 100 }, { count(s, "office1"), count(s, "office2") })
+      end)
+  end)
+end)
+
+describe("an emit with the option majority", function()
+  for _, name in ipairs({ "shop", "office1" }) do
+    it("returns once a majority has the entry, and else says why not, at " .. name, function()
+      simulate({ office2 = "closed", office3 = "closed", seeds = 2 }, function(s)
+        link_shop(s, "office1")
+        assert.matches("^timeout: .*'office2' has not opened the journal", s:eval(name, "return confirm()"))
+        s:eval("office2", "open {}")
+        s:slow_disk("office2", 1)
+        for sales = 2, 4 do
+          assert.equal("confirmed", s:eval(name, "return confirm()"))
+          assert.equal(sales, count(s, "office2"))
+        end
+      end)
+    end)
+  end
+end)
