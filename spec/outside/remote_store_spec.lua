@@ -1,4 +1,6 @@
 -- Who clears the store of a remote map, and who is told when it changes hands.
+local holt = require("holt")
+local postgres = require("spec.helper.postgres")
 local redis = require("spec.helper.redis")
 local test = require("holt.test")
 
@@ -6,6 +8,7 @@ describe("the store of a remote map", function()
   after_each(function()
     test.stop_all()
     redis.stop_all()
+    postgres.stop_all()
   end)
 
   it("is cleared by a destroy at a member or client that has not opened the map, if the leader serves it", function()
@@ -52,4 +55,53 @@ describe("the store of a remote map", function()
     first:wait_output("another cluster has taken its store over")
     assert.is_nil(first:output():find("takes over"))
   end)
+
+  local IN_A_FILE = [[(function()
+    local codec = require "holt.codec".msgpack
+    local bytes = holt.file.read(%q)
+    local state = bytes and select(2, codec.decode(bytes)) or { entries = {} }
+    return { remove = error, size = error, keys = error, clear = error,
+      get = function(key) return state.entries[key] end,
+      set = function(key, value) state.entries[key] = value end,
+      atomic = function(change)
+        state.kept = change(state.kept)
+        assert(holt.file.write(%q, codec.encode(state)))
+      end }
+  end)()]]
+
+  for name, make in pairs({
+    Redis = function() return redis.start():store("timeout = 30") end,
+    PostgreSQL = function() return ("holt.postgres(%q)"):format(postgres.start().url) end,
+    ["a table of functions"] = function() return IN_A_FILE:format(test.folder() .. "/store", test.folder() .. "/store") end,
+  }) do
+    it("in " .. name .. " takes each write of a restored cluster once, although it is ahead of that cluster #slow", function()
+      local data, copy = test.folder() .. "/data", test.folder() .. "/copy"
+      local node = test.start({ name = "n1", flags = { "--data", data }, script = ([[
+        holt = require "holt"
+        node = holt.node { cluster = { members = 1 }, request_timeout = 10 }
+        users = node:remote_map("users", { store = %s })]]):format(make()) })
+      node:eval("assert(users:set('ada', 1))")
+      for _, lost in ipairs({ 1, 3 }) do -- The store still has the answer of the first lost write, or has dropped it.
+        node:pause()
+        assert(holt.process.run({ "cp", "-a", data, copy }))
+        node:resume()
+        node:eval(("for age = 1, %d do assert(users:set('bob', age)) end"):format(lost))
+        node:stop()
+        assert(holt.process.run({ "rm", "-r", data }))
+        assert(holt.process.run({ "mv", copy, data }))
+        node:restart()
+        node:wait_for("users ~= nil")
+        assert.same({ 1, 2, 3, 4, 5, 6, lost }, node:eval(([[
+          local tasks, values = {}, {}
+          for i = 1, 6 do
+            local key = "user %d " .. i
+            tasks[i] = holt.go(function() values[i] = users:insert(key, i) and users:get(key) end)
+          end
+          for i = 1, 6 do tasks[i]:join() end
+          values[7] = users:get("bob")
+          return values]]):format(lost)))
+      end
+      node:wait_output("has writes that the cluster has lost")
+    end)
+  end
 end)

@@ -134,37 +134,71 @@ local function tried(f, ...)
   return messages.refusal(tostring(answer))
 end
 
--- The stored text: identity, step, then the answers up to that step that the cluster may request again.
+local NONCES = "\3" -- No answer begins with this byte.
+
+---@class holt.KeptSteps
+---@field at integer The last step.
+---@field answers table<integer, string> By step: those that the cluster may request again.
+---@field nonces table<integer, integer> Of their requests. Release 0.4 stores none.
+
+-- The stored text: identity, step, then texts: NONCES with pairs of a step and its nonce, and the answers up to the last step.
+---@param text string|nil
+---@param own_id integer
+---@return holt.KeptSteps
+local function read_steps(text, own_id)
+  local steps, list = { at = 0, answers = {}, nonces = {} }, {}
+  if not text or string.unpack("<i8", text) ~= own_id then
+    return steps
+  end
+  local at, place = string.unpack("<i8", text, 9)
+  while place <= #text do
+    list[#list + 1], place = string.unpack("<s4", text, place)
+  end
+  local packed = list[1] and list[1]:sub(1, 1) == NONCES and table.remove(list, 1) or ""
+  for from = 2, #packed, 16 do
+    local step, nonce = string.unpack("<i8i8", packed, from)
+    steps.nonces[step] = nonce
+  end
+  steps.at = at
+  table.move(list, 1, #list, at - #list + 1, steps.answers)
+  return steps
+end
+
+---@param steps holt.KeptSteps
+---@param map holt.RemoteState
+---@return string
+local function write_steps(steps, map)
+  local first, nonces, answers = steps.at, { NONCES }, {}
+  while first > map.sure + 1 and steps.answers[first - 1] do
+    first = first - 1
+  end
+  for step = first, steps.at do
+    answers[#answers + 1] = string.pack("<s4", steps.answers[step])
+    nonces[#nonces + 1] = steps.nonces[step] and string.pack("<i8i8", step, steps.nonces[step])
+  end
+  return string.pack("<i8i8s4", map.id, steps.at, table.concat(nonces)) .. table.concat(answers)
+end
+
 local function once(self, map, asked)
   local answer, stop, refusal
   local function change(kept)
-    local id, at, answers = map.id, 0, {}
-    if kept then
-      local place
-      id, at, place = string.unpack("<i8i8", kept)
-      while place <= #kept do
-        answers[#answers + 1], place = string.unpack("<s4", kept, place)
-      end
+    local steps, step = read_steps(kept, map.id), asked.step
+    answer, stop = messages.kept_answer(asked, steps.answers[step], steps.nonces[step]), nil
+    if not answer and steps.at == map.rewind then
+      steps = { at = step - 1, answers = {}, nonces = {} }
     end
-    if id ~= map.id then
-      at, answers = 0, {}
-    end
-    answer, stop = nil, nil
-    if at < map.sure then
+    if steps.at < map.sure then
       stop = "lost"
-    elseif at >= asked.step then
-      answer = answers[#answers - (at - asked.step)]
-      stop = not answer and "past" or nil
-    elseif at < asked.step - 1 and not asked.begins then
+    elseif answer then
+      return kept
+    elseif steps.at >= step then
+      stop, map.ahead = "past", steps.at
+    elseif steps.at < step - 1 and not asked.begins then
       stop = "past"
     else
       answer = refusal or write(self, asked)
-      answers[#answers + 1] = answer
-      local first = math.max(1, #answers - (asked.step - map.sure) + 1)
-      for i = first, #answers do
-        answers[i] = string.pack("<s4", answers[i])
-      end
-      return string.pack("<i8i8", map.id, asked.step) .. table.concat(answers, "", first)
+      steps.at, steps.answers[step], steps.nonces[step] = step, answer, asked.nonce
+      return write_steps(steps, map)
     end
     return kept
   end

@@ -43,6 +43,17 @@ function M.asked(bytes)
   return { verb = verb, flags = flags, nonce = nonce, texts = texts, step = step, is_write = marks & 1 ~= 0, begins = marks & 2 ~= 0 }
 end
 
+---The answer that a store has kept for the step of this write. A restored cluster gives that step to another write, which has none.
+---@param asked holt.RemoteAsked
+---@param answer? string
+---@param nonce? integer Of the request that has got the answer. Release 0.4 stores none.
+---@return string|nil
+function M.kept_answer(asked, answer, nonce)
+  if nonce == nil or nonce == asked.nonce then
+    return answer
+  end
+end
+
 ---One entry of an answer.
 ---@param done boolean
 ---@param text string|false|nil

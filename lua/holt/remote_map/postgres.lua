@@ -141,7 +141,7 @@ local function write(batch, asked)
   end)
 end
 
--- The map's last step, and the answers up to it, by step. It locks them.
+-- The map's last step, and the answers up to it, by step. The nonce of each request is under the negative step. It locks them.
 ---@param batch holt.PostgresBatch
 ---@param id integer
 ---@return integer step
@@ -174,15 +174,20 @@ local function run(batch, map, list)
   local answers, is_written, stop = {}, false, nil
   fetch(batch, list)
   for i, asked in ipairs(list) do
+    local nonce = kept[-asked.step] and string.unpack("<i8", kept[-asked.step])
+    local earlier = messages.kept_answer(asked, kept[asked.step], nonce)
+    if not earlier and step == map.rewind then
+      step, kept = asked.step - 1, {}
+    end
     if step < map.sure and not asked.begins then
       stop = "lost"
     elseif reads[asked.verb] then
       answers[i] = step >= asked.step and reads[asked.verb](batch, asked.texts) or nil
     elseif step >= asked.step then
-      answers[i] = kept[asked.step]
+      answers[i], map.ahead = earlier, not earlier and step or nil
     elseif step == asked.step - 1 or asked.begins then
       step, is_written, answers[i] = asked.step, true, write(batch, asked)
-      kept[step] = answers[i]
+      kept[step], kept[-step] = answers[i], asked.nonce and string.pack("<i8", asked.nonce)
     end
     if not answers[i] then
       stop = stop or "past"
@@ -193,7 +198,7 @@ local function run(batch, map, list)
   if is_written then
     local parts = {}
     for number, answer in pairs(kept) do
-      parts[#parts + 1] = number > map.sure and string.pack("<i8s4", number, answer) or nil
+      parts[#parts + 1] = math.abs(number) > map.sure and string.pack("<i8s4", number, answer) or nil
     end
     flush(batch)
     query(batch, KEEP, map.id, step, table.concat(parts))

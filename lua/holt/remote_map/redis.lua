@@ -15,10 +15,13 @@ Store.__index = Store
 -- stores the step with its answer, which may be a refusal, and whether the map has entries: that detects a server that evicts
 -- one of the two keys. Redis takes nothing back when a script fails, and the operation would then run again: so behind the entry only
 -- the last HSET may raise, and the script asks beforehand whether the user may run it.
+-- A batch is a pipeline, so a write checks by the nonce that the one before it has run, and not a lost one with the same step.
 local SCRIPT = [[
 local entries, steps = KEYS[1], KEYS[2]
-local id, sure, step, begins, verb = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4] == '1', ARGV[5]
-local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full')
+local id, sure, step, verb = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[5]
+local begins, nonce, previous, rewind = ARGV[4]:match('^(%d),(%x*),(%x*),(%d*)$')
+begins = begins == '1'
+local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full', 'n' .. ARGV[3], string.format('n%.0f', step - 1))
 local is_ours = kept[1] == id
 local at = is_ours and tonumber(kept[2]) or 0
 local is_empty = redis.call('EXISTS', entries) == 0
@@ -68,7 +71,13 @@ if read[verb] then
   return {'done', answer()}
 end
 
-if is_ours and at >= step then return kept[4] and {'done', kept[4]} or {'past'} end
+if is_ours and at >= step then
+  if kept[4] and (kept[6] or nonce) == nonce then return {'done', kept[4]} end
+  if kept[2] ~= rewind then return {'past', kept[2]} end
+  begins = true
+end
+local follows_other = is_ours and previous ~= '' and (kept[7] or previous) ~= previous
+if follows_other and not begins then return {'gap'} end
 if at < step - 1 and not begins then return {'gap'} end
 if redis.acl_check_cmd and not (redis.acl_check_cmd('HSET', steps, '', '') and redis.acl_check_cmd('HDEL', steps, '')) then
   return redis.error_reply('NOPERM a remote map needs HSET and HDEL on ' .. steps)
@@ -94,10 +103,11 @@ else
 end
 local low = is_ours and not begins and tonumber(kept[3]) or step
 if low == step then redis.pcall('DEL', steps) end
-for i = low, math.min(sure, step - 1) do redis.pcall('HDEL', steps, string.format('%.0f', i)) end
+for i = low, math.min(sure, step - 1) do redis.pcall('HDEL', steps, string.format('%.0f', i), string.format('n%.0f', i)) end
 redis.pcall('HDEL', steps, '')
 low = string.format('%.0f', math.max(low, math.min(sure + 1, step)))
-redis.call('HSET', steps, 'id', id, 'at', ARGV[3], 'low', low, ARGV[3], answer(), 'full', redis.call('EXISTS', entries))
+redis.call('HSET', steps, 'id', id, 'at', ARGV[3], 'low', low, ARGV[3], answer(), 'n' .. ARGV[3], nonce,
+  'full', redis.call('EXISTS', entries))
 return {'done', answer(), foreign}
 ]]
 
@@ -111,11 +121,13 @@ local function attempt(self, map, list)
     end
     redis.script = sha
   end
-  local commands = {}
+  local commands, previous = {}, ""
   for i, asked in ipairs(list) do
     local words = { redis.is_forgetful and i == 1 and "EVAL" or "EVALSHA", redis.is_forgetful and i == 1 and SCRIPT or redis.script }
     table.move({ "2", key, key .. ":steps", ("%x"):format(map.id), ("%d"):format(map.sure), ("%d"):format(asked.step) }, 1, 6, 3, words)
-    words[9], words[10] = asked.begins and "1" or "0", asked.verb
+    local nonce = ("%x"):format(asked.nonce)
+    words[9], words[10] = table.concat({ asked.begins and 1 or 0, nonce, previous, map.rewind or "" }, ","), asked.verb
+    previous = asked.is_write and nonce or previous
     commands[i] = table.move(asked.texts, 1, #asked.texts, 11, words)
   end
   redis.is_forgetful = false
@@ -132,6 +144,7 @@ local function attempt(self, map, list)
       return answers, request.err
     end
     map.is_foreign = map.is_foreign or reply[3] == "foreign"
+    map.ahead = reply[1] == "past" and tonumber(reply[2]) or nil
     if reply[1] ~= "done" then
       return answers, reply[1] == "gap" and "past" or reply[1]
     end

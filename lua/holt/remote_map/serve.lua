@@ -3,6 +3,7 @@
 -- - The store cannot be reached: operations wait, and the leader retries with growing pauses.
 -- - Another member becomes leader: the store gives it the answers of completed operations, and runs nothing twice.
 -- - The store has lost completed operations: all waiting ones end with `store_lost`.
+-- - The cluster was restored, and the store is ahead of it: the store keeps its entries, and goes back to the cluster's step.
 -- @module holt.remote_map.serve
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
@@ -24,6 +25,8 @@ local REPORT_TIMEOUT = 5
 ---@field id integer The map's identity, which differs between clusters.
 ---@field sure integer The last step that the store must have.
 ---@field is_foreign? boolean Set by the store: a write or a loss has met the entries of a map with another identity.
+---@field ahead? integer Set by the store: its last step, if it has passed a write, and has no answer with that nonce.
+---@field rewind? integer While this is the store's last step, it drops its answers, and runs such a write.
 
 ---The state of the operations at the leader.
 ---@class holt.RemoteExecutor
@@ -33,6 +36,7 @@ local REPORT_TIMEOUT = 5
 ---@field is_stale? boolean The event of a waiting operation was missed.
 ---@field is_destroyed? boolean The map does not exist: wait for its first operation.
 ---@field batch? table[] The operations that the store is running, until their answers are committed.
+---@field passed? { index: integer, step: integer } The operation that the store has last been ahead of, and `ahead` of that time.
 ---@field is_finishing? boolean No further operations are run.
 ---@field problem? string Why the store did not answer last, if that was logged.
 
@@ -128,6 +132,21 @@ local function lost(self, executor, is_foreign)
   executor.next = nil
 end
 
+-- A store drops an answer only after the cluster has committed it. So if the cluster was asked again, and that write still waits, the
+-- store has the steps of a history that the cluster has lost. The write then goes alone, since later ones may reach that step again.
+local function rewind_if_restored(self, executor, map, list)
+  local passed = executor.passed
+  map.ahead, map.rewind, executor.passed = nil, nil, nil
+  if not passed or passed.index ~= executor.next then
+    return list
+  end
+  local text = "%s: the store of remote_map '%s' has writes that the cluster has lost, as after a restore; "
+    .. "the map goes on with the entries of the store"
+  core.log("warn", text:format(self.node.name, self.name))
+  map.rewind = passed.step
+  return { list[1] }
+end
+
 ---Run while this node leads.
 ---@param self holt.RemoteMap
 function M.run(self)
@@ -161,6 +180,7 @@ function M.run(self)
     elseif not list or #list == 0 then
       news:wait()
     else
+      list = rewind_if_restored(self, executor, map, list)
       executor.batch, map.is_foreign = list, false
       local answers, stop = self.store:run(map, list)
       if map.is_foreign and #answers > 0 then
@@ -173,6 +193,7 @@ function M.run(self)
       elseif stop == "lost" then
         lost(self, executor, map.is_foreign)
       elseif stop == "past" then
+        executor.passed = map.ahead and { index = executor.next, step = map.ahead }
         executor.next = nil
       end
       if #answers > 0 and executor.problem then
