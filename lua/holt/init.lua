@@ -55,7 +55,11 @@ local M = {
   nats = lazy("holt.nats", "new"),
   redis = lazy("holt.redis", "new"),
   postgres = lazy("holt.postgres", "new"),
-  http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
+  http = {
+    request = lazy("holt.http.client", "request"),
+    websocket = lazy("holt.http.websocket_client", "open"),
+    escape = lazy("holt.http.syntax", "escape"),
+  },
   net = {
     connect = lazy("holt.net", "connect"),
     listen = lazy("holt.net", "listen"),

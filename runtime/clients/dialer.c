@@ -6,6 +6,7 @@
  * - A dial without an answer does not hold up the next, and the first connection is used (RFC 8305).
  * - A connection that ends is a failure of its address, unless the address may lead to another member: it is
  * a name with more addresses, or it has served and is not the member's own.
+ * - A member behind a URL teaches no addresses: those that it knows lead around the proxy.
  * - The clients of one process begin only a few dials in each turn of their loop.
  * - After a round the client pauses: twice as long each time, with full jitter, up to a ceiling that depends
  *   on the most hopeful answer. A link that has lasted begins the rounds anew. */
@@ -16,6 +17,7 @@
 
 #include "base/mem.h"
 #include "link/failover.h"
+#include "transport/websocket.h"
 
 enum { LASTED_MS = 1000, REACHED_MS = 1000, LATE_MS = 5 };
 enum { ROUND_MS = 400 }; /* within it a round has begun all its dials */
@@ -84,7 +86,7 @@ void holt__dialer_learn(struct holt__dialer *d, const struct holt_cluster_view *
   for (uint32_t i = 0; i < view->count; i++) {
     const struct holt_cluster_member *member = &view->members[i];
     if (member->id == view->member) memcpy(d->advertised, member->address, sizeof d->advertised);
-    if (member->address[0] != '\0') add(d, member->address);
+    if (member->address[0] != '\0' && !holt_address_is_url(d->present->text)) add(d, member->address);
   }
   if (!is_served) return;
   if (strcmp(d->advertised, d->present->text) == 0) d->present->is_misleading = false;

@@ -207,6 +207,8 @@ uint32_t holt_links_frame_max(const struct holt_links *links);
 uint64_t holt_links_unacknowledged(const struct holt_links *links);
 
 int holt_links_listen(struct holt_links *links, const char *address, char actual[128], struct holt_err *err);
+/* Take a connection that has come in elsewhere, as if a listener had accepted it. Not after a close. */
+void holt_links_accept(struct holt_links *links, struct holt_stream *stream);
 /* Dial for ever. The same address gives the same peer, and at a client each address does. The peer is valid
  * until its HOLT_PEER_CLOSE. */
 int holt_links_connect(struct holt_links *links, const char *address, struct holt_peer **out,

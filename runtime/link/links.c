@@ -102,6 +102,13 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
   return 0;
 }
 
+void holt_links_accept(struct holt_links *links, struct holt_stream *stream) {
+  HOLT_ASSERT(!links->is_closed);
+  HOLT_ASSERT(!links->config.is_client);
+  links->has_met = true;
+  holt__handshake_accept(links, stream);
+}
+
 static void close_listeners(struct holt_links *links) {
   while (links->listeners != NULL) {
     struct holt__listener *listener = links->listeners;

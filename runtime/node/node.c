@@ -323,13 +323,20 @@ static int check_config(const struct holt_node_config *config, struct holt_err *
   return check_text("channel", link->channel, err);
 }
 
+static int secure_transport(struct holt_node *node, struct holt_tls_config config, struct holt_err *err) {
+  config.carrier = node->transport;
+  int rc = holt_transport_tls(node->env, &config, &node->transport, err);
+  node->has_tls = rc == 0;
+  return rc;
+}
+
 static int choose_transport(struct holt_node *node, const struct holt_node_config *config,
                             struct holt_err *err) {
-  const char *name = config->transport;
-  node->has_tls = config->custom == NULL && strcmp(name, "tls") == 0;
-  if (node->has_tls) return holt_transport_tls(node->env, &config->tls, &node->transport, err);
+  bool is_tls = strcmp(config->transport, "tls") == 0;
+  const char *name = is_tls ? "tcp" : config->transport;
   node->transport = config->custom != NULL ? config->custom : holt_transport_by_name(node->env, name);
-  if (node->transport != NULL) return 0;
+  if (node->transport != NULL)
+    return is_tls || config->tls.keys.data != NULL ? secure_transport(node, config->tls, err) : 0;
   struct holt_writer list = {0};
   for (const char *const *known = holt_transport_names(); *known != NULL; known++) {
     if (list.len > 0) holt_write_bytes(&list, ", ", 2);
@@ -433,7 +440,7 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   cluster.node_name = node->name;
   cluster.is_node_named = !node->has_drawn_name;
   /* The nodes of the transport "memory" share a process, so none can crash and leave its vote behind. */
-  bool is_in_process = strcmp(node->transport->ops->name, "memory") == 0;
+  bool is_in_process = strcmp(config->transport, "memory") == 0;
   bool has_chosen_name = cluster.is_node_named && !node->has_implied_name;
   if (has_chosen_name || is_in_process) cluster.may_be_one_off = false;
   cluster.address = config->advertise;
@@ -473,12 +480,14 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
                   const struct holt_node_ops *ops, void *arg, struct holt_node **out, struct holt_err *err) {
   struct holt_links_config link = config->link;
   int rc = check_config(config, err);
-  if (rc != 0) return rc;
   struct holt_secret secret;
-  if (config->secret.data != NULL) {
+  if (rc == 0 && config->secret.data != NULL) {
     rc = holt_secret_derive(config->secret, link.channel, &secret, err);
-    if (rc != 0) return rc;
     link.secret = &secret;
+  }
+  if (rc != 0) {
+    holt_transport_free(config->custom);
+    return rc;
   }
   struct holt_node *node = holt_alloc(sizeof *node);
   node->env = env;
@@ -493,7 +502,7 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   if (rc == 0 && holt_node_is_member(config))
     rc = holt_instance_check_member(holt_node_identity(node), node->name, err);
   if (rc != 0) {
-    if (node->transport != config->custom) holt_transport_free(node->transport);
+    holt_transport_free(node->transport);
     free(node);
     return rc;
   }
@@ -617,6 +626,15 @@ int holt_node_listen(struct holt_node *node, const char *address, char actual[12
     else if (holt_address_split(used, host, &node->open_port, NULL) == 0)
       tell_cluster(node);
   }
+  return 0;
+}
+
+int holt_node_accept(struct holt_node *node, struct holt_stream *stream, struct holt_err *err) {
+  if (node->is_closing || node->client != NULL) {
+    holt_stream_close(stream, true);
+    return holt_err_code(err, node->is_closing ? HOLT_ECLOSED : HOLT_EUNSUPPORTED);
+  }
+  holt_links_accept(node->links, node->has_tls ? holt_transport_tls_accept(node->transport, stream) : stream);
   return 0;
 }
 

@@ -16,8 +16,8 @@ struct holt_node;
 struct holt_node_config {
   struct holt_links_config link; /* id and boot are drawn by the node when 0; name "" means a random one */
   const char *transport;         /* "tcp", "tls", "unix", "memory" */
-  struct holt_tls_config tls;    /* for "tls" */
-  struct holt_transport *custom; /* in its place, or NULL; taken on success */
+  struct holt_tls_config tls;    /* With keys, TLS runs over the transport. "tls" is "tcp" with keys. */
+  struct holt_transport *custom; /* in its place, or NULL; taken, also after an error */
   struct holt_buf secret;        /* of the cluster, as it was given; borrowed; data NULL: none */
   bool floods;                   /* its events take every way, and follow no tree */
   bool insecure;                 /* may listen outside this machine without encryption */
@@ -72,6 +72,9 @@ void holt_node_free(struct holt_node *node);
 
 /* Errors: those of the transport, HOLT_EINSECURE outside this machine, HOLT_ECLOSED. */
 int holt_node_listen(struct holt_node *node, const char *address, char actual[128], struct holt_err *err);
+/* Take a connection that has come in elsewhere. `stream` is taken, also after an error.
+ * Errors: HOLT_ECLOSED; HOLT_EUNSUPPORTED at a client. */
+int holt_node_accept(struct holt_node *node, struct holt_stream *stream, struct holt_err *err);
 /* The transport, borrowed; NULL if the node does not use TLS. */
 const struct holt_transport *holt_node_tls(const struct holt_node *node);
 /* Other keys for TLS: see holt_transport_tls_renew. HOLT_EUNSUPPORTED: the node does not use TLS. */

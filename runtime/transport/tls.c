@@ -1,4 +1,5 @@
-/* tls.c - the transport TLS: each stream of TCP gets a TLS stream around it, and that is handed over. */
+/* tls.c - the transport TLS: each stream of its carrier gets a TLS stream around it, and that is handed over.
+ */
 #include "transport/tls.h"
 
 #include <stdlib.h>
@@ -7,7 +8,7 @@
 #include "base/mem.h"
 #include "transport/tls_impl.h"
 
-/* A listener, or a dial: around that of TCP. */
+/* A listener, or a dial: around that of the carrier. */
 struct tls_handle {
   struct holt_transport_handle handle;
   struct holt_transport_handle *inner;
@@ -44,7 +45,7 @@ static int tls_listen(struct holt_transport *transport, const char *address, hol
   struct holt_tls *tls = (struct holt_tls *)transport;
   struct tls_handle *h = holt_alloc(sizeof *h);
   *h = (struct tls_handle){.handle.close = handle_close, .tls = tls, .accept_cb = cb, .arg = arg};
-  int rc = tls->tcp->ops->listen(tls->tcp, address, on_accept, h, &h->inner, actual, err);
+  int rc = tls->carrier->ops->listen(tls->carrier, address, on_accept, h, &h->inner, actual, err);
   if (rc != 0) {
     handle_free(h);
     return rc;
@@ -66,44 +67,42 @@ static struct holt_transport_handle *tls_dial(struct holt_transport *transport, 
                                               holt_dial_cb cb, void *arg) {
   struct holt_tls *tls = (struct holt_tls *)transport;
   struct tls_handle *h = holt_alloc(sizeof *h);
-  *h = (struct tls_handle){.handle = {.close = handle_close, .tried_ms = handle_tried_ms},
-                           .tls = tls,
-                           .address = holt_strdup(address),
-                           .dial_cb = cb,
-                           .arg = arg};
-  h->inner = tls->tcp->ops->dial(tls->tcp, address, on_dialled, h);
+  *h = (struct tls_handle){
+      .handle.close = handle_close, .tls = tls, .address = holt_strdup(address), .dial_cb = cb, .arg = arg};
+  h->inner = tls->carrier->ops->dial(tls->carrier, address, on_dialled, h);
+  if (h->inner->tried_ms != NULL) h->handle.tried_ms = handle_tried_ms;
   return &h->handle;
 }
 
 static bool is_safe(const struct holt_transport *transport, const char *address) {
-  return !((const struct holt_tls *)transport)->accept_plain || holt_address_is_local(address);
+  const struct holt_tls *tls = (const struct holt_tls *)transport;
+  return !tls->accept_plain || tls->carrier->ops->is_safe(tls->carrier, address);
 }
 
 static void tls_free(struct holt_transport *transport) {
   struct holt_tls *tls = (struct holt_tls *)transport;
   holt__tls_streams_free(tls);
-  holt_transport_free(tls->tcp);
+  holt_transport_free(tls->carrier);
   holt__tls_keys_free(tls->keys);
   holt_writer_free(&tls->out);
   BIO_meth_free(tls->method);
   free(tls);
 }
 
-static const struct holt_transport_ops tls_ops = {.name = "tls",
-                                                  .has_host_names = true,
-                                                  .listen = tls_listen,
-                                                  .dial = tls_dial,
-                                                  .is_safe = is_safe,
-                                                  .free = tls_free};
+static const struct holt_transport_ops tls_ops = {
+    .name = "tls", .listen = tls_listen, .dial = tls_dial, .is_safe = is_safe, .free = tls_free};
 
 static int64_t now_s(struct holt_env *env) {
   return (int64_t)holt_env_wall_s(env);
 }
 
-static struct holt_tls *tls_new(struct holt_env *env, struct holt_tls_keys *keys) {
+static struct holt_tls *tls_new(struct holt_env *env, struct holt_tls_keys *keys,
+                                struct holt_transport *carrier) {
   struct holt_tls *tls = holt_alloc(sizeof *tls);
-  tls->transport = (struct holt_transport){.ops = &tls_ops, .env = env};
-  tls->tcp = holt_transport_tcp(env);
+  tls->transport = (struct holt_transport){.ops = &tls->ops, .env = env};
+  tls->carrier = carrier != NULL ? carrier : holt_transport_tcp(env);
+  tls->ops = tls_ops;
+  tls->ops.has_host_names = tls->carrier->ops->has_host_names;
   tls->keys = keys;
   tls->method = holt__tls_bio_method();
   holt__tls_streams_init(tls, env);
@@ -120,7 +119,7 @@ int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *confi
     if (config->from != NULL) holt_err_prefix(err, "%s", config->from);
     return rc;
   }
-  struct holt_tls *tls = tls_new(env, keys);
+  struct holt_tls *tls = tls_new(env, keys, config->carrier);
   tls->accept_plain = config->accept_plain;
   tls->is_web = config->is_web;
   *out = &tls->transport;
@@ -132,7 +131,7 @@ int holt_transport_tls_for_sockets(struct holt_env *env, const struct holt_tls_s
   struct holt_tls_keys *keys = NULL;
   int rc = holt__tls_keys_for_sockets(config, &keys, err);
   if (rc != 0) return rc;
-  struct holt_tls *tls = tls_new(env, keys);
+  struct holt_tls *tls = tls_new(env, keys, NULL);
   tls->is_for_sockets = true;
   *out = &tls->transport;
   return 0;
@@ -148,7 +147,7 @@ struct holt_stream *holt_transport_tls_start(struct holt_transport *transport, s
 int holt_transport_tls_renew(struct holt_transport *transport, const char *name, struct holt_buf text,
                              struct holt_err *err) {
   struct holt_tls *tls = (struct holt_tls *)transport;
-  HOLT_ASSERT(transport->ops == &tls_ops);
+  HOLT_ASSERT(transport->ops->free == tls_free);
   struct holt_tls_keys *keys = NULL;
   int rc = holt__tls_keys_new(text, tls->is_web, &keys, err);
   if (rc == 0 && !tls->is_web && !holt_identity_is(keys->identity, name))
@@ -171,11 +170,11 @@ int holt_transport_tls_renew(struct holt_transport *transport, const char *name,
 }
 
 struct holt_stream *holt_transport_tls_accept(struct holt_transport *transport, struct holt_stream *stream) {
-  HOLT_ASSERT(transport->ops == &tls_ops);
+  HOLT_ASSERT(transport->ops->free == tls_free);
   return holt__tls_stream_new((struct holt_tls *)transport, stream, NULL);
 }
 
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport) {
-  HOLT_ASSERT(transport->ops == &tls_ops);
+  HOLT_ASSERT(transport->ops->free == tls_free);
   return ((const struct holt_tls *)transport)->keys->identity;
 }

@@ -1,4 +1,5 @@
-/* tls.h - TLS 1.3 over TCP: both sides show a certificate, and trust the authorities of their own keys.
+/* tls.h - TLS 1.3 over another transport: both sides show a certificate, and trust the authorities of their
+ * own keys.
  *
  * A stream is handed over before its TLS handshake is finished: what is written until then is kept. Keys are
  * one PEM text: the node's certificate and private key, certificates of authorities, revocation lists. */
@@ -11,8 +12,9 @@
 struct holt_tls_config {
   struct holt_buf keys; /* PEM; borrowed until return */
   const char *from;     /* where they were read, for messages; borrowed until return */
-  bool accept_plain;    /* take and make connections without TLS where the other side has none */
+  bool accept_plain;    /* Links go without TLS where the other side has none, but never in a WebSocket. */
   bool is_web; /* as a web server: TLS 1.2 too, clients show no certificate, and no authority is needed */
+  struct holt_transport *carrier; /* It carries the bytes, and is taken on success. NULL: TCP. */
 };
 
 /* Errors, with a sentence: HOLT_EINVAL no private key, none that fits a certificate, or no authority;

@@ -69,7 +69,8 @@ int holt__tls_why_socket_failed(const struct holt_tls_verdict *verdict, unsigned
 
 struct holt_tls {
   struct holt_transport transport;
-  struct holt_transport *tcp;
+  struct holt_transport_ops ops; /* Its addresses are those of the carrier. */
+  struct holt_transport *carrier;
   struct holt_tls_keys *keys;
   bool accept_plain, is_web;
   bool is_for_sockets; /* the other side is any program, not a node or a browser */

@@ -1,4 +1,4 @@
-/* tls_stream.c - one connection with TLS, as a stream over a TCP stream.
+/* tls_stream.c - one connection with TLS, as a stream over another stream.
  *
  * - the first bytes of the other side tell whether it speaks TLS; then OpenSSL shakes hands, reading from
  *   `input` and writing to the transport's `out`, which goes out in one write after each step.
@@ -17,7 +17,7 @@
  *   queue gets the first bytes of its answer at once, and so does not take this one for dead.
  * - a dial that is closed at once, such as a probe, costs neither side a handshake.
  * - a node that was dialled answers the handshake: on_data tells that sign of life, with no bytes.
- * - bytes of a link come that complete no record: on_data tells that in the same way.
+ * - bytes come that complete no record: on_data tells that in the same way. A link may run in any session.
  * - a socket of a script: plain bytes are an error, and on_writable tells the end of the handshake.
  * - on_end and put-off on_writable are told on a later turn. */
 #include <openssl/err.h>
@@ -28,6 +28,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "transport/tls_impl.h"
+#include "transport/websocket.h"
 
 #define EARLY_BYTES       (64 * 1024) /* more than this written before the handshake: the owner waits */
 #define HELD_BYTES        (64 * 1024) /* answers of OpenSSL that the other side does not read */
@@ -422,8 +423,7 @@ static bool tell(struct tls_stream *s, const uint8_t *data, size_t len) {
 /* On a narrow link a record takes longer than a client waits for a sign of life. Returns as pass_in. */
 static bool tell_progress(struct tls_stream *s) {
   static const uint8_t nothing[1];
-  bool is_link = !s->tls->is_web && !s->tls->is_for_sockets;
-  return !is_link || s->end_status != 0 || pass_in(s, nothing, 0);
+  return s->end_status != 0 || pass_in(s, nothing, 0);
 }
 
 static void identify(struct tls_stream *s) {
@@ -610,7 +610,7 @@ static void dial_plain(struct tls_stream *s) {
   s->is_blocked = false;
   s->held.len = 0;
   s->state = DIALLING;
-  s->dial = s->tls->tcp->ops->dial(s->tls->tcp, s->address, on_dialled_plain, s);
+  s->dial = s->tls->carrier->ops->dial(s->tls->carrier, s->address, on_dialled_plain, s);
 }
 
 static void refuse_plain_http(struct tls_stream *s) {
@@ -631,6 +631,7 @@ static void refuse_plain_socket(struct tls_stream *s) {
 static bool take_plain(struct tls_stream *s, const uint8_t *data, size_t len) {
   uint8_t head[HEAD_BYTES];
   memcpy(head, s->head, sizeof head);
+  bool accepts_plain = s->tls->accept_plain && !holt_stream_is_websocket(s->inner);
   bool can_be_holt = head[2] == 0; /* else the links name the other program, and link with none */
   if (s->address != NULL && can_be_holt) {
     struct holt_err err;
@@ -639,14 +640,14 @@ static bool take_plain(struct tls_stream *s, const uint8_t *data, size_t len) {
         "the node at %s does not speak TLS; start it with --keys FILE, or this node with --accept-plain "
         "for as long as nodes change over",
         s->address);
-    if (s->tls->accept_plain)
+    if (accepts_plain)
       dial_plain(s);
     else
       break_off(s, &err);
     return true;
   }
   s->state = PLAIN;
-  if (s->address == NULL && !s->tls->accept_plain) {
+  if (s->address == NULL && !accepts_plain) {
     snprintf(s->why, sizeof s->why,
              "node '%s' takes links with TLS only; start the node that dials it with --keys FILE",
              s->tls->keys->identity->names);

@@ -1,8 +1,8 @@
 /* transport.h - ways to reach another node: one vtable for TCP, TLS (transport/tls.h), Unix sockets, memory,
  * and those written in Lua.
  *
- * A transport turns addresses into streams (env/env.h). TCP stands directly on the env, TLS on TCP; `memory`
- * joins nodes of one process without a socket. */
+ * A transport turns addresses into streams (env/env.h). TCP stands directly on the env, TLS on any other;
+ * `memory` joins nodes of one process without a socket. */
 #ifndef HOLT_TRANSPORT_TRANSPORT_H
 #define HOLT_TRANSPORT_TRANSPORT_H
 

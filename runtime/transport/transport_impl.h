@@ -1,4 +1,4 @@
-/* transport_impl.h - listening and dialling on the env's own sockets; for tcp.c and unix.c only. */
+/* transport_impl.h - listening and dialling on the env's own sockets; for tcp.c, unix.c and urls.c only. */
 #ifndef HOLT_TRANSPORT_TRANSPORT_IMPL_H
 #define HOLT_TRANSPORT_TRANSPORT_IMPL_H
 

@@ -22,6 +22,7 @@ slow=(
   'spec/cluster/hold_spec.lua' 'spec/compat/held_upgrade_spec.lua'
   'spec/cli/up_stop_spec.lua' 'spec/project/guide_launch_spec.lua'
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'
+  'spec/http/(links|links_nginx|websocket_client)_spec.lua'
   'spec/http/libraries_(conformance|python)_spec.lua'
   'spec/journal/journal_(authors|beside|cli|damage|disk|full|health|key|majority|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'

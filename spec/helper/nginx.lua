@@ -7,7 +7,7 @@ local M = {}
 
 local FORMS = { default = "", gzip = "gzip on; gzip_types *; gzip_min_length 1;" }
 local CONFIGURATION = [[
-  daemon off; master_process off; pid pid;
+  daemon off; %s pid pid;
   events {}
   http {
     access_log off;
@@ -22,14 +22,18 @@ M.form = nil
 ---Start an nginx, which ends as `test.program` does.
 ---@param servers string Its block `http`.
 ---@param address string Where the last of its servers listens.
-function M.start(servers, address)
+---@param reloads? boolean It has a master process, so SIGHUP starts a new worker. The old one cuts its connections soon after.
+---@return holt.TestProgram
+function M.start(servers, address, reloads)
   local own = "nginx-" .. address:match("%d+$")
-  local path = test.write(own .. "/conf", CONFIGURATION:format(servers))
-  test.program({ "nginx", "-p", folder.path() .. "/" .. own, "-c", path, "-e", "stderr" })
+  local processes = reloads and "worker_shutdown_timeout 200ms;" or "master_process off;"
+  local path = test.write(own .. "/conf", CONFIGURATION:format(processes, servers))
+  local program = test.program({ "nginx", "-p", folder.path() .. "/" .. own, "-c", path, "-e", "stderr" })
   test.wait_until("nginx listens", function()
     local socket = core.connect(address)
     return socket and (socket:close() or true)
   end)
+  return program
 end
 
 ---The URLs at which clients reach these servers: the same ones, unless `form` is set.

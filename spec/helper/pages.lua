@@ -7,7 +7,8 @@
 --   sh           commands. `holt run` and `holt up` go on in a terminal of their own. Of lines like `scripts/test` only the file is
 --                looked for: they build what the specs run on
 --   text         what the commands before it print, or a program that goes on
---   (none), json no code: the form of something; so are yaml and mermaid. journal_store_spec.lua runs sql
+--   (none), json no code: the form of something; so are yaml and mermaid. journal_store_spec.lua runs sql, and
+--                links_nginx_spec.lua nginx
 -- A first line "-- not run: REASON" (in sh "# not run: REASON") tells readers and specs that a block needs what a spec does not have.
 -- "The specs do not run the commands of this page: REASON" does that for all commands of a page; their programs are looked for.
 local core = require("holt.core")
@@ -384,7 +385,7 @@ local function use(self, block)
     else
       self:type(block.text)
     end
-  elseif not ({ [""] = true, json = true, yaml = true, mermaid = true, sql = true })[block.language] then
+  elseif not ({ [""] = true, json = true, yaml = true, mermaid = true, sql = true, nginx = true })[block.language] then
     error("nothing runs the language " .. block.language)
   end
 end

@@ -31,6 +31,7 @@ local DESCRIBED_BY = {
   each = { "EachOptions" },
   outbox = { "OutboxOptions" },
   http_request = { "HttpRequestOptions" },
+  websocket = { "WebSocketOptions" },
   web = { "WebOptions" },
   tcp = { "ConnectOptions", "ListenOptions" },
   udp = { "UdpOptions" },

@@ -1,5 +1,6 @@
 -- The optional parts of the build, and scripts/setup on systems that this machine is not.
 local holt = require("holt")
+local keys = require("spec.helper.keys")
 local nodes = require("holt.test")
 
 local function shell(script, ...)
@@ -32,6 +33,8 @@ describe("a build without the optional libraries", function()
     for use, package in pairs({
       ["assert(holt.schema('message A {}'))"] = "libprotobuf-dev",
       ["holt.node {}:http { listen = '127.0.0.1:0' }"] = "libwslay-dev",
+      ["assert(holt.http.websocket('ws://127.0.0.1:1/'))"] = "libwslay-dev",
+      [("holt.node { keys = %q, connect = 'wss://127.0.0.1:1/holt' }"):format(keys.authority():issue("shop"))] = "libwslay-dev",
       [("assert(holt.http.request('http://127.0.0.1:%d/'))"):format(nodes.free_port())] = "libcurl4-openssl-dev",
       [("holt.redis { port = %d }"):format(nodes.free_port())] = "libhiredis-dev",
       ["holt.postgres()"] = "libpq-dev",

@@ -303,6 +303,7 @@ describe("what the editor shows is what there is:", function()
     ["holt.ListenOptions"] = function() require("holt.net").listen(":0", { ["?"] = 1 }) end,
     ["holt.WebOptions"] = function() node:http({ ["?"] = 1 }) end,
     ["holt.HttpRequestOptions"] = function() holt.http.request("", { ["?"] = 1 }) end,
+    ["holt.WebSocketOptions"] = function() holt.http.websocket("", { ["?"] = 1 }) end,
     ["holt.RunOptions"] = function() holt.process.run({ "true" }, { ["?"] = 1 }) end,
     ["holt.SpawnOptions"] = function() holt.process.spawn({ "true" }, { ["?"] = 1 }) end,
     ["holt.MetricOptions"] = function() holt.metric("o", "gauge", { ["?"] = 1 }) end,

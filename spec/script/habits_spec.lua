@@ -90,10 +90,7 @@ it("<close> closes a WebSocket", function()
       do local _ <close> = socket end
       print("send", (select(2, socket:send "late") or {}).code)
     end)
-    local client = assert(holt.net.connect(web.address))
-    client:write("GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
-      .. "Sec-WebSocket-Key: " .. holt.base64.encode(("k"):rep(16)) .. "\r\n\r\n")
-    client:read_all()]])
+    assert(holt.http.websocket("ws://" .. web.address, { proxy = "" })):receive()]])
   assert.matches("send\tclosed", output)
 end)
 

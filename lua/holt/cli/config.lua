@@ -19,6 +19,7 @@ local text = require("holt.util.text")
 local tls = require("holt.link.tls")
 local topology = require("holt.topology")
 local up = require("holt.cli.up")
+local urls = require("holt.link.urls")
 
 local verb = {
   name = "config",
@@ -50,10 +51,10 @@ local function opening_problem(settings, shared_secret)
   if shared_secret and #shared_secret < core.constants.limit.secret_min then
     return ("the secret needs at least %d bytes"):format(core.constants.limit.secret_min)
   end
-  local is_tcp = settings.transport == nil or settings.transport == "tcp" or settings.transport == "tls"
-  for _, name in ipairs(is_tcp and { "listen", "connect", "http" } or { "http" }) do
+  for _, name in ipairs(urls.is_tcp(settings) and { "listen", "connect", "http" } or { "http" }) do
     for _, address in ipairs(type(settings[name]) == "table" and settings[name] or { settings[name] }) do
-      local problem = not address:find("^unix:") and core.address_problem(address)
+      local problem_of = name == "connect" and urls.problem or core.address_problem
+      local problem = not address:find("^unix:") and problem_of(address)
       if problem then
         return ("option '%s': %s"):format(name, problem)
       end
@@ -117,6 +118,7 @@ local function shown_node(node, file, values)
   end
   found.origins.name = "file" -- `holt up` passes it as a flag
   found.values.app_data = found.values.app_data and secret.HIDDEN -- the script's own secrets may be in it
+  secret.take_proxy(found.values)
   local settings = {}
   for name, rule in pairs(config.rules) do
     local value, origin = found.values[name], found.origins[name]

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local fields = require("holt.node.fields")
 local hints = require("holt.script.hints")
 local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
@@ -31,7 +32,9 @@ local verb = {
   flags = {
     { "name", "n", value = "NAME", help = "the node's name (a random one)" },
     { "listen", "l", value = "ADDRESS", help = "listen at host:port or :port; may be repeated", is_repeatable = true },
-    { "connect", "c", value = "ADDRESS", help = "dial host:port or :port; may be repeated", is_repeatable = true },
+    { "connect", "c", value = "ADDRESS", help = "dial host:port, :port or wss://host/holt; may be repeated", is_repeatable = true },
+    { "proxy", value = "URL", help = "reach wss:// through this HTTP proxy (https_proxy, no_proxy)" },
+    { "https-authority", value = "FILE", help = "trust these authorities for the server of wss:// (those of the system)" },
     { "client", help = "be a client of the cluster whose members --connect names, whatever the script says" },
     { "join-only", help = "never begin a cluster, whatever the script says: wait for a member, and join it" },
     { "hold-version", help = "keep the way back to the previous release open, until holt member lift-hold" },
@@ -72,6 +75,9 @@ local verb = {
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },
     { "http", value = "ADDRESS", help = "serve the dashboard, /metrics, /health, /ready and /status there; includes --trace" },
     { "http-reuse-port", help = "share that port with other nodes of this machine" },
+    { "http-links", help = "with --keys: take links at /holt of that port, for nodes that dial wss://" },
+    { "trusted-proxies", value = "NETWORK", is_repeatable = true,
+      help = "believe the X-Forwarded-For of links from this address or network; may be repeated (this machine)" },
     { "api", help = "serve the API for other languages at that address, too, under /v1" },
     { "api-tokens", value = "FILE", help = "like --api, but only for the bearer tokens in this file, with their rules" },
     { "trace", help = "keep the latest steps of events, for holt why" },
@@ -98,6 +104,7 @@ local function warn_alone(nodes)
   for _, node in ipairs(nodes) do
     local status = node:status()
     local is_alone = status.open and #status.listen + #status.peers == 0 and not node.cluster_settings.has_cluster
+      and not next(node[fields.LINK_PORTS])
     if is_alone and not node.has_bridge and not node.hears_own and status.limits.subscriptions.used > 0 then
       core.log("warn", ("%s neither listens nor dials, so its handlers hear nothing: its own events do not reach them; "
         .. "start it with --listen :7001, or --connect ADDRESS"):format(node.name))

@@ -38,6 +38,7 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 ---@class holt.HttpServer
 ---@field node holt.Node
 ---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node)
+---@field on_links fun(server: holt.HttpServer, takes_links: boolean) Tells the node whether links may come in here.
 ---@field settings holt.WebOptions
 ---@field address string
 ---@field is_last_call? boolean It has left a shared port, and still takes requests.

@@ -25,7 +25,6 @@ local route_list = require("holt.http.route_list")
 local router = require("holt.http.router")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
-local syntax = require("holt.http.syntax")
 
 local M = {}
 
@@ -40,6 +39,8 @@ local RULES = {
   api_tokens = { "string" },
   token = { "string", is_hidden = true },
   origins = { "list" },
+  links = { "boolean|string" },
+  trusted_proxies = { "list" },
   max_connections = { "integer", min = 1, default = defaults.web.max_connections },
   max_waiting = { "integer", min = 0, default = defaults.web.max_waiting },
   max_header_bytes = { "integer", min = 256, max = 1 << 20, default = defaults.web.max_header_bytes },
@@ -52,6 +53,8 @@ local RULES = {
 local TLS_RULES = { certificate = { "string" }, key = { "string" } }
 local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }
 local WEBSOCKET_RULES = { protocols = { "list" } }
+local LINKS_PATH = "/holt"
+local NO_LINKS = "this port takes no links; start that node with --http-links, or give node:http the option links = true"
 local LAST_ANSWERS = 0.2 -- seconds for the answers to requests that a drain has canceled
 local BUSY = { reading = true, handling = true, sending = true }
 
@@ -64,6 +67,7 @@ end
 local function close(server, timeout, spared)
   server:close(timeout, spared)
   servers[server.node][server] = nil
+  server.on_links(server, false)
 end
 
 --- Routes -------------------------------------------------------------------------------------------------------------
@@ -162,14 +166,10 @@ function Web:websocket(path, given, opts)
   check_self(self, "websocket")
   local handler = handler_of(self, "websocket", given, SUBJECT_RULES, "serve")
   local protocols = options.check("web:websocket", opts, WEBSOCKET_RULES).protocols
-  for _, protocol in ipairs(protocols or {}) do
-    if type(protocol) ~= "string" or not protocol:find(syntax.TOKEN) then
-      error(("web:websocket: option 'protocols' is a list of names such as \"chat.v2\", got %q"):format(tostring(protocol)), 2)
-    end
-  end
+  require("holt.http.socket").check_protocols("web:websocket", protocols)
   local route = { path = path, origins = self.settings.origins, protocols = protocols }
   handler = recorded(self, "connection", ("websocket %s"):format(path), handler)
-  add(self, "websocket", "GET", path, require("holt.http.websocket")(handler, route))
+  add(self, "websocket", "GET", path, require("holt.http.websocket").route(handler, route))
   return self
 end
 
@@ -197,6 +197,10 @@ function Web:__tostring()
 end
 
 local function no_route(self, request, path)
+  if request.headers["sec-websocket-protocol"] == "holt" then
+    local links = self.settings.links
+    return self.server:refusal(404, links and ("this port takes links at " .. links) or NO_LINKS)
+  end
   local allowed = {}
   self.routes.router:find("", path, allowed)
   self.built_in:find("", path, allowed)
@@ -261,6 +265,9 @@ local function settings_of(given)
     settings[name] = given[name] == nil and rule.default or given[name]
   end
   settings.max_waiting = given.max_waiting or math.max(settings.max_waiting, settings.max_connections)
+  if type(settings.links) == "boolean" then
+    settings.links = settings.links and LINKS_PATH or nil
+  end
   local problem = not settings.listen:find("^unix:") and core.address_problem(settings.listen)
   if problem then
     error(errors.new("bad_address", "HTTP: " .. problem), 0)
@@ -347,6 +354,7 @@ ROUTES = scope.kind({
       return route ~= nil and route == self.built_in:find("GET", "/health")
     end
     server:start()
+    server.on_links(server, self.settings.links ~= nil)
   end,
   drain = function(self, reason)
     if reason == "reload" and self.server.web == self and not self.server.is_closed and scope.is_stashed(self) then
@@ -379,6 +387,8 @@ ROUTES = scope.kind({
 ---What a server needs from the layers above it.
 ---@class holt.WebHooks
 ---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node) A handler has raised an error.
+---@field on_links fun(server: holt.HttpServer, takes_links: boolean)
+---@field settings_of fun(node: holt.Node): table
 ---@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions): table<string, function>
 ---@field api_routes fun(node: holt.Node, settings: holt.WebOptions): { method: string, path: string, handler: function }[]
 
@@ -392,12 +402,14 @@ function M.new(node, given, hooks)
   if not node:is_open() then
     error(errors.new("closed", "node:http: the node is closed"), 0)
   end
+  local links = settings.links and require("holt.http.links")
+  arguments.refuse_if("node:http", links and links.problem(settings, node, hooks.settings_of(node)))
   servers[node] = servers[node] or {}
   local key_files, run = key_files_of(node, settings.tls), scope.current()
   local api_routes = settings.api and hooks.api_routes(node, settings) or {}
   local server = inherit(node, settings, key_files, run)
     or assert(Server.new(node, settings, key_files, native("holt.http.wire", "node:http", 2)))
-  servers[node][server], server.run, server.on_error = true, run, hooks.on_error
+  servers[node][server], server.run, server.on_error, server.on_links = true, run, hooks.on_error, hooks.on_links
   local self = setmetatable({ node = node, server = server, settings = settings, key_files = key_files, address = server.address,
     built_in = router(), reserved = {}, is_api = {},
     url = (key_files[1] and "https://" or "http://") .. server.address }, Web)
@@ -407,6 +419,10 @@ function M.new(node, given, hooks)
   for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings) or {}) do
     self.built_in:add("GET", path, handler)
     self.reserved[path] = path ~= "/"
+  end
+  if links then
+    self.built_in:add("GET", settings.links, links.route(node, server))
+    self.reserved[settings.links] = true
   end
   for _, route in ipairs(api_routes) do
     self.built_in:add(route.method, route.path, route.handler)

@@ -71,9 +71,6 @@ function M.problem(settings)
       or nil
   elseif settings.keys == "" then
     return "option 'keys' is an empty text: name the node's PEM file, or leave it out"
-  elseif transport ~= "tcp" and transport ~= "tls" then
-    local name = type(transport) == "table" and "a transport of your own" or ("the transport '%s'"):format(transport)
-    return ("option 'keys' is for links over TCP, and %s shows no certificates; leave one of them out"):format(name)
   end
   return nil
 end

@@ -91,7 +91,11 @@ local function accept(listener, stream)
   if problem then
     error("on_stream: " .. problem, 3)
   end
-  local box = core.transport_accept(listener, type(stream) == "table" and stream.peer or nil)
+  local peer = type(stream) == "table" and stream.peer or nil
+  if type(peer) == "function" then -- A connection of holt.net has a method of this name.
+    peer = peer(stream)
+  end
+  local box = core.transport_accept(listener, peer)
   if box then
     attach(box, stream)
   else
@@ -149,23 +153,41 @@ function M.problem(impl)
   return nil
 end
 
+-- For core.transport_new: a task for each dial, which is canceled when the dial is answered or given up.
+local function dialler(answer)
+  return function(box, address)
+    local dialling = core.go(answer, box, address)
+    core.go(function()
+      core.transport_closed(box)
+      dialling:cancel()
+    end)
+  end
+end
+
 ---The runtime's side of a transport; for core.node_new.
 ---@param impl holt.Transport
 ---@return userdata
 function M.new(impl)
-  local transport = core.transport_new(function(listener, address)
+  local function answer(box, address)
+    dial(impl, box, address)
+  end
+  return core.transport_new(dialler(answer), function(listener, address)
     return listen(impl, listener, address)
   end)
-  core.go(function()
-    for box, address in core.transport_next_dial, transport do
-      local dialling = core.go(dial, impl, box, address)
-      core.go(function()
-        core.transport_closed(box) -- answered, or given up
-        dialling:cancel()
-      end)
+end
+
+---The same for the transport that dials URLs.
+---@param dial_url fun(box: userdata, address: string): holt.Error|nil It answers the dial, or returns why it cannot.
+---@return userdata
+function M.for_urls(dial_url)
+  return core.transport_new(dialler(function(box, address)
+    local ok, err = pcall(dial_url, box, address)
+    if not ok then
+      core.transport_dial_failed(box, raised("the dial", err))
+    elseif err then
+      core.transport_dial_failed(box, words(err))
     end
-  end)
-  return transport
+  end))
 end
 
 return M

@@ -32,6 +32,7 @@ local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 local transport = require("holt.link.transport")
 local under_test = require("holt.node.under_test")
+local urls = require("holt.link.urls")
 local wait_queue = require("holt.util.wait_queue")
 local watchdog = require("holt.node.watchdog")
 
@@ -72,6 +73,10 @@ end
 local WEB_HOOKS = {
   on_error = function(...)
     return M.report(...)
+  end,
+  on_links = links.set_link_port,
+  settings_of = function(node)
+    return node[fields.SETTINGS]
   end,
   api_routes = function(...)
     return require("holt.api.routes")(...)
@@ -139,14 +144,16 @@ local function settings_problem(settings, origins)
       return ("option '%s' has a zero byte"):format(option)
     end
   end
-  local is_tcp = settings.transport == nil or settings.transport == "tcp" or settings.transport == "tls"
-  for _, address in ipairs(is_tcp and list_of(settings.advertise) or {}) do
-    local problem = core.address_problem(address)
+  for _, address in ipairs(urls.is_tcp(settings) and list_of(settings.advertise) or {}) do
+    local problem = urls.problem(address)
     if problem then
       return "option 'advertise': " .. problem
     elseif settings.cluster and #address > 127 then
       return ("option 'advertise': a cluster stores addresses of up to 127 bytes, not %d"):format(#address)
     end
+  end
+  if settings.http_links and not settings.http then
+    return "option 'http_links' needs an address: add --http :8080, or the option http"
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)
     or tls.problem(settings)
@@ -171,7 +178,8 @@ local function start_monitor(node, settings)
     end
     local has_tls = is_outside and settings.keys ~= nil
     local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, api = settings.api, api_tokens = settings.api_tokens,
-      insecure = is_outside and not has_tls and settings.insecure, reuse_port = settings.http_reuse_port })
+      insecure = is_outside and not has_tls and settings.insecure, reuse_port = settings.http_reuse_port,
+      links = settings.http_links, trusted_proxies = list_of(settings.trusted_proxies) })
     node[fields.HTTP_ADDRESS] = web.url:match("//(.*)")
     core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
   end
@@ -230,10 +238,10 @@ function M.new(given)
   elseif given.log_level or origins.log_level == "file" then -- the program has set the level of a flag or a variable at its start
     core.log_level(settings.log_level)
   end
-  local shared_secret = secret.take(settings, origins)
+  local shared_secret, proxy = secret.take(settings, origins), secret.take_proxy(settings)
   local node = setmetatable({ [fields.ORIGINS] = origins, [fields.SETTINGS] = settings }, Node)
   node[peers.KEY], node[peers.GIVEN_UP], node[fields.ADDRESSES], node[fields.LISTENERS] = {}, {}, {}, {}
-  node[peers.CHANGED] = wait_queue.new()
+  node[peers.CHANGED], node[fields.LINK_PORTS] = wait_queue.new(), {}
   cluster.attach(node, settings)
   node.journals_open = {}
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
@@ -241,14 +249,19 @@ function M.new(given)
   end)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)
-  if type(settings.transport) == "table" then
-    given_to_core.transport_box = transport.new(settings.transport)
-  elseif settings.keys then
+  if settings.keys then
     local text, unreadable = tls.read(settings.keys)
     if not text then
       error("holt.node: " .. unreadable.message, 2)
     end
-    given_to_core.transport, given_to_core.keys_text, node[fields.KEYS] = "tls", text, text
+    given_to_core.keys_text, node[fields.KEYS] = text, text
+  end
+  if type(settings.transport) == "table" then
+    given_to_core.transport_box = transport.new(settings.transport)
+  elseif urls.is_tcp(settings) and urls.has_keys(settings) then
+    given_to_core.urls_box = transport.for_urls(function(dial, address)
+      return require("holt.http.links").dial(dial, address, settings, proxy)
+    end)
   end
   local box, err = core.node_new(given_to_core, node, events.dispatch)
   if not box then
@@ -274,7 +287,7 @@ function M.new(given)
   watchdog.set_watch()
   local is_monitored, why = pcall(scope.within, nil, start_monitor, node, settings)
   if not is_monitored then
-    give_up(node, type(why) == "string" and (why:gsub("^lua/holt/node/init%.lua:%d+: node:http:", "option 'http' (--http):")) or why)
+    give_up(node, type(why) == "string" and (why:gsub("^.-:%d+: node:http:", "option 'http' (--http):")) or why)
   end
   for _, address in ipairs(list_of(settings.listen)) do
     local ok, actual = core.node_listen(node, address)

@@ -10,6 +10,7 @@ local peers = require("holt.link.peers")
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
 local under_test = require("holt.node.under_test")
+local urls = require("holt.link.urls")
 
 local M = {}
 
@@ -24,13 +25,21 @@ M.methods = Node
 
 -- Keys are looked after while the node listens or has peers, so that this keeps no program alive.
 function M.watch_keys(node)
-  local is_wanted = node[fields.KEYS] and node:is_open() and (#node[fields.ADDRESSES] > 0 or #core.node_peers(node) > 0)
+  local is_listening = #node[fields.ADDRESSES] > 0 or next(node[fields.LINK_PORTS])
+  local is_wanted = node[fields.KEYS] and node:is_open() and (is_listening or #core.node_peers(node) > 0)
   if is_wanted and not node[fields.KEYS_WATCH] then
     node[fields.KEYS_WATCH] = tls.watch(node, node[fields.SETTINGS].keys, node[fields.KEYS])
   elseif not is_wanted and node[fields.KEYS_WATCH] then
     node[fields.KEYS_WATCH]:cancel()
     node[fields.KEYS_WATCH] = nil
   end
+end
+
+---@param server holt.HttpServer
+---@param takes_links boolean
+function M.set_link_port(server, takes_links)
+  server.node[fields.LINK_PORTS][server] = takes_links or nil
+  M.watch_keys(server.node)
 end
 
 -- The address for other nodes: the configured one, else the listening address. If that means all interfaces (0.0.0.0), it is the
@@ -109,11 +118,27 @@ function Node:listen(address)
   return true, actual
 end
 
+-- Why this node cannot dial a URL, or nil.
+local function url_error(node, address)
+  local problem = urls.problem(address)
+  if problem then
+    return errors.new("bad_address", problem)
+  elseif not urls.has_keys(node[fields.SETTINGS]) then
+    return errors.new("insecure", urls.NO_KEYS)
+  end
+  return select(2, require("holt.http.links").wire())
+end
+
 ---Link to the node at this address, now and after every loss; with `{ attempts = n }` until n attempts in a row have failed. The
 ---same address gives the same peer. A client has one peer, which gets one more address to try.
 function Node:connect(address, opts)
   check_address("connect", address)
   opts = options.check("node:connect", opts, CONNECT_RULES)
+  local is_url = urls.is_tcp(self[fields.SETTINGS]) and address:lower():find("^[hw]%a*://")
+  local refusal = is_url and url_error(self, address)
+  if refusal then
+    return nil, refusal
+  end
   local number, err = core.node_connect(self, under_test.address(address))
   if not number then
     return nil, err

@@ -2,13 +2,13 @@
 -- Pure: it reads no file and no variable.
 -- @module holt.topology.plan
 local config = require("holt.node.config")
-local core = require("holt.core")
 local errors = require("holt.errors")
 local grants = require("holt.link.grants")
 local merged = require("holt.util.tables").merged
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local rows = require("holt.topology.rows")
+local urls = require("holt.link.urls")
 
 local M = {}
 
@@ -247,7 +247,7 @@ local function add_link(plan, node, wanted)
   local address, why = address_of(plan, node, wanted)
   local kind = node.options.transport or "tcp"
   if address == wanted and (kind == "tcp" or kind == "tls") then
-    local problem = core.address_problem(wanted)
+    local problem = urls.problem(wanted)
     why = problem and ("which is no address: " .. problem)
   end
   if why then

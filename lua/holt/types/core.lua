@@ -569,6 +569,9 @@ function Stream:shutdown() end
 ---@return integer port
 function Stream:near() end
 
+---Later connections to its host name try the other addresses first.
+function Stream:shun() end
+
 ---Switch on keep-alive probes, and a close that waits for the other side to have all.
 ---@param keepalive integer Seconds; 0: no probes.
 function Stream:tune(keepalive) end

@@ -412,14 +412,31 @@ function core.event() end
 
 -- Transports written in Lua; for lua/holt/link/transport.lua ----------------------------------------------------------------
 
----@param listen fun(listener: userdata, address: string): string|nil, string?, string?
+---@param dial fun(dial: userdata, address: string) It is called between turns, and must not wait.
+---@param listen? fun(listener: userdata, address: string): string|nil, string?, string? Without it, the transport dials URLs.
 ---@return userdata transport
-function core.transport_new(listen) end
+function core.transport_new(dial, listen) end
 
----@param transport userdata
----@return userdata|nil dial
----@return string? address
-function core.transport_next_dial(transport) end
+---The timeout of the links for this dial of a URL begins.
+---@param dial userdata
+function core.transport_dial_asked(dial) end
+
+---Answer a dial with the socket of `stream`, on which a WebSocket has begun.
+---@param dial userdata
+---@param stream holt.Stream
+---@param framing userdata Of holt.http.wire.
+---@return true|nil ok
+---@return holt.Error? err
+function core.transport_dialled_websocket(dial, stream, framing) end
+
+---Give the socket of `stream`, on which a WebSocket has begun, to the links of the node.
+---@param node holt.Node
+---@param stream holt.Stream
+---@param framing userdata Of holt.http.wire.
+---@param peer string Its address, for limits and messages.
+---@return true|nil ok
+---@return holt.Error? err
+function core.node_accept_websocket(node, stream, framing, peer) end
 
 ---@param dial userdata
 ---@return userdata|nil stream

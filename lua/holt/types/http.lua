@@ -38,6 +38,23 @@ local http = {}
 ---@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, wrong_name, timeout, unknown, too_large, limit
 function http.request(url, options) end
 
+---@class holt.WebSocketOptions
+---@field headers? table<string, string|string[]> For the handshake, by name; a list repeats the header.
+---@field protocols? string[] The subprotocols to offer. `socket.protocol` is the server's choice.
+---@field timeout? number Seconds until the socket is open. Default 30.
+---@field proxy? string The URL of an HTTP proxy; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
+---@field tls? boolean|holt.TlsOptions With it, a URL with `ws://` fails with `no_tls`.
+---@field max_bytes? integer The largest message; a larger one closes the socket with 1009. Default 64 MiB.
+---@field idle_timeout? number Seconds of silence until the socket is closed. The server is pinged first. Default 60.
+
+---Open a WebSocket at `ws://` or `wss://`. It keeps the process alive until it is closed, and closes with the script's run. An answer
+---other than 101 is an error with its `status`. No redirect is followed.
+---@param url string
+---@param options? holt.WebSocketOptions
+---@return holt.WebSocket|nil socket
+---@return holt.Error? err bad_address, unknown_host, connection_refused, wrong_authority, wrong_name, timeout, denied, not_found, unreachable, protocol
+function http.websocket(url, options) end
+
 ---Percent-encode a text, so that it can be a part of a URL.
 ---@param text string
 ---@return string
@@ -80,6 +97,8 @@ function Response:close() end
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
+---@field links? boolean|string Take [links of other nodes](../use/transports.md#through-https) at `/holt`, or at this path. The node needs keys.
+---@field trusted_proxies? string[] Addresses or networks whose `X-Forwarded-For` names the origin of links, besides this machine.
 ---Connections with a request under way. Beyond that, the oldest incomplete request is closed, or else the answer is 503. Default 1024.
 ---@field max_connections? integer
 ---Long polls, server-sent events and WebSockets; more get 503 and `Retry-After`. Default 10000, or `max_connections` if that is more.
@@ -202,7 +221,7 @@ function Request:form() end
 ---@field type? string
 ---@field body string
 
----The server's side of a WebSocket.
+---A WebSocket, as a handler of the server and `holt.http.websocket` get it.
 ---@class holt.WebSocket
 ---@field code? integer The close code, once the socket is closed.
 ---@field protocol? string The agreed subprotocol; nil if the client asked for none.

@@ -85,6 +85,11 @@
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
 ---@field http_reuse_port? boolean Share that port with other nodes of this machine that set it too.
+---@field http_links? boolean Take [links through HTTPS](../use/transports.md#through-https) at `/holt` of that port. It needs `keys`.
+---@field trusted_proxies? string|string[] Addresses or networks, besides this machine, whose `X-Forwarded-For` counts for such links.
+---The HTTP proxy for links to `wss://` and `ws://`; "" for none. Default: what `https_proxy`, `http_proxy` and `no_proxy` say.
+---@field proxy? string
+---@field https_authority? string PEM file with the authorities to trust for the server of `wss://`. Default: those of the system.
 ---@field api? boolean Serve the API for other languages at the address `http`, under /v1.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.

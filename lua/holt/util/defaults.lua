@@ -33,6 +33,7 @@ return {
 
   -- HTTP and sockets
   http_request = { timeout = 30, redirects = 10, max_bytes = 64 * MIB },
+  websocket = { timeout = 30, max_bytes = 64 * MIB, idle_timeout = 60 },
   web = {
     max_connections = 1024,
     max_waiting = 10000,

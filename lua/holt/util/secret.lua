@@ -125,4 +125,15 @@ function M.take(settings, origins)
   return is_read and own or (M.read("secret", { option = "secret", text = own }))
 end
 
+---Take the option `proxy` out of a node's settings, since its URL may have a password.
+---@param settings table Changed: shows M.HIDDEN in place of the user and the password.
+---@return string|nil
+function M.take_proxy(settings)
+  local proxy = settings.proxy
+  if proxy and proxy:find("@", 1, true) then
+    settings.proxy = (proxy:match("^%a+://") or "") .. M.HIDDEN .. proxy:match("@[^@]*$")
+  end
+  return proxy
+end
+
 return M

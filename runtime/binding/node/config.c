@@ -3,6 +3,7 @@
 #include "binding/node/lua_transport.h"
 #include "binding/node/node_impl.h"
 #include "link/role.h"
+#include "transport/websocket.h"
 
 static uint64_t field_ms(lua_State *L, const char *name, uint64_t otherwise) {
   uint64_t value = otherwise;
@@ -70,6 +71,10 @@ static void read_options(lua_State *L, struct holt_node_config *config) {
     config->custom = holt__lua_transport_take(L, -1);
   else
     config->transport = field_text(L, "transport", config->transport);
+  if (lua_getfield(L, 1, "urls_box") == LUA_TUSERDATA && config->custom == NULL)
+    config->custom =
+        holt_transport_with_urls(holt_script_env(holt_script_of(L)), holt__lua_transport_take(L, -1));
+  lua_pop(L, 1);
   size_t keys_len = 0;
   if (lua_getfield(L, 1, "keys_text") != LUA_TNIL) { /* stays on the stack */
     const char *keys = luaL_checklstring(L, -1, &keys_len);

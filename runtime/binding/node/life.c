@@ -129,11 +129,10 @@ static void init_parts(struct lua_node *node) {
 static struct lua_node *make(struct holt_script *script, const struct holt_node_config *config,
                              struct holt_err *err) {
   struct lua_node *node = holt__node_new(script);
-  node->is_tcp = config->custom == NULL &&
-                 (strcmp(config->transport, "tcp") == 0 || strcmp(config->transport, "tls") == 0);
+  const char *transport = config->custom != NULL ? config->custom->ops->name : config->transport;
+  node->is_tcp = strcmp(transport, "tcp") == 0 || strcmp(transport, "tls") == 0;
   init_parts(node);
   if (holt_node_new(holt_script_env(script), config, &holt__node_ops, node, &node->node, err) != 0) {
-    holt_transport_free(config->custom);
     holt__node_release(node);
     return NULL;
   }

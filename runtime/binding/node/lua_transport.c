@@ -3,7 +3,8 @@
  * Nothing here runs Lua from a callback: what the links want is noted, and wakes tasks that wait for it.
  * - listen: called from Lua, so the script's function runs at once, protected; it cannot wait. What it hands
  *   to on_stream becomes a stream of the listener.
- * - dial: queued; the transport's task takes it, runs the script's `connect`, answers with a stream or words.
+ * - dial: queued; between turns the driver starts a task, which runs the script's `connect` and answers with
+ * a stream or words. For a URL it answers with a socket, whose bytes then never pass through Lua.
  * - out: bytes are gathered; the stream's writer takes them and gives them to the script's `write`. While
  *   that waits, or more than QUEUE_BYTES lie here, whoever writes is told to wait.
  * - in: what the script's `read` gives goes straight to the link. nil is the end, an error table the reason.
@@ -18,6 +19,7 @@
 #include "base/mem.h"
 #include "binding/base/pending.h"
 #include "binding/node/lua_transport.h"
+#include "binding/outside/outside.h"
 
 #define QUEUE_BYTES (256 * 1024)
 #define TRANSPORT   "holt.transport"
@@ -37,9 +39,11 @@ struct lua_transport {
   struct object object;
   struct holt_transport transport;
   struct holt_script *script;
-  int listen_ref;         /* driver: listen(listener, address) -> address | nil, err */
+  int listen_ref; /* driver: listen(listener, address) -> address | nil, err */
+  int dial_ref;   /* driver: dial(dial, address) */
+  bool is_for_urls;
   struct holt_list dials; /* wanted; of struct lua_dial */
-  struct holt_list takers;
+  struct holt_script_source source;
 };
 
 struct lua_listener {
@@ -55,6 +59,8 @@ struct lua_dial {
   struct holt_list node;
   holt_dial_cb cb;
   void *arg;
+  struct holt_env *env;
+  uint64_t asked_ms; /* UINT64_MAX until transport_dial_asked */
   char address[];
 };
 
@@ -235,6 +241,13 @@ static void dial_close(struct holt_transport_handle *handle) {
   object_release(&d->object);
 }
 
+/* The driver has its own timeout for the steps to a proxy, which take several round trips. */
+static uint64_t dial_tried_ms(const struct holt_transport_handle *handle) {
+  const struct lua_dial *d =
+      (const struct lua_dial *)((const char *)handle - offsetof(struct lua_dial, handle));
+  return d->asked_ms == UINT64_MAX ? 0 : holt_env_now_ms(d->env) - d->asked_ms;
+}
+
 static struct holt_transport_handle *transport_dial(struct holt_transport *transport, const char *address,
                                                     holt_dial_cb cb, void *arg) {
   struct lua_transport *t = HOLT_CONTAINER(transport, struct lua_transport, transport);
@@ -242,32 +255,40 @@ static struct holt_transport_handle *transport_dial(struct holt_transport *trans
   struct lua_dial *d = holt_alloc(sizeof *d + size);
   object_init(&d->object, 1);
   d->handle.close = dial_close;
+  d->handle.tried_ms = t->is_for_urls ? dial_tried_ms : NULL;
+  d->env = transport->env;
+  d->asked_ms = UINT64_MAX;
   d->cb = cb;
   d->arg = arg;
   memcpy(d->address, address, size);
   holt_list_push(&t->dials, &d->node);
-  holt__pending_wake(&t->takers);
+  holt_source_ready(t->script, &t->source);
   return &d->handle;
 }
 
-static int go_next_dial(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
-  struct lua_transport *t = owner;
-  (void)status;
-  if (!holt_list_is_empty(&t->dials)) {
-    void **box = push_box(L, DIAL);
-    struct lua_dial *d = HOLT_CONTAINER(holt_list_shift(&t->dials), struct lua_dial, node);
-    d->object.refs++;
-    *box = d;
-    lua_pushstring(L, d->address);
-    return 2;
-  }
-  if (t->object.is_closed) return 0;
-  return holt__pend(L, &t->takers, deadline_ms, go_next_dial, t);
+static void start_dial(lua_State *L, void *arg) {
+  struct lua_transport *t = arg;
+  lua_rawgeti(L, LUA_REGISTRYINDEX, t->dial_ref);
+  void **box = push_box(L, DIAL);
+  struct lua_dial *d = HOLT_CONTAINER(holt_list_shift(&t->dials), struct lua_dial, node);
+  d->object.refs++;
+  *box = d;
+  lua_pushstring(L, d->address);
+  lua_call(L, 2, 0);
 }
 
-/* transport_next_dial(transport) -> dial, address; nothing once the node is closed; waits */
-static int l_next_dial(lua_State *L) {
-  return go_next_dial(L, check_box(L, 1, TRANSPORT), 0, HOLT__NO_DEADLINE);
+/* Only a lack of memory fails here. The links then time the dial out, or the next run takes it. */
+static bool start_dials(struct holt_script *script, struct holt_script_source *source) {
+  struct lua_transport *t = HOLT_CONTAINER(source, struct lua_transport, source);
+  if (!holt_list_is_empty(&t->dials)) (void)holt_lua_call(script, start_dial, t, NULL);
+  return !holt_list_is_empty(&t->dials);
+}
+
+/* transport_dial_asked(dial): the way to the other node stands, and its answer is awaited */
+static int l_dial_asked(lua_State *L) {
+  struct lua_dial *d = check_box(L, 1, DIAL);
+  d->asked_ms = holt_env_now_ms(d->env);
+  return 0;
 }
 
 static void dial_answer(struct lua_dial *d, struct holt_stream *stream, const struct holt_err *err) {
@@ -284,6 +305,18 @@ static int l_dialled(lua_State *L) {
   if (d->object.is_closed) return 0;
   struct lua_stream *s = stream_new(push_box(L, STREAM), d->address);
   dial_answer(d, &s->stream, NULL);
+  return 1;
+}
+
+/* transport_dialled_websocket(dial, stream, framing) -> true | nil, err: the stream becomes a link's */
+static int l_dialled_websocket(lua_State *L) {
+  struct lua_dial *d = check_box(L, 1, DIAL);
+  struct holt_err err;
+  struct holt_stream *stream;
+  if (d->object.is_closed) return holt_lua_fail_code(L, HOLT_ECANCELED);
+  if (holt__stream_to_websocket(L, 2, true, &stream, &err) != 0) return holt_lua_fail(L, &err);
+  dial_answer(d, stream, NULL);
+  lua_pushboolean(L, 1);
   return 1;
 }
 
@@ -370,7 +403,8 @@ static int l_accept(lua_State *L) {
 static void transport_free(struct holt_transport *transport) {
   struct lua_transport *t = HOLT_CONTAINER(transport, struct lua_transport, transport);
   luaL_unref(holt_script_state(t->script), LUA_REGISTRYINDEX, t->listen_ref);
-  holt__pending_wake(&t->takers);
+  luaL_unref(holt_script_state(t->script), LUA_REGISTRYINDEX, t->dial_ref);
+  holt_source_remove(&t->source);
   object_close(&t->object, false);
   object_release(&t->object);
 }
@@ -388,21 +422,28 @@ static const struct holt_transport_ops transport_ops = {.name = "lua",
                                                         .is_safe = always_safe,
                                                         .free = transport_free};
 
-/* transport_new(listen) -> transport; `listen` is the driver's */
+/* transport_new(dial, listen?) -> transport. The functions are the driver's; that for URLs does not listen.
+ */
 static int l_new(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
-  lua_settop(L, 1);
+  bool is_for_urls = lua_isnoneornil(L, 2);
+  if (!is_for_urls) luaL_checktype(L, 2, LUA_TFUNCTION);
+  lua_settop(L, 2);
   struct holt_script *script = holt_script_of(L);
   void **box = push_box(L, TRANSPORT);
   lua_pushvalue(L, 1);
-  int ref = luaL_ref(L, LUA_REGISTRYINDEX);
+  int dial_ref = luaL_ref(L, LUA_REGISTRYINDEX);
+  lua_pushvalue(L, 2);
+  int listen_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   struct lua_transport *t = holt_alloc(sizeof *t);
   object_init(&t->object, 1);
   t->transport = (struct holt_transport){.ops = &transport_ops, .env = holt_script_env(script)};
   t->script = script;
-  t->listen_ref = ref;
+  t->dial_ref = dial_ref;
+  t->listen_ref = listen_ref;
+  t->is_for_urls = is_for_urls;
   holt_list_init(&t->dials);
-  holt_list_init(&t->takers);
+  holt_source_init(&t->source, start_dials);
   *box = t;
   return 1;
 }
@@ -414,12 +455,17 @@ struct holt_transport *holt__lua_transport_take(lua_State *L, int index) {
 }
 
 void holt__binding_lua_transport(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"transport_new", l_new},         {"transport_next_dial", l_next_dial},
-      {"transport_dialled", l_dialled}, {"transport_dial_failed", l_dial_failed},
-      {"transport_accept", l_accept},   {"transport_take", l_take},
-      {"transport_data", l_data},       {"transport_end", l_end},
-      {"transport_closed", l_closed},   {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"transport_new", l_new},
+                                       {"transport_dial_asked", l_dial_asked},
+                                       {"transport_dialled_websocket", l_dialled_websocket},
+                                       {"transport_dialled", l_dialled},
+                                       {"transport_dial_failed", l_dial_failed},
+                                       {"transport_accept", l_accept},
+                                       {"transport_take", l_take},
+                                       {"transport_data", l_data},
+                                       {"transport_end", l_end},
+                                       {"transport_closed", l_closed},
+                                       {NULL, NULL}};
   static const char *const types[] = {TRANSPORT, LISTENER, DIAL, STREAM};
   for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
     luaL_newmetatable(L, types[i]);

@@ -1,10 +1,13 @@
 /* peers.c - the links of a node as Lua sees them: listening, dialling, and the status of each peer. */
+#include <stdio.h>
 #include <string.h>
 
 #include "binding/base/types.h"
 #include "binding/node/node_impl.h"
+#include "binding/outside/outside.h"
 #include "link/role.h"
 #include "link/seeds.h"
+#include "transport/websocket.h"
 
 /* --- Addresses ------------------------------------------------------------------------------------------ */
 
@@ -20,6 +23,21 @@ static int l_listen(lua_State *L) {
   return 2;
 }
 
+/* accept_websocket(node, stream, framing, peer) -> true | nil, err: the stream becomes a link's */
+static int l_accept_websocket(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  const char *peer = luaL_checkstring(L, 4);
+  struct holt_err err;
+  struct holt_stream *stream;
+  struct holt_node *open = holt__open_node(node, &err);
+  if (open == NULL || holt__stream_to_websocket(L, 2, false, &stream, &err) != 0)
+    return holt_lua_fail(L, &err);
+  snprintf(stream->peer, sizeof stream->peer, "%s", peer);
+  if (holt_node_accept(open, stream, &err) != 0) return holt_lua_fail(L, &err);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 /* connect(node, address) -> number of the peer | nil, err */
 static int l_connect(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
@@ -29,7 +47,7 @@ static int l_connect(lua_State *L) {
   struct holt_node *open = holt__open_node(node, &err);
   char host[HOLT_HOST_BYTES];
   uint16_t port;
-  bool is_plain_tcp = node->is_tcp && strncmp(address, "unix:", 5) != 0;
+  bool is_plain_tcp = node->is_tcp && strncmp(address, "unix:", 5) != 0 && !holt_address_is_url(address);
   if (open != NULL && is_plain_tcp && holt_address_split(address, host, &port, &err) != 0)
     return holt_lua_fail(L, &err);
   if (open == NULL || holt_node_connect(open, address, &peer, &err) != 0) return holt_lua_fail(L, &err);
@@ -187,6 +205,7 @@ static int l_peer_reset(lua_State *L) {
 void holt__binding_peers(lua_State *L) {
   static const luaL_Reg functions[] = {{"node_fall_back", l_fall_back},
                                        {"node_listen", l_listen},
+                                       {"node_accept_websocket", l_accept_websocket},
                                        {"node_connect", l_connect},
                                        {"node_disconnect", l_disconnect},
                                        {"node_peers", l_peers},

@@ -24,6 +24,11 @@ struct holt__lua_stream;
 struct holt__lua_stream *holt__stream_adopt(struct holt_stream *stream);
 void holt__stream_push(lua_State *L, struct holt__lua_stream *adopted);
 
+/* Take the socket out of the stream at `index`, on which a WebSocket has just begun. The framing of
+ * holt.http.wire is at `index` + 1. May raise. Errors, with a sentence: HOLT_ERESET; HOLT_EBUSY: flush it. */
+int holt__stream_to_websocket(lua_State *L, int index, bool is_client, struct holt_stream **out,
+                              struct holt_err *err);
+
 void holt__binding_fs(lua_State *L);
 void holt__binding_poll(lua_State *L);
 void holt__binding_resolve(lua_State *L);

@@ -23,18 +23,23 @@ struct holt__handles holt__handles;
 
 /* --- The stream itself ---------------------------------------------------------------------------- */
 
-static void let_go(struct holt__lua_stream *s, bool abort, int why) {
-  if (s->stream == NULL) return;
-  holt_stream_close(s->stream, abort);
+struct holt_stream *holt__stream_detach(struct holt__lua_stream *s, int why) {
+  struct holt_stream *stream = s->stream;
   s->stream = NULL;
   holt__handles.streams--;
   if (s->end == 0 || why == HOLT_ECLOSED) s->end = why;
   holt__pending_wake(&s->readers);
   holt__pending_wake(&s->writers);
+  return stream;
+}
+
+static void let_go(struct holt__lua_stream *s, bool abort, int why) {
+  if (s->stream != NULL) holt_stream_close(holt__stream_detach(s, why), abort);
 }
 
 static void on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt__lua_stream *s = arg;
+  if (len == 0) return; /* Only a part of a TLS record has come. */
   if (s->in.len - s->start + len > HOLT__UNREAD_MAX) {
     let_go(s, true, HOLT_EFULL);
     return;
@@ -103,6 +108,7 @@ static void stream_drop(struct holt__lua_stream *s) {
   holt_list_remove(&s->node);
   holt_writer_free(&s->in);
   holt__tls_context_release(s->tls);
+  holt__tls_context_release(s->listener_tls);
   free(s->why);
   free(s);
 }
@@ -113,10 +119,14 @@ void holt__stream_push(lua_State *L, struct holt__lua_stream *s) {
   luaL_setmetatable(L, STREAM);
 }
 
-struct holt__lua_stream *holt__stream_check(lua_State *L) {
-  struct holt__lua_stream **box = luaL_checkudata(L, 1, STREAM);
-  luaL_argcheck(L, *box != NULL, 1, "stream has been collected");
+struct holt__lua_stream *holt__stream_check_at(lua_State *L, int index) {
+  struct holt__lua_stream **box = luaL_checkudata(L, index, STREAM);
+  luaL_argcheck(L, *box != NULL, index, "stream has been collected");
   return *box;
+}
+
+struct holt__lua_stream *holt__stream_check(lua_State *L) {
+  return holt__stream_check_at(L, 1);
 }
 
 static int l_stream_gc(lua_State *L) {
@@ -319,7 +329,7 @@ static int l_connect(lua_State *L) {
 
 struct lua_listener {
   struct holt_listener *listener; /* NULL once closed */
-  struct holt_transport *tls;     /* NULL: plain. Its streams keep the listener from the collector */
+  struct holt__tls_context *tls;  /* counted; NULL: plain */
   struct holt_list accepted;      /* of struct holt__lua_stream */
   lua_Integer count, count_max;
   bool is_paced; /* its streams are, also before Lua takes them */
@@ -334,7 +344,9 @@ static void on_accept(void *arg, struct holt_stream *stream) {
     return;
   }
   struct holt__lua_stream *s =
-      holt__stream_adopt(l->tls != NULL ? holt_transport_tls_accept(l->tls, stream) : stream);
+      holt__stream_adopt(l->tls != NULL ? holt_transport_tls_accept(l->tls->transport, stream) : stream);
+  s->listener_tls = l->tls;
+  if (l->tls != NULL) l->tls->references++;
   s->is_paced = l->is_paced;
   holt_list_push(&l->accepted, &s->node);
   l->count++;
@@ -371,11 +383,10 @@ static int l_listener_close(lua_State *L) {
   return 0;
 }
 
-/* Its streams are younger, so Lua has finalised them before. */
 static int l_listener_gc(lua_State *L) {
   struct lua_listener *l = check_listener(L);
   l_listener_close(L);
-  if (l->tls != NULL) holt_transport_free(l->tls);
+  holt__tls_context_release(l->tls);
   l->tls = NULL;
   return 0;
 }
@@ -386,9 +397,11 @@ static int l_listener_secure(lua_State *L) {
   struct holt_tls_config config = {.is_web = true};
   struct holt_err err;
   config.keys.data = (const uint8_t *)luaL_checklstring(L, 2, &config.keys.len);
-  int rc = l->tls != NULL ? holt_transport_tls_renew(l->tls, NULL, config.keys, &err)
-                          : holt_transport_tls(holt_script_env(holt_script_of(L)), &config, &l->tls, &err);
+  struct holt_transport *made = NULL;
+  int rc = l->tls != NULL ? holt_transport_tls_renew(l->tls->transport, NULL, config.keys, &err)
+                          : holt_transport_tls(holt_script_env(holt_script_of(L)), &config, &made, &err);
   if (rc != 0) return holt_lua_fail(L, &err);
+  if (made != NULL) l->tls = holt__tls_context_new(made);
   lua_pushboolean(L, 1);
   return 1;
 }

@@ -139,6 +139,13 @@ static int l_tune(lua_State *L) {
   return 0;
 }
 
+/* stream:shun(): see holt_stream_shun */
+static int l_shun(lua_State *L) {
+  struct holt__lua_stream *s = holt__stream_check(L);
+  if (s->stream != NULL) (void)holt_stream_shun(s->stream);
+  return 0;
+}
+
 /* stream:near() -> its own IP address and port; "" and 0 when it has none */
 static int l_near(lua_State *L) {
   const struct holt_stream *stream = holt__stream_check(L)->stream;
@@ -157,6 +164,7 @@ void holt__binding_stream_socket(lua_State *L) {
                                      {"flush", l_flush},
                                      {"shutdown", l_shutdown},
                                      {"near", l_near},
+                                     {"shun", l_shun},
                                      {"tune", l_tune},
                                      {NULL, NULL}};
   holt__stream_add_methods(L, methods);

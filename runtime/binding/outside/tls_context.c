@@ -7,6 +7,12 @@
 
 #define CONTEXT "holt.tls_context"
 
+struct holt__tls_context *holt__tls_context_new(struct holt_transport *transport) {
+  struct holt__tls_context *context = holt_alloc(sizeof *context);
+  *context = (struct holt__tls_context){.transport = transport, .references = 1};
+  return context;
+}
+
 struct holt__tls_context *holt__check_tls_context(lua_State *L, int index) {
   return *(struct holt__tls_context **)luaL_checkudata(L, index, CONTEXT);
 }
@@ -36,8 +42,7 @@ static int l_tls_context(lua_State *L) {
   struct holt_err err;
   if (holt_transport_tls_for_sockets(holt_script_env(holt_script_of(L)), &config, &transport, &err) != 0)
     return holt_lua_fail(L, &err);
-  *box = holt_alloc(sizeof **box);
-  **box = (struct holt__tls_context){.transport = transport, .references = 1};
+  *box = holt__tls_context_new(transport);
   return 1;
 }
 

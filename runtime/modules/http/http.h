@@ -12,6 +12,7 @@
 /* Each sets its functions on the table on top of the stack. */
 void holt__http_requests(lua_State *L);
 void holt__http_websockets(lua_State *L);
+void holt__http_framing(lua_State *L);
 
 /* Register a type of userdata; `methods` has __gc too. */
 void holt__http_type(lua_State *L, const char *name, const luaL_Reg *methods);

@@ -11,5 +11,6 @@ int luaopen_holt_http_wire(lua_State *L) {
   lua_newtable(L);
   holt__http_requests(L);
   holt__http_websockets(L);
+  holt__http_framing(L);
   return 1;
 }

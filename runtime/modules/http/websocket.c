@@ -1,40 +1,17 @@
-/* websocket.c - the server's side of a WebSocket as bytes, by wslay.
+/* websocket.c - the messages of a script's WebSocket as bytes, by wslay.
  *
  * wslay joins fragments, checks masks and UTF-8, and answers pings, closes and broken rules by itself. */
-#include <wslay/wslay.h>
-
-#include "base/buf.h"
-#include "http/http.h"
+#include "http/frames.h"
 
 #define FRAMER "holt.http.framer"
 
 struct framer {
-  wslay_event_context_ptr context; /* NULL once closed */
-  struct holt_reader in;           /* borrowed within l_feed */
-  struct holt_writer messages;     /* each: opcode u8, length u64, bytes */
+  struct holt__frames frames;  /* It comes first, for wslay's callbacks. Its context is NULL once closed. */
+  struct holt_writer messages; /* each: opcode u8, length u64, bytes */
   struct holt_writer out;
   unsigned code_bytes_left; /* of the code of a close frame that is arriving */
   uint16_t code;
 };
-
-static ssize_t on_read(wslay_event_context_ptr context, uint8_t *into, size_t len, int flags, void *arg) {
-  struct framer *f = arg;
-  (void)flags;
-  if (len > holt_reader_left(&f->in)) len = holt_reader_left(&f->in);
-  if (len == 0) {
-    wslay_event_set_error(context, WSLAY_ERR_WOULDBLOCK);
-    return -1;
-  }
-  memcpy(into, holt_read_bytes(&f->in, len).data, len);
-  return (ssize_t)len;
-}
-
-static ssize_t on_write(wslay_event_context_ptr context, const uint8_t *data, size_t len, int flags,
-                        void *arg) {
-  (void)context, (void)flags;
-  holt_write_bytes(&((struct framer *)arg)->out, data, len);
-  return (ssize_t)len;
-}
 
 static void on_frame(wslay_event_context_ptr context, const struct wslay_event_on_frame_recv_start_arg *frame,
                      void *arg) {
@@ -67,7 +44,7 @@ static void on_message(wslay_event_context_ptr context, const struct wslay_event
 
 static struct framer *check_framer(lua_State *L) {
   struct framer *f = luaL_checkudata(L, 1, FRAMER);
-  luaL_argcheck(L, f->context != NULL, 1, "it is closed");
+  luaL_argcheck(L, f->frames.context != NULL, 1, "it is closed");
   return f;
 }
 
@@ -77,7 +54,8 @@ static void empty(struct holt_writer *buffer) {
 }
 
 static int push_output(lua_State *L, struct framer *f) {
-  if (wslay_event_send(f->context) != 0) return luaL_error(L, "not enough memory for a WebSocket frame");
+  if (!holt__frames_flush(&f->frames, &f->out))
+    return luaL_error(L, "not enough memory for a WebSocket frame");
   lua_pushlstring(L, (const char *)f->out.data, f->out.len);
   empty(&f->out);
   return 1;
@@ -88,9 +66,7 @@ static int l_feed(lua_State *L) {
   struct framer *f = check_framer(L);
   size_t len;
   const char *bytes = luaL_checklstring(L, 2, &len);
-  f->in = holt_reader(holt_buf(bytes, len));
-  while (holt_reader_left(&f->in) > 0 && wslay_event_want_read(f->context))
-    if (wslay_event_recv(f->context) != 0) wslay_event_shutdown_read(f->context);
+  holt__frames_feed(&f->frames, holt_buf(bytes, len));
   push_output(L, f);
   lua_newtable(L);
   struct holt_reader messages = holt_reader(holt_buf(f->messages.data, f->messages.len));
@@ -102,8 +78,8 @@ static int l_feed(lua_State *L) {
     lua_rawseti(L, -2, i + 1);
   }
   empty(&f->messages);
-  if (wslay_event_want_read(f->context)) return 2;
-  lua_pushinteger(L, wslay_event_get_status_code_sent(f->context));
+  if (wslay_event_want_read(f->frames.context)) return 2;
+  lua_pushinteger(L, wslay_event_get_status_code_sent(f->frames.context));
   return 3;
 }
 
@@ -115,42 +91,47 @@ static int l_frame(lua_State *L) {
   struct wslay_event_msg message = {.opcode = opcodes[luaL_checkoption(L, 2, NULL, kinds)]};
   message.msg = (const uint8_t *)luaL_checklstring(L, 3, &message.msg_length);
   int rc = message.opcode == WSLAY_CONNECTION_CLOSE
-               ? wslay_event_queue_close(f->context, (uint16_t)luaL_checkinteger(L, 4), message.msg,
+               ? wslay_event_queue_close(f->frames.context, (uint16_t)luaL_checkinteger(L, 4), message.msg,
                                          message.msg_length)
-               : wslay_event_queue_msg(f->context, &message);
+               : wslay_event_queue_msg(f->frames.context, &message);
   if (rc != 0 && rc != WSLAY_ERR_NO_MORE_MSG) return luaL_error(L, "wslay refuses the frame (%d)", rc);
   return push_output(L, f);
 }
 
 static int l_close(lua_State *L) {
   struct framer *f = luaL_checkudata(L, 1, FRAMER);
-  if (f->context != NULL) wslay_event_context_free(f->context);
-  f->context = NULL;
+  if (f->frames.context != NULL) wslay_event_context_free(f->frames.context);
+  f->frames.context = NULL;
   holt_writer_free(&f->messages);
   holt_writer_free(&f->out);
   return 0;
 }
 
-/* framer(max_message_bytes) */
+/* framer:stir(integer): the masks of a client's next frames depend on these random bits */
+static int l_stir(lua_State *L) {
+  check_framer(L)->frames.random ^= (uint64_t)luaL_checkinteger(L, 2);
+  return 0;
+}
+
+/* framer(max_message_bytes, is_client?) */
 static int l_framer(lua_State *L) {
-  static const struct wslay_event_callbacks callbacks = {.recv_callback = on_read,
-                                                         .send_callback = on_write,
-                                                         .on_frame_recv_start_callback = on_frame,
-                                                         .on_frame_recv_chunk_callback = on_chunk,
-                                                         .on_msg_recv_callback = on_message};
+  struct wslay_event_callbacks callbacks = {.on_frame_recv_start_callback = on_frame,
+                                            .on_frame_recv_chunk_callback = on_chunk,
+                                            .on_msg_recv_callback = on_message};
   uint64_t most = (uint64_t)luaL_checkinteger(L, 1);
+  bool is_client = lua_toboolean(L, 2);
   struct framer *f = lua_newuserdatauv(L, sizeof *f, 0);
   *f = (struct framer){0};
-  if (wslay_event_context_server_init(&f->context, &callbacks, f) != 0)
+  if (!holt__frames_init(&f->frames, is_client, callbacks))
     return luaL_error(L, "not enough memory for a WebSocket");
   luaL_setmetatable(L, FRAMER);
-  wslay_event_config_set_max_recv_msg_length(f->context, most);
+  wslay_event_config_set_max_recv_msg_length(f->frames.context, most);
   return 1;
 }
 
 void holt__http_websockets(lua_State *L) {
-  static const luaL_Reg methods[] = {
-      {"feed", l_feed}, {"frame", l_frame}, {"__gc", l_close}, {"__close", l_close}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"feed", l_feed},  {"frame", l_frame},   {"stir", l_stir},
+                                     {"__gc", l_close}, {"__close", l_close}, {NULL, NULL}};
   holt__http_type(L, FRAMER, methods);
   lua_pushcfunction(L, l_framer);
   lua_setfield(L, -2, "framer");

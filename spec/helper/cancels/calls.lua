@@ -565,7 +565,7 @@ function M.simulated.sockets(node)
   local UPGRADE = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
     .. "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
   local web = node:http { listen = "127.0.0.1:7003" }
-  web:websocket("/socket", hold):events("/events", hold)
+  web:websocket("/socket", hold):events("/events", hold):websocket("/client", function(socket) socket:receive() end)
   local function upgraded(path, row)
     return function(try)
       local near <close> = assert(holt.net.connect("127.0.0.1:7003"))
@@ -625,6 +625,7 @@ function M.simulated.sockets(node)
       try(function() return closing:close { timeout = 0.5 } end)
       assert(near:read_all { timeout = 20 })
     end },
+    ["Http.websocket"] = opening(function() return holt.http.websocket("ws://127.0.0.1:7003/client") end),
     ["WebSocket:receive"] = upgraded("/socket", function(try, near, socket)
       try(function() return socket:receive() end, function() near:write(MESSAGE) end)
       assert(near:write(MESSAGE) and socket:receive { timeout = 20 })

@@ -37,6 +37,8 @@ M.links = {
   { "node", value = "NAME", help = "the name of this holder (a random one)" },
   { "retry", help = "keep dialling an address that cannot be reached at first" },
   { "keys", value = "FILE", help = "use TLS, with the certificate and key in this file (holt keys)" },
+  { "proxy", value = "URL", help = "reach wss:// through this HTTP proxy (https_proxy, no_proxy)" },
+  { "https-authority", value = "FILE", help = "trust these authorities for the server of wss:// (those of the system)" },
   { "secret-file", value = "FILE", help = "the secret of nodes that share one (HOLT_SECRET)" },
   { "insecure", help = "may listen outside this machine without encryption" },
 }
@@ -131,6 +133,8 @@ local function begin(values, is_old)
     advertise = values.advertise,
     insecure = values.insecure,
     keys = values.keys,
+    proxy = values.proxy,
+    https_authority = values.https_authority,
     secret = values.secret_file and shared_secret(values.secret_file),
     handler_warning = 0, -- about our own code, which nobody who reads it could change
   })

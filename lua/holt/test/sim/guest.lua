@@ -23,8 +23,13 @@ end
 local function simulate_links()
   local config = require("holt.node.config")
   local resolve = config.resolve
+  local had_keys = setmetatable({}, { __mode = "k" })
+  require("holt.link.urls").has_keys = function(settings)
+    return had_keys[settings]
+  end
   function config.resolve(given)
     local settings, origins = resolve(given)
+    had_keys[settings] = settings.keys ~= nil
     settings.keys, settings.accept_plain, settings.insecure = nil, nil, true
     if settings.transport == "tls" or settings.transport == "unix" then
       settings.transport = nil

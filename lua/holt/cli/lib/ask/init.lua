@@ -41,6 +41,8 @@ M.REMOTE = {
   { "secret-file", value = "FILE", help = "with --connect: the secret that the nodes share (HOLT_SECRET)" },
   { "channel", value = "NAME", help = "with --connect: the channel of the nodes (HOLT_CHANNEL)" },
   { "transport", value = "NAME", help = "with --connect: tcp, tls or unix (HOLT_TRANSPORT)", values = { "tcp", "tls", "unix" } },
+  { "proxy", value = "URL", help = "with --connect wss://: the HTTP proxy (HOLT_PROXY, https_proxy)" },
+  { "https-authority", value = "FILE", help = "with --connect wss://: the authorities to trust (HOLT_HTTPS_AUTHORITY)" },
 }
 
 ---As `flags`, for a verb that takes --connect too.
@@ -58,6 +60,8 @@ M.OPERATOR = {
   { "keys", value = "FILE", help = "with --connect: the operator's keys (HOLT_KEYS)" },
   { "secret-file", value = "FILE", help = "with --connect: the nodes' secret (HOLT_SECRET)" },
   { "channel", value = "NAME", help = "with --connect: the nodes' channel (HOLT_CHANNEL)" },
+  { "proxy", value = "URL", help = "with --connect wss://: the HTTP proxy (HOLT_PROXY, https_proxy)" },
+  { "https-authority", value = "FILE", help = "with --connect wss://: the authorities to trust (HOLT_HTTPS_AUTHORITY)" },
 }
 
 ---As `flags`, with those of an operator.

@@ -40,7 +40,7 @@ local SIGNALS = { SIGINT = 130, SIGTERM = 143 }
 local function settings_of(values, addresses)
   ---@type table<string, any>
   local settings = { connect = addresses, handler_warning = 0, request_timeout = values.timeout }
-  for _, name in ipairs({ "keys", "channel", "transport", "cluster_name" }) do
+  for _, name in ipairs({ "keys", "channel", "transport", "cluster_name", "proxy", "https_authority" }) do
     local variable = "HOLT_" .. name:upper()
     local text = values[name] or os.getenv(variable)
     settings[name] = text ~= "" and text or nil

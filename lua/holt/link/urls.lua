@@ -1,0 +1,51 @@
+--- Addresses of links that are URLs: ws:// and wss://. holt.http.links dials them.
+-- @module holt.link.urls
+local core = require("holt.core")
+
+local M = {}
+
+local URL_BYTES = 255
+
+M.NO_KEYS = "a link through HTTP needs keys, so that no proxy can read or forge it; start the node with --keys FILE (holt keys)"
+
+---@param address string
+---@return boolean
+function M.is_url(address)
+  return address:lower():find("^wss?://") ~= nil
+end
+
+---Whether the node's addresses are host:port or URLs. Other transports give a URL their own meaning.
+---@param settings table
+---@return boolean
+function M.is_tcp(settings)
+  local transport = settings.transport or "tcp"
+  return transport == "tcp" or transport == "tls"
+end
+
+---A simulation that has taken the node's keys away replaces this function.
+---@param settings table
+---@return boolean
+function M.has_keys(settings)
+  return settings.keys ~= nil
+end
+
+---What is wrong with an address that a node is to dial, or nil.
+---@param address string host:port, or a URL.
+---@return string|nil
+function M.problem(address)
+  if address:lower():find("^https?://") then
+    return core.address_problem(address) .. "; a link through HTTPS is wss://HOST/holt"
+  elseif not M.is_url(address) then
+    return core.address_problem(address)
+  end
+  local url, problem = require("holt.net.websocket_url").parse(address)
+  if not url then
+    return problem
+  elseif url.user or url.password then
+    return "the URL of a link has no user and password, since logs show it; the node's keys prove who it is"
+  elseif #address > URL_BYTES then
+    return ("the URL of a link has at most %d bytes, not %d"):format(URL_BYTES, #address)
+  end
+end
+
+return M
