@@ -127,7 +127,8 @@ enum holt_peer_event {
   HOLT_PEER_INITIALIZED, /* handshake complete */
   HOLT_PEER_ADOPTED,     /* its node is linked already, and the peer has joined that link */
   HOLT_PEER_ACKNOWLEDGE, /* `number`: last message covered */
-  HOLT_PEER_DISCONNECT,  /* the connection is gone; `err` */
+  HOLT_PEER_DISCONNECT,  /* the connection is gone; `err`, and `number`: ms since its last sign of life */
+  HOLT_PEER_NAMESAKE,    /* another client of its name was refused; the message of `err` is its address */
   HOLT_PEER_BACKOFF,     /* an attempt failed or the link was lost: `attempt`, `delay_ms`, `err` */
   HOLT_PEER_RECONNECT,   /* the wait is over, dialling: `attempt`, `delay_ms` */
   HOLT_PEER_DROPPED,     /* `number` messages for this peer were dropped from its buffer; `err` says why */

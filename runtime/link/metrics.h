@@ -10,5 +10,7 @@ uint64_t holt_link_window(const struct holt_link *link);
 uint64_t holt_link_lag_ms(struct holt_link *link);
 /* When the remote last gave a sign of life, by the env's clock; 0 without a connection. */
 uint64_t holt_link_heard_ms(const struct holt_link *link);
+/* The time since then; 0 without a connection. */
+uint64_t holt_link_silent_ms(const struct holt_link *link);
 
 #endif /* HOLT_LINK_METRICS_H */

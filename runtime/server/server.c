@@ -111,6 +111,11 @@ struct holt_link *holt_server_link(struct holt_server *s, uint64_t connection) {
   return conn ? conn->channel.link : NULL;
 }
 
+bool holt_server_serves(struct holt_server *s, const struct holt_link *link) {
+  const struct holt__connection *conn = holt_map_get(&s->by_link, (uintptr_t)link);
+  return conn && conn->state == HOLT__WELCOMED;
+}
+
 /* --- Receiving ----------------------------------------------------------------------------------------- */
 
 static int check_hello(const struct holt__connection *conn, const char *cluster, struct holt_err *err) {

@@ -33,6 +33,8 @@ void holt_server_reply(struct holt_server *server, uint64_t connection, uint64_t
 bool holt_server_is_choked(struct holt_server *server, uint64_t connection);
 /* The link of a client, borrowed until the loop turns; NULL when the connection has ended. */
 struct holt_link *holt_server_link(struct holt_server *server, uint64_t connection);
+/* Whether the member has welcomed the client at this link. */
+bool holt_server_serves(struct holt_server *server, const struct holt_link *link);
 
 /* --- The broker -------------------------------------------------------------------------------------- */
 

@@ -9,6 +9,7 @@ slow=(
   'spec/bus/(crowd|delivery|graphs|host_names|links)_spec.lua' 'spec/bus/ready_spec.lua' 'spec/clients/all_members_restart_spec.lua'
   'spec/cli/(bad_input|commands|import|queue_cli|repl|shell|shell_verbs|up|verb_convention)_spec.lua'
   'spec/clients/(offline_disk|again_(changes|held|jobs|maps|objects|remote)|client_(fleet|histories|idle|machines|kit|rights|starved|verbs|workers))_spec.lua'
+  'spec/clients/fleet_list_spec.lua' 'spec/cli/fleet_command_spec.lua'
   'spec/clients/guaranteed_events_spec.lua' 'spec/clients/narrow_link_spec.lua'
   'spec/cluster/(chain_of_shops|deploys|disk|faults|formation|growth|guaranteed|health|jobs_under_changes|joiner|log_memory|members|old_copy|rolling|sick_process|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
   'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'

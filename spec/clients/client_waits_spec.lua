@@ -43,7 +43,9 @@ describe("clients that wait", function()
     asked, is_deaf = setmetatable({ all = 0 }, { __index = function() return 0 end }), nil
     function serving.question(node, connection, tag, bytes)
       local name = select(2, core.msgpack_decode(bytes))
-      asked[name], asked.all = asked[name] + 1, asked.all + 1
+      if name ~= "fleet.report" then -- It comes with the link, whatever the client waits for.
+        asked[name], asked.all = asked[name] + 1, asked.all + 1
+      end
       question(node, connection, is_deaf and is_deaf(name) and tag + (1 << 40) or tag, bytes) -- a reply under this tag is dropped
     end
   end)
@@ -132,7 +134,7 @@ describe("clients that wait", function()
         for i = 1, 30 do
           s:eval("c" .. i, "node:queue('q', { rate = 20 }):work(function() done = done + 1 end)")
         end
-        s:run(2)
+        s:run(8) -- The members record their new clients.
         local _, before = progress()
         s:run(5)
         assert.same({ 0, before }, { progress() })

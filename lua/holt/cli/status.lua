@@ -3,6 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local clock = require("holt.cluster.clock")
 local backlog = require("holt.jobs.counts")
 local copies = require("holt.monitor.copies")
+local duplicates = require("holt.fleet.duplicates")
 local handlers = require("holt.monitor.handlers")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local journals = require("holt.monitor.journals")
@@ -17,6 +18,7 @@ local workflows = require("holt.monitor.workflows")
 
 local QUEUES_MAX = 10 -- lines, beside those of queues with failing jobs
 local HANDLERS_MAX = 10 -- lines
+local DUPLICATES_MAX = 10 -- lines
 
 local verb = {
   name = "status",
@@ -155,6 +157,13 @@ local function print_cluster(status)
   if (cluster.clients or 0) + (cluster.client_sessions or 0) > 0 then
     term.print(("clients  %d at this member (--clients lists them); sessions in the cluster: %d"):format(cluster.clients,
       cluster.client_sessions))
+  end
+  for i, duplicate in ipairs(status.duplicate_clients or {}) do
+    if i > DUPLICATES_MAX then
+      term.print("         and more; holt fleet --state duplicate shows all")
+      break
+    end
+    term.print("clients  DUPLICATE: " .. jobs.text(duplicates.sentence(duplicate)))
   end
 end
 

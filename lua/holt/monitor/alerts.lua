@@ -5,6 +5,7 @@ local backlog = require("holt.jobs.counts")
 local clock = require("holt.cluster.clock")
 local copies = require("holt.monitor.copies")
 local core = require("holt.core")
+local duplicates = require("holt.fleet.duplicates")
 local handlers = require("holt.monitor.handlers")
 local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
@@ -30,6 +31,7 @@ local ADVICE = { -- of alerts that are no error codes
   wrong_clock = "Schedules, `at` and workflows follow the median of the voters' clocks. Check the time service (NTP) of that node "
     .. "and of the voters (docs/run/clocks.md).",
   stale_copy = "The copy catches up once a member with a leader serves this client. Check its link (docs/use/offline-maps.md).",
+  duplicate_client = duplicates.ADVICE .. " (docs/run/fleet.md).",
   small_member = "This member may run out of memory. Give it more, or lower the quota (docs/run/full-state.md).",
   no_worker = ("No worker has taken or held a job for %d s. Start one; or look into the workers' logs, and at the queue's name and "
     .. "their rights."):format(backlog.UNATTENDED),
@@ -231,6 +233,9 @@ return function(node, status, seen, rules)
   end
   for _, queue in ipairs(status.queues or {}) do
     of_queue(add, queue, status.cluster.quorum)
+  end
+  for _, duplicate in ipairs(status.duplicate_clients or {}) do
+    add("error", "duplicate_client", "%s", duplicates.sentence(duplicate))
   end
   handlers.alert(add, status.handlers, seen, now)
   copies.alert(add, status.copies)

@@ -397,6 +397,20 @@ local function run_page(ask, query, node)
     parent = parent and { workflow = parent.workflow, id = field_text(parent.id, TEXT_MAX), link = link_to(parent.workflow, parent) } } }
 end
 
+--- The fleet ----------------------------------------------------------------------------------------------------------
+
+---@param ask holt.AskOperation
+---@param query table<string, string>
+---@param node holt.Node
+---@return table
+local function fleet_page(ask, query, node)
+  if not node.backend.holds_state(node) or not node.cluster_settings.has_cluster then -- A client would fetch all records each time.
+    return {}
+  end
+  local state_wanted = query.state ~= "" and query.state or nil
+  return { fleet = ask(api.by_name.fleet_list, { prefix = query.prefix, state = state_wanted, limit = ROWS_MAX, stale = true }) }
+end
+
 --- Routes -------------------------------------------------------------------------------------------------------------
 
 -- The handler of a page that runs operations with the rights of its visitor. An error becomes a note.
@@ -439,6 +453,7 @@ return function(node)
       return 200, objects(node, request.query.find or "", rules), NO_STORE
     end,
     ["/dashboard/object"] = looking(node, object_page),
+    ["/dashboard/fleet"] = looking(node, fleet_page),
     ["/dashboard/jobs"] = looking(node, jobs_page),
     ["/dashboard/job"] = looking(node, job_page),
     ["/dashboard/runs"] = looking(node, runs_page),

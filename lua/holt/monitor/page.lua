@@ -14,7 +14,7 @@ local function assets(names)
 end
 
 local STYLE = assets({ "style.css" })
-local SCRIPT = assets({ "view.js", "alerts.js", "handlers.js", "main.js", "runs.js" })
+local SCRIPT = assets({ "view.js", "alerts.js", "handlers.js", "main.js", "runs.js", "fleet.js" })
 local PAGE = assets({ "page.html" }):gsub("/%* (%a+) %*/", { style = STYLE, script = SCRIPT })
 
 local POLICY = "default-src 'none'; connect-src 'self'; img-src data:; frame-ancestors 'none'; "

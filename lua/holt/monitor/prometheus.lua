@@ -5,6 +5,7 @@ local backlog = require("holt.jobs.counts")
 local connectors = require("holt.connector.stats")
 local copies = require("holt.monitor.copies")
 local core = require("holt.core")
+local duplicates = require("holt.fleet.duplicates")
 local handlers = require("holt.monitor.handlers")
 local health = require("holt.cluster.health")
 local figures = require("holt.workflow.figures")
@@ -67,6 +68,7 @@ local CLUSTER = {
 local OF_MEMBER = {
   { "cluster_leader", "is_leader", "Whether this member leads." },
   { "cluster_clients", "clients", "Clients that are linked to this member." },
+  { "cluster_duplicate_clients", "duplicates", "Names that several live clients share, in the whole cluster." },
   { "cluster_client_sessions", "client_sessions", "Sessions of clients in the whole cluster." },
   { "cluster_commit_index", "commit", "The last committed entry of the log." },
   { "cluster_applied_index", "applied", "The last entry that is applied here." },
@@ -358,6 +360,7 @@ return function(node, rules)
     put(out, { { "client_member_info", 1, "The member that serves this client." } },
       cluster.via and { [metric.label("member", cluster.via)] = { 1 } } or {})
   elseif cluster then
+    cluster.duplicates = #duplicates.of(node)
     put(out, OF_MEMBER, { [""] = cluster })
     put(out, MEMBERS, labelled("member", cluster.members))
     put_objects(out, node)

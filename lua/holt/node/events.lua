@@ -3,6 +3,7 @@
 local cluster_events = require("holt.cluster.events")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local fleet = require("holt.fleet")
 local invoke = require("holt.script.invoke")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
@@ -97,6 +98,9 @@ function tells.refused(node, _, told)
   end
 end
 
+---A client was refused, because a live one has its name. Only the fleet takes note of that.
+function tells.namesake() end
+
 function tells.closed(node)
   nodes.open[node] = nil
   links.watch_keys(node)
@@ -132,6 +136,7 @@ function M.dispatch(node, kind, told, ...)
   else
     tell_journal(node, kind, told)
   end
+  fleet.tell(node, kind, peer, told)
   if kind == "initialized" then
     links.announce(node)
   elseif kind == "close" then

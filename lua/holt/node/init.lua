@@ -70,6 +70,16 @@ function Node:presence(name, opts)
   return require("holt.node.presence").open(self, name, opts)
 end
 
+---The clients of the cluster, also absent ones, the worst first.
+function Node:fleet(opts)
+  return require("holt.fleet.list").list(self, opts)
+end
+
+---Remove an absent client from that list.
+function Node:forget_client(name, opts)
+  return require("holt.fleet.list").forget(self, name, opts)
+end
+
 local WEB_HOOKS = {
   on_error = function(...)
     return M.report(...)

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
+local fleet = require("holt.fleet")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
 local scope = require("holt.script.scope")
@@ -56,6 +57,7 @@ local function close(node, folders)
     is_last = is_last and (other == node or drain.is_draining(other))
   end
   local seconds = drain.node(node, is_last)
+  fleet.closing(node)
   local let_go = is_stalled(node) and LET_GO_UNFIT or LET_GO
   local holding = core.go_quiet(end_hold, node)
   node[peers.CHANGED]:wake_all() -- The waiting tasks run when the next call has begun to close the node.

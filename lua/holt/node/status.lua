@@ -5,6 +5,7 @@ local copies = require("holt.monitor.copies")
 local core = require("holt.core")
 local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
+local duplicates = require("holt.fleet.duplicates")
 local fields = require("holt.node.fields")
 local handlers = require("holt.monitor.handlers")
 local limits = require("holt.monitor.limits")
@@ -103,7 +104,7 @@ function Node:status()
     peer.number = nil
   end
   local records, handler_count = handlers.of(self)
-  local outbox_list = outboxes.of(self)
+  local outbox_list, duplicate_list = outboxes.of(self), duplicates.of(self)
   return add_cluster(self, {
     name = self.name,
     id = self.id,
@@ -124,6 +125,7 @@ function Node:status()
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),
     outboxes = outbox_list[1] and codec.array(outbox_list),
+    duplicate_clients = duplicate_list[1] and codec.array(duplicate_list),
     limits = limits.of(self),
     journals = codec.array(journals_of(self)),
   })

@@ -10,6 +10,8 @@ local tables = require("holt.util.tables")
 
 local check_member = cluster.check_member
 
+local FLEET = "holt.clients" -- The members keep this map unasked, so it is no object of the scripts. See holt.fleet.layout.
+
 local Node = {}
 local M = { methods = Node }
 
@@ -40,8 +42,11 @@ function Node:objects(opts)
   if not list then
     return nil, err
   end
-  for _, object in ipairs(list) do
-    object.options = nil
+  for i = #list, 1, -1 do
+    list[i].options = nil
+    if list[i].name == FLEET then
+      table.remove(list, i)
+    end
   end
   return list
 end

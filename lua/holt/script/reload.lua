@@ -306,4 +306,10 @@ function M.is_on()
   return script ~= nil
 end
 
+---The file of the script that runs, if the process has one.
+---@return string|nil
+function M.script_path()
+  return script and script.path
+end
+
 return M

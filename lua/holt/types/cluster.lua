@@ -103,6 +103,19 @@ function Node:members() end
 ---@return holt.Map
 function Node:presence(name, options) end
 
+---The clients of the cluster, also absent ones, with what each last reported. A client needs `read holt.clients` for this.
+---@param options? holt.FleetOptions
+---@return holt.Fleet|nil
+---@return holt.Error? err
+function Node:fleet(options) end
+
+---Remove an absent client from the fleet. It is listed again if it returns. A client that is online gives `name_in_use`.
+---@param name string
+---@param options? { timeout?: number }
+---@return boolean|nil was_listed
+---@return holt.Error? err name_in_use
+function Node:forget_client(name, options) end
+
 ---The name of the leader, nil while none is known.
 ---@return string|nil name
 function Node:leader() end

@@ -136,6 +136,13 @@ function core.client_reply(node, connection, tag, bytes) end
 ---@return boolean
 function core.client_is_choked(node, connection) end
 
+---At a member: who is at the other end of a connection. Nothing if it has ended.
+---@param node holt.Node
+---@param connection integer
+---@return string|nil name
+---@return string|nil boot
+function core.client_identity(node, connection) end
+
 ---Whether the rules of the client's certificate let it read an object.
 ---@param node holt.Node
 ---@param connection integer

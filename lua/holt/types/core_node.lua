@@ -323,6 +323,13 @@ function core.node_peer_reset(node, peer) end
 ---@return boolean
 function core.node_peer_may_serve(node, peer, subject) end
 
+---Nothing if the peer has no connection.
+---@param node holt.Node
+---@param peer integer
+---@return number|nil silence Seconds since its last sign of life.
+---@return boolean|nil is_served It is a client that this member has welcomed.
+function core.node_peer_contact(node, peer) end
+
 ---@param node table
 ---@param wants boolean
 function core.node_wants_acks(node, wants) end

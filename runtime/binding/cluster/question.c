@@ -1,5 +1,6 @@
 /* question.c - the questions of clients at their member: queued in the loop, handed to Lua between turns.
  * lua/holt/backend/client/ gives them their meaning. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -121,6 +122,19 @@ static int l_is_choked(lua_State *L) {
   return 1;
 }
 
+/* client_identity(node, connection) -> name, boot; nothing when the connection has ended */
+static int l_identity(lua_State *L) {
+  struct holt_server *server = open_server(L);
+  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
+  struct holt_link *link = server != NULL ? holt_server_link(server, connection) : NULL;
+  if (link == NULL) return 0;
+  char boot[17];
+  snprintf(boot, sizeof boot, "%016llx", (unsigned long long)holt_link_boot(link));
+  lua_pushstring(L, holt_link_name(link));
+  lua_pushstring(L, boot);
+  return 2;
+}
+
 static int answer_may(lua_State *L, enum holt_right right) {
   struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
@@ -183,6 +197,7 @@ static int l_client_cluster_name(lua_State *L) {
 void holt__binding_questions(lua_State *L) {
   static const luaL_Reg functions[] = {{"client_reply", l_reply},
                                        {"client_is_choked", l_is_choked},
+                                       {"client_identity", l_identity},
                                        {"client_may_read", l_may_read},
                                        {"client_may_produce", l_may_produce},
                                        {"client_notify", l_notify},

@@ -50,7 +50,7 @@ static const char *const peer_kinds[] = {
     [HOLT_PEER_ACKNOWLEDGE] = "acknowledge", [HOLT_PEER_DISCONNECT] = "disconnect",
     [HOLT_PEER_BACKOFF] = "backoff",         [HOLT_PEER_RECONNECT] = "reconnect",
     [HOLT_PEER_DROPPED] = "dropped",         [HOLT_PEER_CLOSE] = "close",
-    [HOLT_PEER_ADOPTED] = "adopted",
+    [HOLT_PEER_ADOPTED] = "adopted",         [HOLT_PEER_NAMESAKE] = "namesake",
 };
 
 static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_notice *told) {

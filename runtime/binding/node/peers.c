@@ -5,8 +5,10 @@
 #include "binding/base/types.h"
 #include "binding/node/node_impl.h"
 #include "binding/outside/outside.h"
+#include "link/metrics.h"
 #include "link/role.h"
 #include "link/seeds.h"
+#include "server/server.h"
 #include "transport/websocket.h"
 
 /* --- Addresses ------------------------------------------------------------------------------------------ */
@@ -186,6 +188,19 @@ static int l_peer_may_serve(lua_State *L) {
   return 1;
 }
 
+/* peer_contact(node, number) -> seconds since its last sign of life, whether it is a client that this member
+ * has welcomed; nothing without a connection */
+static int l_peer_contact(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  struct holt_peer *peer = find_peer(node, luaL_checkinteger(L, 2));
+  struct holt_link *link = peer != NULL ? holt_peer_link(peer) : NULL;
+  if (link == NULL || !holt_link_is_up(link)) return 0;
+  struct holt_server *server = holt_node_server(node->node);
+  lua_pushnumber(L, (double)holt_link_silent_ms(link) / 1000);
+  lua_pushboolean(L, server != NULL && holt_server_serves(server, link));
+  return 2;
+}
+
 static int l_peer_close(lua_State *L) {
   struct holt_peer *peer = find_peer(holt__check_node(L, 1), luaL_checkinteger(L, 2));
   if (peer != NULL) holt_peer_close(peer);
@@ -211,6 +226,7 @@ void holt__binding_peers(lua_State *L) {
                                        {"node_peers", l_peers},
                                        {"node_peer_status", l_peer_status},
                                        {"node_peer_may_serve", l_peer_may_serve},
+                                       {"node_peer_contact", l_peer_contact},
                                        {"node_peer_close", l_peer_close},
                                        {"node_peer_reset", l_peer_reset},
                                        {"node_reachable", l_reachable},

@@ -52,7 +52,7 @@ static void accept(struct holt__handshake *handshake) {
 
 /* --- Newcomers that wait for a probe ------------------------------------------------------------------- */
 
-static void refuse_newcomer(struct holt__handshake *handshake, const struct holt_link *link) {
+static void refuse_newcomer(struct holt__handshake *handshake, struct holt_link *link) {
   struct holt_err err;
   if (handshake->greeting->hello.boot == holt_link_boot(link))
     holt_err_set(&err, HOLT_EDUPLICATE, "these two nodes have a link already");
@@ -60,6 +60,7 @@ static void refuse_newcomer(struct holt__handshake *handshake, const struct holt
     holt_err_set(&err, HOLT_ENAMEINUSE,
                  "a node named '%s' is alive and has a link here; give each node a name of its own",
                  holt_link_name(link));
+  if (err.code == HOLT_ENAMEINUSE) holt__link_tell_namesake(link, holt__conn_stream(handshake->conn)->peer);
   holt__handshake_refuse(handshake, &err);
 }
 

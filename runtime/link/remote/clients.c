@@ -31,6 +31,12 @@ int holt__clients_check(struct holt_links *links, const char *name, struct holt_
       config->max_clients);
 }
 
+void holt__link_tell_namesake(struct holt_link *link, const char *where) {
+  struct holt_peer_notice notice = {.event = HOLT_PEER_NAMESAKE};
+  holt_err_set(&notice.err, HOLT_ENAMEINUSE, "%s", where);
+  if (link->is_client) holt__link_tell(link, &notice);
+}
+
 uint64_t holt__clients_owed(const struct holt_link *link) {
   const struct holt_links *links = link->links;
   if (!holt_link_is_up(link)) return 0;

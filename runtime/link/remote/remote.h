@@ -107,6 +107,8 @@ uint64_t holt__link_events(const struct holt_link *link, uint64_t max);
 uint32_t holt__clients_count(const struct holt_links *links);
 /* What speaks against a client of this name. */
 int holt__clients_check(struct holt_links *links, const char *name, struct holt_err *err);
+/* A newcomer at `where` is refused, because `link` has its name and is alive. */
+void holt__link_tell_namesake(struct holt_link *link, const char *where);
 /* Messages whose acknowledgement a closing member awaits from this client: none if it is silent or away. */
 uint64_t holt__clients_owed(const struct holt_link *link);
 

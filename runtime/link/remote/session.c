@@ -6,6 +6,7 @@
  * - The connection ends otherwise: the link is AWAY, and its peers dial again. */
 #include "base/assert.h"
 #include "link/failover.h"
+#include "link/metrics.h"
 #include "link/remote/remote_impl.h"
 
 /* --- What comes in ------------------------------------------------------------------------------------- */
@@ -103,8 +104,14 @@ void holt__link_up(struct holt_link *link, uint64_t number, const struct holt_re
 
 /* --- Down ---------------------------------------------------------------------------------------------- */
 
+uint64_t holt_link_silent_ms(const struct holt_link *link) {
+  uint64_t heard_ms = holt_link_heard_ms(link), now_ms = holt_env_now_ms(link->links->env);
+  return link->conn != NULL && now_ms > heard_ms ? now_ms - heard_ms : 0;
+}
+
 void holt__link_down(struct holt_link *link, const struct holt_conn_end *end) {
   struct holt_links *links = link->links;
+  uint64_t silent_ms = holt_link_silent_ms(link);
   holt__link_lose_connection(link);
   holt__link_note_stall(link);
   holt__resend_disconnect(link->resend, end->was_up);
@@ -112,7 +119,7 @@ void holt__link_down(struct holt_link *link, const struct holt_conn_end *end) {
   holt_timer_stop(&link->ack_timer);
   holt_timer_start(&link->age_timer, link->is_client ? HOLT_CLIENT_AWAY_MS : 50);
   if (end->was_up) {
-    struct holt_peer_notice notice = {.event = HOLT_PEER_DISCONNECT};
+    struct holt_peer_notice notice = {.event = HOLT_PEER_DISCONNECT, .number = silent_ms};
     if (end->err != NULL) notice.err = *end->err;
     holt__link_tell(link, &notice);
     if (links->ops->on_link_down != NULL) links->ops->on_link_down(links->arg, link);

@@ -97,6 +97,8 @@ function M.shared.node(node)
     ["Node:time"] = plain(node, "time"),
     ["Node:objects"] = plain(node, "objects"),
     ["Node:queues"] = plain(node, "queues"),
+    ["Node:fleet"] = plain(node, "fleet"),
+    ["Node:forget_client"] = plain(node, "forget_client", "retired"),
     ["Node:workflows"] = plain(node, "workflows"),
     ["Node:object"] = plain(node, "object", "known"),
     ["Node:destroy"] = function(try)

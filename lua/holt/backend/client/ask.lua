@@ -7,7 +7,7 @@ local errors = require("holt.errors")
 local M = {}
 
 local ASK_AGAIN = 3600 -- seconds until a question that the member holds is asked anew
-local PASSIVE = { ["watches.poll"] = true } -- A client that has only these questions open counts as idle.
+local PASSIVE = { ["fleet.report"] = true, ["watches.poll"] = true } -- A client that has only these questions open counts as idle.
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
 

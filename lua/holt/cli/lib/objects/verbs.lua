@@ -86,6 +86,7 @@ function M.new(words, text)
         return 2
       end
       local right = operation.rights.name or operation.rights.workflow or operation.rights.outbox
+      right = right or operation.rights.fleet
       local answer, code = asking.ask(values, request, right == "write")
       if answer == nil then
         return code

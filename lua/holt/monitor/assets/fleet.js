@@ -1,0 +1,44 @@
+// The table of the cluster's clients, the worst first.
+/* global $, counted, get, make, marked, repeat, show, span, table */
+const FLEET_MS = 5000;
+const FLEET_LEVELS = { duplicate: "error", away: "warning", behind: "warning", ok: "good" };
+
+function clientCells(client) {
+  const places = (client.duplicates ?? [client]).map(place => make("div", {}, `${place.address ?? "?"} at ${place.member}`));
+  return [
+    client.name,
+    marked(FLEET_LEVELS[client.state], client.state),
+    client.online ? "now" : `${client.is_estimated ? "≥ " : ""}${span(client.silence)} ago`,
+    client.unsent > 0 ? marked("warning", client.unsent) : client.unsent,
+    client.copies === "behind" ? `${span(client.copy_age)} old` : client.copies,
+    client.digest && make("span", {}, client.script ?? "", " ", make("code", { class: "dim" }, client.digest)),
+    client.release,
+    make("div", {}, ...places),
+  ];
+}
+
+function versionLine({ count, script, digest, release }) {
+  if (!release) return make("li", {}, `${count} × no report, as from holt 0.4`);
+  return make("li", {}, `${count} × ${script ?? "no script"} `, make("code", {}, digest ?? ""), `, holt ${release}`);
+}
+
+async function showFleet() {
+  const filter = () => ({ prefix: $("fleet-prefix").value, state: $("fleet-state").value });
+  const asked = filter(), { fleet, note } = await get("fleet", asked);
+  if (JSON.stringify(asked) !== JSON.stringify(filter())) return;
+  if (!fleet) return show("fleet-note", note ?? "");
+  $("of-fleet").hidden = fleet.count + fleet.warnings.length === 0 && !asked.prefix && !asked.state;
+  const states = Object.keys(FLEET_LEVELS).filter(state => fleet.counts[state] > 0);
+  show("fleet-counts", counted(fleet.count, "client"),
+    ...states.flatMap(state => [" · ", marked(FLEET_LEVELS[state], `${fleet.counts[state]} ${state}`)]));
+  show("fleet-versions", ...fleet.versions.slice(0, 5).map(versionLine), ...fleet.versions.length > 5 ? [make("li", {}, "and more")] : []);
+  table("fleet", ["client", "state", "last contact", "unsent", "copies", "script", "release", "from"], fleet.clients.map(clientCells));
+  const omitted = fleet.clients.length < fleet.count ? `The worst ${fleet.clients.length}; holt fleet shows all.` : "";
+  show("fleet-note", omitted, ...fleet.warnings.map(warning => marked("warning", ` Note: ${warning}.`)));
+}
+
+const refreshFleet = () => showFleet().catch(() => {}); // refreshState tells of a node that is gone
+
+$("find-client").addEventListener("input", refreshFleet);
+$("find-client").addEventListener("submit", event => event.preventDefault());
+repeat(refreshFleet, FLEET_MS);

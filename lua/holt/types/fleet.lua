@@ -1,0 +1,53 @@
+---@meta
+-- The clients of a cluster.
+
+---`duplicate`: two live clients have the name. `behind`: it is online, with unsent entries or a copy that is not current.
+---@alias holt.FleetState "duplicate"|"away"|"behind"|"ok"
+
+---@class holt.FleetOptions
+---@field prefix? string Only clients whose names begin with it.
+---@field state? holt.FleetState Only clients in this state.
+---@field digest? string Only clients whose digest begins with it; "unknown" for those without one.
+---@field release? string Only clients of this release; "unknown" for those that have not reported one.
+---@field limit? integer The most clients to return. The counts cover all that match.
+---@field linearizable? boolean False reads what the member has, which works without a quorum. Default true.
+---@field timeout? number
+
+---@class holt.FleetPlace
+---@field member string The member that it has reached.
+---@field address string The host that it comes from.
+
+---@class holt.DuplicateClient
+---@field name string
+---@field places holt.FleetPlace[] One for each live client of the name.
+
+---@class holt.FleetClient
+---@field name string
+---@field state holt.FleetState
+---@field online boolean
+---@field member string The member that serves it, or served it last.
+---@field address? string The host that it comes from.
+---@field last_contact integer In seconds since 1970; the present time for a client that is online.
+---@field silence integer Seconds since the last contact.
+---@field is_estimated? boolean Its member was lost, so the last contact may have been earlier.
+---@field duplicates? holt.FleetPlace[] Where the live clients of this name are, if there are several.
+---@field reported? integer When it reported the following fields, in seconds since 1970. A client of release 0.4 reports none.
+---@field release? string
+---@field script? string The name of the script's file.
+---@field digest? string Of the script and its modules.
+---@field unsent? integer Entries of its journals that no other replica has confirmed. Absent without a journal.
+---@field copies? "current"|"behind"|"unknown" The worst state of its offline copies. Absent without one.
+---@field copy_age? integer The age of its oldest copy in seconds, unless that is unknown.
+
+---@class holt.FleetVersion
+---@field script? string
+---@field digest? string
+---@field release? string
+---@field count integer Of the clients that run it.
+
+---@class holt.Fleet
+---@field clients holt.FleetClient[] The worst first: by state, then by unsent entries, then by silence.
+---@field count integer Of all clients that match.
+---@field counts table<holt.FleetState, integer> The same by state.
+---@field versions holt.FleetVersion[] What they run: the hundred commonest versions.
+---@field warnings string[] Why the list may be incomplete or out of date. Only a member gives them.

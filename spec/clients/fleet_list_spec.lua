@@ -1,0 +1,247 @@
+-- What the members record about their clients, and what node:fleet makes of it.
+local test = require("holt.test")
+
+local SCRIPT = [[
+  local holt = require "holt"
+  node = holt.node { cluster = { members = 3, max_state_bytes = tonumber(os.getenv("QUOTA")) } }
+  prices = node:map("prices", { offline = true })
+  if node.name:find("^c") then
+    sales = assert(node:journal("sales", { codec = "msgpack" }))
+  elseif not os.getenv("NO_REPLICA") then
+    assert(node:journal("sales", { codec = "msgpack" }))
+  end
+  -- A client without a data directory, in the process of another one.
+  function visit(name, address)
+    local guest = holt.node { name = name, connect = { address }, cluster = { client = true } }
+    assert(guest:ready(60))
+    return guest
+  end
+]]
+
+local function simulate(given, scenario)
+  given.script, given.clients, given.seeds = test.write("till.lua", SCRIPT), given.clients or 2, 1
+  test.sim("the fleet", given, function(s)
+    s:ready()
+    s:run(12)
+    scenario(s)
+  end)
+end
+
+local function fleet(s, at, opts)
+  return s:eval(at or "n1", "(assert(node:fleet(...)))", opts)
+end
+
+local function names(s, opts)
+  return require("holt.util.lists").pluck(fleet(s, "n1", opts).clients, "name")
+end
+
+local function client(s, name, at)
+  return fleet(s, at, { prefix = name }).clients[1]
+end
+
+local function member_of(s, name)
+  return s:eval(name, "node:status().cluster.via")
+end
+
+local function revision(s)
+  return s:eval("n1", "node:map('holt.clients'):export().revision")
+end
+
+local function count_warnings(s)
+  return select(2, (s:output("n1") .. s:output("n2") .. s:output("n3")):gsub("live clients have the name", ""))
+end
+
+describe("the fleet", function()
+  it("shows at each node what a client runs, and follows a rollout", function()
+    simulate({}, function(s)
+      local digest = s:eval("c1", "node:status().script.digest")
+      for _, at in ipairs({ "n1", "n2", "n3", "c2" }) do
+        local found = client(s, "c1", at)
+        assert.same({ "ok", true, 0, member_of(s, "c1") }, { found.state, found.online, found.silence, found.member })
+        assert.same({ "till.lua", digest, require("holt").version }, { found.script, found.digest, found.release })
+        assert.same({ "current", 0, 0 }, { found.copies, found.copy_age, found.unsent })
+      end
+      s:reload("c2", { script = test.write("till2.lua", SCRIPT .. "-- The next version.") })
+      s:run(20)
+      assert.same({ "c1" }, names(s, { digest = digest:sub(1, 6) }))
+      assert.same({ "c2" }, names(s, { digest = s:eval("c2", "node:status().script.digest") }))
+      assert.equal(2, #fleet(s).versions)
+      assert.same({}, require("holt.util.lists").filter(s:eval("n1", "node:objects()"), function(o) return o.name == "holt.clients" end))
+    end)
+  end)
+
+  it("keeps an absent client, with its last report, through the loss of its member and a restart of all", function()
+    simulate({ env = { NO_REPLICA = "1" }, clients = 3 }, function(s)
+      s:eval("c2", "for i = 1, 7 do assert(sales:emit('Sale', i)) end")
+      s:run(30)
+      assert.same({ "behind", 7 }, { client(s, "c2").state, client(s, "c2").unsent })
+      local member, cut_at = member_of(s, "c2"), s:eval("n1", "os.time()")
+      s:crash("c3")
+      s:run(10)
+      s:cut("c2")
+      s:run(100)
+      s:crash(member)
+      s:replace(member)
+      s:run(20)
+      for _, name in ipairs({ "n1", "n2", "n3" }) do
+        s:crash(name)
+      end
+      for _, name in ipairs({ "n1", "n2", "n3" }) do
+        s:restart(name)
+      end
+      s:run(40)
+      local away = client(s, "c2", member)
+      assert.same({ "away", 7, "behind", away.silence }, { away.state, away.unsent, away.copies, away.copy_age })
+      assert.is_true(away.last_contact >= cut_at - 12 and away.last_contact <= cut_at + 10) -- An idle client pings once in 12 s.
+      assert.same({ "c2", "c3", "c1" }, names(s))
+      assert.same({ duplicate = 0, away = 2, behind = 0, ok = 1 }, fleet(s, "n1", { limit = 1 }).counts)
+
+      assert.equal("name_in_use", s:eval("n2", "select(2, node:forget_client('c1')).code"))
+      assert.is_true(s:eval("c1", "node:forget_client('c2')"))
+      assert.is_false(s:eval("n2", "node:forget_client('c2')"))
+      assert.same({ "c3", "c1" }, names(s))
+    end)
+  end)
+
+  it("shows a client as away that has died with its member", function()
+    simulate({}, function(s)
+      local member = member_of(s, "c1")
+      s:crash(member)
+      s:crash("c1")
+      s:run(40)
+      local other = member == "n1" and "n2" or "n1"
+      assert.same({ "away", true }, { client(s, "c1", other).state, client(s, "c1", other).is_estimated })
+      assert.equal("ok", client(s, "c2", other).state)
+    end)
+  end)
+
+  it("writes nothing for sales or idle days, or without clients, and lets the simulation skip time", function()
+    simulate({}, function(s)
+      local before = revision(s)
+      for i = 1, 30 do
+        s:eval("c1", "assert(sales:emit('Sale', ...))", i)
+        s:run(1)
+      end
+      s:run(30 * 86400)
+      assert.equal(before, revision(s))
+    end)
+    simulate({ clients = 0 }, function(s)
+      s:crash("n3")
+      s:run(30)
+      assert.equal(0, s:eval("n1", "node:status().cluster.objects"))
+    end)
+  end)
+
+  it("has the last report of a client that stops", function()
+    simulate({ env = { NO_REPLICA = "1" } }, function(s)
+      s:eval("c1", "for i = 1, 3 do assert(sales:emit('Sale', i)) end")
+      s:stop("c1")
+      s:run(10)
+      assert.same({ "away", 3 }, { client(s, "c1").state, client(s, "c1").unsent })
+    end)
+  end)
+
+  it("does not pile up one-off clients, and keeps a device for a year", function()
+    simulate({}, function(s)
+      local before = revision(s)
+      s:eval("c1", "brief = visit('brief', ...)", s:address("n1"))
+      s:run(50)
+      s:eval("c1", "brief:close()")
+      s:run(20)
+      assert.equal(before, revision(s))
+      s:eval("c1", "guests = { visit('job-17', ...), visit('worker#0123abcd', ...) }", s:address("n1"))
+      s:run(70)
+      assert.same({ "c1", "c2", "job-17", "worker#0123abcd" }, names(s))
+      s:eval("c1", "guests[1]:close() guests[2]:close()")
+      s:stop("c2")
+      s:run(10)
+      assert.same({ 2, "c1" }, { fleet(s).counts.away, names(s)[3] })
+      s:run(365 * 86400)
+      assert.same({ "c2", "c1" }, names(s))
+      s:restart("c2")
+      s:run(20)
+      assert.equal(2, s:eval("n1", "node:map('holt.clients'):size()"))
+    end)
+  end)
+
+  it("stays within its share of the quota, says so, and gives up absent clients first", function()
+    simulate({ env = { QUOTA = "65536" } }, function(s) -- That is room for 8 records.
+      s:eval("c1", "guests = {} for i = 1, 9 do guests[i] = visit('guest' .. i, ...) end", s:address("n1"))
+      s:run(70)
+      assert.equal(8, fleet(s).count)
+      assert.matches("limit of 8 clients", fleet(s).warnings[1])
+      s:stop("c2")
+      s:eval("c1", "for i = 1, 4 do guests[i]:close() end")
+      s:run(200)
+      assert.same({ "guest5", "guest6", "guest7", "guest8", "guest9" }, names(s, { prefix = "guest", state = "ok" }))
+      assert.equal("away", client(s, "c2").state)
+    end)
+  end)
+
+  it("takes a report only for its sender, whatever it contains, and outlasts a damaged map", function()
+    simulate({}, function(s)
+      s:eval("c1", [[require("holt.backend.client.ask").call(node, 5, "fleet.report",
+        { name = "c2", has_data = true, script = ("\255x"):rep(1000), digest = {}, unsent = 0 / 0, copies = "behind", copy_age = -1e300 })]])
+      s:run(7)
+      assert.is_true(#client(s, "c1").script <= 64)
+      assert.same({ nil, nil, "till.lua" }, { client(s, "c1").digest, client(s, "c1").unsent, client(s, "c2").script })
+      s:eval("n2", "assert(node:map('holt.clients'):set_all({ ['client/c2'] = 7, ['client/x'] = { links = { 1 } }, [3] = true }))")
+      assert.same({ "c1" }, names(s))
+      s:eval("n2", "assert(node:destroy('holt.clients'))")
+      s:run(10)
+      assert.equal(2, fleet(s).count)
+    end)
+  end)
+end)
+
+describe("two live clients of one name", function()
+  local function expect_report(s, members)
+    s:run(180)
+    local found = client(s, "twin", "n3")
+    assert.equal("duplicate", found.state)
+    assert.same(members, { found.duplicates[1].member, found.duplicates[2].member })
+    assert.equal("twin", names(s)[1])
+    for _, name in ipairs({ "n1", "n2", "n3" }) do
+      assert.equal("twin", s:eval(name, "node:status().duplicate_clients[1].name"))
+    end
+    assert.matches("2 live clients have the name 'twin'", s:output("n1"))
+    s:crash("c2")
+    s:run(400)
+    assert.equal("ok", client(s, "twin").state)
+    assert.is_nil(s:eval("n3", "node:status().duplicate_clients"))
+  end
+
+  it("are reported if they are at different members", function()
+    simulate({}, function(s)
+      s:eval("c1", "twin = visit('twin', ...)", s:address("n1"))
+      s:eval("c2", "twin = visit('twin', ...)", s:address("n2"))
+      expect_report(s, { "n1", "n2" })
+    end)
+  end)
+
+  it("are reported if a member refuses one of them", function()
+    simulate({ errors = "ignore" }, function(s)
+      s:eval("c1", "twin = visit('twin', ...)", s:address("n1"))
+      s:eval("c2", "twin = require('holt').node { name = 'twin', connect = { ... }, cluster = { client = true } }", s:address("n1"))
+      expect_report(s, { "n1", "n1" })
+    end)
+  end)
+
+  it("are not seen in reboots, reconnects and failovers, even if a dead link lasts for minutes", function()
+    simulate({ options = { timeout = 300 } }, function(s)
+      for round = 1, 4 do
+        local member = member_of(s, "c1")
+        s:cut("c1", member) -- The member does not learn of the crash.
+        s:crash("c1")
+        s:restart("c1")
+        s:run(round == 1 and 130 or 20)
+        s:heal()
+        s:drop("c2", member_of(s, "c2"))
+        s:run(3)
+      end
+      s:crash(member_of(s, "c2"))
+      s:run(80)
+      assert.equal(0, count_warnings(s))
+    end)
+  end)
+end)
