@@ -245,7 +245,7 @@ function M.boots(chain, days)
   boot_daily(chain, days)
   local late = work_for_a_sale(chain, chain.shops[1])
   chain.s:note("work for a sale: %d instructions, and %d after %d days", early, late, days)
-  assert(late <= 1.5 * early, ("a sale takes %d instructions after %d days, and took %d before"):format(late, days, early))
+  assert(late <= 1.2 * early, ("a sale takes %d instructions after %d days, and took %d before"):format(late, days, early))
 end
 
 function M.year(chain)

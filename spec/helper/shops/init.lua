@@ -11,12 +11,13 @@ function M.options(given)
     faults = { "all", every = 3 }, changes = { "clock", "slow_disk" } }, given)
 end
 
--- Seeds take these draws in turn. One in three adds another draw, and in one of four the second shop always has a narrow link.
+-- Seeds take these draws in turn. From the second turn on, one seed in three adds another draw. In one seed of four, the second shop
+-- has a narrow link from the start.
 function M.scenario(names)
   return function(s)
     local chain = new_chain(s)
     local drawn = { names[(s.seed - 1) % #names + 1] }
-    if s:random(3) == 1 then
+    if s:random(3) == 1 and s.seed > #names then
       table.insert(drawn, 1, chain:any(names))
     end
     if s:random(4) == 1 then

@@ -10,10 +10,12 @@ return function()
     function node.txn(_, body, opts)
       return txn(node, function(t)
         local ack = getmetatable(t).__index.ack
-        function t.ack(_, entry)
-          ack(t, entry)
-          local key = entry.node .. " " .. entry.payload.quantity
-          t:set(receipts, key, (t:get(receipts, key) or 0) + 1)
+        function t.ack(_, given)
+          ack(t, given)
+          for _, entry in ipairs(given[1] and given or { given }) do
+            local key = entry.node .. " " .. entry.payload.quantity
+            t:set(receipts, key, (t:get(receipts, key) or 0) + 1)
+          end
         end
         return body(t)
       end, opts)
