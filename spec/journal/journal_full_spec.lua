@@ -33,9 +33,9 @@ local SCRIPT = [[
 local CONFIRMED = "{ confirmed_by = 'centre' }"
 
 -- The gateway begins without a link, on a disk of that size.
-local function simulate(keep, disk_bytes, scenario)
+local function simulate(keep, disk_bytes, scenario, options)
   local nodes = { { name = "centre" }, { name = "gateway", args = { keep }, connect = { "centre" } } }
-  local report = test.sim.run({ script = test.write("holder.lua", SCRIPT), nodes = nodes, seeds = 1 }, function(s)
+  local report = test.sim.run({ script = test.write("holder.lua", SCRIPT), nodes = nodes, seeds = 1, options = options }, function(s)
     s:run(1)
     s:cut("gateway")
     s:limit_disk("gateway", disk_bytes)
@@ -102,22 +102,26 @@ describe("a gateway whose journal has filled its disk", function()
     end
   end)
 
-  it("drops entries of an author of whom the centre has more than it can fetch", function()
-    simulate(CONFIRMED, MIB, function(s)
-      local open_both_ways = "both = assert(node:journal('both', { codec = 'raw', keep = ... })) both.events:on('disk_error', print)"
-      s:eval("centre", open_both_ways)
-      s:eval("gateway", open_both_ways, { confirmed_by = "centre" })
-      s:heal()
-      s:eval("centre", "assert(both:emit('Order', 'first', { holders = 1, timeout = 60 }))")
-      s:cut("gateway")
-      fill(s, "both, 3000")
-      s:eval("centre", "assert(both:emit('Order', ('x'):rep(100000)))")
-      s:heal()
-      s:run(60)
-      assert.equal(1, s:eval("centre", "return both:stats().holders_in_step"))
-      assert.is_true(s:eval("gateway", "return both:emit('Reading', ('x'):rep(3000)) ~= nil"))
+  for name, confirmers in pairs({ ["the centre"] = "centre", ["a majority"] = { majority = true } }) do
+    it("drops entries of an author of whom " .. name .. " has more than it can fetch", function()
+      simulate(CONFIRMED, nil, function(s)
+        local open_both_ways = "both = assert(node:journal('both', { codec = 'raw', keep = ... })) both.events:on('disk_error', print)"
+        s:eval("centre", open_both_ways)
+        s:eval("gateway", open_both_ways, { confirmed_by = confirmers })
+        s:heal()
+        s:ready()
+        s:eval("centre", "assert(both:emit('Order', 'first', { holders = 1, timeout = 60 }))")
+        s:cut("gateway")
+        s:limit_disk("gateway", s:disk_usage("gateway") + MIB)
+        fill(s, "both, 3000")
+        s:eval("centre", "assert(both:emit('Order', ('x'):rep(100000)))")
+        s:heal()
+        s:run(60)
+        assert.equal(1, s:eval("centre", "return both:stats().holders_in_step"))
+        assert.is_true(s:eval("gateway", "return both:emit('Reading', ('x'):rep(3000)) ~= nil"))
+      end, { cluster = { members = 2 } })
     end)
-  end)
+  end
 
   it("drops small entries whose keys lie all over their index", function()
     simulate(CONFIRMED, MIB, function(s)

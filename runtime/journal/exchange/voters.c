@@ -30,7 +30,7 @@ static bool voter_holds(const struct holt_journal *j, const struct holt__voters 
   struct holt_dag_author author;
   if (voters->cluster.list[i].is_self) return j->all->directory != NULL;
   if (x == NULL || !x->is_on_disk) return false;
-  if (holt_dag_link_holds(link_of(x), chain_number, number)) return true;
+  if (holt__replica_confirms(j, x->replica, chain_number, number)) return true;
   holt_dag_chain(j->dag, chain_number, &chain);
   holt_dag_author(j->dag, chain.author, &author);
   return number <= author.horizon;

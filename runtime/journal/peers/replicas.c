@@ -152,14 +152,14 @@ uint32_t holt__replicas_holding(const struct holt_journal *j, uint32_t chain, ui
 
 bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next)
-    if (holt_dag_link_holds(replica_at(at)->link, chain, number)) return true;
+    if (holt__replica_confirms(j, replica_at(at), chain, number)) return true;
   return false;
 }
 
 /* A replica that is ahead confirms nothing until its tip is here. A paused journal cannot fetch that tip, and
  * on a full disk it would wait for ever. */
-static bool confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
-                     uint64_t number) {
+bool holt__replica_confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
+                            uint64_t number) {
   if (holt_dag_link_holds(r->link, chain, number)) return true;
   return j->state == HOLT__PAUSED && holt_dag_link_is_ahead(r->link, chain);
 }
@@ -168,7 +168,7 @@ bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, u
                                uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next) {
     const struct holt__replica *r = replica_at(at);
-    if (strcmp(r->peer->name, node) == 0) return confirms(j, r, chain, number);
+    if (strcmp(r->peer->name, node) == 0) return holt__replica_confirms(j, r, chain, number);
   }
   return false;
 }

@@ -60,7 +60,7 @@ end
 
 function Chain:plug(name)
   self.s:heal(name)
-  for shop, member in pairs(self.only_member) do -- There are no two of them, so the order is no matter.
+  for shop, member in pairs(self.only_member) do -- It has one entry at most, so its order cannot differ between runs.
     self.s:cut(shop, lists.filter(self.offices, function(office) return office ~= member end))
   end
   for _, other in ipairs(self.s.nodes) do
@@ -87,7 +87,7 @@ function Chain:boot(name, args)
   self.booted_at[name] = self.s:now()
 end
 
--- From this boot on, the node drops the sales that these members have.
+-- From this boot on, the node drops the sales that these members have, or with { "majority" } any majority.
 function Chain:confirm_by(name, members)
   self.model:allow_dropping(name)
   self:boot(name, members)

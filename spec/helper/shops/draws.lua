@@ -77,9 +77,9 @@ end
 
 -- A client has one link, so a shop that names a member must stay with that member.
 local function drop_confirmed(chain, shop)
-  local member = chain.only_member[shop] or chain:any(chain.offices)
+  local member = chain.s:random(3) == 1 and chain:any(chain.offices) or nil
   chain.only_member[shop] = member
-  chain:confirm_by(shop, { member })
+  chain:confirm_by(shop, { member or "majority" })
   chain:plug(shop)
 end
 
@@ -167,7 +167,7 @@ end
 
 -- The other two members keep all sales.
 function M.full_member(chain)
-  chain:confirm_by(chain.offices[1], { table.unpack(chain.offices, 2) })
+  chain:confirm_by(chain.offices[1], chain:any { { "majority" }, { table.unpack(chain.offices, 2) } })
   fill_and_free(chain, chain.offices[1])
 end
 

@@ -1,5 +1,5 @@
 -- Runs in each node of the chain of shops before its script, and gives the spec these globals. It can use no other local of this file.
--- The arguments of a node are the option `keep.confirmed_by` of its journal.
+-- The arguments of a node are the option `keep.confirmed_by` of its journal: names of members, or "majority".
 return function()
   local holt = require("holt")
   local new_node = holt.node
@@ -48,7 +48,9 @@ return function()
       count_work()
     end
     function node.journal(_, name, opts)
-      if arg[1] then
+      if arg[1] == "majority" then
+        opts.keep = { confirmed_by = { majority = true } }
+      elseif arg[1] then
         opts.keep = { confirmed_by = table.move(arg, 1, #arg, 1, {}) }
       end
       local log, err = getmetatable(node).journal(node, name, opts)
