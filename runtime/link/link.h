@@ -324,6 +324,8 @@ void holt_link_use_pieces(struct holt_link *link, uint32_t target_ms);
 /* As holt_link_use_pieces, for a path that may be very narrow. Posts then wait their turn, too. A client's
  * connection begins so. It does nothing between two members, or if the remote is of release 0.4 or older. */
 void holt_link_adapt(struct holt_link *link);
+/* The same for a remote of release 0.4, which takes pieces although its hello does not say so. */
+void holt_link_force_adapt(struct holt_link *link);
 /* How many bytes the next message of a journal's backlog should have, at the measured speed of the link.
  * SIZE_MAX: it is not measured. 0: enough waits already, and on_room follows. */
 size_t holt_link_portion(struct holt_link *link);

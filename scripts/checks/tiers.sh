@@ -10,7 +10,7 @@ slow=(
   'spec/cli/(bad_input|commands|import|queue_cli|repl|shell|shell_verbs|up|verb_convention)_spec.lua'
   'spec/clients/(offline_disk|again_(changes|held|jobs|maps|objects|remote)|client_(fleet|histories|idle|machines|kit|rights|starved|verbs|workers))_spec.lua'
   'spec/clients/fleet_list_spec.lua' 'spec/cli/fleet_command_spec.lua'
-  'spec/clients/guaranteed_events_spec.lua' 'spec/clients/narrow_link_spec.lua'
+  'spec/clients/guaranteed_events_spec.lua' 'spec/clients/narrow_link_spec.lua' 'spec/compat/pieces_upgrade_spec.lua'
   'spec/cluster/(chain_of_shops|deploys|disk|faults|formation|growth|guaranteed|health|jobs_under_changes|joiner|log_memory|members|old_copy|rolling|sick_process|snapshot_rate|survival|synced|worker_faults|write_memory)_spec.lua'
   'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'
   'spec/compat/(api_upgrade|clients_upgrade|job_lists_upgrade|jobs_upgrade|journal_upgrade|mixed|upgrade|verbs|workflow_signals_upgrade|workflow_upgrade)_spec.lua'

@@ -111,6 +111,11 @@ static void put_message(struct holt_bulk *bulk, enum holt_lane lane, struct holt
   put_piece(bulk, cut, holt_buf(header, sizeof header), out);
 }
 
+/* A member of 0.4.0 joins the pieces of one numbered frame at a time. */
+static bool has_journal_side(const struct holt_conn *conn) {
+  return conn->bulk.flight.is_adaptive && conn->greeting.takes_pieces;
+}
+
 /* These two fill `out` until it has `limit` bytes. False: the side had less to send. */
 
 static bool put_posts(struct holt_bulk *bulk, struct holt_writer *out, size_t limit) {
@@ -127,7 +132,7 @@ static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t
   if (conn->is_held) return false;
   uint64_t now = holt_env_now_ms(conn->links->env);
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
-    bool is_apart = HOLT_NUMBERED[i] == HOLT_LANE_JOURNAL && conn->bulk.flight.is_adaptive;
+    bool is_apart = HOLT_NUMBERED[i] == HOLT_LANE_JOURNAL && has_journal_side(conn);
     if (is_apart != (conn->bulk.turn == HOLT_BULK_JOURNAL)) continue;
     for (struct holt_msg *msg; (msg = holt__resend_next(conn->resend, HOLT_NUMBERED[i])) != NULL;) {
       put_message(&conn->bulk, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
@@ -179,7 +184,7 @@ void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out) {
   if (!has_room(bulk)) count_sent(conn, out, 0); /* a window that has shrunk may be full without a mark */
   bool has_more[HOLT_BULK_SIDES] = {[HOLT_BULK_RAFT] = holt__bulk_backlog(bulk) > 0,
                                     [HOLT_BULK_NUMBERED] = true,
-                                    [HOLT_BULK_JOURNAL] = bulk->flight.is_adaptive};
+                                    [HOLT_BULK_JOURNAL] = has_journal_side(conn)};
   size_t limit = holt__bulk_batch(bulk);
   while (out->len < limit && has_room(bulk) && pass_turn(bulk, has_more))
     has_more[bulk->turn] = take_turn(conn, out);
@@ -290,9 +295,13 @@ void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms) {
   holt__flight_init(&conn->bulk.flight, target_ms);
 }
 
-void holt__conn_adapt(struct holt_conn *conn) {
-  bool is_of_members = conn->links->config.takes_clients && conn->greeting.takes_clients;
-  if (conn->bulk.is_cutting || is_of_members || !conn->greeting.takes_pieces) return;
+void holt__conn_force_adapt(struct holt_conn *conn) {
+  if (conn->bulk.is_cutting) return;
   conn->bulk.is_cutting = true;
   holt__flight_init_adaptive(&conn->bulk.flight);
+}
+
+void holt__conn_adapt(struct holt_conn *conn) {
+  bool is_of_members = conn->links->config.takes_clients && conn->greeting.takes_clients;
+  if (conn->greeting.takes_pieces && !is_of_members) holt__conn_force_adapt(conn);
 }

@@ -123,6 +123,7 @@ bool holt__conn_has_backlog(const struct holt_conn *conn);
 void holt__conn_pulse(struct holt_conn *conn, struct holt_buf body, uint64_t valid_ms);
 void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms);
 void holt__conn_adapt(struct holt_conn *conn);
+void holt__conn_force_adapt(struct holt_conn *conn);
 size_t holt__conn_portion(struct holt_conn *conn);
 void holt__conn_hold(struct holt_conn *conn, bool is_held);
 

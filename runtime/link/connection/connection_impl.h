@@ -18,7 +18,7 @@
 enum holt_conn_state { HOLT_CONN_OPENING, HOLT_CONN_UP, HOLT_CONN_CLOSED };
 
 /* Bulk is the messages that wait their turn: see bulk.c. Its sides take turns, and each has at most one frame
- * under way in pieces. A connection that is not adaptive sends journals with the other numbered lanes. */
+ * under way in pieces. Only an adaptive connection has a side for journals. */
 enum holt_bulk_side { HOLT_BULK_RAFT, HOLT_BULK_NUMBERED, HOLT_BULK_JOURNAL, HOLT_BULK_SIDES };
 
 /* A frame that goes out in pieces. */
