@@ -44,7 +44,7 @@ slow=(
   'spec/workflow/workflow_(operations|orphans|overdraft|generated|ledger|planted|races)_spec.lua'
   'spec/kit/(addresses|waits_and_cuts)_spec.lua' 'spec/kit/sim_outbox_spec.lua'
   'spec/cluster/lock_waiters_spec.lua' 'spec/compat/locks_upgrade_spec.lua'
-  'spec/journal/batch_spec.lua'
+  'spec/journal/batch_spec.lua' 'spec/compat/groups_upgrade_spec.lua'
   'spec/journal/(journal_fork|journal_keep|settings)_spec.lua' 'spec/cluster/state_spec.lua' 'spec/http/api_operations_spec.lua'
   'spec/workflow/workflow_(ended|steering)_spec.lua' 'spec/security/tokens_spec.lua' 'spec/clients/offline_copy_spec.lua'
   'spec/clients/(restored_cluster|offline_cost)_spec.lua' 'spec/compat/copies_upgrade_spec.lua'

@@ -1,5 +1,5 @@
 -- What a group costs after many starts of devices, in processor time of the two members together.
--- Run: BOOTS=70000 HOLT_TEST_TIMEOUT=120 busted spec/bench/group_boots.lua (it needs the target bench_boots)
+-- Run: BOOTS=70000 HOLT_TEST_TIMEOUT=200 busted spec/bench/group_boots.lua (it needs the target bench_boots)
 local test = require("holt.test")
 
 local SCRIPT = [[

@@ -11,6 +11,7 @@ local SLICE = 256 -- Authors that are looked at before other tasks run.
 ---@field private log holt.Log
 ---@field private revision integer The changes up to this one are fetched.
 ---@field private tips table<integer, holt.Tip> By index.
+---@field private order holt.Tip[] By revision, with some that have been removed or replaced.
 local Pending = {}
 Pending.__index = Pending
 
@@ -18,7 +19,7 @@ Pending.__index = Pending
 ---@param log holt.Log
 ---@return holt.PendingAuthors
 function M.new(log)
-  return setmetatable({ log = log, revision = 0, tips = {} }, Pending)
+  return setmetatable({ log = log, revision = 0, tips = {}, order = {} }, Pending)
 end
 
 ---Let other tasks run if this many items of a long loop are done.
@@ -36,25 +37,24 @@ function Pending:fetch()
   local page, has_more = core.journal_tips(self.log[1], self.revision)
   for _, tip in ipairs(page or {}) do
     self.tips[tip.index], self.revision = tip, tip.revision
+    table.insert(self.order, tip)
   end
   return page or {}, has_more == true
 end
 
----All of them as they are now, in the order of their arrival. It does not wait.
+---All of them as they are now, in the order of their changes. It does not wait.
 ---@return holt.Tip[]
 function Pending:list()
   repeat
     local _, has_more = self:fetch()
   until not has_more
-  local indexes, list, tips = {}, {}, {}
-  for index in pairs(self.tips) do
-    indexes[#indexes + 1] = index
+  local list = {}
+  for _, tip in ipairs(self.order) do
+    if self.tips[tip.index] == tip then
+      list[#list + 1] = tip
+    end
   end
-  table.sort(indexes)
-  for i, index in ipairs(indexes) do
-    list[i], tips[index] = self.tips[index], self.tips[index]
-  end
-  self.tips = tips -- A table that was large once is slow to traverse.
+  self.order = table.move(list, 1, #list, 1, {})
   return list
 end
 

@@ -144,7 +144,7 @@ function Place:load()
   local cluster, revision = (core.cluster_status(self.log.node) or {}).id, mark and mark.revision
   local was_dropped = self.is_marked and (not mark or revision ~= (self.mark or revision))
   local has_gone_back = cluster ~= self.cluster or was_dropped or self:has_gone_back()
-  if has_gone_back then
+  if has_gone_back or self.scan == "due" then -- A scan that was interrupted begins again.
     self:reset()
   elseif self.scan == "current" then
     self.scan = "past"
@@ -178,6 +178,17 @@ function Place:done(author)
   return math.max(self.sequences[author] or 0, self.recalled[author] or 0)
 end
 
+---Whether this turn has read how far the group is with an author.
+---@private
+---@param author string
+---@return boolean
+function Place:has_read(author)
+  if self.scan == "current" and self.sequences[author] then
+    return true
+  end
+  return self.is_current[author] == true
+end
+
 ---The cluster has this record of an author.
 ---@private
 ---@param author string
@@ -188,7 +199,7 @@ function Place:take_record(author, record)
     self.sequences[author], self.rounds[author] = sequence, round
     self.witness = { author = author, sequence = sequence }
   end
-  self.round, self.is_current[author] = math.max(self.round, round + 1), true
+  self.round = math.max(self.round, round + 1)
 end
 
 ---@private
@@ -202,6 +213,7 @@ function Place:recall_records(authors)
   for i, author in ipairs(authors) do
     if records[keys[i]] then
       self:take_record(author, records[keys[i]])
+      self.is_current[author] = true
     elseif not self.moved[author] then
       self:drop_record(author)
     end
@@ -233,11 +245,11 @@ end
 
 ---Read how far the group is with the authors of those of these entries that seem new. Raises an error table.
 ---@param entries { author: string, sequence: integer }[]
----@return boolean has_read
+---@return boolean has_recalled
 function Place:recall(entries)
   local authors = {}
   for _, entry in ipairs(entries) do
-    if not self.is_current[entry.author] and entry.sequence > self:done(entry.author) then
+    if entry.sequence > self:done(entry.author) and not self:has_read(entry.author) then
       authors[#authors + 1] = entry.author
     end
   end
@@ -424,7 +436,7 @@ end
 ---@param entry holt.Entry
 ---@return boolean
 function Place:is_new(entry)
-  if not self.is_current[entry.author] and entry.sequence > self:done(entry.author) then
+  if entry.sequence > self:done(entry.author) and not self:has_read(entry.author) then
     if self.scan ~= "due" then
       self:recall_held((self.pending:fetch())) -- One read serves the authors whose entries follow.
     end
@@ -595,10 +607,11 @@ end
 ---@param tips holt.Tip[]
 function Place:recall_held(tips)
   local held = {}
-  for _, tip in ipairs(tips) do
-    if tip.sequence > math.max(tip.horizon, OPENING) then
+  for i, tip in ipairs(tips) do
+    if tip.sequence > math.max(tip.horizon, OPENING) and not self:has_read(tip.author) then
       held[#held + 1] = tip
     end
+    pending.pace(i)
   end
   self:recall(held)
 end
