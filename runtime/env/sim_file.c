@@ -228,6 +228,7 @@ void holt_sim_disk_wipe(struct holt_sim *sim, const char *host) {
 void holt_sim_disk_transfer(struct holt_sim *sim, const char *from, const char *to) {
   HOLT_ASSERT(strcmp(from, to) != 0);
   holt_sim_disk_wipe(sim, to);
+  /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the wipe has taken the freed slots off the list */
   HOLT_LIST_EACH(&sim->disks, node, next) {
     const struct sim_slot *slot = HOLT_CONTAINER(node, struct sim_slot, node);
     if (strcmp(slot->host, from) != 0) continue;
