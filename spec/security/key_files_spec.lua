@@ -94,6 +94,19 @@ describe("a revocation list", function()
     assert_refused_by(office)
   end)
 
+  it("is replaced while the keys are empty or missing", function()
+    local office = start("office", office_keys)
+    for name, accident in pairs({ first = function() replace(office_keys, "") end, second = function() os.remove(office_keys) end }) do
+      local shop = start(name, test.write(name .. ".keys", files.read(authority:issue(name))), office)
+      shop:wait_links(1)
+      accident()
+      authority:revoke(name)
+      shop:wait_output("revoked")
+      assert.equal("error", office:eval("alerts().key_files"))
+    end
+    assert_refused_by(office)
+  end)
+
   it("ends with its authority, even if the next one has the same name", function()
     local office = start("office", office_keys)
     local successor = keys.authority()
@@ -120,13 +133,30 @@ describe("a revocation list", function()
   end
 end)
 
-describe("holt keys issue", function()
-  it("writes the list again if the authority's own has turned empty", function()
+describe("the list of holt keys", function()
+  local function run(...)
+    local program = test.holt("keys", ...)
+    assert.equal(0, program:wait(), program:output("stderr"))
+  end
+
+  it("stays in force, with an alert, when a copy brings an older one back", function()
     local folder = test.folder() .. "/keys"
-    local function run(...)
-      local program = test.holt("keys", ...)
-      assert.equal(0, program:wait(), program:output("stderr"))
-    end
+    run("init", "--dir=" .. folder)
+    run("issue", "office", "--dir=" .. folder)
+    run("issue", "stolen", "--dir=" .. folder)
+    local stolen_keys = test.write("stolen.keys", files.read(folder .. "/stolen.keys"))
+    local older = files.read(folder .. "/revoked.crl")
+    run("revoke", "stolen", "--dir=" .. folder)
+    local without_list = files.read(folder .. "/office.keys"):gsub("%-+BEGIN X509 CRL.*", "")
+    replace(folder .. "/office.keys", without_list)
+    local office = start("office", folder .. "/office.keys")
+    replace(folder .. "/revoked.crl", older)
+    office:wait_for("alerts().key_files")
+    start("stolen", stolen_keys, office):wait_output("revoked")
+  end)
+
+  it("is written again by an issue if the authority's own has turned empty", function()
+    local folder = test.folder() .. "/keys"
     run("init", "--dir=" .. folder)
     replace(folder .. "/revoked.crl", "")
     run("issue", "office", "--dir=" .. folder)

@@ -1,4 +1,5 @@
---- The revocation lists in a node's keys. A list that vanishes from the files stays in force, so a broken copy lets no revoked node in.
+--- The revocation lists in a node's keys.
+-- A list stays in force if it vanishes from the files, or if an older one replaces it. So a bad copy lets no revoked node in.
 -- Pure: texts of PEM come in, and go out.
 -- @module holt.link.revocations
 local core = require("holt.core")
@@ -43,7 +44,9 @@ local function has_successor(former, lists, in_force)
     local is_same = list.pem == former.pem
     local is_new = not in_force:find(list.pem, 1, true)
     local is_later = list.number > former.number
-    if list.issuer == former.issuer and (is_same or is_new or is_later) then
+    local is_earlier = list.number > 0 and list.number < former.number
+    local is_rival = list.issuer == former.issuer and not is_earlier
+    if is_rival and (is_same or is_new or is_later) then
       return true
     end
   end
@@ -73,6 +76,23 @@ function M.retain(in_force, found)
     end
   end
   return keys, issuer
+end
+
+---Give the keys in force the new lists of their own authorities.
+---@param in_force string
+---@param text string The file of revocations.
+---@return string|nil keys Nil if it has no such list.
+function M.update(in_force, text)
+  local certificates = in_force:gsub(LIST, "")
+  local news = ""
+  for _, list in ipairs(lists_of(certificates .. "\n" .. text)) do
+    if list.is_vouched and not in_force:find(list.pem, 1, true) then
+      news = news .. "\n" .. list.pem
+    end
+  end
+  if news ~= "" then
+    return (M.retain(in_force, certificates .. news))
+  end
 end
 
 return M

@@ -178,10 +178,22 @@ local function take(node, path, found)
   node.own_rules = rules_of(node, keys)
   core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
   if issuer then
-    return ("the revocation list of '%s' is gone from %s or from the keys; it stays in force only until this node stops, "
-      .. "so copy it there again"):format(issuer, list_path(path))
+    return ("the revocation list of '%s' is gone from %s or from the keys, or an older one is in its place; it stays in force only "
+      .. "until this node stops, so copy it there again"):format(issuer, list_path(path))
   end
   warn_of_list(path)
+end
+
+---A new revocation counts also while the rest of the files cannot be used.
+---@param node holt.Node
+---@param path string
+local function take_list(node, path)
+  local files = files_of[node]
+  local keys = revocations.update(files.in_force, as_text(paths.read(list_path(path)) or ""))
+  if keys and core.node_renew_keys(node, keys) then
+    files.in_force = keys
+    core.log("info", ("%s: the former keys are in use with the revocations of %s"):format(node.name, list_path(path)))
+  end
 end
 
 ---Read the files again, and log each new problem once.
@@ -202,6 +214,9 @@ local function refresh(node, path)
     core.log("warn", ("%s: %s"):format(node.name, problem))
   end
   files.found, files.problem = found, problem
+  if problem then
+    take_list(node, path)
+  end
 end
 
 ---Look after the keys until the task is canceled: take changed ones, warn of a certificate that ends.
