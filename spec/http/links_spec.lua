@@ -4,6 +4,7 @@ local connect_proxy = require("spec.helper.connect_proxy")
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local links = require("holt.http.links")
+local sockets = require("holt.http.socket")
 local test = require("holt.test")
 local upgrade = require("holt.http.upgrade")
 local webs = require("spec.helper.web")
@@ -121,7 +122,35 @@ describe("a link", function()
       assert.equal(expected[1], err.code, err.message)
       assert.matches(expected[2], err.message)
     end
-    assert.equal("bad_address", select(2, shop:connect("wss://me:secret@localhost/holt")).code)
+  end)
+
+  it("quotes no password of a URL that it refuses", function()
+    for _, scheme in ipairs({ "wss", "https" }) do
+      local _, err = node_of("shop"):connect(scheme .. "://me:secret@localhost/holt")
+      assert.equal("bad_address", err.code)
+      assert.not_matches("secret", err.message)
+    end
+  end)
+
+  it("shares its path with a page of the script or of the dashboard", function()
+    local url, web, node = office()
+    web:get("/holt", function() return "a page" end)
+    echoes(node_of("shop", { connect = url }), "beside a page")
+    assert.equal("a page", holt.http.request(web.url .. "/holt", { proxy = "" }).body)
+    local dashboard = node:http({ listen = ":0", links = "/", dashboard = true })
+    echoes(node_of("locker", { connect = "ws://" .. dashboard.address }), "beside the dashboard")
+  end)
+
+  it("takes a frame that comes in one piece with the answer 101", function()
+    local bytes
+    local server = webs.keep(assert(holt.net.listen("127.0.0.1:0", function(connection)
+      local key = assert(connection:read_until("\r\n\r\n")):match("Key: (%S+)")
+      connection:write("HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: upgrade\r\nSec-WebSocket-Protocol: holt\r\n"
+        .. ("Sec-WebSocket-Accept: %s\r\n\r\n\x89\1a"):format(sockets.accept_of(key)))
+      bytes = connection:read(2)
+    end)))
+    node_of("shop", { connect = "ws://" .. server.address })
+    assert.equal("\x8A\x81", test.wait_until("the ping is answered", function() return bytes end))
   end)
 
   it("needs keys on both sides, of one authority", function()

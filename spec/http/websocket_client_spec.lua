@@ -79,6 +79,20 @@ describe("the client of a WebSocket", function()
     assert.equal("hi", socket:receive())
   end)
 
+  it("masks even its first pong in a way that the server cannot foresee", function()
+    local pongs = {}
+    local server = webs.keep(assert(holt.net.listen("127.0.0.1:0", function(connection)
+      local key = assert(connection:read_until("\r\n\r\n")):match("Key: (%S+)")
+      connection:write(AGREED:gsub("ACCEPT", sockets.accept_of(key)) .. "\r\n\x89\1a")
+      table.insert(pongs, (connection:read(7)))
+    end)))
+    for _ = 1, 2 do
+      webs.keep(assert(holt.http.websocket("ws://" .. server.address)))
+    end
+    test.wait_until("both have answered", function() return pongs[2] end)
+    assert.not_equal(pongs[1], pongs[2])
+  end)
+
   it("closes after a message over `max_bytes`, and after a frame with a mask", function()
     for frame, code in pairs({ ["\x81\3abc"] = 1009, ["\x81\x81\0\0\0\0a"] = 1002 }) do
       local socket <close> = assert(holt.http.websocket(answering(AGREED .. "\r\n" .. frame), { max_bytes = 2 }))

@@ -58,10 +58,14 @@ local function write(self, bytes, timeout)
 end
 
 -- No proxy on the way may foresee the masks of a client (RFC 6455, section 10.3).
-local function frame(self, kind, bytes, code)
+local function stir(self)
   if self.is_client then
     self.framer:stir((string.unpack("j", core.random_bytes(8))))
   end
+end
+
+local function frame(self, kind, bytes, code)
+  stir(self)
   return self.framer:frame(kind, bytes, code)
 end
 
@@ -86,6 +90,7 @@ local function read(self)
   local connection = self.connection
   local bytes, silence = connection.bytes:sub(connection.at), connection.server.settings.idle_timeout / 2
   while bytes do
+    stir(self) -- The framer answers pings by itself.
     local answer, messages, code = self.framer:feed(bytes)
     if answer ~= "" then
       write(self, answer)

@@ -196,8 +196,12 @@ function Web:__tostring()
   return ("holt.web (%s)"):format(self.url)
 end
 
+local function is_link(request)
+  return request.headers["sec-websocket-protocol"] == "holt"
+end
+
 local function no_route(self, request, path)
-  if request.headers["sec-websocket-protocol"] == "holt" then
+  if is_link(request) then
     local links = self.settings.links
     return self.server:refusal(404, links and ("this port takes links at " .. links) or NO_LINKS)
   end
@@ -223,6 +227,9 @@ end
 
 local function answer(self, request, path, connection)
   local route, params = route_of(self, request.method, path)
+  if self.link_route and path == self.settings.links and is_link(request) then -- A page may have the same path.
+    route, params = self.link_route, {}
+  end
   if self.server.is_closed and connection.since_request > self.server.drained_at and not (route and self.reserved[path]) then
     return self.server:refusal(503, "the server is closing", responses.RETRY_SOON, "closed")
   end
@@ -421,8 +428,8 @@ function M.new(node, given, hooks)
     self.reserved[path] = path ~= "/"
   end
   if links then
-    self.built_in:add("GET", settings.links, links.route(node, server))
-    self.reserved[settings.links] = true
+    self.link_route = { label = "GET " .. settings.links, names = {}, handler = links.route(node, server) }
+    self.built_in:add("GET", settings.links, self.link_route.handler)
   end
   for _, route in ipairs(api_routes) do
     self.built_in:add(route.method, route.path, route.handler)

@@ -34,7 +34,7 @@ end
 ---@return string|nil
 function M.problem(address)
   if address:lower():find("^https?://") then
-    return core.address_problem(address) .. "; a link through HTTPS is wss://HOST/holt"
+    return core.address_problem(require("holt.connector.url").hide(address)) .. "; a link through HTTPS is wss://HOST/holt"
   elseif not M.is_url(address) then
     return core.address_problem(address)
   end
