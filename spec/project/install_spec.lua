@@ -142,8 +142,8 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal("wait", offered("holt", "run", "--overflow", "=", "w"))
     assert.equal("", offered("holt", "run", "--buffer-max", ""))
     assert.equal("tail", offered("holt", "journal", "ta"))
-    assert.equal("--node --control --timeout --cluster --seconds --tenant --connect --keys --secret-file --channel --transport --help",
-      offered("holt", "queue", "pause", "--"))
+    assert.equal("--node --control --timeout --cluster --seconds --tenant --connect --keys --secret-file --channel --transport --proxy "
+      .. "--https-authority --help", offered("holt", "queue", "pause", "--"))
     assert.equal("runs retry result rerun resume", offered("holt", "workflow", "r"))
     assert.equal("failing failed", offered("holt", "workflow", "runs", "--state", "f"))
     assert.equal("share", offered("holt", "run", "sh"))
