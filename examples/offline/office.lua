@@ -6,12 +6,15 @@ local sales = assert(node:journal("sales", { schema = require("sales") }))
 local totals = node:map("totals")
 node:presence("shops", { prefix = "shop" })
 
-sales:on("Sale", function(sale, entry)
+sales:on("Sale", function(batch, entries)
   assert(node:txn(function(t)
-    t:set(totals, entry.node, (t:get(totals, entry.node) or 0) + sale.cents)
-    t:ack(entry)
+    for i, sale in ipairs(batch) do
+      local shop = entries[i].node
+      t:set(totals, shop, (t:get(totals, shop) or 0) + sale.cents)
+    end
+    t:ack(entries)
   end))
-end, { group = "totals" })
+end, { group = "totals", batch = 500 })
 
 -- Sends a command to one shop, and waits for its result. A shop that is away for a minute never gets the command.
 function tell(shop, notice) -- luacheck: ignore 111

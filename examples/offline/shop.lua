@@ -3,7 +3,11 @@ local holt = require("holt")
 
 local node = holt.node { cluster = { name = "chain", client = true, slow_heartbeat = true } }
 local prices = node:map("prices", { offline = true })
-local sales = assert(node:journal("sales", { schema = require("sales"), fetch = false }))
+local sales = assert(node:journal("sales", {
+  schema = require("sales"),
+  fetch = false,
+  keep = { confirmed_by = { majority = true } },
+}))
 
 -- Returns what the customer pays, once the sale is on the shop's disk.
 function sell(sku, quantity) -- luacheck: ignore 111
