@@ -178,10 +178,26 @@ describe("the fleet", function()
     end)
   end)
 
+  it("gives the worst of thousands first, and counts all", function()
+    simulate({ clients = 0 }, function(s)
+      s:eval("n1", [[
+        local all = {}
+        for i = 1, 2000 do
+          local report = { has_data = true, unsent = i * 7 % 2003 }
+          all["client/till" .. i] = { first = 0, links = {}, last = { member = "n1", boot = "", since = 0, seen = 0, report = report } }
+        end
+        assert(node:map("holt.clients"):set_all(all))]])
+      local found = fleet(s, "n2", { limit = 3 })
+      assert.same({ 2002, 2001, 2000 }, require("holt.util.lists").pluck(found.clients, "unsent"))
+      assert.same({ 2000, 2000 }, { found.count, found.counts.away })
+    end)
+  end)
+
   it("takes a report only for its sender, whatever it contains, and outlasts a damaged map", function()
     simulate({}, function(s)
       s:eval("c1", [[require("holt.backend.client.ask").call(node, 5, "fleet.report",
-        { name = "c2", has_data = true, script = ("\255x"):rep(1000), digest = {}, unsent = 0 / 0, copies = "behind", copy_age = -1e300 })]])
+        { name = "c2", has_data = true, script = ("\255x"):rep(1000), digest = {},
+          unsent = 0 / 0, copies = "behind", copy_age = -1e300 })]])
       s:run(7)
       assert.is_true(#client(s, "c1").script <= 64)
       assert.same({ nil, nil, "till.lua" }, { client(s, "c1").digest, client(s, "c1").unsent, client(s, "c2").script })

@@ -111,6 +111,16 @@ local function is_worse(a, b)
   return a.name < b.name
 end
 
+---Sort the clients, and keep only the first `limit`.
+---@param clients holt.FleetClient[]
+---@param limit integer
+local function keep_worst(clients, limit)
+  table.sort(clients, is_worse)
+  for i = #clients, math.min(limit, #clients) + 1, -1 do
+    clients[i] = nil
+  end
+end
+
 ---@param versions table<string, holt.FleetVersion>
 ---@param client holt.FleetClient
 local function count_version(versions, client)
@@ -168,9 +178,10 @@ end
 ---@param wanted holt.FleetOptions
 ---@return holt.Fleet
 local function collect(node, map, wanted)
-  local by_state, versions, read_count = {}, {}, 0
+  local by_state, counts, versions, read_count = {}, {}, {}, 0
+  local limit = wanted.limit or math.maxinteger
   for _, state in ipairs(M.STATES) do
-    by_state[state] = {}
+    by_state[state], counts[state] = {}, 0
   end
   local range = { prefix = layout.CLIENT .. (wanted.prefix or ""), linearizable = wanted.linearizable ~= false, timeout = wanted.timeout }
   local entries = map:pairs(range)
@@ -179,7 +190,12 @@ local function collect(node, map, wanted)
     local name, record = key:sub(#layout.CLIENT + 1), records.read(value)
     local client = record and not records.has_expired(name, record, now) and describe(name, record, now)
     if client and is_wanted(client, wanted) then
-      table.insert(by_state[client.state], client)
+      local clients = by_state[client.state]
+      table.insert(clients, client)
+      if #clients // 2 > math.max(limit, BATCH // 2) then -- Short sorts do not hold the loop.
+        keep_worst(clients, limit)
+      end
+      counts[client.state] = counts[client.state] + 1
       count_version(versions, client)
     end
     read_count = read_count + 1
@@ -187,15 +203,12 @@ local function collect(node, map, wanted)
       core.sleep(0)
     end
   end
-  local fleet = { clients = {}, count = 0, counts = {}, versions = commonest(versions), warnings = warnings_of(node, map) }
+  local fleet = { clients = {}, count = 0, counts = counts, versions = commonest(versions), warnings = warnings_of(node, map) }
   for _, state in ipairs(M.STATES) do
     local clients = by_state[state]
-    local taken = math.min(#clients, (wanted.limit or math.maxinteger) - #fleet.clients)
-    if taken > 0 then
-      table.sort(clients, is_worse)
-      table.move(clients, 1, taken, #fleet.clients + 1, fleet.clients)
-    end
-    fleet.counts[state], fleet.count = #clients, fleet.count + #clients
+    keep_worst(clients, limit - #fleet.clients)
+    table.move(clients, 1, #clients, #fleet.clients + 1, fleet.clients)
+    fleet.count = fleet.count + counts[state]
   end
   return fleet
 end

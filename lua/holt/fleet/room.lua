@@ -5,8 +5,8 @@ local records = require("holt.fleet.records")
 
 local M = {}
 
-local RECORDS_MAX = 100000
-local QUOTA_BYTES = 8 * 1024 -- Of the quota, for each record. A record takes about a twentieth of that.
+local RECORDS_MAX = 50000
+local QUOTA_BYTES = 8 * 1024 -- Of the quota, for each record. A record takes about a thirtieth of that.
 
 ---@alias holt.QuotaStatus { state_bytes: integer, max_state_bytes: integer }
 

@@ -33,7 +33,7 @@ async function showFleet() {
     ...states.flatMap(state => [" · ", marked(FLEET_LEVELS[state], `${fleet.counts[state]} ${state}`)]));
   show("fleet-versions", ...fleet.versions.slice(0, 5).map(versionLine), ...fleet.versions.length > 5 ? [make("li", {}, "and more")] : []);
   table("fleet", ["client", "state", "last contact", "unsent", "copies", "script", "release", "from"], fleet.clients.map(clientCells));
-  const omitted = fleet.clients.length < fleet.count ? `The worst ${fleet.clients.length}; holt fleet shows all.` : "";
+  const omitted = fleet.clients.length < fleet.count ? `The worst ${fleet.clients.length}; holt fleet --json shows all.` : "";
   show("fleet-note", omitted, ...fleet.warnings.map(warning => marked("warning", ` Note: ${warning}.`)));
 }
 
