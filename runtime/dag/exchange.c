@@ -42,6 +42,10 @@ static bool read_takes(struct holt_reader *in, struct holt_dag_message *out) {
   return !in->failed && out->count > 0 && out->count <= HOLT_DAG_TAKES_MAX;
 }
 
+void holt_dag_message_tip(const struct holt_dag_message *message, uint32_t index, struct holt_dag_ref *out) {
+  holt_dag_ref_read(message->tips + (size_t)index * TIP_BYTES, out);
+}
+
 int holt_dag_message_decode(struct holt_buf bytes, struct holt_dag_message *out) {
   struct holt_reader in = holt_reader(bytes);
   *out = (struct holt_dag_message){.type = holt_read_u8(&in)};

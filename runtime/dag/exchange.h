@@ -50,6 +50,8 @@ struct holt_dag_message {
 /* Bounded; HOLT_EPROTOCOL for anything that is not exactly one message. `out` borrows from `bytes`. A RUN is
  * only recognised: holt_dag_run_read, off the loop, does the work. */
 int holt_dag_message_decode(struct holt_buf bytes, struct holt_dag_message *out);
+/* The tip `index` of a HAVE. */
+void holt_dag_message_tip(const struct holt_dag_message *message, uint32_t index, struct holt_dag_ref *out);
 
 /* Whose entries are taken here: to be told before what is here. False: everybody's, or there are more than
  * HOLT_DAG_TAKES_MAX. */

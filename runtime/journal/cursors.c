@@ -1,4 +1,4 @@
-/* cursors.c - named positions in a journal. A cursor stays in memory from its first use on. */
+/* cursors.c - named positions in a journal. They are read at the opening, and stay in memory. */
 #include "journal/cursors.h"
 
 #include <stdlib.h>
@@ -8,6 +8,7 @@
 
 struct holt__cursors {
   struct holt_list list;
+  bool is_whole;                /* The store has no cursor that the list lacks. */
   struct holt_writer collected; /* A copy for the worker: name and position of each. */
 };
 
@@ -45,8 +46,25 @@ static struct cursor *add_cursor(struct holt_journal *j, const char *name, uint6
   return cursor;
 }
 
+static int load_cursor(void *arg, struct holt_buf key, struct holt_buf value) {
+  char name[HOLT_KV_KEY_MAX + 1];
+  if (value.len != 8) return HOLT_ECORRUPT;
+  memcpy(name, key.data, key.len);
+  name[key.len] = '\0';
+  add_cursor(arg, name, holt_get_u64(value.data));
+  return 0;
+}
+
+void holt__cursors_load(struct holt_journal *j) {
+  struct holt_kv_txn *txn;
+  if (!holt_list_is_empty(&j->cursors->list) || holt_kv_begin(j->all->kv, &txn) != 0) return;
+  j->cursors->is_whole = holt_logstore_records(j->log, txn, HOLT_LOGSTORE_CURSOR, load_cursor, j) == 0;
+  holt_kv_end(txn);
+}
+
 int holt_journal_cursor(struct holt_journal *j, const char *name, uint64_t *position) {
   struct cursor *cursor = find_cursor(j, name);
+  if (cursor == NULL && j->cursors->is_whole) return HOLT_ENOTFOUND;
   if (cursor == NULL) {
     struct holt_writer stored = {0};
     int rc = holt__journal_record(j, HOLT_LOGSTORE_CURSOR, name, &stored);

@@ -5,6 +5,8 @@
 #include "journal/core/core.h"
 
 void holt__cursors_init(struct holt_journal *j);
+/* After a failure each cursor is read at its first use. */
+void holt__cursors_load(struct holt_journal *j);
 void holt__cursors_free(struct holt_journal *j);
 /* The steps of a commit. The second runs on the worker. */
 void holt__cursors_collect(struct holt_journal *j);

@@ -2,14 +2,42 @@
  *
  * - A message names its journal. If that is not open here, the message is acknowledged and forgotten: a later
  *   opening asks for everything.
- * - A client speaks first, so a member keeps nothing for one that holds no journal. */
+ * - A client speaks first, so a member keeps nothing for one that holds no journal.
+ * - A message needs the disk: it is held until a worker has read those entries, and so are all after it.
+ * - A read hangs: messages are held, since their handling may look up a hash on the disk. They are not
+ *   acknowledged meanwhile, so the window of each link bounds them. */
 #include "journal/dispatch.h"
 
+#include <stdlib.h>
+
+#include "base/mem.h"
 #include "journal/exchange/exchange.h"
 #include "journal/repair/repair.h"
 #include "journal/retention/retention.h"
+#include "journal/storage/storage.h"
 #include "journal/writing/writing.h"
 #include "link/rights.h"
+
+enum { HOLD_MS = 100, RELEASE_MESSAGES = 256 /* in one turn */ };
+
+struct holt__held_messages {
+  struct holt_list list;
+  struct holt_timer timer;
+};
+
+struct held {
+  struct holt_list node;
+  struct holt__journal_peer *peer;
+  struct holt_link_message message;
+  struct holt_journal_page *page; /* Owned, or NULL. The message waits for it. */
+  uint8_t body[];
+};
+
+static void held_free(struct held *held) {
+  holt_list_remove(&held->node);
+  holt_journal_page_free(held->page);
+  free(held);
+}
 
 /* --- Links ---------------------------------------------------------------------------------------------- */
 
@@ -37,6 +65,16 @@ void holt_journals_link_up(struct holt_journals *all, struct holt_link *link) {
     holt__exchange_open(HOLT_CONTAINER(at, struct holt_journal, node), peer, false);
 }
 
+/* They count as received, so that their credit goes back with that of the others. */
+static void drop_held(struct holt_journals *all, struct holt__journal_peer *peer) {
+  HOLT_LIST_EACH(&all->held->list, at, next) {
+    struct held *held = HOLT_CONTAINER(at, struct held, node);
+    if (held->peer != peer) continue;
+    holt__journal_peer_received(peer, held->message.number);
+    held_free(held);
+  }
+}
+
 void holt_journals_link_down(struct holt_journals *all, struct holt_link *link) {
   struct holt__journal_peer *peer = holt__journal_peer_of(all, link);
   if (peer == NULL) return;
@@ -45,12 +83,14 @@ void holt_journals_link_down(struct holt_journals *all, struct holt_link *link) 
     struct holt__exchange *x = holt__exchange_of(j, peer);
     if (x != NULL) close_exchange(j, x);
   }
+  drop_held(all, peer);
   holt__journal_peer_detach(all, peer);
 }
 
 void holt__journals_disconnect(struct holt_journals *all) {
   const struct holt__journal_peer *peer;
   while ((peer = holt__journal_peer_next(all, NULL)) != NULL) holt_journals_link_down(all, peer->link);
+  holt_timer_stop(&all->held->timer);
 }
 
 void holt_journals_room(struct holt_journals *all) {
@@ -104,6 +144,67 @@ static void receive(struct holt_journal *j, struct holt__journal_peer *peer, uin
   holt__journal_stir(j);
 }
 
+/* A message, taken apart. `journal` is NULL if it is for none that is here. */
+struct addressed {
+  struct holt_journal *journal;
+  uint8_t flags;
+  struct holt_buf body;
+};
+
+static struct addressed address(struct holt_journals *all, const struct holt_link_message *message) {
+  char name[256];
+  struct holt_reader in = holt_reader(message->body);
+  holt_read_text8(&in, name);
+  struct addressed to = {.flags = holt_read_u8(&in)};
+  if (in.failed || message->type != HOLT_WIRE_JOURNAL) return to;
+  to.body = holt_read_bytes(&in, holt_reader_left(&in));
+  HOLT_LIST_EACH(&all->journals, at, next) {
+    struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
+    if (strcmp(j->name, name) == 0) to.journal = j;
+  }
+  return to;
+}
+
+static void deliver(struct holt__journal_peer *peer, uint64_t number, struct addressed to) {
+  struct holt_journal *j = to.journal;
+  holt__journal_peer_received(peer, number);
+  if (j != NULL) {
+    if (holt_link_is_client(peer->link) && j->opens > 0 && holt__exchange_of(j, peer) == NULL)
+      holt__exchange_open(j, peer, false);
+    receive(j, peer, to.flags, to.body);
+  }
+  holt__journal_peer_consume(peer);
+}
+
+static bool can_release(const struct holt_journals *all) {
+  if (holt_list_is_empty(&all->held->list) || holt__stall_is_read_slow(all)) return false;
+  const struct held *oldest = HOLT_CONTAINER(all->held->list.next, struct held, node);
+  return oldest->page == NULL || holt_journal_page_is_done(oldest->page);
+}
+
+static void release_held(void *arg) {
+  struct holt_journals *all = arg;
+  struct holt_list *list = &all->held->list;
+  for (int i = 0; i < RELEASE_MESSAGES && can_release(all); i++) {
+    struct held *held = HOLT_CONTAINER(holt_list_shift(list), struct held, node);
+    deliver(held->peer, held->message.number, address(all, &held->message));
+    held_free(held);
+  }
+  if (!holt_list_is_empty(list)) holt_timer_start(&all->held->timer, can_release(all) ? 0 : HOLD_MS);
+}
+
+static void hold(struct holt_journals *all, struct holt__journal_peer *peer,
+                 const struct holt_link_message *message, struct holt_journal_page *page) {
+  struct held *held = holt_alloc(sizeof *held + message->body.len);
+  if (message->body.len > 0) memcpy(held->body, message->body.data, message->body.len);
+  held->peer = peer;
+  held->page = page;
+  held->message = *message;
+  held->message.body.data = held->body;
+  holt_list_push(&all->held->list, &held->node);
+  if (!holt_timer_is_active(&all->held->timer)) holt_timer_start(&all->held->timer, HOLD_MS);
+}
+
 void holt_journals_message(struct holt_journals *all, struct holt_link *link,
                            const struct holt_link_message *message) {
   struct holt__journal_peer *peer = holt__journal_peer_of(all, link);
@@ -113,18 +214,21 @@ void holt_journals_message(struct holt_journals *all, struct holt_link *link,
     holt_link_consume(link, message->lane, message->number);
     return;
   }
-  char name[256];
-  struct holt_reader in = holt_reader(message->body);
-  holt_read_text8(&in, name);
-  uint8_t flags = holt_read_u8(&in);
-  holt__journal_peer_received(peer, message->number);
-  if (!in.failed && message->type == HOLT_WIRE_JOURNAL)
-    HOLT_LIST_EACH(&all->journals, at, next) {
-      struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
-      if (strcmp(j->name, name) != 0) continue;
-      if (is_client && j->opens > 0 && holt__exchange_of(j, peer) == NULL)
-        holt__exchange_open(j, peer, false);
-      receive(j, peer, flags, holt_read_bytes(&in, holt_reader_left(&in)));
-    }
-  holt__journal_peer_consume(peer);
+  struct addressed to = address(all, message);
+  struct holt_journal_page *page = NULL;
+  if (to.journal != NULL) page = holt__exchange_prefetch(to.journal, to.flags, to.body, release_held, all);
+  if (page == NULL && holt_list_is_empty(&all->held->list) && !holt__stall_is_read_slow(all))
+    deliver(peer, message->number, to);
+  else
+    hold(all, peer, message, page);
+}
+
+void holt__dispatch_init(struct holt_journals *all) {
+  all->held = holt_alloc(sizeof *all->held);
+  holt_list_init(&all->held->list);
+  holt_timer_init(&all->held->timer, all->env, release_held, all);
+}
+
+void holt__dispatch_free(struct holt_journals *all) {
+  free(all->held);
 }

@@ -10,4 +10,8 @@ void holt__journal_disconnect(struct holt_journal *j);
 /* Treat every link as down. */
 void holt__journals_disconnect(struct holt_journals *all);
 
+void holt__dispatch_init(struct holt_journals *all);
+/* After holt__journals_disconnect. */
+void holt__dispatch_free(struct holt_journals *all);
+
 #endif /* HOLT_JOURNAL_DISPATCH_H */

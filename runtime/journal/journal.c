@@ -20,6 +20,9 @@
 #include "journal/teardown.h"
 #include "journal/writing/writing.h"
 
+/* A journal has four tables, and the node two. */
+_Static_assert(HOLT_JOURNALS_MAX == (HOLT_KV_TABLES_MAX - 2) / 4, "the store's tables limit the journals");
+
 static uint32_t emit_bytes_max(const struct holt_journal_config *config) {
   struct holt_dag_limits usual;
   holt_dag_limits_default(&usual);
@@ -84,6 +87,8 @@ static int load(struct holt_journal *j, struct holt_err *err) {
     holt_log(HOLT_LOG_WARN, "journal '%s': reading by key is slow until its index is written: %s", j->name,
              why.message);
   holt_list_push(&j->all->journals, &j->node);
+  holt__cursors_load(j);
+  holt__notes_load(j);
   holt__authors_backfill_view(j);
   holt__damages_load(j);
   holt__retention_load(j, is_rebuilt);
@@ -109,6 +114,14 @@ static void on_probed(void *arg) {
   if (all->phase == HOLT__ENDED) holt__journals_reap(all);
 }
 
+static int refuse_too_many(const char *name, struct holt_err *err) {
+  return holt_err_set(
+      err, HOLT_EFULL,
+      "cannot open the journal '%s': a node opens at most %d journals between two starts, closed "
+      "ones included; put the entries of several sources into one journal, each with its own key",
+      name, HOLT_JOURNALS_MAX);
+}
+
 static int open_new(struct holt_journals *all, const struct holt_journal_config *config,
                     struct holt_journal **out, struct holt_err *err) {
   bool can_wait = config->can_retry && all->directory != NULL;
@@ -121,7 +134,7 @@ static int open_new(struct holt_journals *all, const struct holt_journal_config 
   struct holt_journal *j = *out = journal_new(all, config);
   rc = load(j, err);
   if (rc != 0) holt__journal_abandon(j);
-  return rc;
+  return rc == HOLT_EFULL ? refuse_too_many(config->name, err) : rc;
 }
 
 static struct holt_hang_alarm *start_alarm(const struct holt_journals *all, const char *name) {

@@ -97,6 +97,7 @@ void holt_journals_keys_changed(struct holt_journals *journals);
 
 /* --- One journal ---------------------------------------------------------------------------------------- */
 
+#define HOLT_JOURNALS_MAX      255        /* that one node opens */
 #define HOLT_JOURNAL_ENTRY_MAX (4u << 20) /* a run of one entry, which is written and sent as a whole */
 
 struct holt_journal_config {
@@ -206,6 +207,12 @@ struct holt_journal_query {
 struct holt_journal_page *holt_journal_page_read(struct holt_journal *journal,
                                                  const struct holt_journal_query *query,
                                                  void (*cb)(void *arg), void *arg);
+/* A page without events, for which the worker looks up an entry of an author. holt_journal_find_number then
+ * finds it in the system's cache. NULL: that function will not wait for a disk. */
+struct holt_journal_page *holt_journal_page_locate(struct holt_journal *journal, const uint8_t author[32],
+                                                   uint64_t number, void (*cb)(void *arg), void *arg);
+/* Whether pages are late because of the disk, and not because the loop was busy. */
+bool holt_journal_is_read_slow(const struct holt_journal *journal);
 bool holt_journal_page_is_done(const struct holt_journal_page *page);
 /* The event `index` of a page that is done; `out` borrows from the page. False: there are no more. */
 bool holt_journal_page_entry(struct holt_journal *journal, const struct holt_journal_page *page, size_t index,

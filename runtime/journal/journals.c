@@ -19,6 +19,7 @@ struct holt_journals *holt_journals_new(struct holt_env *env, const char *node_n
   holt__journal_peers_init(all);
   holt__journals_store_init(all);
   holt__stall_init(all);
+  holt__dispatch_init(all);
   holt__compactions_init(all);
   holt__creation_init(all);
   return all;

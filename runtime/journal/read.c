@@ -127,6 +127,29 @@ struct holt_journal_page *holt_journal_page_read(struct holt_journal *j,
   return holt__page_of_events(j, query, cb, arg);
 }
 
+struct holt_journal_page *holt_journal_page_locate(struct holt_journal *j, const uint8_t key[32],
+                                                   uint64_t number, void (*cb)(void *arg), void *arg) {
+  struct holt_dag_author author;
+  struct holt_dag_chain chain;
+  struct holt_writer starts = {0};
+  uint32_t index;
+  if (!holt_kv_reads_can_hang(j->all->kv) || holt_dag_author_find(j->dag, key, &index) != 0) return NULL;
+  holt_dag_author(j->dag, index, &author);
+  for (uint32_t at = author.chain; at != HOLT_DAG_NO_CHAIN; at = chain.next) {
+    struct holt__page_start start = {.chain = at, .number = number};
+    holt_write_bytes(&starts, &start, sizeof start);
+    holt_dag_chain(j->dag, at, &chain);
+  }
+  struct holt_journal_page *page =
+      holt__page_of_runs(j, holt_journal_next(j), holt_buf(starts.data, starts.len), 0, cb, arg);
+  holt_writer_free(&starts);
+  return page;
+}
+
+bool holt_journal_is_read_slow(const struct holt_journal *j) {
+  return holt__stall_is_read_slow(j->all);
+}
+
 bool holt_journal_page_entry(struct holt_journal *j, const struct holt_journal_page *page, size_t index,
                              struct holt_journal_entry *out) {
   struct holt_logstore_entry found;

@@ -5,6 +5,7 @@
 
 #include "journal/authors/authors.h"
 #include "journal/cursors.h"
+#include "journal/dispatch.h"
 #include "journal/exchange/exchange.h"
 #include "journal/read.h"
 #include "journal/repair/repair.h"
@@ -50,6 +51,7 @@ void holt__journal_abandon(struct holt_journal *j) {
 static void free_all(struct holt_journals *all) {
   holt__creation_free(all);
   holt__compactions_free(all);
+  holt__dispatch_free(all);
   holt__stall_free(all);
   holt__journals_store_free(all);
   holt__journal_peers_free(all);

@@ -78,6 +78,7 @@ static int transact(struct holt_kv *kv, const struct holt_kv_job *job) {
     if (rc == 0) rc = holt__kv_reserve_pages(kv, job->is_growing);
     rc = holt__kv_end(&kv->writer, rc);
   }
+  if (rc != 0) kv->counted_pages = 0;
   /* A commit whose sync has failed is still in the log, and would count after a crash. */
   if (rc == HOLT_ENOSPC || rc == HOLT_EIO) (void)holt__kv_commit_nothing(kv);
   return rc;

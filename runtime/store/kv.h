@@ -147,8 +147,13 @@ struct holt_kv_read {
 };
 /* Queue a read behind the earlier ones. It does not wait for jobs. The queue has no bound of its own. */
 void holt_kv_read(struct holt_kv *kv, struct holt_kv_read *read);
-/* Whether such a read is in flight, and since when by holt_env_now_ms. */
-bool holt_kv_is_reading(const struct holt_kv *kv, uint64_t *since_ms);
+/* Take it out of the queue, so that `done` never runs. False: it is in flight already. */
+bool holt_kv_read_cancel(struct holt_kv_read *read);
+/* False in memory and on a simulated disk, where the loop does these reads. */
+bool holt_kv_reads_can_hang(const struct holt_kv *kv);
+/* Whether a worker has a read, and how long that has taken so far; 0 if none is running. */
+bool holt_kv_is_reading(const struct holt_kv *kv);
+uint64_t holt_kv_read_wait_ms(const struct holt_kv *kv);
 
 /* `*value` is borrowed until the transaction ends or uses this table again. HOLT_ENOTFOUND; HOLT_ECORRUPT;
  * HOLT_EIO. */

@@ -104,6 +104,7 @@ struct holt_kv {
   struct holt_work read_work;
   struct holt_post read_turn;
   uint64_t read_began_ms;
+  atomic_bool has_read_run; /* The loop may be slow to hear of it. */
   bool is_after_checkpoint;
   _Atomic uint64_t pages, free_pages; /* On a real disk, after the last job. */
   /* Of the thread that holds the lock; the loop reads them between jobs. */
@@ -111,7 +112,8 @@ struct holt_kv {
   struct holt_kv_txn writer;
   struct holt_err failed; /* code not 0: no write is possible any more */
   int wal_pages;
-  bool is_contended; /* the last transaction waited for another program's lock in vain */
+  uint64_t counted_pages; /* Of the database, if the job in flight has committed and counted them; else 0. */
+  bool is_contended;      /* the last transaction waited for another program's lock in vain */
   bool is_checkpoint_due;
   int64_t allocated_bytes;           /* The database is known to have blocks up to here. */
   int64_t short_at_bytes;            /* The size of the database when the disk was last found full. */

@@ -14,10 +14,12 @@ static void run_in_worker(void *arg) {
   struct holt_kv *kv = arg;
   struct holt_kv_read *read = kv->reading;
   read->status = holt__kv_begin(&kv->scanner);
-  if (read->status != 0) return;
-  read->status = read->run(read->arg, &kv->scanner);
-  holt__kv_end(&kv->scanner, 0);
+  if (read->status == 0) {
+    read->status = read->run(read->arg, &kv->scanner);
+    holt__kv_end(&kv->scanner, 0);
+  }
   sqlite3_db_release_memory(kv->scanner.db); /* The next read sees the file, and damage to it. */
+  kv->has_read_run = true;
 }
 
 static void end_read(void *arg) {
@@ -46,6 +48,7 @@ static void start_read(struct holt_kv *kv) {
   kv->reading = HOLT_CONTAINER(holt_list_shift(&kv->reads), struct holt_kv_read, node);
   kv->read_began_ms = holt_env_now_ms(kv->env);
   if (holt__kv_has_real_disk(kv)) {
+    kv->has_read_run = false;
     kv->read_work = (struct holt_work){.run = run_in_worker, .done = end_read, .arg = kv, .path = kv->path};
     holt_env_work(kv->env, &kv->read_work);
   } else {
@@ -61,9 +64,23 @@ void holt_kv_read(struct holt_kv *kv, struct holt_kv_read *read) {
   start_read(kv);
 }
 
-bool holt_kv_is_reading(const struct holt_kv *kv, uint64_t *since_ms) {
-  *since_ms = kv->read_began_ms;
-  return kv->reading != NULL;
+bool holt_kv_read_cancel(struct holt_kv_read *read) {
+  if (holt_list_is_empty(&read->node)) return false;
+  holt_list_remove(&read->node);
+  return true;
+}
+
+bool holt_kv_reads_can_hang(const struct holt_kv *kv) {
+  return holt__kv_has_real_disk(kv);
+}
+
+bool holt_kv_is_reading(const struct holt_kv *kv) {
+  return kv->reading != NULL && holt__kv_has_real_disk(kv);
+}
+
+uint64_t holt_kv_read_wait_ms(const struct holt_kv *kv) {
+  if (!holt_kv_is_reading(kv) || kv->has_read_run) return 0;
+  return holt_env_now_ms(kv->env) - kv->read_began_ms;
 }
 
 void holt__kv_cancel_reads(struct holt_kv *kv) {

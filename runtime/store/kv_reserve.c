@@ -84,6 +84,7 @@ void holt__kv_reserve_spare(struct holt_kv *kv) {
 int holt__kv_reserve_pages(struct holt_kv *kv, bool is_growing) {
   if (kv->dir == NULL) return 0;
   int64_t bytes = bytes_of(kv, "page_count");
+  kv->counted_pages = (uint64_t)bytes / HOLT__KV_PAGE;
   if (bytes + SPARE_MOST <= kv->allocated_bytes) return 0;
   int64_t wanted = is_growing ? with_spare(kv, bytes) : bytes;
   if (wanted <= kv->allocated_bytes) return 0;

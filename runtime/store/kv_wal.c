@@ -60,7 +60,11 @@ static void read_count(struct holt_kv *kv, sqlite3_stmt **kept, const char *sql,
 void holt__kv_wal_leave(struct holt_kv *kv) {
   if (!holt__kv_has_real_disk(kv)) return;
   read_count(kv, &kv->writer.peek, "PRAGMA freelist_count", &kv->free_pages);
-  read_count(kv, &kv->writer.count_pages, "PRAGMA page_count", &kv->pages);
+  if (kv->counted_pages > 0)
+    kv->pages = kv->counted_pages;
+  else
+    read_count(kv, &kv->writer.count_pages, "PRAGMA page_count", &kv->pages);
+  kv->counted_pages = 0;
   sqlite3_reset(kv->writer.count_pages);
   sqlite3_reset(kv->writer.peek);
 }

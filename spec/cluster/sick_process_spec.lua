@@ -122,6 +122,72 @@ function read_when(path)
 end
 ]]
 
+  -- A member whose journal has the sales 1 to 300 on its disk only.
+  local function start_member(keep)
+    local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_READ))))
+    local node = test.start({ name = "n1", flags = { "--data", test.folder() .. "/data" },
+      script = MEMBER:format(1) .. (" log = assert(node:journal('sales', { codec = 'json', keep = %s }))"):format(keep),
+      env = { LD_PRELOAD = library, HANG = flag, ASAN_OPTIONS = "verify_asan_link_order=0" } })
+    node:eval("local emits = {} for i = 1, 300 do emits[i] = function() assert(log:emit('Sale', i)) end end assert(holt.all(emits))")
+    node:stop()
+    node:restart()
+    node:wait_for("log ~= nil and node:ready(0)")
+    return node, flag
+  end
+
+  it("stays responsive while a cursor, a group and a replica wait for it, and serves them afterwards #slow", function()
+    local node, flag = start_member()
+    test.write("hang", "")
+    node:eval([[
+      by_cursor, by_group = {}, {}
+      log:on("Sale", function(n) table.insert(by_cursor, n) end, { cursor = "new" })
+      log:on("Sale", function(n) table.insert(by_group, n) end, { group = "new" })
+      return true
+    ]])
+    local replica = test.start({ name = "copy", connect = { node },
+      script = "node = require('holt').node {} log = assert(node:journal('sales', { codec = 'json' }))" })
+    replica:eval("assert(log:emit('Refund', 1))")
+    assert.equal("timeout", node:eval("select(2, log:read { from = 'start', follow = true }:next { timeout = 0 }).code"))
+    node:wait_for("log:stats().problem_code == 'stalled'", 60)
+    assert.matches("a read does not end", node:holt("status"):wait_output("[^\n]*is stalled[^\n]*"))
+    assert.equal(1, node:eval("assert(node:map('stock'):set('pear', 1)) return node:map('stock'):get('pear')"))
+    os.remove(flag)
+    node:wait_for("#by_cursor >= 300 and #by_group >= 300 and log:stats().writable", 60)
+    local sales = {}
+    for i = 1, 300 do
+      sales[i] = i
+    end
+    assert.same({ sales, sales }, node:eval("{ by_cursor, by_group }"))
+    replica:wait_for("local n = 0 for _ in log:read { filter = 'Sale' } do n = n + 1 end return n == 300")
+    node:wait_for("log:read { filter = 'Refund' }:next() ~= nil")
+  end)
+
+  it("stays responsive when a replica that is behind comes back #slow", function()
+    local node, flag = start_member()
+    local replica = test.start({ name = "copy", connect = { node }, flags = { "--data", test.folder() .. "/copy" },
+      script = "node = require('holt').node {} log = assert(node:journal('sales', { codec = 'json' }))" })
+    node:eval("assert(log:emit('Sale', 301, { holders = 1 }))")
+    replica:stop()
+    node:eval("assert(log:emit('Refund', 1))")
+    node:stop()
+    node:restart()
+    node:wait_for("log ~= nil and node:ready(0)")
+    test.write("hang", "")
+    replica:restart()
+    node:wait_for("log:stats().problem_code == 'stalled'", 60)
+    os.remove(flag)
+    replica:wait_for("log:read { filter = 'Refund' }:next() ~= nil")
+  end)
+
+  it("stays responsive while retention waits for it #slow", function()
+    local node, flag = start_member("{ time = 3600 }")
+    test.write("hang", "")
+    node:wait_for("log:stats().problem_code == 'stalled'", 60)
+    os.remove(flag)
+    node:wait_for("log:stats().writable", 60)
+  end)
+
   it("names the file while it hangs, and does not blame the script #slow", function()
     local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
     assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_READ))))

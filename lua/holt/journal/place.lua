@@ -19,6 +19,7 @@ local gaps = require("holt.journal.gaps")
 local missed = require("holt.journal.missed")
 local must = require("holt.util.must")
 local pending = require("holt.journal.pending")
+local prefetch = require("holt.journal.prefetch")
 local quota = require("holt.cluster.quota")
 local retired = require("holt.journal.retired")
 local roster = require("holt.journal.roster")
@@ -571,7 +572,8 @@ end
 function Place:request_turn(position, ttl)
   local map, key = self:missed_key()
   for _, range in ipairs(map:get(key) or {}) do
-    local tip = core.journal_tip(self.log[1], range.author)
+    local is_readable = core.journal_prefetch(self.log[1], range.author, range.from, ttl)
+    local tip = is_readable and core.journal_tip(self.log[1], range.author)
     if tip and may_fill(self.log, tip, range, position) then
       local _ <close> = quota.use_reserve()
       map:set(self.id .. "%?", true, { ttl = ttl })
@@ -661,8 +663,11 @@ function Place:find_start()
   local box = self.log[1]
   local first, start = must(core.journal_bounds(box))
   for i, listed in ipairs(self:news()) do
-    local tip = core.journal_tip(box, listed.author) -- Retention may have moved its horizon while other tasks ran.
     local done = math.max(self:done(listed.author), OPENING)
+    if listed.sequence > done then
+      prefetch(self.log, listed.author, done + 1)
+    end
+    local tip = core.journal_tip(box, listed.author) -- Retention may have moved its horizon while other tasks ran.
     if tip and tip.forked then
       self.forked[tip.author], start = true, first
     elseif tip and tip.sequence > done then
@@ -671,6 +676,7 @@ function Place:find_start()
     pending.pace(i)
   end
   for _, range in ipairs(self.missed) do
+    prefetch(self.log, range.author, range.from)
     local tip = core.journal_tip(box, range.author)
     if tip then
       start = math.min(start, start_of(self.log, tip, range.from, range.to) or start)
@@ -689,6 +695,7 @@ end
 local function last_before(log, tip, low, position)
   local found, high, probe = nil, tip.sequence, low + 1
   while low < high do
+    prefetch(log, tip.author, probe)
     if (core.journal_find_number(log[1], tip.author, probe) or position) < position then
       found, low = probe, probe
     else
@@ -748,6 +755,7 @@ function Place:pass(position)
   self:recall(passed)
   self:cover(passed)
   for _, range in ipairs(self.missed) do
+    prefetch(self.log, range.author, range.to)
     if (core.journal_find_number(self.log[1], range.author, range.to) or position) < position then
       self:recover(missed.held_part(self.log, range, range.to))
     end

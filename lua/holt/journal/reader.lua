@@ -270,7 +270,12 @@ local function read_batch(self, deadline)
   if not (self.follow or self.place) then
     return core.journal_read(box, self.position, BATCH, self.names, self.limit, self.key)
   end
-  local timeout = deadline and math.max(deadline - core.now(), DISK_TIMEOUT)
+  local timeout ---@type number|nil
+  if self.place then -- The member holds the group's lock.
+    timeout = GROUP_STALL
+  elseif deadline then
+    timeout = math.max(deadline - core.now(), DISK_TIMEOUT)
+  end
   return core.journal_fetch(box, self.position, BATCH, self.names, self.limit, self.key, timeout, self)
 end
 
@@ -400,7 +405,7 @@ function Reader:next(opts)
         return errors.fail("timeout", ("the entry at position %d was not readable within %g s"):format(self.position, timeout))
       end
     elseif not found then
-      if err and err.code == "timeout" then
+      if err and err.code == "timeout" and timeout then
         return errors.fail("timeout", ("the disk gave no entry within %g s"):format(math.max(timeout, DISK_TIMEOUT)))
       elseif err and (err.code ~= "closed" or not self.follow) then
         error(err, 0)

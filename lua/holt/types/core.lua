@@ -754,6 +754,15 @@ function core.journal_read(box, position, max, filter, limit, key) end
 ---@return holt.Error? err
 function core.journal_fetch(box, position, max, filter, limit, key, timeout, reader) end
 
+---Wait while a worker looks up an entry, so that `journal_find_number` finds it in the system's cache.
+---@param box userdata
+---@param author string
+---@param number integer
+---@param timeout? number
+---@return true|nil ok
+---@return holt.Error? err
+function core.journal_prefetch(box, author, number, timeout) end
+
 ---Wait until there is an entry at this position or behind it.
 ---@param box userdata
 ---@param position integer

@@ -204,6 +204,7 @@ static int l_journal_read(lua_State *L) {
 /* --- Reading off the loop ------------------------------------------------------------------------------- */
 
 #define FETCH_TYPE "holt.journal_fetch"
+enum { GRACE_MS = 100 }; /* Added to a timeout that has passed while the disk answers. */
 
 /* Whether the table at `index` says `is_closed`. */
 static bool is_reader_closed(lua_State *L, int index) {
@@ -220,6 +221,7 @@ struct fetch {
   struct lua_journal *journal; /* Counted; NULL once released. */
   struct holt_journal_page *page;
   struct holt_writer names;
+  int (*push)(lua_State *L, const struct lua_journal *journal, const struct holt_journal_page *page);
 };
 
 static void release_fetch(struct fetch *fetch) {
@@ -284,13 +286,13 @@ static int push_page(lua_State *L, const struct lua_journal *journal, const stru
 static int go_fetch(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_journal *journal = owner;
   struct fetch *fetch = lua_touserdata(L, FETCH);
-  bool is_done = holt_journal_page_is_done(fetch->page);
   int results;
+  if (status != 0) deadline_ms += GRACE_MS;
   if (journal->journal == NULL || is_reader_closed(L, READER))
     results = holt_lua_fail_code(L, HOLT_ECLOSED);
-  else if (is_done)
-    results = push_page(L, journal, fetch->page);
-  else if (status != 0)
+  else if (fetch->page == NULL || holt_journal_page_is_done(fetch->page))
+    results = fetch->push(L, journal, fetch->page);
+  else if (status != 0 && holt_journal_is_read_slow(journal->journal))
     results = holt_lua_fail_code(L, status);
   else
     return holt__pend(L, &journal->waits, deadline_ms, go_fetch, journal);
@@ -316,10 +318,38 @@ static int l_journal_fetch(lua_State *L) {
   if (!holt_wait_is_possible(L)) return push_entries(L, journal, &query, FROM_DISK);
   lua_settop(L, FETCH - 1);
   struct fetch *fetch = push_fetch(L, journal);
+  fetch->push = push_page;
   write_names(L, &fetch->names);
   query.has_names = !lua_isnil(L, FILTER);
   query.names = holt_buf(fetch->names.data, fetch->names.len);
   fetch->page = holt_journal_page_read(journal->journal, &query, on_page, journal);
+  return go_fetch(L, journal, 0, deadline_ms);
+}
+
+static int push_true(lua_State *L, const struct lua_journal *journal, const struct holt_journal_page *page) {
+  (void)journal;
+  (void)page;
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+/* journal_prefetch(box, author, number, timeout) -> true, once a worker has looked that entry up | nil, err
+ */
+static int l_journal_prefetch(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  size_t len;
+  const char *text = luaL_checklstring(L, 2, &len);
+  lua_Integer number = luaL_checkinteger(L, 3);
+  uint64_t deadline_ms = holt__deadline(L, 4);
+  uint8_t key[32];
+  luaL_argcheck(L, len == 64 && holt__read_hex(key, text, len), 2, "an author is 64 hexadecimal digits");
+  lua_settop(L, 4);
+  lua_settop(L, FETCH - 1);
+  struct fetch *fetch = push_fetch(L, journal);
+  fetch->push = push_true;
+  if (holt_wait_is_possible(L))
+    fetch->page = holt_journal_page_locate(journal->journal, key, (uint64_t)number, on_page, journal);
   return go_fetch(L, journal, 0, deadline_ms);
 }
 
@@ -421,6 +451,7 @@ static int l_journal_bounds(lua_State *L) {
 
 const luaL_Reg holt__journal_reading[] = {{"journal_read", l_journal_read},
                                           {"journal_fetch", l_journal_fetch},
+                                          {"journal_prefetch", l_journal_prefetch},
                                           {"journal_wait", l_journal_wait},
                                           {"journal_wake", l_journal_wake},
                                           {"journal_find", l_journal_find},

@@ -76,21 +76,23 @@ int holt__authors_write(const struct holt_journal *j, struct holt_kv_txn *txn) {
   return rc;
 }
 
-static struct holt__author *record_of(struct holt_journal *j, uint32_t number) {
+static struct holt__author *record_of(struct holt_journal *j, uint32_t number, bool may_have_note) {
   struct holt__author *author = holt_map_get(&j->authors->records, (uint64_t)number + 1);
   if (author != NULL) return author;
   struct holt_dag_author indexed;
   holt_dag_author(j->dag, number, &indexed);
   author = holt_alloc(sizeof *author);
   memcpy(author->key, indexed.key, sizeof author->key);
-  load_note(j, author);
+  if (may_have_note) load_note(j, author);
   holt_map_set(&j->authors->records, (uint64_t)number + 1, author);
   return author;
 }
 
 void holt__author_opened(struct holt_journal *j, uint32_t number,
                          const struct holt_dag_certificate *opening) {
-  struct holt__author *author = record_of(j, number);
+  /* An author that is new to the index has no note, unless a rebuild of the store has lost the author. */
+  bool is_new = number + 1 == holt_dag_author_count(j->dag) && holt_kv_rebuilds(j->all->kv) == 0;
+  struct holt__author *author = record_of(j, number, !is_new);
   memcpy(author->directory, opening->directory, sizeof author->directory);
   snprintf(author->node, sizeof author->node, "%.*s", HOLT_NAME_MAX, opening->node);
   author->judged_with = 0;
@@ -129,7 +131,7 @@ static void prove_stored(struct holt_journal *j, uint32_t number, struct holt__a
 }
 
 struct holt__author *holt__author(struct holt_journal *j, uint32_t number) {
-  struct holt__author *author = record_of(j, number);
+  struct holt__author *author = record_of(j, number, true);
   if (author->node[0] != '\0') return author;
   load_opening(j, number);
   prove_stored(j, number, author);

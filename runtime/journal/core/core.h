@@ -4,7 +4,8 @@
  *
  *   journal.c journals.c     open, configure and close
  *   pipeline.c               starts the work of each turn, and hears when a worker has ended
- *   dispatch.c teardown.c    hands links and messages to the modules; frees them all
+ *   teardown.c               frees all modules
+ *   dispatch.c               hands links and messages to the modules
  *   read.c status.c          what handlers and operators read
  *   writing/                 emits and received runs, up to their commit
  *   retention/               which entries are dropped, and when
@@ -69,6 +70,7 @@ struct holt_journals {
   struct holt__journal_peers *peers;
   struct holt__journal_store *store;
   struct holt__stall *stall;
+  struct holt__held_messages *held;
   struct holt__compactions *compactions;
   struct holt__creation *creation;
 };

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "journal/exchange/exchange_impl.h"
+#include "journal/storage/pages.h"
 
 void holt__exchanges_init(struct holt_journal *j) {
   j->exchanges = holt_alloc(sizeof *j->exchanges);
@@ -149,6 +150,39 @@ static int take_want(struct holt_journal *j, struct holt__exchange *x,
   if (!holt__exchange_may_see(j, x, message->ref.author)) return 0;
   int rc = holt_dag_link_asked(link_of(x), message);
   return rc == HOLT_ENOTFOUND || rc == HOLT_EFULL ? 0 : rc; /* It asks again, or asks another holder. */
+}
+
+/* The index knows the hashes of its own tips. */
+static void note_older_tip(const struct holt_journal *j, const struct holt_dag_ref *tip,
+                           struct holt_writer *starts) {
+  struct holt_dag_author author;
+  struct holt_dag_chain chain;
+  uint32_t number;
+  if (holt_dag_author_find(j->dag, tip->author, &number) != 0) return;
+  holt_dag_author(j->dag, number, &author);
+  if (author.chain == HOLT_DAG_NO_CHAIN || tip->number <= author.horizon) return;
+  holt_dag_chain(j->dag, author.chain, &chain);
+  struct holt__page_start start = {.chain = author.chain, .number = tip->number};
+  if (tip->number < chain.tip) holt_write_bytes(starts, &start, sizeof start);
+}
+
+struct holt_journal_page *holt__exchange_prefetch(struct holt_journal *j, uint8_t flags, struct holt_buf body,
+                                                  void (*cb)(void *arg), void *arg) {
+  struct holt_dag_message message;
+  struct holt_writer starts = {0};
+  struct holt_journal_page *page = NULL;
+  if ((flags & PROOF) || body.len == 0 || body.data[0] != HOLT_DAG_HAVE) return NULL;
+  if (!holt_kv_reads_can_hang(j->all->kv) || holt_dag_message_decode(body, &message) != 0) return NULL;
+  if (message.flags == 0 && !(flags & WAITS)) return NULL; /* News names entries that were just sent. */
+  for (uint32_t i = 0; i < message.count; i++) {
+    struct holt_dag_ref tip;
+    holt_dag_message_tip(&message, i, &tip);
+    note_older_tip(j, &tip, &starts);
+  }
+  if (starts.len > 0)
+    page = holt__page_of_runs(j, holt_logstore_next(j->log), holt_buf(starts.data, starts.len), 0, cb, arg);
+  holt_writer_free(&starts);
+  return page;
 }
 
 int holt__exchange_receive(struct holt_journal *j, struct holt__exchange *x, uint8_t flags,

@@ -31,6 +31,10 @@ struct holt__received {
 
 void holt__exchanges_init(struct holt_journal *j);
 /* Closes those that are left. */
+/* A full HAVE may name entries whose hashes only the disk has. Returns a page for which a worker looks them
+ * up before the message is received, or NULL if there are none. */
+struct holt_journal_page *holt__exchange_prefetch(struct holt_journal *j, uint8_t flags, struct holt_buf body,
+                                                  void (*cb)(void *arg), void *arg);
 void holt__exchanges_stop(struct holt_journal *j);
 void holt__exchanges_free(struct holt_journal *j);
 /* The index was replaced, and the replicas are linked to the new one. */

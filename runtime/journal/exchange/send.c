@@ -65,7 +65,7 @@ void holt__exchange_put_cursor(struct holt_journal *j, struct holt__exchange *x)
     struct holt__page_start start = {.chain = chain, .number = first_kept(j, chain, from)};
     if (start.number > 0) holt_write_bytes(&starts, &start, sizeof start);
   }
-  size_t bytes = x->interest == HOLT_DAG_NAMED ? 0 : SEND_BYTES; /* It would only hold the memory. */
+  size_t bytes = x->interest == HOLT_DAG_NAMED ? 0 : SEND_BYTES; /* It gets no runs from the cursor. */
   x->is_seeking = starts.len > 0;
   if (x->is_seeking)
     x->page = holt__page_of_runs(j, x->cursor, holt_buf(starts.data, starts.len), bytes, on_page, j);

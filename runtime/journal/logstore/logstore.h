@@ -169,6 +169,11 @@ int holt_logstore_records(const struct holt_logstore *ls, struct holt_kv_txn *tx
                           enum holt_logstore_kind kind,
                           int (*each)(void *arg, struct holt_buf key, struct holt_buf value), void *arg);
 
+/* The same, from this key on. */
+int holt_logstore_records_from(const struct holt_logstore *ls, struct holt_kv_txn *txn,
+                               enum holt_logstore_kind kind, struct holt_buf from,
+                               int (*each)(void *arg, struct holt_buf key, struct holt_buf value), void *arg);
+
 /* --- Changing (worker, in a writing transaction) -------------------------------------------------------- */
 
 /* An error of any of these must end the transaction; holt_logstore_settle is called all the same. */

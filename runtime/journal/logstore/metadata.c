@@ -19,12 +19,19 @@ int holt_logstore_record(const struct holt_logstore *ls, struct holt_kv_txn *txn
 int holt_logstore_records(const struct holt_logstore *ls, struct holt_kv_txn *txn,
                           enum holt_logstore_kind kind,
                           int (*each)(void *arg, struct holt_buf key, struct holt_buf value), void *arg) {
+  return holt_logstore_records_from(ls, txn, kind, holt_buf(NULL, 0), each, arg);
+}
+
+int holt_logstore_records_from(const struct holt_logstore *ls, struct holt_kv_txn *txn,
+                               enum holt_logstore_kind kind, struct holt_buf from,
+                               int (*each)(void *arg, struct holt_buf key, struct holt_buf value),
+                               void *arg) {
   uint8_t first[HOLT_KV_KEY_MAX];
   struct holt_kv_cursor *cursor;
   struct holt_buf key, value;
   int rc = holt_kv_cursor_open(txn, ls->state, &cursor);
   if (rc != 0) return rc;
-  rc = holt_kv_seek(cursor, record_key(first, kind, holt_buf(NULL, 0)), &key, &value);
+  rc = holt_kv_seek(cursor, record_key(first, kind, from), &key, &value);
   while (rc == 0 && key.data[0] == (uint8_t)kind) {
     if (holt__logstore_check(key, &value) != 0) value = holt_buf(NULL, 0);
     rc = each(arg, holt_buf(key.data + 1, key.len - 1), value);

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "journal/exchange/majority.h"
 #include "journal/retention/retention_impl.h"
+#include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
 
 enum { CUT_ENTRIES = 8192, CUT_LEAST = 64, LOOK_MS = 1000, LOOK_LATEST_MS = 60000 };
@@ -305,6 +306,20 @@ void holt__retention_disk_full(struct holt_journals *all) {
   }
 }
 
+static void stir(void *arg) {
+  holt__journal_stir(arg);
+}
+
+/* Whether a worker has read what the next look will. Most plans end at their first entry, so the distance
+ * follows the last one. A paused journal has just heard from its disk. */
+static bool has_read_ahead(struct holt_journal *j) {
+  struct holt__retention *r = j->retention;
+  if (j->state != HOLT__WRITABLE) return true;
+  if (has_size_limit(j) && r->usage.to + CUT_ENTRIES <= holt_logstore_next(j->log))
+    return holt__read_ahead(j, &r->ahead, r->usage.to, CUT_ENTRIES, stir);
+  return holt__read_ahead(j, &r->ahead, holt_logstore_first(j->log), 2 * r->planned + CUT_LEAST, stir);
+}
+
 struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
   struct plan plan;
   struct holt__cut result = {0};
@@ -315,6 +330,7 @@ struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
     look_in(j, j->retention->due_ms - now);
     return result;
   }
+  if (!has_read_ahead(j)) return result;
   if (has_size_limit(j) && holt__usage_count(j)) {
     look_in(j, 1);
     return result;
@@ -325,6 +341,7 @@ struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
     plan_with_majority(j, old_to, is_urgent, &plan);
   else
     make_plan(j, old_to, NULL, &plan);
+  j->retention->planned = plan.up_to - holt_logstore_first(j->log);
   if (is_worth(j, &plan, old_to, is_urgent)) result = cut(j, &plan);
   free(plan.cuts);
   j->retention->due_ms = result.up_to > 0 ? 0 : now + LOOK_MS; /* After a cut there may be more. */
@@ -354,13 +371,9 @@ static void take_limits(struct holt_journal *j, const struct holt_journal_config
   }
 }
 
-static void on_timer(void *arg) {
-  holt__journal_stir(arg);
-}
-
 void holt__retention_init(struct holt_journal *j, const struct holt_journal_config *config) {
   j->retention = holt_alloc(sizeof *j->retention);
-  holt_timer_init(&j->retention->timer, j->all->env, on_timer, j);
+  holt_timer_init(&j->retention->timer, j->all->env, stir, j);
   j->retention->timer.name = "the retention of a journal";
   take_limits(j, config);
 }
@@ -393,6 +406,9 @@ void holt__retention_close(struct holt_journal *j) {
 void holt__retention_stop(struct holt_journal *j) {
   holt_timer_stop(&j->retention->unconfirmed.timer);
   holt_timer_stop(&j->retention->timer);
+  holt_journal_page_free(j->retention->unconfirmed.ahead);
+  holt_journal_page_free(j->retention->ahead);
+  j->retention->unconfirmed.ahead = j->retention->ahead = NULL;
 }
 
 void holt__retention_free(struct holt_journal *j) {

@@ -21,6 +21,7 @@ struct holt__usage {
 
 /* Those among them that this folder wrote and no other holder has confirmed. */
 struct holt__unconfirmed {
+  struct holt_journal_page *ahead; /* See holt__read_ahead. */
   uint64_t from, to, count;
   uint64_t saved_to;
   uint64_t newest;            /* number of the last durable one in the chain of this start */
@@ -40,8 +41,10 @@ struct holt__retention {
   bool needs_majority, is_suspended;
 
   struct holt_timer timer;
-  uint64_t due_ms;   /* No cut is planned before this time. */
-  size_t step_bytes; /* The most that one cut drops while the disk is short of room; else 0. */
+  uint64_t due_ms;                 /* No cut is planned before this time. */
+  size_t step_bytes;               /* The most that one cut drops while the disk is short of room; else 0. */
+  struct holt_journal_page *ahead; /* See holt__read_ahead. */
+  uint64_t planned;                /* The number of positions in the last plan. */
   struct holt__age age;
   struct holt__usage usage;
   struct holt__unconfirmed unconfirmed;

@@ -6,6 +6,7 @@
  * An entry that all holders refuse keeps the later ones in the count. */
 #include "base/log.h"
 #include "journal/retention/retention_impl.h"
+#include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
 
 #define NOTE "unshared"
@@ -83,6 +84,10 @@ static void pass(struct holt_journal *j, uint64_t end, bool is_dropping) {
 void holt__unconfirmed_look(struct holt_journal *j) {
   struct holt__unconfirmed *u = &j->retention->unconfirmed;
   if (holt__journal_has_ended(j) || j->state == HOLT__BROKEN) return;
+  if (holt__stall_is_read_slow(j->all)) {
+    if (holt__journal_is_running(j) && !holt_timer_is_active(&u->timer)) holt_timer_start(&u->timer, LOOK_MS);
+    return;
+  }
   uint64_t count_end = u->to + SLICE, pass_end = u->from + SLICE;
   if (u->to < holt_logstore_next(j->log)) count_up_to(j, count_end);
   if (u->is_confirming) pass(j, pass_end, false);
@@ -92,7 +97,10 @@ void holt__unconfirmed_look(struct holt_journal *j) {
 }
 
 static void on_timer(void *arg) {
-  holt__unconfirmed_look(arg);
+  struct holt_journal *j = arg;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
+  uint64_t from = u->to < holt_logstore_next(j->log) ? u->to : u->from;
+  if (holt__read_ahead(j, &u->ahead, from, SLICE, on_timer)) holt__unconfirmed_look(j);
 }
 
 void holt__unconfirmed_load(struct holt_journal *j, bool is_rebuilt) {
@@ -134,9 +142,13 @@ static bool holds_our_earlier(const struct holt_journal *j, const struct holt__r
   return true;
 }
 
-static void look_soon(struct holt__unconfirmed *u) {
+/* A worker reads ahead at once, because the status may ask before the timer fires. */
+static void look_soon(struct holt_journal *j) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
   u->is_confirming = true;
-  if (!holt_timer_is_active(&u->timer)) holt_timer_start(&u->timer, LOOK_MS);
+  if (holt_timer_is_active(&u->timer)) return;
+  holt_timer_start(&u->timer, LOOK_MS);
+  (void)holt__read_ahead(j, &u->ahead, u->from, SLICE, on_timer);
 }
 
 void holt__unconfirmed_confirm(struct holt_journal *j, const struct holt__replica *replica) {
@@ -144,7 +156,7 @@ void holt__unconfirmed_confirm(struct holt_journal *j, const struct holt__replic
   u->has_met_holder = true;
   if (u->from == holt_logstore_next(j->log)) return;
   if (!holds_our_newest(j, replica) || !holds_our_earlier(j, replica)) {
-    look_soon(u);
+    look_soon(j);
     return;
   }
   count_anew(u, holt_logstore_next(j->log));
@@ -186,7 +198,7 @@ void holt__unconfirmed_committed(struct holt_journal *j, int status) {
     appended += chunk->count;
     if (!is_own_chain(j, chunk->chain)) continue;
     if (chunk->first == 1) u->earlier_to = holt_logstore_next(j->log);
-    if (chunk->author != j->self) look_soon(u); /* A restored folder gets its entries back. */
+    if (chunk->author != j->self) look_soon(j); /* A restored folder gets its entries back. */
     for (uint32_t i = 0; i < chunk->count; i++) {
       if (!holt__is_users(j, holt_dag_run_entry(&chunk->run, chunk->skip + i))) continue;
       own++;
@@ -200,7 +212,7 @@ void holt__unconfirmed_committed(struct holt_journal *j, int status) {
 }
 
 void holt__unconfirmed_status(struct holt_journal *j, struct holt_journal_status *out) {
-  holt__unconfirmed_look(j);
+  if (j->retention->unconfirmed.ahead == NULL) holt__unconfirmed_look(j); /* Else it follows the read. */
   out->unshared = j->retention->unconfirmed.count;
   out->dropped_unshared = j->retention->unconfirmed.dropped;
 }

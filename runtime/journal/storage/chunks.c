@@ -13,22 +13,6 @@ struct holt__chunks {
   uint32_t entry_cap;
 };
 
-struct holt_logstore_entry holt__chunk_entry(const struct holt__chunk *chunk, uint32_t index) {
-  uint32_t place = chunk->skip + index;
-  return (struct holt_logstore_entry){
-      .chain = chunk->chain,
-      .number = chunk->first + index,
-      .bytes = holt_dag_run_entry(&chunk->run, place),
-      .hash = chunk->run.items[place].hash,
-      .signature = place + 1 == chunk->run.count ? chunk->run.signature : NULL,
-      .is_kept = chunk->first + index == 1}; /* openings: who comes later needs the certificate */
-}
-
-void holt__chunk_free(struct holt__chunk *chunk) {
-  holt_dag_run_free(&chunk->run);
-  free(chunk);
-}
-
 void holt__chunks_init(struct holt_journal *j) {
   j->chunks = holt_alloc(sizeof *j->chunks);
   holt_list_init(&j->chunks->queued);

@@ -47,6 +47,7 @@ int holt__journal_hash_of_damaged(struct holt_journal *j, uint32_t chain_number,
 int holt__journal_hash_at(void *arg, uint32_t chain, uint64_t number, uint8_t out[HOLT_DAG_HASH]) {
   struct holt_journal *j = arg;
   const struct holt__chunk *chunk = holt__chunks_find(j, chain, number);
+  if (chunk == NULL) chunk = holt__tail_find(j, chain, number);
   if (chunk != NULL) {
     memcpy(out, chunk->run.items[chunk->skip + (number - chunk->first)].hash, HOLT_DAG_HASH);
     return 0;

@@ -2,7 +2,7 @@
  *
  * - The request takes a snapshot of the log's bounds, and joins the store's queue of reads.
  * - The worker fills the page, and the owner's callback runs on the loop.
- * - The owner frees the page earlier: the memory goes when the read has ended, and no callback runs.
+ * - The owner frees the page earlier: no callback runs, and a read in flight keeps the memory until it ends.
  * - The store closes first: no callback runs, because the journal has closed too. */
 #include "journal/storage/pages.h"
 
@@ -160,7 +160,7 @@ static int read_runs(void *arg, struct holt_kv_txn *txn) {
   struct holt_journal_page *page = arg;
   struct holt_logstore_entry entry;
   find_start(page, txn);
-  while (page->range.to < page->limit && !page->is_abandoned) {
+  while (page->bytes_max > 0 && page->range.to < page->limit && !page->is_abandoned) {
     int rc = holt_logstore_get(page->log, txn, page->range.to, &entry);
     if (rc != 0 && rc != HOLT_ECORRUPT) return rc;
     if (rc != 0) entry = (struct holt_logstore_entry){.arrival = page->range.to};
@@ -211,7 +211,7 @@ static void submit(struct holt_journal *j, struct holt_journal_page *page,
                    int (*run)(void *arg, struct holt_kv_txn *txn)) {
   page->read = (struct holt_kv_read){.run = run, .done = on_read, .arg = page};
   holt_kv_read(j->all->kv, &page->read);
-  holt__stall_watch(j->all);
+  if (holt_kv_is_reading(j->all->kv)) holt__stall_watch(j->all);
 }
 
 struct holt_journal_page *holt__page_of_events(struct holt_journal *j, const struct holt_journal_query *query,
@@ -235,6 +235,19 @@ struct holt_journal_page *holt__page_of_runs(struct holt_journal *j, uint64_t fr
   return page;
 }
 
+bool holt__read_ahead(struct holt_journal *j, struct holt_journal_page **page, uint64_t from, uint64_t count,
+                      void (*cb)(void *j)) {
+  if (!holt_kv_reads_can_hang(j->all->kv)) return true;
+  if (*page == NULL) {
+    struct holt_journal_query nothing = {.from = from, .to = from + count, .count_max = 1, .has_names = true};
+    *page = holt__page_of_events(j, &nothing, cb, j);
+  }
+  if (!(*page)->is_done) return false;
+  holt_journal_page_free(*page);
+  *page = NULL;
+  return true;
+}
+
 bool holt_journal_page_is_done(const struct holt_journal_page *page) {
   return page->is_done;
 }
@@ -242,7 +255,10 @@ bool holt_journal_page_is_done(const struct holt_journal_page *page) {
 void holt_journal_page_free(struct holt_journal_page *page) {
   if (page == NULL) return;
   page->is_abandoned = true;
-  if (page->is_done) release(page);
+  if (page->is_done)
+    release(page);
+  else if (holt_kv_read_cancel(&page->read))
+    on_read(page, HOLT_ECANCELED);
 }
 
 struct holt__page_range holt__page_range(const struct holt_journal_page *page) {

@@ -20,9 +20,16 @@ struct holt__page_start {
 struct holt_journal_page *holt__page_of_events(struct holt_journal *j, const struct holt_journal_query *query,
                                                void (*cb)(void *arg), void *arg);
 /* Consecutive entries of any kind, up to the first signature after `bytes`. They begin at `from`, or at the
- * earliest of `starts` (an array of struct holt__page_start, copied) if that lies before it. */
+ * earliest of `starts` (an array of struct holt__page_start, copied) if that lies before it.
+ * With 0 bytes the page only tells where they begin. */
 struct holt_journal_page *holt__page_of_runs(struct holt_journal *j, uint64_t from, struct holt_buf starts,
                                              size_t bytes, void (*cb)(void *arg), void *arg);
+
+/* Before the loop scans these positions, a worker reads them: it is the one that waits for the disk, and the
+ * loop finds them in the system's cache. True: scan now. False: ask again once `cb` has run. `*page` is NULL
+ * at first, and the caller frees it when the journal ends. */
+bool holt__read_ahead(struct holt_journal *j, struct holt_journal_page **page, uint64_t from, uint64_t count,
+                      void (*cb)(void *j));
 
 /* The rest is for a page that is done. It covers the positions from `from` to before `to`. */
 struct holt__page_range {

@@ -4,6 +4,7 @@
  * - The disk is stalled: the log says so once, and each journal has that problem. Emits keep waiting.
  * - A compaction may take any time. It counts as a write once it has made no progress for a while.
  * - A read on a worker is judged by its own duration, because writes may go on beside it.
+ * - A write makes no progress: a worker tries a read, to learn whether reads hang too.
  * - Sealing and checking count as work, because hanging syncs can occupy all worker threads. */
 #include <stdlib.h>
 
@@ -25,7 +26,10 @@ struct holt__stall {
   uint64_t computed; /* Number of sealings and checks that have ended. */
   uint64_t counted;  /* The same at the last sample without a write: they do not show that a write moves. */
   uint64_t compact_steps, compact_still_ms; /* The progress of a compaction, and the time without any. */
-  struct holt_err error;                    /* Its code is 0 unless the disk is stalled. */
+  uint64_t last_syncs;                      /* Of the last sample. */
+  struct holt_kv_read probe;
+  bool is_probing;
+  struct holt_err error; /* Its code is 0 unless the disk is stalled. */
 };
 
 static bool is_compaction_stuck(struct holt_journals *all) {
@@ -49,16 +53,39 @@ static struct holt_health_sample take_sample(struct holt_journals *all, bool *ha
                                      .is_syncing = is_writing || is_computing};
 }
 
+static int read_something(void *arg, struct holt_kv_txn *txn) {
+  (void)arg;
+  return holt_kv_find_table(txn, "store");
+}
+
+static void on_probed(void *arg, int status) {
+  struct holt_journals *all = arg;
+  (void)status;
+  all->stall->is_probing = false;
+}
+
+static void probe_reads(struct holt_journals *all, const struct holt_health_sample *sample) {
+  struct holt__stall *s = all->stall;
+  bool is_still = sample->is_syncing && sample->syncs == s->last_syncs;
+  s->last_syncs = sample->syncs;
+  if (!is_still || s->is_probing || !holt_kv_reads_can_hang(all->kv)) return;
+  s->is_probing = true;
+  s->probe = (struct holt_kv_read){.run = read_something, .done = on_probed, .arg = all};
+  holt_kv_read(all->kv, &s->probe);
+}
+
+bool holt__stall_is_read_slow(const struct holt_journals *all) {
+  return all->kv != NULL && holt_kv_read_wait_ms(all->kv) >= SAMPLE_MS;
+}
+
 static void on_sample(void *arg) {
   struct holt_journals *all = arg;
   struct holt__stall *s = all->stall;
   bool has_work;
   struct holt_health_sample sample = take_sample(all, &has_work);
   holt_health_update(&s->meter, &sample);
-  uint64_t since_ms;
-  bool is_reading = holt_kv_is_reading(all->kv, &since_ms);
   bool is_write_stalled = s->meter.state.health == HOLT_STALLED;
-  bool is_stalled = is_write_stalled || (is_reading && sample.now_ms - since_ms >= READ_MS);
+  bool is_stalled = is_write_stalled || holt_kv_read_wait_ms(all->kv) >= READ_MS;
   if (is_stalled && s->error.code == 0) {
     holt_err_set(&s->error, HOLT_ESTALLED, "the store in '%s' is stalled: %s", all->directory,
                  is_write_stalled ? holt_health_reason(s->meter.state) : "a read does not end");
@@ -67,7 +94,8 @@ static void on_sample(void *arg) {
     s->error.code = 0;
     holt_log(HOLT_LOG_INFO, "%s: the store in '%s' writes again", all->node_name, all->directory);
   }
-  if (has_work || is_reading || is_stalled) holt_timer_start(&s->timer, SAMPLE_MS);
+  probe_reads(all, &sample);
+  if (has_work || holt_kv_is_reading(all->kv) || is_stalled) holt_timer_start(&s->timer, SAMPLE_MS);
 }
 
 void holt__stall_init(struct holt_journals *all) {

@@ -42,6 +42,8 @@ void holt__stall_end(struct holt_journals *all, enum holt__stall_work work);
 void holt__stall_watch(struct holt_journals *all);
 /* The loop has computed something itself. */
 void holt__stall_progress(struct holt_journals *all);
+/* Whether a worker has waited for a read so long that the loop must not try one. */
+bool holt__stall_is_read_slow(const struct holt_journals *all);
 /* NULL unless the disk is stalled. */
 const struct holt_err *holt__stall_error(const struct holt_journals *all);
 
@@ -105,6 +107,8 @@ void holt__writeback_begin(struct holt_journal *j);
 /* --- notes.c -------------------------------------------------------------------------------------------- */
 
 void holt__notes_init(struct holt_journal *j);
+/* After a failure each note is read whenever it is needed. */
+void holt__notes_load(struct holt_journal *j);
 void holt__notes_free(struct holt_journal *j);
 /* A note of `count` numbers. False: there is none, and `numbers` is unchanged. */
 bool holt__numbers_load(struct holt_journal *j, const char *key, uint64_t *numbers, size_t count);
@@ -133,7 +137,8 @@ struct holt__chunk {
   uint64_t position;             /* Of the first entry that counts. The worker of its commit sets it. */
 };
 
-/* The entry `index` of those that count, without `arrival` and `time_ms`. It borrows from the chunk. */
+/* chunk.c has these two. The entry `index` of those that count, without `arrival` and `time_ms`. It borrows
+ * from the chunk. */
 struct holt_logstore_entry holt__chunk_entry(const struct holt__chunk *chunk, uint32_t index);
 void holt__chunk_free(struct holt__chunk *chunk);
 
@@ -164,6 +169,8 @@ void holt__tail_free(struct holt_journal *j);
 void holt__tail_trim(struct holt_journal *j);
 /* `chunk` is taken. */
 void holt__tail_add(struct holt_journal *j, struct holt__chunk *chunk);
+/* The chunk that has this entry, or NULL. */
+const struct holt__chunk *holt__tail_find(const struct holt_journal *j, uint32_t chain, uint64_t number);
 /* An entry with its hash, and its key. Both are borrowed until the loop turns. False: only the disk has it.
  */
 bool holt__tail_get(struct holt_journal *j, uint64_t position, struct holt_logstore_entry *out);

@@ -97,6 +97,15 @@ bool holt__tail_get(struct holt_journal *j, uint64_t position, struct holt_logst
   return true;
 }
 
+const struct holt__chunk *holt__tail_find(const struct holt_journal *j, uint32_t chain, uint64_t number) {
+  for (struct holt_list *at = j->tail->chunks.prev; at != &j->tail->chunks; at = at->prev) {
+    const struct holt__chunk *chunk = chunk_at(at);
+    if (chunk->chain != chain || number < chunk->first) continue;
+    return number - chunk->first < chunk->count ? chunk : NULL;
+  }
+  return NULL;
+}
+
 bool holt__tail_key(struct holt_journal *j, const struct holt_logstore_entry *entry, struct holt_buf *key) {
   struct holt_logstore_entry before;
   *key = holt_buf(NULL, 0);
