@@ -90,6 +90,10 @@ void holt_journal_set_cursor(struct holt_journal *j, const char *name, uint64_t 
 void holt__cursors_collect(struct holt_journal *j) {
   struct holt_writer *w = &j->cursors->collected;
   w->len = 0;
+  if (holt__journal_is_held(j)) {
+    holt__writeback_soon(j);
+    return;
+  }
   HOLT_LIST_EACH(&j->cursors->list, at, next) {
     struct cursor *cursor = HOLT_CONTAINER(at, struct cursor, node);
     if (cursor->state != HOLT__DIRTY) continue;

@@ -16,6 +16,7 @@ struct holt_journals *holt_journals_new(struct holt_env *env, const char *node_n
   all->arg = arg;
   all->keys_version = 1;
   holt_list_init(&all->journals);
+  holt_list_init(&all->backup_holds);
   holt__journal_peers_init(all);
   holt__journals_store_init(all);
   holt__stall_init(all);
@@ -53,6 +54,7 @@ bool holt_journals_are_idle(const struct holt_journals *all) {
 
 void holt_journals_free(struct holt_journals *all) {
   if (all == NULL) return;
+  while (holt_list_shift(&all->backup_holds) != NULL) continue;
   holt__compactions_stop(all);
   holt__journals_disconnect(all);
   holt__journals_end(all);

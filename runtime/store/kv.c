@@ -170,6 +170,7 @@ static void work_done(void *arg) {
   else if (job->write != NULL)
     holt_histogram_add(holt_env_syncs(kv->env), holt_env_clock_ns(kv->env) - kv->began_ns);
   if (job == &kv->compaction) kv->is_compacting = false;
+  if (job->err.code == HOLT_ENOSPC && holt__kv_reserve_is_used_up(kv)) holt__kv_fail_dumps(kv, HOLT_ENOSPC);
   struct holt_err err = job->err; /* the job's memory may be gone before the callback returns */
   kv->running = NULL;
   kv->jobs_ended++;
@@ -240,6 +241,7 @@ int holt_kv_open(struct holt_env *env, const struct holt_kv_options *options, st
   kv->version = options->version;
   kv->path = holt_strdup(options->path == NULL ? "" : options->path);
   holt_list_init(&kv->jobs);
+  holt_list_init(&kv->dumps);
   holt_list_init(&kv->reads);
   holt_post_init(&kv->turn_over, end_reading, kv);
   pthread_mutex_init(&kv->lock, NULL);
@@ -281,6 +283,7 @@ void holt_kv_close(struct holt_kv *kv, void (*closed)(void *arg), void *arg) {
   HOLT_ASSERT(!kv->is_closing);
   end_reading(kv);
   holt_kv_compact_stop(kv);
+  holt__kv_fail_dumps(kv, HOLT_ECLOSED);
   kv->is_closing = true;
   kv->closed = closed;
   kv->closed_arg = arg;
@@ -294,8 +297,9 @@ bool holt_kv_drop(struct holt_kv *kv) {
 }
 
 void holt_kv_forget(struct holt_kv *kv) {
-  holt__kv_cancel_reads(kv);
   if (kv->vfs != NULL) holt__kv_vfs_cut(kv->vfs);
+  holt__kv_fail_dumps(kv, HOLT_ECLOSED);
+  holt__kv_cancel_reads(kv);
   holt__kv_disconnect(kv);
   if (kv->vfs != NULL) holt__kv_vfs_free(kv->vfs);
   pthread_mutex_destroy(&kv->lock);

@@ -12,11 +12,12 @@
 #include "base/mem.h"
 #include "store/kv_impl.h"
 
-#define NEW      "new.db"
-#define READY    "ready.db"
-#define REPLACED "damaged.db"
-#define KEPT     "key"
-#define ROOM     "room"
+#define NEW        "new.db"
+#define READY      "ready.db"
+#define REPLACED   "damaged.db"
+#define KEPT       "key"
+#define OLD_FORMAT "data.mdb"
+#define ROOM       "room"
 
 enum {
   APPLICATION = 0x686f6c74, /* "holt" */
@@ -91,17 +92,24 @@ bool holt_kv_is_damaged(struct holt_kv *kv) {
   return true;
 }
 
+/* Make the folder PATH.WORD-N, unless this opening has one. */
+static bool make_aside(struct holt_kv *kv, const char *word) {
+  char path[PATH_MAX];
+  for (unsigned n = 1; kv->aside == NULL; n++) {
+    snprintf(path, sizeof path, "%s.%s-%u", kv->path, word, n);
+    if (mkdir(path, 0700) == 0)
+      kv->aside = holt_strdup(path);
+    else if (errno != EEXIST)
+      return false;
+  }
+  return true;
+}
+
 bool holt__kv_link_aside(struct holt_kv *kv, const char *name) {
   char from[PATH_MAX], to[PATH_MAX];
   if (holt__kv_size_of(kv, name) < 0) return true;
   if (kv->vfs != NULL) return false;
-  for (unsigned n = 1; kv->aside == NULL; n++) {
-    snprintf(to, sizeof to, "%s.damaged-%u", kv->path, n);
-    if (mkdir(to, 0700) == 0)
-      kv->aside = holt_strdup(to);
-    else if (errno != EEXIST)
-      return false;
-  }
+  if (!make_aside(kv, "damaged")) return false;
   snprintf(to, sizeof to, "%s/%s", kv->aside, name);
   if (link(holt__kv_file(kv, name, from), to) == 0) return true;
   if (rmdir(kv->aside) == 0) kv->aside[strlen(kv->path)] = '\0'; /* the file stays in the folder itself */
@@ -112,27 +120,34 @@ bool holt__kv_link_aside(struct holt_kv *kv, const char *name) {
 
 typedef int (*fill_cb)(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err);
 
+int holt__kv_begin_new(struct holt_kv *kv, uint32_t version) {
+  int rc = holt__kv_file_op(kv, HOLT_FILE_CREATE, NEW, NULL);
+  if (rc == 0) rc = holt__kv_connect(kv, &kv->writer, NEW);
+  if (rc != 0) return rc;
+  return holt__kv_exec(&kv->writer,
+                       "PRAGMA page_size = %d; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN;"
+                       "PRAGMA application_id = %d; PRAGMA user_version = %u",
+                       HOLT__KV_PAGE, APPLICATION, version);
+}
+
+int holt__kv_end_new(struct holt_kv *kv, int status) {
+  int rc = status == 0 ? holt__kv_end(&kv->writer, 0) : status;
+  if (rc == 0) rc = holt__kv_exec(&kv->writer, "PRAGMA journal_mode = WAL");
+  holt__kv_disconnect(kv);
+  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_SYNC, NEW, NULL);
+  if (rc != 0) holt__kv_file_op(kv, HOLT_FILE_UNLINK, NEW, NULL);
+  return rc;
+}
+
 static int build(struct holt_kv *kv, const struct holt_kv_options *options, fill_cb fill,
                  struct holt_err *err) {
   struct holt_kv_txn *txn = &kv->writer;
-  int rc = holt__kv_file_op(kv, HOLT_FILE_CREATE, NEW, NULL);
-  if (rc == 0) rc = holt__kv_connect(kv, txn, NEW);
-  if (rc == 0)
-    rc = holt__kv_exec(txn,
-                       "PRAGMA page_size = %d; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN;"
-                       "PRAGMA application_id = %d; PRAGMA user_version = %u; CREATE TABLE store (kind TEXT, "
-                       "rebuilds INTEGER)",
-                       HOLT__KV_PAGE, APPLICATION, options->version);
+  int rc = holt__kv_begin_new(kv, options->version);
+  if (rc == 0) rc = holt__kv_exec(txn, "CREATE TABLE store (kind TEXT, rebuilds INTEGER)");
   if (rc == 0 && fill != NULL) rc = fill(kv, options, err);
-  if (rc == 0)
-    rc = holt__kv_end(txn,
-                      holt__kv_exec(txn, "INSERT INTO store VALUES (%Q, %u)", options->kind, kv->rebuilds));
-  if (rc == 0) rc = holt__kv_exec(txn, "PRAGMA journal_mode = WAL");
-  holt__kv_disconnect(kv);
-  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_SYNC, NEW, NULL);
-  if (rc == 0) return holt__kv_file_op(kv, HOLT_FILE_RENAME, NEW, READY);
-  holt__kv_file_op(kv, HOLT_FILE_UNLINK, NEW, NULL);
-  return rc;
+  if (rc == 0) rc = holt__kv_exec(txn, "INSERT INTO store VALUES (%Q, %u)", options->kind, kv->rebuilds);
+  rc = holt__kv_end_new(kv, rc);
+  return rc == 0 ? holt__kv_file_op(kv, HOLT_FILE_RENAME, NEW, READY) : rc;
 }
 
 static int move_aside(struct holt_kv *kv, const char *name, const char *fallback) {
@@ -148,6 +163,21 @@ static int install(struct holt_kv *kv) {
   if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, HOLT__KV_FILE "-shm", NULL);
   if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, HOLT__KV_MARK, NULL);
   return rc == 0 ? holt__kv_file_op(kv, HOLT_FILE_RENAME, READY, HOLT__KV_FILE) : rc;
+}
+
+bool holt__kv_is_there(struct holt_kv *kv) {
+  static const char *const names[] = {HOLT__KV_FILE, READY, KEPT, OLD_FORMAT};
+  for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+    if (holt__kv_size_of(kv, names[i]) >= 0) return true;
+  return false;
+}
+
+/* The file of the key would win over the key in the new database, so it goes first. */
+int holt__kv_replace(struct holt_kv *kv) {
+  if (holt__kv_is_there(kv) && make_aside(kv, "before")) (void)holt__kv_link_aside(kv, OLD_FORMAT);
+  int rc = move_aside(kv, KEPT, "replaced." KEPT);
+  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_RENAME, NEW, READY);
+  return rc == 0 ? install(kv) : rc;
 }
 
 /* --- Opening -------------------------------------------------------------------------------------- */

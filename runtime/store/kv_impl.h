@@ -89,6 +89,7 @@ struct holt_kv {
   unsigned reads_open;
   struct holt_post turn_over;
   struct holt_list jobs; /* that wait */
+  struct holt_list dumps;
   struct holt_kv_job *running, checkpoint, compaction;
   struct holt_work work;
   uint64_t began_ns, jobs_ended;
@@ -189,6 +190,13 @@ int64_t holt__kv_size_of(struct holt_kv *kv, const char *name); /* -1: there is 
 /* CREATE, SYNC, RENAME or UNLINK, and a sync of the folder. A missing file is no error. */
 int holt__kv_file_op(struct holt_kv *kv, enum holt_file_op_type type, const char *name, const char *to);
 int holt__kv_write_file(struct holt_kv *kv, const char *name, struct holt_buf bytes, struct holt_err *err);
+/* Begin the database new.db on the writer, in a transaction. Its end commits and syncs it if `status` is 0,
+ * else removes it, and returns how that went. */
+int holt__kv_begin_new(struct holt_kv *kv, uint32_t version);
+int holt__kv_end_new(struct holt_kv *kv, int status);
+/* Whether the folder has a store; put new.db in its place, and that store into PATH.before-N. */
+bool holt__kv_is_there(struct holt_kv *kv);
+int holt__kv_replace(struct holt_kv *kv);
 /* Give a file a second name in the folder PATH.damaged-N. */
 bool holt__kv_link_aside(struct holt_kv *kv, const char *name);
 
@@ -208,6 +216,10 @@ int holt__kv_wal_enter(struct holt_kv *kv);
 void holt__kv_wal_leave(struct holt_kv *kv);
 int holt__kv_checkpoint(struct holt_kv *kv, int mode);
 
+/* kv_dump.c */
+enum { HOLT__KV_DUMP_VERSION = 1, HOLT__KV_DUMP_SCHEMA, HOLT__KV_DUMP_TABLE, HOLT__KV_DUMP_ROW };
+void holt__kv_fail_dumps(struct holt_kv *kv, int code);
+
 /* kv_reserve.c: with the writer's lock. */
 void holt__kv_reserve_open(struct holt_kv *kv);
 void holt__kv_reserve_keep(struct holt_kv *kv);  /* After the log was emptied. */
@@ -215,6 +227,8 @@ void holt__kv_reserve_spare(struct holt_kv *kv); /* After a checkpoint. */
 /* Before a commit. HOLT_ENOSPC: it must be undone. */
 int holt__kv_reserve_pages(struct holt_kv *kv, bool is_growing);
 int holt__kv_reserve_recycle(struct holt_kv *kv); /* After a job has met a full disk. */
+/* Whether readers have kept the log from starting over for so long. Also for the loop, between jobs. */
+bool holt__kv_reserve_is_used_up(const struct holt_kv *kv);
 bool holt__kv_reserve_can_compact(struct holt_kv *kv);
 int holt__kv_reserve_compact(struct holt_kv *kv);
 

@@ -111,6 +111,11 @@ int holt__kv_reserve_recycle(struct holt_kv *kv) {
   return rc;
 }
 
+bool holt__kv_reserve_is_used_up(const struct holt_kv *kv) {
+  size_t reserve = holt_kv_shortage(kv);
+  return reserve > 0 && (size_t)kv->wal_pages * HOLT__KV_PAGE >= reserve / 2;
+}
+
 bool holt__kv_reserve_can_compact(struct holt_kv *kv) {
   int64_t reserve = (int64_t)holt_kv_shortage(kv);
   if (reserve == 0) return false;

@@ -25,7 +25,7 @@ slow=(
   'spec/http/(dashboard|generated|libraries|monitor|nginx|run_timeline|why)_spec.lua'
   'spec/http/(links|links_nginx|websocket_client)_spec.lua'
   'spec/http/libraries_(conformance|python)_spec.lua'
-  'spec/journal/journal_(authors|beside|cli|damage|disk|full|health|key|majority|reads|store|tool)_spec.lua'
+  'spec/journal/journal_(authors|backup|beside|cli|damage|disk|full|health|key|majority|reads|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"
   'spec/project/released_spec.lua'

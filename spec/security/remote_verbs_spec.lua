@@ -108,6 +108,16 @@ describe("remote verbs", function()
     assert.equal(0, (holt("restore", path)))
   end)
 
+  it("back up the journals of a client #slow", function()
+    local till = start("till", office, { listen = false, rules = { "--allow", "use >" },
+      flags = { "--admin=ops", "--client", "--data=" .. test.folder() .. "/till" } })
+    till:eval("local log = assert(node:journal('sales')) for _ = 1, 3 do assert(log:emit('Sale', ('x'):rep(500000))) end")
+    local path, folder = test.folder() .. "/backup", test.folder() .. "/restored"
+    ask("backup", "till", path, "--journals")
+    assert.equal(0, (holt("restore", path, folder)))
+    assert.equal(0, (holt("journal", "verify", "--data", folder, "--name", "sales")))
+  end)
+
   it("pass a node with the smallest frames #slow", function()
     start_edge("shop", start("relay", office, { flags = { "--frame-max=1024" } }))
     assert.equal("shop", ask("status", "shop", "--json", "--frame-max=1024").name)

@@ -179,13 +179,44 @@ function actions.view(node, request)
   return about
 end
 
----Open a snapshot of the whole state: { id, size }.
-function actions.copy(node, request)
+local function copy_objects(node, request)
   if not request.is_local then
     must(node:barrier(request.timeout))
   end
-  local source = must(core.cluster_copy(node))
+  return must(core.cluster_copy(node))
+end
+
+---Open a snapshot of the whole state: { id, size }.
+function actions.copy(node, request)
+  local source = copy_objects(node, request)
   return { id = keep(node, source, tonumber(request.idle)), size = source:size() }
+end
+
+-- A name may have any bytes but control characters.
+local function pack_names(names)
+  return core.to_base64(table.concat(names, "\n"))
+end
+
+---Open snapshots of the state and of the journals that fit each other: { node, objects = { id, size }, journals = { id, size, names64,
+---behind64 } }. Either may be missing.
+function actions.copy_all(node, request)
+  local is_member = node.cluster_settings.has_cluster and node.backend.holds_state(node) == true
+  local copy = is_member and function() return copy_objects(node, request) end
+  local objects, journals = require("holt.journal.backup").begin(node, copy or nil)
+  local answer, idle = { node = node.name }, tonumber(request.idle)
+  if objects and journals and tables.count(open) > OPEN_MAX - 2 then
+    objects:close()
+    journals:close()
+    fail("busy", "too many exports and backups are under way at this node; try again when one has ended")
+  end
+  if objects then
+    answer.objects = { id = keep(node, objects, idle), size = objects:size() }
+  end
+  if journals then
+    answer.journals = { id = keep(node, journals, idle), size = journals.size, names64 = pack_names(journals.names),
+      behind64 = pack_names(journals.behind) }
+  end
+  return answer
 end
 
 ---The next piece of either snapshot, { bytes, beside }; at the end bytes is "", and the snapshot is closed.

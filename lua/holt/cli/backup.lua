@@ -1,31 +1,79 @@
---- holt backup: writes a snapshot of a cluster's whole state into one file.
+--- holt backup: writes a snapshot of a cluster's whole state into one file, and with --journals the journals of the node.
+local archive = require("holt.cli.lib.transfer.archive")
 local aside = require("holt.cli.lib.transfer.aside")
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local progress_bar = require("holt.util.progress")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
-local function run(carrier, path)
-  local file <close> = transfer.must(aside.new(path))
-  local copy = carrier:ask("copy", {})
+-- Hand each piece of a snapshot to `write`, and return their size. `pin` is another snapshot, which stays open meanwhile.
+local function fetch(carrier, snapshot, pin, write)
   local done = 0
   while true do
-    local answer = carrier:ask("read", { view = copy.id })
+    local answer = carrier:ask("read", { view = snapshot.id, pin = pin })
     if answer.bytes == "" then
       break
     end
     local bytes = core.from_base64(answer.bytes)
-    transfer.must(file:write(bytes))
+    write(bytes)
     done = done + #bytes
-    progress_bar("backup", done / copy.size)
+    progress_bar("backup", done / math.max(snapshot.size, done))
   end
   progress_bar("backup", nil)
+  return done
+end
+
+local function fetch_objects(carrier, copy, pin, write)
+  local done = fetch(carrier, copy, pin, write)
   if done ~= copy.size then
     transfer.fail("the node gave %d bytes of %d; nothing was kept, try again", done, copy.size)
   end
+end
+
+local function run(carrier, path)
+  local file <close> = transfer.must(aside.new(path))
+  local copy = carrier:ask("copy", {})
+  fetch_objects(carrier, copy, nil, function(bytes) transfer.must(file:write(bytes)) end)
   transfer.must(file:finish())
-  term.say("backup: %s has the whole state, %d bytes; holt restore %s tells what is in it", path, done, path)
+  term.say("backup: %s has the whole state, %d bytes; holt restore %s tells what is in it", path, copy.size, path)
+  return 0
+end
+
+local function unpack_names(names64)
+  return lists.matches(transfer.must(core.from_base64(names64)), "[^\n]+")
+end
+
+local function copy_all(carrier)
+  local ok, result = pcall(carrier.ask, carrier, "copy_all", {})
+  if ok then
+    return result
+  elseif type(result) == "table" and result.code == "invalid" then -- A node of 0.4.0 says so to an operator, or if it has no cluster.
+    transfer.fail("this node runs an older holt, which cannot back up its journals; restart it with this release")
+  end
+  error(result, 0)
+end
+
+local function run_with_journals(carrier, path)
+  local file <close> = transfer.must(aside.new(path))
+  local copies = copy_all(carrier)
+  local objects, journals = copies.objects, copies.journals
+  local head = { node = copies.node, time = math.floor(core.wall()), has_objects = objects ~= nil }
+  head.journals = journals and unpack_names(journals.names64)
+  local writer = archive.writer(file, head)
+  if objects then
+    fetch_objects(carrier, objects, journals and journals.id, function(bytes) writer:write(archive.OBJECTS, bytes) end)
+  end
+  if journals then
+    fetch(carrier, journals, nil, function(bytes) writer:write(archive.JOURNALS, bytes) end)
+  end
+  writer:finish()
+  for _, name in ipairs(journals and unpack_names(journals.behind64) or {}) do
+    term.say("backup: warning: the journal '%s' of this node lacks entries that a group has handled. The objects have their effects; "
+      .. "for the entries themselves, back up a member that has them", name)
+  end
+  term.say("backup: %s has %s, %d bytes; holt restore %s tells what is in it", path, archive.describe(head), writer.size, path)
   return 0
 end
 
@@ -33,18 +81,22 @@ return {
   name = "backup",
   usage = "holt backup [NODE] FILE [options]",
   summary = "Write a snapshot of all shared objects into one file while the cluster runs, with or without data folders. "
-    .. "For journals use holt journal export.",
+    .. "With --journals the file also has the journals of that node.",
   examples = {
     { "holt backup shop.backup --node n1", "any member will do" },
+    { "holt backup shop.backup --journals --node n1", "the objects, and the journals of n1 that go with them" },
     { "holt backup n1 shop.backup --connect office:7001 --keys ops.keys", "from another machine, into a file on this one" },
   },
-  flags = asking.operator_flags({ "local", help = "back up what this node has applied; works without a majority" }),
+  flags = asking.operator_flags(
+    { "local", help = "back up what this node has applied; works without a majority" },
+    { "journals", help = "include the node's journals; of a node that is no member, only those" }
+  ),
   arguments = { min = 1, max = 2, names = "FILE" },
   run = function(values, arguments)
     asking.name_node(values, arguments[2] and arguments[1])
     asking.check_operator(values)
     return transfer.run("backup", values, function(carrier)
-      return run(carrier, arguments[#arguments])
+      return (values.journals and run_with_journals or run)(carrier, arguments[#arguments])
     end)
   end,
 }

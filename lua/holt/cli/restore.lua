@@ -1,46 +1,30 @@
---- holt restore: makes the data folder of a new cluster's first member from a backup. No node may use the folder meanwhile.
+--- holt restore: makes the data folder of a new cluster's first member from a backup, with its journals if it has them.
+-- No node may use the folder meanwhile.
+local archive = require("holt.cli.lib.transfer.archive")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
+local files = require("holt.file")
 local state = require("holt.cli.lib.transfer.state")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local PIECE = 1024 * 1024
 
--- All of it is read and checked before anything is written.
-local function read(path)
-  local file <close> = transfer.must(io.open(path, "rb"))
-  local held = core.state_new()
-  while true do
-    local bytes, why = file:read(PIECE)
-    if why then
-      transfer.fail("%s: %s", path, why)
-    elseif not bytes then
-      break
-    end
-    local ok, err = held:feed(bytes)
-    if not ok then
-      transfer.fail("%s: %s; nothing was changed", path, err)
-    end
-  end
-  local ok, err = held:finish()
+local function check(path, ok, err)
   if not ok then
     transfer.fail("%s: %s; nothing was changed", path, err)
   end
-  return held
 end
 
-local function run(values, arguments)
-  local path, folder = arguments[1], state.folder(values, arguments[2])
-  state.check_above(values.above)
-  local held <close> = read(path)
-  local about = held:about()
-  local name = values.cluster or about.cluster
-  if not folder then
-    local time = os.date("!%Y-%m-%d %H:%M:%S UTC", about.time)
-    term.print(("%s: the cluster '%s' on %s, whole and undamaged"):format(path, about.cluster, time))
-    state.tell_objects(about)
-    return 0
-  elseif name == "" or #name > 64 then
+local function tell_objects(path, about)
+  local time = os.date("!%Y-%m-%d %H:%M:%S UTC", about.time)
+  term.print(("%s: the cluster '%s' on %s, whole and undamaged"):format(path, about.cluster, time))
+  state.tell_objects(about)
+end
+
+local function settle(held, folder, values)
+  local name = values.cluster or held:about().cluster
+  if name == "" or #name > 64 then
     transfer.fail("the name of a cluster has 1 to 64 bytes")
   end
   local ok, err = held:settle(folder, name, values.replace, values.above)
@@ -49,21 +33,130 @@ local function run(values, arguments)
   end
   transfer.must(ok, err)
   state.warn_of_epoch("restore", held:about())
+  return name
+end
+
+local function say_cluster(folder, name)
   term.say("restore: %s begins a new cluster '%s'. Start one node with it, then the others with empty folders: they join", folder, name)
+end
+
+-- All of the file is read and checked before anything is written.
+local function restore_objects(file, first, path, folder, values)
+  local held <close> = core.state_new()
+  local bytes, why = first, nil
+  while bytes do
+    check(path, held:feed(bytes))
+    bytes, why = file:read(PIECE)
+  end
+  if why then
+    transfer.fail("%s: %s", path, why)
+  end
+  check(path, held:finish())
+  if values.journals_only or values.new_key then
+    transfer.fail("%s has no journals: it was made without holt backup --journals; nothing was changed", path)
+  elseif folder then
+    say_cluster(folder, settle(held, folder, values))
+  else
+    tell_objects(path, held:about())
+  end
+end
+
+local function begin_journals(folder, values)
+  local journals, err = core.journals_restore(folder .. "/journal", values.replace, values.new_key)
+  if not journals and err.code == "exists" then
+    transfer.fail("%s; give another folder, or --replace", err.message)
+  end
+  return transfer.must(journals, err)
+end
+
+local function say_journals(folder, head, values)
+  if values.new_key then
+    term.say("restore: %s has the journals of %s with a new key, so any other node may use it", folder, head.node)
+  else
+    term.say("restore: %s has the journals of %s with their key (log.id) and cursors. Start only %s with it; a copy for another node "
+      .. "needs --journals-only --new-key", folder, head.node, head.node)
+  end
+end
+
+-- The journals are written under a temporary name as they are read. Nothing is put in place before all of the file is checked.
+local function restore_archive(file, path, folder, values)
+  local head, frames = archive.reader(file, path)
+  if values.journals_only and not head.journals then
+    transfer.fail("%s has no journals; nothing was changed", path)
+  end
+  local held <close> = core.state_new()
+  local journals <close> = folder and head.journals and begin_journals(folder, values)
+  for kind, bytes in frames do
+    if kind == archive.OBJECTS then
+      check(path, held:feed(bytes))
+    elseif journals then
+      check(path, journals:feed(bytes))
+    end
+  end
+  if head.has_objects then
+    check(path, held:finish())
+  end
+  if not folder then
+    if head.has_objects then
+      tell_objects(path, held:about())
+    end
+    local time = os.date("!%Y-%m-%d %H:%M:%S UTC", head.time)
+    term.print(("%s: %s on %s, whole and undamaged"):format(path, archive.describe(head), time))
+    return
+  end
+  if journals then
+    check(path, journals:finish())
+  end
+  if head.has_objects and not values.journals_only then
+    say_cluster(folder, settle(held, folder, values))
+  end
+  if journals then
+    transfer.must(journals:install())
+    say_journals(folder, head, values)
+  end
+end
+
+-- A folder that the restore has made goes again, unless there is something in it by the end of the scope.
+local function remove_if_empty(folder)
+  local is_new = not files.stat(folder)
+  return defer(function()
+    if is_new then
+      os.remove(folder)
+    end
+  end)
+end
+
+local function run(values, arguments)
+  local path, folder = arguments[1], state.folder(values, arguments[2])
+  state.check_above(values.above)
+  local file <close> = transfer.must(io.open(path, "rb"))
+  local first, why = file:read(#archive.MAGIC)
+  if why then
+    transfer.fail("%s: %s", path, why)
+  elseif first ~= archive.MAGIC then
+    restore_objects(file, first, path, folder, values)
+    return 0
+  end
+  local _ <close> = folder and remove_if_empty(folder)
+  local _ <close> = folder and remove_if_empty(folder .. "/journal")
+  restore_archive(file, path, folder, values)
   return 0
 end
 
 return {
   name = "restore",
   usage = "holt restore FILE [--data FOLDER] [options]",
-  summary = "Turn a backup into the data folder of a new cluster's first member. Without a folder, check the file and list its content.",
+  summary = "Turn a backup into the data folder of a new cluster's first member, with its journals if it has them. "
+    .. "Without a folder, check the file and list its content.",
   examples = {
     { "holt restore shop.backup", "is it whole, and what does it hold?" },
     { "holt restore shop.backup --data data/n1", "then: holt run shop.lua --name n1 --data data/n1 …" },
   },
   flags = {
     { "cluster", value = "NAME", help = "the new cluster's name (the name in the backup)" },
-    { "replace", help = "even if the folder holds the data of a member; its files are kept beside the new ones" },
+    { "replace", help = "even if the folder holds the data of a member, or journals; these files are kept beside the new ones" },
+    { "journals-only", help = "restore the journals and not the shared objects, for a node that joins a cluster" },
+    { "new-key", help = "give the journals a new key (log.id), for a node other than the one that was backed up" },
     state.DATA,
     state.ABOVE,
   },

@@ -16,6 +16,28 @@ local core = {}
 ---@return holt.Error? err
 function core.cluster_copy(node) end
 
+---@class holt.JournalsBackup Until its first read has ended, the journals drop no entry and save no cursor.
+---@field read fun(self: holt.JournalsBackup): string|nil, holt.Error? The next bytes; "" at the end. It waits for a worker.
+---@field close fun(self: holt.JournalsBackup)
+
+---@param node holt.Node
+---@return holt.JournalsBackup|nil
+---@return holt.Error? err
+function core.journals_backup(node) end
+
+---@class holt.JournalsRestore Only `install` changes what a node finds in the directory. A failure closes it.
+---@field feed fun(self: holt.JournalsRestore, bytes: string): true|nil, holt.Error?
+---@field finish fun(self: holt.JournalsRestore): true|nil, holt.Error?
+---@field install fun(self: holt.JournalsRestore): true|nil, holt.Error?
+---@field close fun(self: holt.JournalsRestore)
+
+---@param directory string
+---@param may_replace? boolean
+---@param has_new_key? boolean
+---@return holt.JournalsRestore|nil
+---@return holt.Error? err exists, locked
+function core.journals_restore(directory, may_replace, has_new_key) end
+
 ---A snapshot of one object.
 ---@class holt.View: userdata
 ---@field read fun(self: holt.View, bytes: integer): string, boolean Key, value and marks, each "<s4"; "" at the end.

@@ -256,4 +256,5 @@ void holt_binding_journals(lua_State *L) {
   luaL_setfuncs(L, functions, 0);
   luaL_setfuncs(L, holt__journal_reading, 0);
   luaL_setfuncs(L, holt__journal_looking, 0);
+  holt__journal_backup_bind(L);
 }

@@ -42,6 +42,9 @@ int holt__l_journal_emit(lua_State *L);
 /* Whoever waits is told that it is closed. */
 void holt__journal_emits_shut(struct lua_journal *journal);
 
+/* journal_backup.c: adds its functions to the core table. */
+void holt__journal_backup_bind(lua_State *L);
+
 /* journal_look.c */
 void holt__journal_compact_shut(struct lua_journal *journal);
 

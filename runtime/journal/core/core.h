@@ -3,6 +3,7 @@
  * All other state is private to one module. A module calls only those in rows below its own:
  *
  *   journal.c journals.c     open, configure and close
+ *   backup.c                 backups of the store, and their restore
  *   pipeline.c               starts the work of each turn, and hears when a worker has ended
  *   teardown.c               frees all modules
  *   dispatch.c               hands links and messages to the modules
@@ -53,6 +54,11 @@ enum holt__journal_state {
   HOLT__BROKEN  /* A commit failed in another way. Nothing is written until the next start. */
 };
 
+/* While a backup has one, the journals drop no entry and save no cursor: see backup.h. */
+struct holt__backup_hold {
+  struct holt_list node;
+};
+
 struct holt_journals {
   struct holt_env *env;
   char *node_name, *directory;
@@ -64,7 +70,8 @@ struct holt_journals {
   struct holt_signer *directory_key;
   unsigned keys_version; /* From 1 on; it rises when the keys of the node change. */
   struct holt_list journals;
-  struct holt_env_end end; /* Registered in the phase ENDED. */
+  struct holt_list backup_holds; /* Of struct holt__backup_hold. */
+  struct holt_env_end end;       /* Registered in the phase ENDED. */
 
   /* Each of these is defined, made and freed by its module. */
   struct holt__journal_peers *peers;
@@ -120,6 +127,7 @@ void holt__journals_move(struct holt_journals *all, enum holt__journals_phase to
 void holt__journal_move(struct holt_journal *j, enum holt__journal_state to);
 bool holt__journal_is_running(const struct holt_journal *j);
 bool holt__journal_has_ended(const struct holt_journal *j);
+bool holt__journal_is_held(const struct holt_journal *j);
 /* Let work begin that can, at the end of this turn. */
 void holt__journal_stir(struct holt_journal *j);
 uint64_t holt__journal_wall_ms(const struct holt_journal *j);

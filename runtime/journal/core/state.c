@@ -60,6 +60,10 @@ bool holt__journal_has_ended(const struct holt_journal *j) {
   return j->all->phase == HOLT__ENDED;
 }
 
+bool holt__journal_is_held(const struct holt_journal *j) {
+  return holt__journal_is_running(j) && !holt_list_is_empty(&j->all->backup_holds);
+}
+
 void holt__journal_stir(struct holt_journal *j) {
   if (!holt__journal_has_ended(j)) holt_env_post(j->all->env, &j->turn);
 }

@@ -17,11 +17,11 @@
 enum { TICK_MS = 1000, VALID_MS = 10000, WARN_MS = 60000 };
 
 #define EACH_EXCHANGE(j, x)                                                                                  \
-  for (struct holt__exchange *x = holt__exchange_first(j); x != NULL; x = after(j, x))
+  for (struct holt__exchange *x = after(j, &(j)->exchanges->list); x != NULL; x = after(j, &x->node))
 
-static struct holt__exchange *after(const struct holt_journal *j, const struct holt__exchange *x) {
-  if (x->node.next == &j->exchanges->list) return NULL;
-  return HOLT_CONTAINER(x->node.next, struct holt__exchange, node);
+static struct holt__exchange *after(const struct holt_journal *j, const struct holt_list *node) {
+  if (node->next == &j->exchanges->list) return NULL;
+  return HOLT_CONTAINER(node->next, struct holt__exchange, node);
 }
 
 static uint64_t now_ms(const struct holt_journal *j) {
@@ -78,7 +78,7 @@ bool holt__majority_holds(const struct holt_journal *j, const struct holt__voter
   if (voters->cluster.is_member) return holt__voters_hold(j, voters, chain, number);
   key_of(j, chain, author);
   EACH_EXCHANGE(j, x) {
-    if (vouches(j, x, author, number) && holt_dag_link_holds(link_of(x), chain, number)) return true;
+    if (vouches(j, x, author, number) && holt__replica_confirms(j, x->replica, chain, number)) return true;
   }
   return false;
 }
@@ -232,7 +232,7 @@ void holt__majority_problem(const struct holt_journal *j, bool is_needed, char o
 static void warn_if_long(struct holt_journal *j) {
   struct holt__majority *m = &j->exchanges->majority;
   char why[256];
-  if (m->has_warned || holt__exchange_first(j) == NULL) return;
+  if (m->has_warned || holt_list_is_empty(&j->exchanges->list)) return;
   if (now_ms(j) - m->awaited.list[0].since_ms < WARN_MS) return;
   holt__majority_problem(j, true, why);
   m->has_warned = why[0] != '\0';
@@ -245,7 +245,7 @@ static void warn_if_long(struct holt_journal *j) {
  */
 static void plan_tick(struct holt_journal *j, bool is_member) {
   struct holt__majority *m = &j->exchanges->majority;
-  bool may_warn = !m->has_warned && holt__exchange_first(j) != NULL;
+  bool may_warn = !m->has_warned && !holt_list_is_empty(&j->exchanges->list);
   bool looks_for_itself = m->awaited.count > 0 && (is_member || may_warn);
   if (holt_timer_is_active(&m->timer)) return;
   if (m->question_count > 0 || looks_for_itself) holt_timer_start(&m->timer, TICK_MS);

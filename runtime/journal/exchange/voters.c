@@ -11,15 +11,22 @@
 #include "journal/exchange/exchange_impl.h"
 #include "journal/exchange/majority.h"
 
+static const struct holt__exchange *ready_exchange(const struct holt_journal *j,
+                                                   const struct holt_link *link) {
+  HOLT_LIST_EACH(&j->exchanges->list, at, next) {
+    const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
+    if (x->peer->link == link) return holt_dag_link_is_ready(link_of(x)) ? x : NULL;
+  }
+  return NULL;
+}
+
 void holt__voters_look(const struct holt_journal *j, struct holt__voters *out) {
   out->cluster.is_member = out->cluster.has_quorum = false;
   out->cluster.count = 0;
   if (j->all->ops->voters != NULL) j->all->ops->voters(j->all->arg, &out->cluster);
   for (size_t i = 0; i < out->cluster.count; i++) {
     const struct holt_link *link = out->cluster.list[i].link;
-    const struct holt__journal_peer *peer = link == NULL ? NULL : holt__journal_peer_of(j->all, link);
-    const struct holt__exchange *x = peer == NULL ? NULL : holt__exchange_of(j, peer);
-    out->exchanges[i] = x != NULL && holt_dag_link_is_ready(link_of(x)) ? x : NULL;
+    out->exchanges[i] = link == NULL ? NULL : ready_exchange(j, link);
   }
 }
 

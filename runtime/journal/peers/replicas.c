@@ -164,6 +164,12 @@ bool holt__replica_confirms(const struct holt_journal *j, const struct holt__rep
   return j->state == HOLT__PAUSED && holt_dag_link_is_ahead(r->link, chain);
 }
 
+bool holt__replicas_any_confirms(const struct holt_journal *j, uint32_t chain, uint64_t number) {
+  HOLT_LIST_EACH(&j->replicas->list, at, next)
+    if (holt__replica_confirms(j, replica_at(at), chain, number)) return true;
+  return false;
+}
+
 bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, uint32_t chain,
                                uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next) {

@@ -68,6 +68,10 @@ bool holt__replica_confirms(const struct holt_journal *j, const struct holt__rep
                             uint64_t number);
 bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, uint32_t chain,
                                uint64_t number);
+/* Whether retention may count this replica, or any, as a holder of the entry. */
+bool holt__replica_confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
+                            uint64_t number);
+bool holt__replicas_any_confirms(const struct holt_journal *j, uint32_t chain, uint64_t number);
 /* Adds to `holders` and `holders_in_step`. */
 void holt__replicas_status(const struct holt_journal *j, struct holt_journal_status *out);
 /* How many have told their tips. */

@@ -209,7 +209,7 @@ static bool is_confirmed(struct holt_journal *j, const struct holt__voters *vote
   for (size_t i = 0; i < j->retention->confirmer_count; i++)
     if (!holt__replicas_node_holds(j, j->retention->confirmers[i], entry->chain, entry->number)) return false;
   if (!j->retention->needs_majority) return true;
-  if (voters == NULL) return holt__replicas_any_holds(j, entry->chain, entry->number);
+  if (voters == NULL) return holt__replicas_any_confirms(j, entry->chain, entry->number);
   if (holt__majority_holds(j, voters, entry->chain, entry->number)) return true;
   if (voters->cluster.is_member) holt__majority_await(j, entry->chain, entry->number);
   return false;
@@ -326,6 +326,10 @@ struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
   uint64_t now = holt_env_now_ms(j->all->env);
   if (!may_drop(j)) return result;
   look_again(j);
+  if (holt__journal_is_held(j)) {
+    look_in(j, LOOK_MS);
+    return result;
+  }
   if (now < j->retention->due_ms) {
     look_in(j, j->retention->due_ms - now);
     return result;

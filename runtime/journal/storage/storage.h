@@ -9,6 +9,7 @@
 
 /* --- store.c: the store, and the directory's key -------------------------------------------------------- */
 
+#define HOLT__KEY_TABLE "node"
 void holt__journals_store_init(struct holt_journals *all);
 /* The store itself is closed by then. */
 void holt__journals_store_free(struct holt_journals *all);

@@ -77,7 +77,7 @@ static int stored_key(struct holt_kv *kv, uint32_t table, uint8_t seed[HOLT_KEY_
 static int load_key(struct holt_journals *all, struct holt_err *err) {
   struct key_job job;
   uint8_t seed[HOLT_KEY_BYTES];
-  int rc = holt_kv_table(all->kv, "node", &job.table, err);
+  int rc = holt_kv_table(all->kv, HOLT__KEY_TABLE, &job.table, err);
   if (rc == 0) rc = holt_kv_table(all->kv, "authors", &all->store->names_table, err);
   if (rc != 0) return rc;
   rc = stored_key(all->kv, job.table, job.seed);
@@ -104,7 +104,7 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
 
 /* Tables of log stores, and the key's. The authors' names have no checksum, and are put again. */
 static bool is_whole(const char *table, struct holt_buf key, struct holt_buf value) {
-  if (strcmp(table, "node") != 0) return holt_logstore_is_whole(table, key, value);
+  if (strcmp(table, HOLT__KEY_TABLE) != 0) return holt_logstore_is_whole(table, key, value);
   return value.len == HOLT_KEY_BYTES && key.len == 10 && memcmp(key.data, "secret key", 10) == 0;
 }
 

@@ -16,6 +16,19 @@ local function member_for(call, what)
   return must(call:cluster().backend.holds_state(call.node, what)) and call.node
 end
 
+local AT_ANY_NODE = { copy_all = true, read = true } -- A node without a cluster has journals too.
+
+---The node, if it can do this action of holt.api.transfer.
+---@param call holt.api.Call
+---@param action string
+---@return holt.Node
+local function node_for(call, action)
+  if action == "copy" then
+    return member_for(call, "a backup")
+  end
+  return AT_ANY_NODE[action] and call.node or call:cluster()
+end
+
 ---@type table<string, table>
 return {
   object_member = {
@@ -64,14 +77,17 @@ return {
   },
   cluster_backup = {
     is_remote = true, rights = {}, errors = { "not_found" },
-    summary = "`copy` opens a snapshot of the whole state, and `read` gives the next piece of that `view`.",
-    request = schema.object({ action = schema.text(""), view = schema.integer("", 1), is_local = { type = "boolean" } }), answer = {},
+    summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`.",
+    request = schema.object({ action = schema.text(""), view = schema.integer("", 1), pin = schema.integer("", 1),
+      is_local = { type = "boolean" } }),
+    answer = {},
     run = function(call, request)
-      if request.action ~= "copy" and request.action ~= "read" then
-        fail("invalid", "the action of a backup is copy or read")
+      if request.action ~= "copy" and not AT_ANY_NODE[request.action] then
+        fail("invalid", "the action of a backup is copy, copy_all or read")
       end
-      return require("holt.api.transfer").answer(member_for(call, "a backup"), {
-        action = request.action, view = request.view, is_local = request.is_local, timeout = call.timeout, idle = BACKUP_IDLE,
+      return require("holt.api.transfer").answer(node_for(call, request.action), {
+        action = request.action, view = request.view, pin = request.pin,
+        is_local = request.is_local, timeout = call.timeout, idle = BACKUP_IDLE,
       })
     end,
   },
@@ -80,8 +96,7 @@ return {
     summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
     request = schema.object({}), answer = {},
     run = function(call, request)
-      local node = request.action == "copy" and member_for(call, "a backup") or call:cluster()
-      return require("holt.api.transfer").answer(node, request)
+      return require("holt.api.transfer").answer(node_for(call, request.action), request)
     end,
   },
 }

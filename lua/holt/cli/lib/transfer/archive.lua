@@ -1,0 +1,116 @@
+--- The file of `holt backup --journals`: a magic text, then frames.
+--
+-- A frame is a byte for its kind, its content behind a length (u32), and the SHA-256 of all kinds, lengths and contents so far. The kinds
+-- come in this order: `H`, the description in MessagePack; any number of `O`, the bytes of a backup of the shared objects; any number of
+-- `J`, those of the journals; `E`, the end.
+-- @module holt.cli.lib.transfer.archive
+local core = require("holt.core")
+local transfer = require("holt.cli.lib.transfer")
+
+local M = {}
+
+M.MAGIC = "holtfull"
+M.HEAD, M.OBJECTS, M.JOURNALS = "H", "O", "J"
+
+local END = "E"
+local VERSION = 1
+local FRAME_MAX = 16 << 20
+local DIGEST_BYTES = 32
+
+---@class holt.ArchiveHead
+---@field version integer
+---@field node string
+---@field time integer
+---@field has_objects boolean
+---@field journals? string[] Nil if the node had no store of journals.
+
+---"the shared objects and the journals of n1 (orders, sales)"
+---@param head holt.ArchiveHead
+---@return string
+function M.describe(head)
+  local journals = ("the journals of %s (%s)"):format(head.node, table.concat(head.journals or {}, ", "))
+  if not head.journals or #head.journals == 0 then
+    journals = ("no journals (%s has none)"):format(head.node)
+  end
+  return head.has_objects and ("the shared objects and " .. journals) or journals
+end
+
+---@class holt.ArchiveWriter
+---@field package file holt.Aside
+---@field package hash holt.CoreHash
+---@field size integer
+local Writer = {}
+Writer.__index = Writer
+
+---@param kind string
+---@param content string
+function Writer:write(kind, content)
+  local frame = string.pack("<c1s4", kind, content)
+  self.hash:update(frame)
+  transfer.must(self.file:write(frame .. self.hash:digest()))
+  self.size = self.size + #frame + DIGEST_BYTES
+end
+
+function Writer:finish()
+  self:write(END, "")
+  transfer.must(self.file:finish())
+end
+
+---@param file holt.Aside
+---@param head table A holt.ArchiveHead without its version.
+---@return holt.ArchiveWriter
+function M.writer(file, head)
+  local self = setmetatable({ file = file, hash = core.hash("sha256"), size = #M.MAGIC }, Writer)
+  head.version = VERSION
+  transfer.must(file:write(M.MAGIC))
+  self:write(M.HEAD, transfer.must(core.msgpack_encode(head)))
+  return self
+end
+
+---Read a file behind its magic text. Each frame is checked before it is given, and a damaged or incomplete file stops the command.
+---@param file file*
+---@param path string
+---@return holt.ArchiveHead
+---@return fun(): string|nil, string|nil next_frame Its kind and its content.
+function M.reader(file, path)
+  local hash = core.hash("sha256")
+  local function refuse(why)
+    transfer.fail("%s: %s; nothing was changed", path, why)
+  end
+  local function read(count)
+    local bytes, why = file:read(count)
+    if why then
+      refuse(why)
+    elseif count > 0 and #(bytes or "") < count then
+      refuse("the backup is cut short")
+    end
+    return bytes or ""
+  end
+  local function next_frame()
+    local start = read(5)
+    local kind, length = string.unpack("<c1I4", start)
+    if length > FRAME_MAX then
+      refuse("the backup is damaged")
+    end
+    local content = read(length)
+    hash:update(start)
+    hash:update(content)
+    if read(DIGEST_BYTES) ~= hash:digest() then
+      refuse("the backup is damaged")
+    elseif kind ~= END then
+      return kind, content
+    elseif file:read(1) then
+      refuse("there are bytes behind the end of the backup")
+    end
+  end
+  local _, content = next_frame()
+  local is_read, head = core.msgpack_decode(content or "")
+  if not is_read or type(head) ~= "table" then
+    refuse("the backup is damaged")
+  elseif head.version ~= VERSION then
+    refuse("the backup was written by a newer holt")
+  end
+  return head, next_frame
+end
+
+return M

@@ -1,0 +1,173 @@
+--- The node's part of `holt backup --journals`: a snapshot of its journals that fits one of the shared objects.
+--
+-- 1. The journals drop no entry and save no cursor from here on.
+-- 2. A member takes the snapshot of the objects.
+-- 3. It waits for the entries that groups have handled at other members, and that it still lacks.
+-- 4. The snapshot of the journals is taken, and they go on as before.
+-- @module holt.journal.backup
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local files = require("holt.file")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local pending = require("holt.journal.pending")
+local registry = require("holt.objects.registry")
+
+local M = {}
+
+local PLACES = "holt.places"
+local CATCH_UP = 5 -- seconds
+
+---@class holt.JournalsSnapshot A source of pieces for holt.api.transfer.
+---@field names string[]
+---@field size integer About this many bytes.
+---@field behind string[] The journals that lack entries which a group has handled.
+---@field package backup holt.JournalsBackup
+---@field package rest string What was read from the store, and not handed on yet.
+local Snapshot = {}
+Snapshot.__index = Snapshot
+
+---@param most integer
+---@return string bytes Empty at the end.
+---@return boolean is_beside Always false.
+function Snapshot:read(most)
+  if self.rest == "" then
+    self.rest = must(self.backup:read())
+  end
+  local piece = self.rest:sub(1, most)
+  self.rest = self.rest:sub(most + 1)
+  return piece, false
+end
+
+---It needs nothing to stay open.
+function Snapshot.keep() end
+
+function Snapshot:close()
+  self.backup:close()
+end
+
+-- Whether the entry is on the disk here, or was dropped.
+---@param log table
+---@param author string
+---@param sequence integer
+---@return boolean
+local function holds(log, author, sequence)
+  local tip = core.journal_tip(log[1], author)
+  if not tip then
+    return false
+  end
+  return tip.horizon >= sequence or core.journal_find_number(log[1], author, sequence) ~= nil
+end
+
+-- The open journal that a key of `holt.places` is about. A long id is a digest, so then only the author tells.
+---@param node table
+---@param key string
+---@param author string
+---@return table|nil log
+local function journal_of(node, key, author)
+  local escaped = key:match("^([^/#]+)/")
+  if escaped then
+    return node.journals_open[(escaped:gsub("%%(%x%x)", function(code) return string.char(tonumber(code, 16)) end))]
+  end
+  for _, log in pairs(node.journals_open) do
+    if core.journal_tip(log[1], author) then
+      return log
+    end
+  end
+end
+
+-- The entries that the offsets of groups name, and that this node lacks.
+---@param node table
+---@return { log: table, author: string, sequence: integer }[]
+local function find_lacking(node)
+  local lacking, count = {}, 0
+  if not registry.find(node, PLACES, true) then
+    return lacking
+  end
+  for key, record in node:map(PLACES):pairs() do
+    local author = key:match("#(%x+)$")
+    local log = author and journal_of(node, key, author)
+    local sequence = type(record) == "table" and record[1] or record
+    if log and not holds(log, author, sequence) then
+      lacking[#lacking + 1] = { log = log, author = author, sequence = sequence }
+    end
+    count = count + 1
+    pending.pace(count)
+  end
+  return lacking
+end
+
+---@param log table
+---@param author string
+---@param sequence integer
+---@param deadline number
+---@return boolean is_there
+local function await(log, author, sequence, deadline)
+  while not log.closed do
+    if holds(log, author, sequence) then
+      return true
+    elseif core.now() >= deadline then
+      break
+    end
+    local _, next_position = core.journal_bounds(log[1])
+    core.journal_wait(log[1], next_position, math.max(0, deadline - core.now()))
+  end
+  return false
+end
+
+---@param node table
+---@return string[] names The journals that have not caught up.
+local function catch_up(node)
+  local behind, deadline = {}, core.now() + CATCH_UP
+  for _, entry in ipairs(find_lacking(node)) do
+    if not await(entry.log, entry.author, entry.sequence, deadline) then
+      behind[entry.log.name] = true
+    end
+  end
+  return lists.keys(behind)
+end
+
+---@param node table
+---@return boolean
+local function has_journals(node)
+  if next(node.journals_open) then
+    return true
+  end
+  local data = node.cluster_settings.data
+  return data ~= nil and files.stat(data .. "/journal") ~= nil
+end
+
+---Take both snapshots. The caller closes them.
+---@param node holt.Node
+---@param copy_objects? fun(): holt.Copy Nil at a node that is no member.
+---@return holt.Copy|nil objects
+---@return holt.JournalsSnapshot|nil journals Nil if the node has none.
+function M.begin(node, copy_objects)
+  if not has_journals(node) then
+    must(copy_objects, errors.new("not_found", ("node '%s' is no member, and has no journals"):format(node.name)))
+    return copy_objects(), nil
+  end
+  local backup, objects, is_done = must(core.journals_backup(node)), nil, false
+  local _ <close> = defer(function()
+    if not is_done then
+      backup:close()
+    end
+    if objects and not is_done then
+      objects:close()
+    end
+  end)
+  objects = copy_objects and copy_objects()
+  local behind = objects and catch_up(node) or {}
+  local snapshot = setmetatable({ backup = backup, rest = must(backup:read()), behind = behind, size = 0 }, Snapshot)
+  snapshot.names = must(core.journal_names(node))
+  local _, log = next((node --[[@as table]]).journals_open)
+  if log then
+    local stats = must(log:stats())
+    snapshot.size = stats.bytes - stats.bytes_free
+  end
+  is_done = true
+  return objects, snapshot
+end
+
+return M

@@ -1,0 +1,225 @@
+-- holt backup --journals, and holt restore of such a file.
+local carry = require("spec.helper.carry")
+local files = require("holt.file")
+local process = require("holt.process")
+local releases = require("spec.helper.releases")
+local test = require("holt.test")
+
+local holt, must, on = carry.holt, carry.must, carry.on
+
+-- CLUSTER stands for the option `cluster`.
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = CLUSTER }
+  log = assert(node:journal("sales", { codec = "json" }))
+  function sell(from, to, padding)
+    for n = from, to do assert(log:emit("Sale", { n = n, padding = padding }, { key = "sale-" .. n })) end
+  end
+  function numbers(key)
+    local list = {}
+    for entry in log:read { from = "start", filter = "Sale", key = key } do list[#list + 1] = entry.payload.n end
+    return list
+  end
+  -- Count how often each sale is handled: by a group, and by a handler with a cursor.
+  function count()
+    by_group, by_cursor = node:map("by_group"), node:map("by_cursor")
+    log:on("Sale", function(sale, entry)
+      assert(node:txn(function(t)
+        t:set(by_group, sale.n, (t:get(by_group, sale.n) or 0) + 1)
+        t:ack(entry)
+      end))
+    end, { group = "totals", from = "start" })
+    log:on("Sale", function(sale) assert(by_cursor:set(sale.n, true)) end, { cursor = "audit", from = "start" })
+  end
+]]
+local FAST = "election_timeout = 0.3, heartbeat = 0.03"
+local ALONE, NONE = ("{ members = 1, %s }"):format(FAST), "nil"
+
+local function path(name)
+  return test.folder() .. "/" .. name
+end
+
+local function start(name, folder, cluster, more)
+  more = more or {}
+  local node = test.start({ name = name, script = SCRIPT:gsub("CLUSTER", cluster), connect = more.connect,
+    program = more.program, flags = folder and { "--data=" .. path(folder) } })
+  if cluster ~= NONE and not more.is_early then
+    node:eval("assert(node:ready(20))")
+  end
+  return node
+end
+
+local function range(to)
+  local list = {}
+  for n = 1, to do
+    list[n] = n
+  end
+  return list
+end
+
+local function read(name)
+  local file <close> = assert(io.open(path(name), "rb"))
+  return file:read("a")
+end
+
+describe("a backup with journals", function()
+  it("lets a group count each entry once and a cursor skip none, although it is taken in the middle of work", function()
+    local node = start("n1", "n1", ALONE)
+    node:eval("count() holt.go(sell, 1, 1000000)")
+    node:wait_for("by_group:size() > 50")
+    must(on(node, "backup", path("all"), "--journals"))
+    local id = node:eval("return log.id")
+    node:stop()
+    assert.matches("the shared objects and the journals of n1 %(sales%)", (must(holt("restore", path("all")))))
+    assert.matches("Start only n1 with it", (select(2, must(holt("restore", path("all"), path("again"))))))
+    node = start("n1", "again", ALONE)
+    local sold = node:eval("return numbers()")
+    assert.same(range(#sold), sold)
+    assert.is_true(#sold >= node:eval("return node:map('by_group'):size()"))
+    node:eval("count()")
+    node:wait_for(("by_group:size() == %d and by_cursor:size() == %d"):format(#sold, #sold), 60)
+    assert.equal(#sold, node:eval("local sum = 0 for _, times in by_group:pairs() do sum = sum + times end return sum"))
+    assert.same({ id, { 17 }, true }, node:eval("return { log.id, numbers('sale-17'), (log:verify()) }"))
+  end)
+
+  it("drops no entry and saves no cursor between its two snapshots", function()
+    local node = start("n1", "n1", NONE)
+    node:eval([[
+      sell(1, 100)
+      log:close()
+      log = assert(node:journal("sales", { codec = "json", keep = { entries = 200 } }))
+      backup = assert(require("holt.core").journals_backup(node))
+      assert(log:cursor("audit", "now"))
+      sell(101, 300)
+      commits = log:stats().commits]])
+    node:wait_for("log:stats().commits >= commits + 2")
+    local function saved_cursors()
+      local query = "SELECT count(*) FROM \"sales/state\" WHERE CAST(key AS TEXT) = 'caudit'"
+      return tonumber(assert(process.run({ "sqlite3", path("n1/journal/journal.db"), query })).stdout)
+    end
+    assert.same({ 300, 0 }, { node:eval("return #numbers()"), saved_cursors() })
+    node:eval("assert(backup:read())")
+    node:wait_for("#numbers() == 200")
+    test.wait_until(function() return saved_cursors() == 1 end)
+  end)
+
+  it("warns if the member lacks entries that a group has handled", function()
+    local pair = ("{ members = 2, %s }"):format(FAST)
+    local n1 = start("n1", "n1", pair, { is_early = true })
+    local n2 = start("n2", "n2", pair, { connect = { n1 } })
+    n2:eval("log:close() log = assert(node:journal('sales', { codec = 'json', fetch = false }))")
+    n1:eval("count() sell(1, 5)")
+    n1:wait_for("by_group:size() == 5")
+    assert.matches("warning: the journal 'sales'", (select(2, must(on(n2, "backup", path("behind"), "--journals")))))
+    assert.not_matches("warning", (select(2, must(on(n1, "backup", path("all"), "--journals")))))
+  end)
+
+  it("seeds further members, each with a key of its own", function()
+    local node = start("n1", "n1", ALONE)
+    node:eval("assert(node:map('m'):set('a', 1)) sell(1, 20)")
+    must(on(node, "backup", path("all"), "--journals"))
+    node:stop()
+    must(holt("restore", path("all"), path("r1")))
+    must(holt("restore", path("all"), path("r2"), "--journals-only", "--new-key"))
+    local n1 = start("n1", "r1", ALONE)
+    local n2 = start("n2", "r2", ("{ join = { %q }, %s }"):format(n1:address(), FAST), { connect = { n1 } })
+    assert.not_equal(n1:eval("return log.id"), n2:eval("return log.id"))
+    n2:eval("sell(21, 21)")
+    n1:wait_for("#numbers() == 21")
+    assert.same({ 1, range(21) }, n2:eval("return { node:map('m'):get('a'), numbers() }"))
+  end)
+
+  it("has only the journals of a node that is no member, also closed ones and large entries", function()
+    local node = start("gateway", "gateway", NONE)
+    node:eval("sell(1, 4, ('x'):rep(900000)) log:close()")
+    must(on(node, "backup", path("all"), "--journals"))
+    must(holt("restore", path("all"), path("again")))
+    assert.same({ "journal" }, files.list(path("again")))
+    assert.same(range(4), start("again", "again", NONE):eval("return numbers()"))
+  end)
+
+  it("has only the objects of a member without journals", function()
+    local node = carry.start("a")
+    node:eval("assert(node:map('m'):set('a', 1))")
+    assert.matches("no journals", (select(2, must(on(node, "backup", path("all"), "--journals")))))
+    must(holt("restore", path("all"), path("again")))
+    assert.equal(1, carry.start("b", path("again")):eval("return node:map('m'):get('a')"))
+  end)
+
+  it("is refused for journals in memory, and leaves no file", function()
+    local code, _, said = on(start("n1", nil, NONE), "backup", path("all"), "--journals")
+    assert.not_equal(0, code)
+    assert.matches("keeps its journals in memory", said)
+    assert.is_nil((files.stat(path("all"))))
+  end)
+
+  it("fails on a full target, and the node goes on dropping entries", function()
+    local node = start("n1", "n1", NONE)
+    node:eval("sell(1, 100, ('x'):rep(5000))")
+    assert.equal(1, (on(node, "backup", "/dev/full", "--journals")))
+    node:eval("log:close() log = assert(node:journal('sales', { codec = 'json', keep = { entries = 10 } }))")
+    node:wait_for("#numbers() == 10")
+  end)
+
+  it("gives way when it keeps a full disk from being written", function()
+    local script = test.write("full.lua", [[
+      local holt = require "holt"
+      node = holt.node {}
+      log = assert(node:journal("sales", { codec = "raw" }))
+      log.events:on("disk_error", function() end)
+      function sell() return log:emit("Sale", ("x"):rep(1000)) ~= nil end]])
+    local report = test.sim.run({ script = script, nodes = { { name = "a" } }, seeds = 1 }, function(s)
+      s:run(1)
+      s:limit_disk("a", 1 << 20)
+      s:eval("a", "for _ = 1, 300 do assert(sell()) end")
+      s:eval("a", "backup = assert(require('holt.core').journals_backup(node)) assert(backup:read()) repeat until not sell()")
+      s:run(3)
+      assert.same({ "disk_full", true }, s:eval("a", "return { select(2, backup:read()).code, sell() }"))
+    end)
+    assert(not report.failure, report.failure and report.failure.text)
+  end)
+
+  releases.one("HOLT_PREVIOUS", "is refused in words by an older node and an older restore", function(OLD, NEW)
+    for name, cluster in pairs({ member = ALONE, plain = NONE }) do
+      local _, _, said = on(start(name, name, cluster, { program = OLD }), "backup", path("all"), "--journals")
+      assert.matches("older holt", said)
+    end
+    must(on(start("new", "new", ALONE, { program = NEW }), "backup", path("all"), "--journals"))
+    assert.equal(1, assert(process.run({ OLD, "restore", path("all"), path("again") })).code)
+  end)
+end)
+
+describe("the restore of a backup with journals", function()
+  local node
+
+  before_each(function()
+    node = start("n1", "n1", ALONE)
+    node:eval("sell(1, 50, ('x'):rep(10000))")
+    must(on(node, "backup", path("all"), "--journals"))
+  end)
+
+  it("refuses a file that is cut short, altered or too long, and leaves nothing", function()
+    local whole = read("all")
+    local middle = #whole * 3 // 4
+    local END_BYTES = 37
+    local flipped = whole:sub(1, middle - 1) .. string.char(whole:byte(middle) ~ 1) .. whole:sub(middle + 1)
+    for _, bytes in ipairs({ whole:sub(1, 8), whole:sub(1, middle), whole:sub(1, -END_BYTES - 1), flipped, whole .. "x" }) do
+      local code, _, said = holt("restore", test.write("bad", bytes), path("again"))
+      assert.equal(1, code)
+      assert.matches("nothing was changed", said)
+      assert.is_nil((files.stat(path("again"))))
+    end
+  end)
+
+  it("replaces journals only on request, not under a running node, and keeps them", function()
+    node:eval("sell(51, 60)")
+    assert.equal(1, (holt("restore", path("all"), path("n1"), "--replace")))
+    node:stop()
+    assert.matches("--replace", (select(3, holt("restore", path("all"), path("n1")))), 1, true)
+    must(holt("restore", path("all"), path("n1"), "--replace"))
+    assert.same(range(50), start("n1", "n1", ALONE):eval("return numbers()"))
+    local query = "SELECT count(*) FROM events WHERE name = 'Sale'"
+    assert.equal("60\n", assert(process.run({ "sqlite3", path("n1/journal.before-1/journal.db"), query })).stdout)
+    assert.equal("50\n", assert(process.run({ "sqlite3", path("n1/journal/journal.db"), query })).stdout)
+  end)
+end)
