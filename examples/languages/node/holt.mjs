@@ -1706,7 +1706,7 @@ export class Workflow {
 /** How long a sound member may work on a request in silence. @param {string} path @param {Record<string, any>} fields */
 function durationOf(path, fields) {
   if (path.includes("?")) fields = { ...Object.fromEntries(new URLSearchParams(path.split("?")[1])), ...fields };
-  const waitsForOthers = path.startsWith("/calls/") || fields.holders > 0; // Only the member knows its time-out for these.
+  const waitsForOthers = path.startsWith("/calls/") || fields.holders > 0 || fields.majority; // Only the member knows how long.
   const seconds = Number(fields.wait ?? 0) + Number(fields.timeout ?? (waitsForOthers ? WAIT_MAX : 0));
   return seconds > 0 ? seconds : 0;
 }

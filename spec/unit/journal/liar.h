@@ -187,6 +187,8 @@ static void liar_message(void *arg, struct holt_link *link, const struct holt_li
   struct liar *l = arg;
   struct holt_dag_message m;
   bool is_of_journal = message->lane == HOLT_LANE_JOURNAL && message->body.len > LIAR_HEAD;
+  /* A holder takes the flags that the liar passes on for its own, and tells it about majorities. */
+  if (is_of_journal && message->body.data[LIAR_HEAD] > HOLT_DAG_TAKES) is_of_journal = false;
   if (is_of_journal && !(message->body.data[LIAR_HEAD - 1] & LIAR_PROOF)) {
     struct holt_buf body = holt_buf(message->body.data + LIAR_HEAD, message->body.len - LIAR_HEAD);
     assert_int_equal(holt_dag_message_decode(body, &m), 0);

@@ -45,14 +45,14 @@ def _member(url: str) -> SplitResult:
 
 def _duration(path: str, fields: Fields) -> float:
     """The time that an operation may take at its member."""
-    if isinstance(fields, str) and any(name in fields for name in ('"wait"', '"timeout"', '"holders"')):
+    if isinstance(fields, str) and any(name in fields for name in ('"wait"', '"timeout"', '"holders"', '"majority"')):
         with suppress(ValueError):
             fields = json.loads(fields)
     given = dict(parse_qsl(path.partition("?")[2])) | dict(fields if isinstance(fields, Mapping) else {})
     for name in ("wait", "timeout"):
         with suppress(KeyError, TypeError, ValueError):  # The member reports a wrong field.
             return min(_WAIT_MAX, max(0, float(given[name])))
-    return _WAIT_MAX if path.startswith("/calls/") or given.get("holders") else 0
+    return _WAIT_MAX if path.startswith("/calls/") or given.get("holders") or given.get("majority") else 0
 
 
 def _reason(error: OSError) -> str:
