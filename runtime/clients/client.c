@@ -99,7 +99,7 @@ static void change_cluster(struct holt_client *c, uint64_t id) {
       holt_link_name(c->channel.link), c->name);
   holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
   holt__history_forget(c);
-  if (!holt_cluster_ids_are_related(id, c->cluster_id)) holt_cluster_replace(c->end.cluster);
+  if (!holt_cluster_ids_are_related(id, c->cluster_id)) holt__history_begin_era(c);
   if (!is_back && (!is_foreign || c->home_id != 0)) return;
   c->home_id = is_back ? 0 : c->cluster_id;
   holt__dialer_mark_home(&c->dialer, !is_back);
@@ -174,7 +174,7 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   if (in->failed || c->state != HOLT__WAITING || c->view.cluster_id == 0) return false;
   if (is_other) change_cluster(c, c->view.cluster_id);
   if (history != HOLT_HISTORY_SAME) {
-    holt__history_begin_era(c, history);
+    holt__history_go_back(c, history);
     is_other = true;
   }
   c->cluster_id = c->view.cluster_id;

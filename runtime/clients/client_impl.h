@@ -115,7 +115,9 @@ void holt__history_greet(struct holt_client *c, struct holt_writer *hello);
 bool holt__history_record(struct holt_client *c, struct holt_reader *in);
 void holt__history_advance(struct holt_client *c, uint64_t index); /* A batch has ended. */
 void holt__history_forget(struct holt_client *c);
-void holt__history_begin_era(struct holt_client *c, enum holt_history history);
+void holt__history_begin_era(struct holt_client *c);
+/* WELCOME has said that the cluster lacks the client's history: log that, and begin an era. */
+void holt__history_go_back(struct holt_client *c, enum holt_history history);
 
 /* Each `record` returns false for a malformed one. `welcome`: a member serves from now on. */
 bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in);

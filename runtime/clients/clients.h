@@ -56,7 +56,7 @@ void holt_client_await_session(struct holt_client *client, struct holt_cluster_r
                                uint64_t timeout_ms);
 /* The name of the cluster as a member has told it, or "". Returned: valid until the next message. */
 const char *holt_client_cluster_name(const struct holt_client *client);
-/* It rises when the cluster has gone back, so that earlier revisions and fences have lost their meaning. */
+/* It rises when the cluster has gone back or was replaced: earlier revisions and fences mean nothing. */
 uint32_t holt_client_era(const struct holt_client *client);
 /* Take or drop a pin. A client with pins stays at its member when that asks it to move. */
 void holt_client_pin(struct holt_client *client, bool is_pinned);

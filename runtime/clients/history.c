@@ -3,7 +3,8 @@
  * - A member tells the mark of the present term (cluster/core/marks.h), and the client keeps the latest mark
  *   with the highest index that it has seen under it. HELLO has both.
  * - WELCOME says that the cluster lacks that history: a new *era* begins. The client forgets its revisions,
- *   its session and its leases, and tells its listeners and watches. */
+ *   its session and its leases, and tells its listeners and watches.
+ * - The client accepts a cluster that is unrelated to its own, as one that began anew in memory: the same. */
 #include "base/log.h"
 #include "clients/client_impl.h"
 #include "link/failover.h"
@@ -31,7 +32,14 @@ void holt__history_forget(struct holt_client *c) {
   c->seen = c->mark = c->marked = 0;
 }
 
-void holt__history_begin_era(struct holt_client *c, enum holt_history history) {
+void holt__history_begin_era(struct holt_client *c) {
+  holt__history_forget(c);
+  c->era++;
+  holt_cluster_replace(c->end.cluster);
+  holt__questions_end_passive(c, HOLT_EBUSY);
+}
+
+void holt__history_go_back(struct holt_client *c, enum holt_history history) {
   const char *name = holt_links_config(c->dialer.links)->name;
   if (history == HOLT_HISTORY_OTHER)
     holt_log(HOLT_LOG_WARN,
@@ -43,10 +51,7 @@ void holt__history_begin_era(struct holt_client *c, enum holt_history history) {
              "%s: the cluster has had too many leaders since revision %llu to tell whether it was restored; "
              "the client goes on with the present state",
              name, (unsigned long long)c->seen);
-  holt__history_forget(c);
-  c->era++;
-  holt_cluster_go_back(c->end.cluster);
-  holt__questions_end_passive(c, HOLT_EBUSY);
+  holt__history_begin_era(c);
 }
 
 uint32_t holt_client_era(const struct holt_client *c) {

@@ -59,12 +59,9 @@ void holt_cluster_set_leader(struct holt_cluster *cluster, uint64_t leader);
 void holt_cluster_reach(struct holt_cluster *cluster);
 /* The node goes on under this id, and without its session: operations with an open try are unknown. */
 void holt_cluster_renew(struct holt_cluster *cluster, uint64_t id);
-/* The node goes on with a cluster that has another history. That one gives the same tickets to other holders,
- * so unsent operations with a ticket end with HOLT_EEXPIRED. */
+/* The node goes on with a cluster that has another history. That one gives the same tickets and fences to
+ * other holders, so unsent operations on a lease end with HOLT_EEXPIRED. */
 void holt_cluster_replace(struct holt_cluster *cluster);
-/* The same for a cluster that has gone back, and gives the fences of jobs a second time too: unsent
- * operations on a leased job end as well. */
-void holt_cluster_go_back(struct holt_cluster *cluster);
 
 /* --- Operations and barriers -----------------------------------------------------------------------------
  */

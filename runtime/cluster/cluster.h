@@ -77,6 +77,7 @@ enum holt_cluster_event {
   HOLT_CLUSTER_DISK_ERROR,   /* `err` */
   HOLT_CLUSTER_ERROR,        /* `err`: refused by the cluster, a foreign one met, …: says what to do */
   HOLT_CLUSTER_STATUS,       /* see holt_cluster_watch_status */
+  HOLT_CLUSTER_REPLACED,     /* see holt_cluster_replacements */
   HOLT_CLUSTER_WAITING       /* `err`: in no cluster yet, and why; after ten seconds, then once a minute */
 };
 
@@ -297,7 +298,7 @@ struct holt_diagnosis holt_cluster_health(const struct holt_cluster *cluster);
 void holt_cluster_watch_status(struct holt_cluster *cluster, bool is_watched);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
-/* How often this client has gone on with a cluster of another history. Earlier tickets are void there. */
+/* How often this client has gone on with a cluster of another history. Earlier leases are void there. */
 uint32_t holt_cluster_replacements(const struct holt_cluster *cluster);
 /* The ids of members are odd, and those of clients even. */
 bool holt_cluster_is_client_id(uint64_t id);

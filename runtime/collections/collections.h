@@ -310,8 +310,8 @@ uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf c
 uint8_t holt_command_version(const struct holt_data_model *model, struct holt_buf command);
 /* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */
 bool holt_command_records_work(const struct holt_data_model *model, struct holt_buf command);
-/* Whether it renews or releases a place of a semaphore by its ticket. */
-bool holt_command_has_ticket(const struct holt_data_model *model, struct holt_buf command);
+/* Whether it refers to a lease: a place of a semaphore by its ticket, or a job by its number and fence. */
+bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
 /* The names of the objects that a command touches, until `each` returns false. HOLT_EINVAL: no command. */

@@ -291,18 +291,21 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
   return false;
 }
 
-bool holt_command_has_ticket(const struct holt_data_model *model, struct holt_buf command) {
+bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
   struct holt__condition condition;
   if (holt__command_view(&view, model, command) != 0) return false;
-  for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
+  for (uint32_t i = 0; i < view.condition_count; i++) {
+    holt__condition_next(&view, &condition);
+    if (condition.type == HOLT_IF_LEASED) return true;
+  }
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
     if (op.op == HOLT_OP_RENEW || op.op == HOLT_OP_RELEASE || op.op == HOLT_OP_KEEP_WAITING) return true;
   }
-  return false;
+  return holt_command_records_work(model, command);
 }
 
 /* --- Answers ------------------------------------------------------------------------------------------- */

@@ -42,7 +42,7 @@ struct holt_renewal {
   struct holt_urgent urgent;
   struct holt_cluster_request request;
   bool is_counted;       /* among the leases of a client */
-  uint32_t replacements; /* of the cluster, when this renewal was made */
+  uint32_t replacements; /* of the cluster, when the lease began */
   struct holt_op_args args;
   double length, asked; /* seconds: of a lease; when the request was sent */
   double deadline;
@@ -90,9 +90,8 @@ static uint32_t count_replacements(const struct holt_renewal *renewal) {
   return cluster != NULL ? holt_cluster_replacements(cluster) : renewal->replacements;
 }
 
-/* The renewal of a lock serves one ticket for all its life. */
 bool holt_renewal_is_replaced(const struct holt_renewal *renewal) {
-  return renewal->config.op != HOLT_OP_EXTEND && count_replacements(renewal) != renewal->replacements;
+  return count_replacements(renewal) != renewal->replacements;
 }
 
 static void count_lease(struct holt_renewal *renewal, bool is_held) {
@@ -220,6 +219,8 @@ void holt_renewal_free(struct holt_renewal *renewal) {
 
 void holt_renewal_start(struct holt_renewal *renewal, uint64_t length_ms, uint64_t number, uint64_t fence) {
   holt_renewal_stop(renewal);
+  bool is_new_lease = renewal->config.op == HOLT_OP_EXTEND; /* That of a lock serves one ticket. */
+  if (is_new_lease) renewal->replacements = count_replacements(renewal);
   renewal->length = (double)length_ms / 1000;
   renewal->args.numbers[0] = number;
   renewal->args.numbers[1] = fence;

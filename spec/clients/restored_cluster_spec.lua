@@ -1,4 +1,4 @@
--- Clients of a cluster that is restored from copies of its data directories, and so gives the same revisions to other writes.
+-- Clients of a cluster that gives the same revisions to other writes: it was restored from copies of its data directories, or has none.
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -43,7 +43,8 @@ local function scenario(name, options, f)
   it(name, function()
     local count = options.nodes or 1
     local script = test.write("node.lua", SCRIPT:format(options.is_held or false, count))
-    local report = test.sim.run({ script = script, nodes = count, clients = 1, seeds = options.seeds or 1 }, function(s)
+    local settings = { script = script, nodes = count, clients = 1, seeds = options.seeds or 1, data = options.data }
+    local report = test.sim.run(settings, function(s)
       s:ready()
       assert(s:eval("n1", "return codes:set('old', 1, { timeout = 60 })"))
       catch_up(s)
@@ -209,16 +210,68 @@ describe("a client that runs through a restore of data directories", function()
     assert.same({ "n1" }, s:eval("c1", "return node:holders('gate')"))
   end)
 
-  scenario("does not acknowledge the job that has got the number and fence of a forgotten one", {}, function(s, count)
+  scenario("does not take the lock of the holder that has got the ticket of its waiter", {}, function(s, count)
     local restore = copy_disks(s, count)
-    local RESERVE = "job = assert(jobs:reserve()) return { job.number, job.fence }"
-    local forgotten = s:eval("c1", "assert(jobs:put('forgotten')) pad(10) " .. RESERVE)
+    s:eval("n1", "held = assert(node:lock('gate', { ttl = 600, cancel = false }))")
+    s:eval("c1", [[
+      local core = require "holt.core"
+      local number_key = core.number_key
+      function core.number_key(number) ticket = number return number_key(number) end]])
+    s:go("c1", "pad(20) held = node:lock('gate', { wait = 3000, ttl = 600 })")
+    s:run(5)
     restore()
-    assert.same(forgotten, s:eval("n1", "assert(jobs:put('new')) pad_to(... - 1) " .. RESERVE, forgotten[2]))
+    local ticket = s:eval("c1", "return ticket")
+    assert.equal(ticket, s:eval("n1", "pad_to(... - 1) held = assert(node:lock('gate', { ttl = 600 })) return held.fence", ticket))
     s:heal()
     catch_up(s)
-    assert.equal("timeout", s:eval("c1", "return code(job:ack())"))
-    assert.is_true(s:eval("n1", "return job:ack()"))
+    s:run(250)
+    assert.is_false(s:eval("c1", "return held ~= nil"))
+    assert.is_true(s:eval("n1", "return held:close()"))
+    s:wait_until("the waiter has the lock", function() return s:eval("c1", "return held ~= nil") end, 10)
+  end)
+
+  scenario("does not continue a loop on the map that has got the revision of its own", {}, function(s, count)
+    local FILL = "for i = 1, 3 do assert(plain:set('k' .. i, (...):rep(200000))) end return plain:entry('k3').revision"
+    local restore = copy_disks(s, count)
+    local revision = s:eval("n1", "pad(20) " .. FILL, "a")
+    s:go("c1", [[
+      letters = ""
+      _, failure = pcall(function()
+        for _, value in plain:pairs() do
+          letters = letters .. value:sub(1, 1)
+          repeat holt.sleep(1) until is_back
+        end
+      end)
+      is_done = true]])
+    s:run(2)
+    restore()
+    assert.equal(revision, s:eval("n1", "pad_to(select(2, ...) - 3) " .. FILL, "b", revision))
+    s:heal()
+    catch_up(s)
+    s:eval("c1", "is_back = true")
+    s:wait_until("the loop ends", function() return s:eval("c1", "return is_done") end, 60)
+    assert.matches("^a+$", s:eval("c1", "return letters"))
+    assert.equal("compacted", s:eval("c1", "return failure.code"))
+  end)
+
+  scenario("runs a transaction again that has read from the lost history", {}, function(s, count)
+    local SET = "assert(plain:set('from', (...))) return plain:entry('from').revision"
+    local restore = copy_disks(s, count)
+    local revision = s:eval("n1", "pad(20) " .. SET, "lost")
+    s:go("c1", [[
+      local other = node:map("other")
+      is_done = node:txn(function(t)
+        local value = t:get(plain, "from")
+        has_read = true
+        t:get(other, "absent")
+        t:set(plain, "to", value)
+      end, { timeout = 600 })]])
+    s:wait_until("it has read", function() return s:eval("c1", "return has_read") end, 60)
+    restore()
+    assert.equal(revision, s:eval("n1", "pad_to(select(2, ...) - 1) " .. SET, "present", revision))
+    s:heal()
+    s:wait_until("it has committed", function() return s:eval("c1", "return is_done") end, 100)
+    assert.equal("present", s:eval("n1", "return plain:get('to')"))
   end)
 
   scenario("cancels the work on a forgotten job, and takes the next one", {}, function(s, count)
@@ -231,6 +284,89 @@ describe("a client that runs through a restore of data directories", function()
     s:heal()
     s:wait_until("a job is done", function() return s:eval("c1", "return #done") > 0 end, 100)
     assert.same({ 1 }, s:eval("c1", "return done"))
+  end)
+end)
+
+-- The result starts the only member of a cluster without data directories again, while the client is cut off.
+local function begin_anew(s)
+  return function()
+    s:cut("c1")
+    s:crash("n1")
+    s:restart("n1")
+    s:run(5)
+  end
+end
+
+for history, kind in pairs({
+  ["a restored cluster"] = { prepare = copy_disks },
+  ["a new cluster in memory"] = { prepare = begin_anew, data = false },
+}) do
+  describe(("a job whose number and fence %s has given to another"):format(history), function()
+    local RESERVE = "job = assert(jobs:reserve()) "
+    local WORK = "jobs:work(function(_, given) job = given repeat holt.sleep(1) until may_end end) repeat holt.sleep(1) until job "
+    local SHORT_WORK = WORK:gsub("work%(", "work({ visibility = 60 }, ")
+    for _, case in ipairs({
+      { name = "ack", take = RESERVE, after = "job:ack()" },
+      { name = "nack", take = RESERVE, after = "job:nack()" },
+      { name = "extend", take = RESERVE, after = "job:extend(0.1)" },
+      { name = "t:ack", take = RESERVE, after = "node:txn(function(t) t:ack(job) end)" },
+      { name = "t:nack", take = RESERVE, after = "node:txn(function(t) t:nack(job) end)" },
+      { name = "t:progress", take = RESERVE, after = "node:txn(function(t) t:progress(job) t:set(plain, 'k', 1) end)" },
+      { name = "ack after attach", take = RESERVE .. "job = jobs:attach(job:detach()) ", after = "job:ack()" },
+      { name = "waiting ack of a worker", take = WORK, before = "may_end = true" },
+      { name = "renewal by a worker", take = SHORT_WORK, after = "holt.sleep(21) or job:is_held()" },
+    }) do
+      scenario("is not hit by the " .. case.name, { data = kind.data }, function(s, count)
+        local go_back = kind.prepare(s, count)
+        local KEY = "return { job.number, job.fence }"
+        local forgotten = s:eval("c1", "assert(jobs:put('forgotten')) pad(20) " .. case.take .. KEY)
+        go_back()
+        assert.same(forgotten, s:eval("n1", "assert(jobs:put('new')) pad_to(... - 1) " .. RESERVE .. KEY, forgotten[2]))
+        s:eval("c1", case.before or "return")
+        s:run(2)
+        s:heal()
+        catch_up(s)
+        assert.is_false(s:eval("c1", ("return (%s) == true"):format(case.after or "job.is_acknowledged")))
+        s:run(1)
+        assert.is_true(s:eval("n1", "return job:ack()"))
+      end)
+    end
+  end)
+end
+
+describe("after a cluster in memory has begun anew", function()
+  scenario("the lease of a detached lock does not hit the holder that has got its ticket", { data = false }, function(s)
+    local LOCK = "local held = assert(node:lock('gate', { ttl = 600 })) return { held.fence, held:detach() }"
+    local old = s:eval("c1", "pad(20) " .. LOCK)
+    begin_anew(s)()
+    local new = s:eval("n1", "pad_to(... - 1) " .. LOCK, old[1])
+    assert.equal(old[1], new[1])
+    s:go("c1", "is_extended = node:extend_lock('gate', ..., 600, { timeout = 60 })", new[2])
+    s:run(1)
+    s:heal()
+    catch_up(s)
+    assert.is_true(s:eval("c1", "return is_extended"))
+    for _, name in ipairs({ "c1", "n1" }) do
+      assert.is_false(s:eval(name, "return node:extend_lock('gate', ..., 600)", old[2]))
+      assert.is_false(s:eval(name, "return node:release_lock('gate', ...)", old[2]))
+    end
+    assert.is_true(s:eval("c1", "return node:release_lock('gate', ...)", new[2]))
+  end)
+
+  scenario("a watch of a client lists the map again, although the cluster has passed its revision", { data = false }, function(s)
+    s:go("c1", [[
+      mirror = {}
+      for change in plain:watch { resync = true } do
+        if change.type == "reset" then mirror = {} else mirror[change.key] = change.value end
+      end]])
+    s:eval("c1", "pad(20) assert(plain:set('forgotten', 2))")
+    s:run(1)
+    begin_anew(s)()
+    s:eval("n1", "assert(codes:set('new', 3)) pad(60)")
+    s:heal()
+    catch_up(s)
+    s:run(5)
+    assert.same({ new = 3 }, s:eval("c1", "return mirror"))
   end)
 end)
 

@@ -38,6 +38,14 @@ describe("the waiters of a lock", function()
     end
   end
 
+  releases.one("HOLT_PREVIOUS", "get a lock that one release has detached and the other has released", function(OLD, NEW)
+    local member = start_member(NEW)
+    local old = start_client(OLD, "old", member)
+    local RELEASE = "return node:release_lock('door', %q)"
+    assert.is_true(old:eval(RELEASE:format(member:eval("return lock:detach()"))))
+    assert.is_true(member:eval(RELEASE:format(old:eval("return assert(node:lock('door', { wait = 20 })):detach()"))))
+  end)
+
   releases.one("HOLT_PREVIOUS", "keep their places at an older client, long after their ttl", function(OLD, NEW)
     local member = start_member(NEW)
     start_client(OLD, "old", member):eval("line_up(1) return true")

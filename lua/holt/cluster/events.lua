@@ -109,8 +109,11 @@ end
 function M.tells.rejoining(node)
   node.has_joined = false
   say(node, "rejoining")
-  notify("rejoining", node)
   node.events:fire("rejoining")
+end
+
+function M.tells.cluster_replaced(node)
+  notify("replaced", node)
 end
 
 -- The members that this one is not linked to, by name.

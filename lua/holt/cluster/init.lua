@@ -23,7 +23,7 @@ M.methods.time = clock.time
 ---@field methods table<string, function> Further methods of a node.
 ---@field attach fun(node: holt.Node) The node is being made.
 ---@field joined fun(node: holt.Node) It has joined; its listeners hear that afterwards.
----@field rejoining fun(node: holt.Node) It has lost its membership or its session.
+---@field replaced fun(node: holt.Node) The cluster of this client has gone back, or an unrelated one has replaced it.
 ---@field closed fun(node: holt.Node) It is closed for good.
 
 ---Extend the members of every cluster. Call it before holt.node takes the methods.

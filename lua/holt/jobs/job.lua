@@ -34,6 +34,18 @@ local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seco
 
 M.ms = object.ms
 
+---No lease has this fence, so the cluster refuses a command with it.
+M.NO_FENCE = math.maxinteger
+
+---@type table<holt.Job, true> The jobs that a client has detached or attached. They are not among the leases of their handles.
+local detached = setmetatable({}, { __mode = "k" })
+
+local function note_detached(job)
+  if not job.queue.node.backend.reads_locally then
+    detached[job] = true
+  end
+end
+
 ---@class holt.Job
 ---@field queue any The handle that has leased it.
 local Job = {}
@@ -74,6 +86,24 @@ end
 function M.revoke(job)
   job.is_revoked = true
   found_lost(job)
+end
+
+---The cluster that gave the lease was restored or replaced. Another job may have its number and fence, so they are not sent again.
+---@param job holt.Job
+function M.void(job)
+  job.is_void, job.must_let_go = true, false
+  if not job.is_over then
+    job.is_over, job.is_revoked = true, true
+  end
+end
+
+---@param node holt.Node
+function M.void_detached(node)
+  for job in pairs(detached) do
+    if job.queue.node == node then
+      M.void(job)
+    end
+  end
 end
 
 ---Whether the holder may have ended the lease itself, by a command whose outcome is unknown.
@@ -507,7 +537,8 @@ end
 function Job:detach()
   local queue = self.queue
   queue.leases[self], self.may_be_reported = nil, true
-  return leases.write(queue.node, "queue", queue.name, self.number, self.fence)
+  note_detached(self)
+  return leases.write(queue.node, "queue", queue.name, self.number, self.is_void and M.NO_FENCE or self.fence)
 end
 
 ---Extend the lease to so many seconds from the present.
@@ -563,8 +594,10 @@ function M.attach(queue, lease)
   if not number then
     return nil, fence
   end
-  return setmetatable({ queue = queue, number = number, fence = fence, id = tostring(number), attempts = 0,
+  local job = setmetatable({ queue = queue, number = number, fence = fence, id = tostring(number), attempts = 0,
     visibility = queue.policy.visibility, ends = 0, is_kept = true, is_over = false }, Job)
+  note_detached(job)
+  return job
 end
 
 M.class = Job

@@ -5,7 +5,7 @@
 -- - The log confirms each end, since the holder's own acknowledgement may be under way.
 -- - A job is detached, or the outcome of its report is unknown: the end of its lease may be no cancel, and is left to the next renewal.
 -- - An older member cannot be asked. A worker then learns of a cancel at its next renewal.
--- - The cluster of a client has gone back: all its leases are over, and nothing is reported, since other jobs may get their fences.
+-- - The cluster of a client was restored or replaced: its leases are over, and nothing is reported, since other jobs may get their fences.
 -- @module holt.jobs.lease_watch
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
@@ -175,10 +175,7 @@ local function void_jobs(queue)
   for holder in pairs(queue.leases) do
     local worker = not jobs.is_job(holder) and holder or nil
     local job = worker and worker.job or holder
-    job.must_let_go = false
-    if not job.is_over then
-      job.is_over, job.is_revoked, job.is_void = true, true, true
-    end
+    jobs.void(job)
     if worker then
       worker.lost:open()
     else
@@ -187,9 +184,10 @@ local function void_jobs(queue)
   end
 end
 
----The cluster of this client has gone back.
+---The cluster of this client was restored or replaced.
 ---@param node holt.Node
 function M.void_leases(node)
+  jobs.void_detached(node)
   for _, queue in ipairs(registry.open_objects(node, "queue")) do
     void_jobs(queue)
   end

@@ -142,7 +142,7 @@ local function require_lease(t, method, job)
     objects.misuse(method, "expected a job of queue:reserve or queue:work, got %s", type(job))
   end
   local draft, place = enter(t, job.queue, method, QUEUE)
-  draft:lease(place, job, job.number, job.fence)
+  draft:lease(place, job, job.number, job.is_void and jobs.NO_FENCE or job.fence)
   return draft, place
 end
 

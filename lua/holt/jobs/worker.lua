@@ -90,7 +90,7 @@ local function lose(worker, job)
   end
   local text = "%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it"
   if job.is_void then
-    text = "%s: queue '%s': the lease of job %s has ended, because the cluster has gone back"
+    text = "%s: queue '%s': the lease of job %s has ended, because the cluster was restored or replaced"
   elseif job.is_revoked and jobs.may_have_ended(job) then
     text = "%s: queue '%s': the lease of job %s has ended, perhaps by its worker's own report, whose outcome is unknown"
   elseif job.is_revoked then

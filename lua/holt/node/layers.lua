@@ -3,7 +3,6 @@
 -- @module holt.node.layers
 local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
-local core = require("holt.core")
 local jobs_backend = require("holt.jobs.backend")
 local objects = require("holt.objects")
 local options = require("holt.util.options")
@@ -93,9 +92,6 @@ options.count_arguments(Node, "node")
 
 local M = { methods = tables.merged(objects.methods, Node), joined = objects.joined }
 
----@type table<holt.Node, integer> The era of the leases that a client holds: see core.client_era.
-local eras = setmetatable({}, { __mode = "k" })
-
 ---@class holt.NodeBackend: holt.Backend, holt.JobsBackend, holt.ScheduleBackend
 
 ---@param node holt.Node
@@ -108,14 +104,9 @@ function M.attach(node)
   end
 end
 
----A client whose cluster has gone back loses its leases together with its session.
+---The cluster of this client has another history, in which its leases may belong to other holders.
 ---@param node holt.Node
-function M.rejoining(node)
-  local era = core.client_era(node)
-  if era == (eras[node] or 0) then
-    return
-  end
-  eras[node] = era
+function M.replaced(node)
   if node.locks then
     require("holt.objects.lock").void_leases(node)
   end

@@ -29,6 +29,9 @@ local LOOK = 1 -- seconds between two checks whether the lock was granted, in ca
 local LEAVING = 1 -- the most seconds for releasing a lock when its scope closes
 local REFUSAL_PAUSE = 0.05 -- seconds; a loop around a request that is refused must not spin while the node closes
 local FAR = 1e12 -- seconds
+local NO_TICKET = 0
+-- The text of a detached lock has its ticket and, with this bit, the lineage of its cluster. Release 0.4 ignores that second number.
+local LINEAGE = 1 << 62
 local RULES = {
   wait = { "seconds" },
   ttl = { "seconds", min = 0.05 },
@@ -195,6 +198,13 @@ end
 
 Lock.__close = closing.metamethod(Lock.close)
 
+-- The number that a cluster shares with those that are restored from its backups, and with no cluster that begins anew.
+---@return integer|nil lineage Nil while the node is in no cluster.
+local function lineage_of(node)
+  local id = (core.cluster_status(node) or {}).id
+  return id and LINEAGE | tonumber(id, 16) >> 32
+end
+
 ---Stop renewing the lock without releasing it: another process holds it from now on.
 ---@return string lease For `node:extend_lock` and `node:release_lock`.
 function Lock:detach()
@@ -203,7 +213,8 @@ function Lock:detach()
     finish(lease)
     leave(lease.door)
   end
-  return leases.write(lease.node, "lock", lease.name, lease.ticket, lease.fence)
+  local ticket = lease.renewal:is_replaced() and NO_TICKET or lease.ticket
+  return leases.write(lease.node, "lock", lease.name, ticket, lineage_of(lease.node) or lease.fence)
 end
 
 function Lock:__tostring()
@@ -315,7 +326,7 @@ local function watch(lease)
     finish(lease)
     leave(lease.door)
     if lease.renewal:is_replaced() then
-      lease.why_lost = lease.is_void and "the cluster has gone back" or "a new cluster has replaced the one that gave it"
+      lease.why_lost = "the cluster that gave it was restored or replaced"
     end
     for hold in pairs(lease.holds) do
       tell_lost(hold, "timeout", lease.why_lost or ("the cluster did not renew it within %g s"):format(lease.ttl))
@@ -336,12 +347,12 @@ local function confirm(lease)
   end
 end
 
----The cluster of this client has gone back, and may have given the tickets of its leases to other holders.
+---The cluster of this client was restored or replaced, and may have given the tickets of its leases to other holders.
 ---@param node holt.Node
 function M.void_leases(node)
   for lease in pairs(node.locks) do
     if lease.renewal:is_replaced() then
-      lease.ends, lease.is_void = core.now(), true
+      lease.ends = core.now()
       lease.ending:open()
     end
   end
@@ -456,13 +467,15 @@ local function has_come(door, key, place)
   return core.object_item(door[1], key) ~= nil
 end
 
-local function cluster_id(node)
-  return (core.cluster_status(node) or {}).id
+-- It changes when the cluster is restored or replaced. Nil while the node is in none.
+local function history_of(node)
+  local id = (core.cluster_status(node) or {}).id
+  return id and ("%s %d"):format(id, core.client_era(node))
 end
 
--- Whether a new cluster has replaced the one with the id `origin`. It gives the same tickets again, to other waiters and holders.
+-- Whether the cluster has another history than `origin`. It then gives the same tickets again, to other waiters and holders.
 local function is_replaced(node, origin)
-  return (cluster_id(node) or origin) ~= origin
+  return (history_of(node) or origin) ~= origin
 end
 
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
@@ -470,7 +483,7 @@ end
 local function claim(door, ticket, asked, deadline, opts, place)
   local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
-  local origin = cluster_id(door.node)
+  local origin = history_of(door.node)
   door.waiting[key], opts.gate = gate, gate
   local waiter <close> = door.waiters:add(door[1], ticket, gate, opts, deadline)
   if opts.is_leased then
@@ -715,6 +728,20 @@ function M.acquire(node, what, name, limit, opts, level)
   end)
 end
 
+-- Whether the lease is of a cluster that an unrelated one has replaced. Its ticket may then belong to another holder.
+---@return boolean|nil
+---@return holt.Error? err
+local function is_foreign(node, lineage, timeout)
+  if lineage & LINEAGE == 0 or lineage == lineage_of(node) then
+    return false
+  end
+  local ok, err = node:barrier({ timeout = timeout }) -- It may be this node that has not found the new cluster yet.
+  if not ok then
+    return nil, err
+  end
+  return lineage ~= lineage_of(node)
+end
+
 ---Renew a detached lock, or without `ttl` release it. False: its lease has ended.
 ---@param node holt.Node
 ---@param name string
@@ -724,9 +751,15 @@ end
 ---@return boolean|nil
 ---@return holt.Error? err
 function M.change_detached(node, name, lease, ttl, timeout)
-  local ticket, err = leases.read(node, "lock", name, lease)
+  local ticket, lineage = leases.read(node, "lock", name, lease)
   if not ticket then
+    return nil, lineage --[[@as holt.Error]]
+  end
+  local has_ended, err = is_foreign(node, lineage, timeout)
+  if err then
     return nil, err
+  elseif has_ended then
+    return false
   end
   local door = enter(node, name)
   local _ <close> = defer(leave, door)

@@ -114,7 +114,7 @@ function core.client_notify(node, bytes) end
 ---@param is_pinned boolean
 function core.client_pin(node, is_pinned) end
 
----It rises when the cluster of this client has gone back, so that earlier revisions and fences have lost their meaning.
+---It rises when the cluster of this client has gone back or was replaced, so that earlier revisions and fences have lost their meaning.
 ---@param node holt.Node
 ---@return integer era
 function core.client_era(node) end
@@ -462,7 +462,7 @@ function Renewal:start(holder, milliseconds, number, fence) end
 ---@return boolean is_refused The cluster has said that the lease is lost.
 function Renewal:stop() end
 
----@return boolean is_replaced A new cluster has replaced the one that gave the lock's ticket.
+---@return boolean is_replaced A new cluster has replaced the one that gave the lease.
 function Renewal:is_replaced() end
 
 ---@param time number No renewal is sent after it.

@@ -218,6 +218,14 @@ static uint64_t job_number(lua_State *L, const char *field) {
   return (uint64_t)lua_tointeger(L, -1);
 }
 
+/* Whether the value at 2 is a job, and not one of a cluster that was restored or replaced since. */
+static bool is_plain_job(lua_State *L) {
+  if (!lua_getmetatable(L, 2) || !lua_rawequal(L, -1, lua_upvalueindex(JOB_CLASS))) return false;
+  bool is_void = lua_getfield(L, 2, "is_void") != LUA_TNIL;
+  lua_pop(L, 1);
+  return !is_void;
+}
+
 /* Append the job at 2 to the list `ended` of the `t` at this index. */
 static void note_end(lua_State *L, int t) {
   if (lua_getfield(L, t, "ended") != LUA_TTABLE) {
@@ -233,7 +241,7 @@ static void note_end(lua_State *L, int t) {
 static int l_ack(lua_State *L) {
   struct method_call call;
   if (!begin(L, &call, 2)) return pass_on(L, &call);
-  if (!lua_getmetatable(L, 2) || !lua_rawequal(L, -1, lua_upvalueindex(JOB_CLASS))) return pass_on(L, &call);
+  if (!is_plain_job(L)) return pass_on(L, &call);
   uint64_t number = job_number(L, "number"), fence = job_number(L, "fence");
   lua_getfield(L, 2, "queue");
   if (!enter(L, &call, lua_gettop(L), HOLT_KIND_QUEUE)) return pass_on(L, &call);
@@ -249,7 +257,7 @@ static int l_ack(lua_State *L) {
 static int l_progress(lua_State *L) {
   struct method_call call;
   if (!begin(L, &call, 2)) return pass_on(L, &call);
-  if (!lua_getmetatable(L, 2) || !lua_rawequal(L, -1, lua_upvalueindex(JOB_CLASS))) return pass_on(L, &call);
+  if (!is_plain_job(L)) return pass_on(L, &call);
   if (job_number(L, "attempts") != 1 || lua_getfield(L, 2, "error") != LUA_TNIL) return pass_on(L, &call);
   lua_pop(L, 2);
   uint64_t number = job_number(L, "number"), fence = job_number(L, "fence");

@@ -16,26 +16,18 @@ void holt_cluster_renew(struct holt_cluster *c, uint64_t id) {
   holt_cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", 0);
 }
 
-static void end_unsent(struct holt_cluster *c,
-                       bool (*is_void)(const struct holt_data_model *model, struct holt_buf command)) {
-  struct holt_list *unsent = &c->requests->unsent, *at = unsent->next;
-  while (at != unsent) {
+/* The node hears of it first, so that a task which the end of its operation wakes does not send it again. */
+void holt_cluster_replace(struct holt_cluster *c) {
+  struct holt_list *unsent = &c->requests->unsent;
+  c->replacements++;
+  holt_cluster_tell(c, HOLT_CLUSTER_REPLACED, "", "", 0);
+  for (struct holt_list *at = unsent->next; at != unsent;) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
     at = at->next;
-    if (!is_void(HOLT_CLUSTER_MODEL, holt_buf(op->command + 1, op->len - 1))) continue;
+    if (!holt_command_has_lease(HOLT_CLUSTER_MODEL, holt_buf(op->command + 1, op->len - 1))) continue;
     holt__op_end(c, op, op->tries_open > 0 ? HOLT_EUNKNOWN : HOLT_EEXPIRED, holt_buf(NULL, 0));
     at = unsent->next; /* The callback may have changed the list. */
   }
-}
-
-void holt_cluster_replace(struct holt_cluster *c) {
-  c->replacements++;
-  end_unsent(c, holt_command_has_ticket);
-}
-
-void holt_cluster_go_back(struct holt_cluster *c) {
-  holt_cluster_replace(c);
-  end_unsent(c, holt_command_records_work);
 }
 
 uint32_t holt_cluster_replacements(const struct holt_cluster *c) {
