@@ -78,9 +78,15 @@ static void drain_for_base(struct holt_flight *flight, uint64_t now_ms) {
   flight->has_base = false;
 }
 
-/* It rises more slowly than it falls, so that one pause of the receiver leaves little behind. */
-static void smooth_trip(struct holt_flight *flight, uint32_t trip_ms) {
-  if (flight->trip_ms == 0)
+/* It rises more slowly than it falls, so that one pause of the receiver leaves little behind. Behind bulk it
+ * rises at once, to what the last byte under way will take: the first window of a backlog delays the
+ * acknowledgements of TCP so much that the other side can send no further echo for a while. */
+static void smooth_trip(struct holt_flight *flight, uint32_t trip_ms, uint32_t queued_ms,
+                        uint64_t in_flight) {
+  bool is_behind_bulk = in_flight >= HOLT_ADAPTIVE_STEP_MIN;
+  uint64_t times = is_behind_bulk ? clamp((flight->sent - flight->arrived) / in_flight, 0, GROWTH) : 0;
+  trip_ms = clamp(trip_ms + times * queued_ms, 1, INT32_MAX);
+  if (flight->trip_ms == 0 || (trip_ms > flight->trip_ms && is_behind_bulk))
     flight->trip_ms = trip_ms;
   else if (trip_ms > flight->trip_ms)
     flight->trip_ms += (trip_ms - flight->trip_ms) / 4;
@@ -105,7 +111,7 @@ int holt__flight_echo(struct holt_flight *flight, const struct holt_mark *echo, 
   uint32_t trip_ms = clamp((uint32_t)now_ms - echo->sent_ms, 1, INT32_MAX);
   uint32_t queued_ms = clamp(delay_ms - flight->base_ms, 0, trip_ms);
   uint64_t in_flight = clamp(echo->in_flight, 0, HOLT_FLIGHT_MAX);
-  smooth_trip(flight, trip_ms);
+  smooth_trip(flight, trip_ms, queued_ms, in_flight);
   if (flight->is_adaptive) drain_for_base(flight, now_ms);
   bool is_trickle = in_flight < HOLT_ADAPTIVE_STEP_MIN && queued_ms <= flight->target_ms;
   if (flight->is_adaptive && is_trickle) return 0;
