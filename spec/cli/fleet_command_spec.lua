@@ -89,12 +89,13 @@ describe("the fleet", function()
 
   releases.one("HOLT_PREVIOUS", "lists a client of the last release with what is known", function(old)
     local office = start_member()
-    start_client("shop1", office, { program = old })
+    local shop = start_client("shop1", office, { program = old })
     office:eval([[ -- It was here before, so it need not stay for a minute.
       local last = { member = "office", boot = "", since = 0, seen = os.time(), report = { release = "0.5.0" } }
       assert(node:map("holt.clients"):set("client/shop1", { first = 0, links = {}, last = last }))]])
     local found = office:wait_for("node:fleet({ release = 'unknown' }).clients[1]")
     assert.same({ "shop1", "ok", "127.0.0.1" }, { found.name, found.state, found.address, found.digest })
+    assert.is_nil(require("holt.util.lists").find_by(shop:eval("node:objects()"), "name", "holt.clients"))
   end)
 
   releases.one("HOLT_PREVIOUS", "is empty at a member of the last release, which serves its clients as ever", function(old)

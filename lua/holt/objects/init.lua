@@ -4,13 +4,13 @@ local arguments = require("holt.util.arguments")
 local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
+local listed = require("holt.objects.listed")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local registry = require("holt.objects.registry")
 local tables = require("holt.util.tables")
 
 local check_member = cluster.check_member
-
-local FLEET = "holt.clients" -- The members keep this map unasked, so it is no object of the scripts. See holt.fleet.layout.
 
 local Node = {}
 local M = { methods = Node }
@@ -42,11 +42,9 @@ function Node:objects(opts)
   if not list then
     return nil, err
   end
-  for i = #list, 1, -1 do
-    list[i].options = nil
-    if list[i].name == FLEET then
-      table.remove(list, i)
-    end
+  list = lists.filter(list, listed.is_listed)
+  for _, object in ipairs(list) do
+    object.options = nil
   end
   return list
 end

@@ -4,6 +4,7 @@
 -- fit earlier ones the member gives *stamps*, which say what was read at which revision: see holt.backend.client.snapshot.
 -- @module holt.backend.server.reads
 local core = require("holt.core")
+local listed = require("holt.objects.listed")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local targets = require("holt.backend.server.targets")
@@ -74,7 +75,11 @@ local LISTS = {
       must(asker:may_read(name))
     end
     return lists.filter(must(core.cluster_objects(asker.node, name)), function(found)
-      return (not name or found.name == name) and asker:may_read(found.name, true)
+      local is_wanted = found.name == name
+      if not name then
+        is_wanted = listed.is_listed(found) -- A client of 0.4 would list the map of the fleet.
+      end
+      return is_wanted and asker:may_read(found.name, true)
     end)
   end,
   queue_figures = targets.figures,
