@@ -2,10 +2,10 @@
 local MQTT_MOCK = "a private name: the mock of the connection to a broker must return an error from its method error"
 
 return {
-  { spec = "do not try while the queue is paused, nor faster than its rate", failure = "client_waits_spec.lua:",
+  { spec = "do not try while the queue is paused, nor faster than its rate", failure = "client_waits_spec.lua:138:",
     reason = "an addition: the spec counts all entries of the log, and the members record new clients for holt fleet" },
   { spec = "have --limit wherever a list is printed", failure = "[fleet]", reason = "an addition: holt fleet has --limit" },
-  { spec = "have few tickets in the log, and a release costs a few questions", failure = "client_waits_spec.lua:",
+  { spec = "have few tickets in the log, and a release costs a few questions", failure = "client_waits_spec.lua:195:",
     reason = "an addition: the spec counts all questions, and each client reports on itself once" },
   { spec = "and leaves the node as it was", failure = "shell_verbs_spec.lua:158:",
     reason = "a private name: the spec looks for a wrapper of emit that holt watch does not need" },
