@@ -208,6 +208,42 @@ describe("the fleet", function()
       assert.equal(2, fleet(s).count)
     end)
   end)
+
+  it("leaves a script's counter of its name in the list of objects, and warns once", function()
+    simulate({ clients = 1 }, function(s)
+      s:stop("c1")
+      s:run(10)
+      s:eval("n1", "assert(node:destroy('holt.clients')) assert(node:counter('holt.clients'):add(1))")
+      s:restart("c1")
+      s:run(200)
+      local objects = s:eval("c1", "node:objects()")
+      assert.equal("counter", require("holt.util.lists").find_by(objects, "name", "holt.clients").kind)
+      assert.equal(1, select(2, s:output(member_of(s, "c1")):gsub("the fleet is not recorded", "")))
+    end)
+  end)
+
+  it("is not written by a member that may only read", function()
+    local office = test.write("office.lua", [[node = require("holt").node { cluster = { name = "chain", members = 1 } }]])
+    local viewer = test.write("viewer.lua", [[node = require("holt").node { cluster = { name = "chain", join = "office:7001" } }]])
+    local topology = test.write("topology.lua", ([[
+      return { base_port = 7001, authority = "keys", options = { data = "data/{name}" }, nodes = require("holt.topology").mesh({
+        { name = "office", script = %q },
+        { name = "viewer", script = %q, allow = { "join chain" } },
+      }) }]]):format(office, viewer))
+    test.sim("the fleet", { topology = topology, seeds = 1 }, function(s)
+      s:ready()
+      local add_expired = "assert(node:map('holt.clients'):set('client/gone', { links = {}, last = { member = 'office' } }))"
+      s:eval("office", add_expired)
+      s:crash("viewer")
+      s:restart("viewer")
+      s:run(60)
+      assert.equal(0, s:eval("viewer", "node:map('holt.clients'):size()"))
+      s:eval("office", add_expired)
+      s:eval("viewer", "node.fleet_recorder:survey_soon()") -- So does a node that links only to this member.
+      s:run(60)
+      assert.not_matches("holt.clients", s:output("office") .. s:output("viewer"), 1, true)
+    end)
+  end)
 end)
 
 describe("two live clients of one name", function()
@@ -257,6 +293,19 @@ describe("two live clients of one name", function()
       end
       s:crash(member_of(s, "c2"))
       s:run(80)
+      assert.equal(0, count_warnings(s))
+    end)
+  end)
+
+  it("are not seen in a device that leaves a dead link at each member in turn", function()
+    simulate({ options = { timeout = 300 } }, function(s)
+      for _ = 1, 2 do
+        s:cut("c1", member_of(s, "c1"))
+        s:crash("c1")
+        s:restart("c1")
+        s:run(130)
+      end
+      assert.equal(3, s:eval("n1", "#node:map('holt.clients'):get('client/c1').links"))
       assert.equal(0, count_warnings(s))
     end)
   end)

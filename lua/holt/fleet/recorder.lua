@@ -1,8 +1,9 @@
 --- A member keeps the records of its clients up to date.
 --
 -- - A client links, reports or leaves, or another node changes its record: the record is revised DELAY seconds later, and written if that
---   changes it. So a reconnect writes nothing, nor does a short visit of a client without a data directory.
+--   changes it. So a flapping link costs one write in DELAY seconds, and a short visit of a client without a data directory costs none.
 -- - The members or the leader change, or the map is replaced: a *survey* revises all records. The leader ends the links of lost members.
+--   A follower without clients may lack the permission to write, so its survey only ends the links of its own earlier starts.
 -- - The map is at its limit: a survey evicts absent clients. If it is still full, or the state is near its quota, new clients wait.
 -- - There is no quorum, or a write fails: the member tries again, with exponential backoff.
 -- @module holt.fleet.recorder
@@ -43,6 +44,7 @@ local KEYED_CHANGES = { insert = true, update = true, remove = true, expire = tr
 ---@field package waiting table<string, true> The clients that have found no room since the last survey.
 ---@field package evicted table<string, true>
 ---@field package started integer The links of an earlier start of this member had ended by this time.
+---@field package problem? string The error code of the latest warning, until a round succeeds.
 local Recorder = {}
 Recorder.__index = Recorder
 
@@ -138,7 +140,7 @@ local function look_at_link(self, name, value)
   local silence, is_served = core.node_peer_contact(self.node, visit.peer)
   local record = records.read(value)
   visit.is_served = visit.is_served or is_served
-  visit:weigh(record ~= nil and records.has_rival(record, self.node.name, visit.boot), silence or math.huge)
+  visit:weigh(record and records.rival(record, self.node.name, visit.boot), silence or math.huge)
   if not visit.is_served then
     revise_soon(self, name)
   elseif not record and core.now() < visit:record_due() then
@@ -217,6 +219,25 @@ local function new_round(self, cluster)
 end
 
 ---@param self holt.FleetRecorder
+---@return boolean
+local function has_clients(self)
+  for _, visit in pairs(self.visits) do
+    if visit.is_served then
+      return true
+    end
+  end
+  return false
+end
+
+---@param self holt.FleetRecorder
+---@param value any
+---@return boolean
+local function has_own_link(self, value)
+  local record = records.read(value)
+  return record ~= nil and lists.find_by(record.links, "member", self.node.name) ~= nil
+end
+
+---@param self holt.FleetRecorder
 ---@param cluster table
 ---@param round holt.FleetRound
 local function survey(self, cluster, round)
@@ -227,9 +248,12 @@ local function survey(self, cluster, round)
     end
   end
   self.survey_due, self.surveyed, self.waiting = nil, now, {}
+  local excess = room.excess(cluster, must(self.map:size()) + waiting_count)
+  local revises_all = cluster.role == "leader" or has_clients(self)
   for key, value in self.map:pairs({ prefix = layout.CLIENT, linearizable = true }) do
     local name = key:sub(#layout.CLIENT + 1)
-    if not self.visits[name] then
+    local is_concerned = revises_all or has_own_link(self, value)
+    if is_concerned and not self.visits[name] then
       local record = revised(self, name, value, round)
       if not is_same(record, value) then
         self.due[name] = now
@@ -239,12 +263,15 @@ local function survey(self, cluster, round)
     end
     count = count + 1
     if count % BATCH == 0 then
+      if #absent > 2 * excess then -- Short sorts do not hold the loop.
+        room.keep_evictions(absent, excess)
+      end
       core.sleep(0)
     end
   end
-  local size = must(self.map:size())
-  self.evicted = room.evictions(cluster, size + waiting_count, absent)
-  round.room = room.left(cluster, size - tables.count(self.evicted))
+  room.keep_evictions(absent, excess)
+  self.evicted = lists.set(lists.pluck(absent, "name"))
+  round.room = room.left(cluster, must(self.map:size()) - #absent)
   for name in pairs(tables.merged(self.evicted, self.visits)) do
     if self.evicted[name] or not self.due[name] then
       self.due[name] = now
@@ -308,10 +335,12 @@ local function try_round(self)
   end
   local is_done, err = pcall(do_round, self, cluster)
   if is_done then
+    self.problem = nil
     return true
   elseif not errors.is(err) or err.code == "canceled" then
     error(err, 0)
-  elseif not errors.is_transient(err, "closed", "contended", "full", "disk_full") then
+  elseif err.code ~= self.problem and not errors.is_transient(err, "closed", "contended", "full", "disk_full") then
+    self.problem = err.code
     core.log("warn", ("%s: the fleet is not recorded: %s"):format(self.node.name, tostring(err)))
   end
   return false

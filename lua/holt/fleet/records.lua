@@ -24,7 +24,7 @@ local RANDOM_DIGITS = ("%x"):rep(8) .. "$" -- See draw_instance in runtime/node/
 ---@field address? string Its host.
 ---@field since integer
 ---@field report? holt.StoredReport
----@field has_outlived? boolean The client was still alive long after another boot had appeared in the record.
+---@field has_outlived? boolean The client was still alive long after the newest other boot had appeared in the record.
 ---@field refuses? string The host of a namesake that this member keeps refusing.
 ---@field seen? integer Of a link that has ended: the last contact.
 ---@field is_estimated? boolean Its member was lost, so the last contact may have been earlier.
@@ -151,18 +151,15 @@ function M.has_expired(name, record, now)
   return now > last.seen + kept
 end
 
----Whether another member has a link to another boot of this name.
+---The newest other boot of this name to which another member has a link.
 ---@param record holt.FleetRecord
 ---@param member string
 ---@param boot string
----@return boolean
-function M.has_rival(record, member, boot)
-  for _, link in ipairs(record.links) do
-    if link.member ~= member and link.boot ~= boot then
-      return true
-    end
-  end
-  return false
+---@return string|nil
+function M.rival(record, member, boot)
+  local others = lists.filter(record.links, function(link) return link.member ~= member and link.boot ~= boot end)
+  local newest = M.latest({ first = record.first, links = others })
+  return newest and newest.boot
 end
 
 ---Where the live clients of this name are, if there are several.

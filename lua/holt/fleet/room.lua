@@ -34,26 +34,30 @@ function M.left(cluster, size)
   return M.limit(cluster) - size
 end
 
----The absent clients that a full map gives up: first those without a data directory, and among equals those that left first.
+---How many absent clients the map gives up.
 ---@param cluster holt.QuotaStatus
 ---@param size integer That the map would have with the clients that wait for a record.
----@param absent { name: string, last: holt.FleetLink }[] It gets sorted.
----@return table<string, true> names
-function M.evictions(cluster, size, absent)
-  local names, limit = {}, M.limit(cluster)
-  if size <= limit or quota.is_near(cluster) then
-    return names
+---@return integer
+function M.excess(cluster, size)
+  if quota.is_near(cluster) then
+    return 0
   end
+  return math.max(0, size - M.limit(cluster))
+end
+
+---Keep only the absent clients that are evicted first: those without a data directory, and among equals those that left first.
+---@param absent { name: string, last: holt.FleetLink }[]
+---@param count integer
+function M.keep_evictions(absent, count)
   table.sort(absent, function(a, b)
     if records.has_data(a.last) ~= records.has_data(b.last) then
       return records.has_data(b.last)
     end
     return a.last.seen < b.last.seen
   end)
-  for i = 1, math.min(#absent, size - limit) do
-    names[absent[i].name] = true
+  for i = #absent, count + 1, -1 do
+    absent[i] = nil
   end
-  return names
 end
 
 return M

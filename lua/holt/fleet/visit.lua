@@ -4,6 +4,7 @@
 -- time, so the evidence must span OVERLAP seconds:
 --
 -- - At another member: the record has a link to another boot, and this client is heard OVERLAP seconds later. That member finds the same.
+--   The evidence starts anew with each further boot, or a client that has outlived a dead link would still count after its own crash.
 -- - At this member: it refuses a namesake again and again, or two boots take the link from each other in turn.
 -- @module holt.fleet.visit
 local core = require("holt.core")
@@ -25,6 +26,7 @@ local NAMESAKE_GONE = 300 -- Seconds without a sign of a refused namesake. A cli
 ---@field is_served? boolean A client that the member refuses is not recorded.
 ---@field package began number When the client had its first link, by `core.now`.
 ---@field package former_boot? string
+---@field package rival? string The boot that `rival_since` and `has_outlived` are about.
 ---@field package rival_since? number By `core.now`.
 ---@field package has_outlived? boolean
 ---@field package namesake? { first: number, last: number, address: string }
@@ -57,7 +59,8 @@ function Visit:link(peer, boot, time)
   end
   if boot ~= self.boot then
     self.former_boot, self.boot, self.since = self.boot, boot, time
-    self.began, self.report, self.rival_since, self.has_outlived = core.now(), nil, nil, nil
+    self.began, self.report = core.now(), nil
+    self.rival, self.rival_since, self.has_outlived = nil, nil, nil
   end
   self.peer, self.address, self.seen = peer.number, host_of(peer.place), nil
 end
@@ -81,15 +84,14 @@ function Visit:record_due()
   return self.seen and math.huge or self.began + ONE_OFF
 end
 
----@param has_rival boolean Whether the record has a link to another boot.
+---@param rival? string The newest other boot in the record.
 ---@param silence number Seconds since the client was last heard.
-function Visit:weigh(has_rival, silence)
+function Visit:weigh(rival, silence)
   local now = core.now()
-  if has_rival then
-    self.rival_since = self.rival_since or now
-    self.has_outlived = self.has_outlived or now - silence >= self.rival_since + OVERLAP or nil
-  else
-    self.rival_since, self.has_outlived = nil, nil
+  if rival ~= self.rival then
+    self.rival, self.rival_since, self.has_outlived = rival, rival and now, nil
+  elseif self.rival_since and now - silence >= self.rival_since + OVERLAP then
+    self.has_outlived = true
   end
   if self.namesake and now >= self.namesake.last + NAMESAKE_GONE then
     self.namesake = nil
