@@ -110,6 +110,67 @@ describe("a client on a narrow link", function()
     s:run(1.1)
     assert.equal("connecting", s:eval("locker", "node:status().cluster.state"))
   end)
+
+  -- The pause stands for TCP, whose acknowledgements wait behind the window, so that the member cannot answer.
+  test.sim("bears the silence of its member while the first window of a backlog is under way", OPTIONS, function(s)
+    start(s)
+    narrow(s, 64, 0.01)
+    s:run(5)
+    s:eval("locker", "assert(readings:emit('Reading', { text = ('x'):rep(50000) }))")
+    s:run(0.8)
+    s:pause("office", 2)
+    s:run(10)
+    assert.equal(1, s:eval("office", "got"))
+    assert.equal(1, s:eval("locker", "connects"))
+  end)
+
+  test.sim("fetches and compares an offline copy, although each answer takes longer than request_timeout", OPTIONS, function(s)
+    start(s)
+    s:eval("office", "stock = node:map('stock', { events_max = 1 }) stock:set('all', ('x'):rep(200000))")
+    s:eval("office", "for i = 1, 4000 do stock:set(i, ('x'):rep(200)) end")
+    narrow(s, 64, 0.1)
+    s:eval("locker", "stock = node:map('stock', { offline = true })")
+    s:run(180) -- 1 MB needs 125 s.
+    assert.equal(4001, s:eval("locker", "(stock:size())"))
+    go_offline(s)
+    s:eval("office", "for i = 1, 4000, 10 do stock:remove(i) end")
+    s:heal()
+    s:run(60)
+    assert.equal(3601, s:eval("locker", "(stock:size())"))
+    assert.equal(2, s:eval("locker", "connects"))
+  end)
+end)
+
+describe("a client on a fast link", function()
+  test.sim("fills 100 Mbit/s within five round trips of 100 ms", OPTIONS, function(s)
+    start(s)
+    narrow(s, 100000, 0.05)
+    s:run(10)
+    s:go("locker", "for _ = 1, 100 do holt.go(readings.emit, readings, 'Reading', { text = ('x'):rep(100000) }) end")
+    s:run(0.8 + 0.5) -- 10 MB need 0.8 s.
+    assert.equal(100, s:eval("office", "got"))
+  end)
+
+  for what, case in pairs({
+    ["soon after it stood still"] = { node = "locker", pause = 5, rest = 0.2 },
+    ["an idle minute after it stood still"] = { node = "locker", pause = 5, rest = 60 },
+    ["soon after its member stood still"] = { node = "office", pause = 0.7, rest = 0.2 },
+  }) do
+    test.sim(("fails over quickly %s during a write"):format(what), SLOW, function(s)
+      start(s)
+      s:delay(0.005, "locker")
+      s:run(5)
+      s:eval("locker", "node:map('totals'):set('all', '')")
+      s:go("locker", "node:map('totals'):set('all', ('x'):rep(9000))")
+      s:run(0.002)
+      s:pause(case.node, case.pause)
+      s:run(case.pause + case.rest)
+      s:pause("office")
+      s:go("locker", "node:map('totals'):get('all')")
+      s:run(1.3)
+      assert.equal("connecting", s:eval("locker", "node:status().cluster.state"))
+    end)
+  end
 end)
 
 describe("a plain node on a narrow link", function()
@@ -124,6 +185,28 @@ describe("a plain node on a narrow link", function()
     assert.is_true(s:eval("office", "got < 10"))
     s:run(50)
     assert.equal(10, s:eval("office", "got"))
+  end)
+
+  test.sim("dials again when the answer to its handshake only trickles", NODES, function(s)
+    s:run(2)
+    s:eval("office", [[
+      local holt, address = require("holt"), ...
+      dials = 0
+      assert(holt.net.listen("office:9000", { insecure = true }, function(near)
+        dials = dials + 1
+        local far <close> = assert(holt.net.connect(address))
+        far:write(assert(near:read()))
+        for byte in assert(far:read()):gmatch(".") do
+          holt.sleep(10)
+          near:write(byte)
+        end
+      end))
+    ]], s:address("office"))
+    s:eval("locker", "node:connect('office:9000') and nil")
+    s:run(65)
+    assert.equal(1, s:eval("office", "dials"))
+    s:run(10) -- By default, timeout and handshake_timeout are 70 s together.
+    assert.equal(2, s:eval("office", "dials"))
   end)
 end)
 

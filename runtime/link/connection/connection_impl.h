@@ -148,6 +148,8 @@ void holt__bulk_linger(void *conn);
 /* keepalive.c */
 void holt__keepalive_init(struct holt_conn *conn);
 void holt__keepalive_established(struct holt_conn *conn);
+/* An echo has come, so the limit for silence may have changed. */
+void holt__keepalive_measured(struct holt_conn *conn);
 
 /* throttle.c */
 void holt__throttle_init(struct holt_conn *conn);

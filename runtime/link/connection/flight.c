@@ -94,6 +94,15 @@ static void smooth_trip(struct holt_flight *flight, uint32_t trip_ms, uint32_t q
     flight->trip_ms = trip_ms + (flight->trip_ms - trip_ms) / 2;
 }
 
+/* A round trip that has leapt falls back at once when a later mark finds the path empty and fast. */
+static void doubt_trip(struct holt_flight *flight, uint32_t before_ms, uint32_t trip_ms) {
+  if (holt__flight_is_check_due(flight) && flight->arrived > flight->doubted) {
+    flight->doubted = 0;
+    if (trip_ms < flight->trip_ms) flight->trip_ms = trip_ms;
+  }
+  if (flight->trip_ms > 2 * (uint64_t)before_ms) flight->doubted = flight->marked;
+}
+
 int holt__flight_echo(struct holt_flight *flight, const struct holt_mark *echo, uint64_t now_ms) {
   if (echo->position <= flight->arrived || echo->position > flight->marked) return HOLT_EPROTOCOL;
   if (echo->position <= flight->untimed) {
@@ -111,7 +120,9 @@ int holt__flight_echo(struct holt_flight *flight, const struct holt_mark *echo, 
   uint32_t trip_ms = clamp((uint32_t)now_ms - echo->sent_ms, 1, INT32_MAX);
   uint32_t queued_ms = clamp(delay_ms - flight->base_ms, 0, trip_ms);
   uint64_t in_flight = clamp(echo->in_flight, 0, HOLT_FLIGHT_MAX);
+  uint32_t before_ms = flight->trip_ms;
   smooth_trip(flight, trip_ms, queued_ms, in_flight);
+  doubt_trip(flight, before_ms, trip_ms);
   if (flight->is_adaptive) drain_for_base(flight, now_ms);
   bool is_trickle = in_flight < HOLT_ADAPTIVE_STEP_MIN && queued_ms <= flight->target_ms;
   if (flight->is_adaptive && is_trickle) return 0;

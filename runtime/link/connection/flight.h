@@ -40,6 +40,7 @@ struct holt_flight {
   uint64_t untimed;    /* The marks up to here measure nothing. */
   uint64_t settled;    /* Bytes up to here were written a round trip before the later ones. */
   uint64_t written_ms; /* When `sent` last grew. */
+  uint64_t doubted; /* `marked` when `trip_ms` more than doubled, until a later mark has checked it; or 0. */
 };
 
 void holt__flight_init(struct holt_flight *flight, uint32_t target_ms);
@@ -55,6 +56,10 @@ static inline bool holt__flight_has_room(const struct holt_flight *flight) {
 }
 static inline bool holt__flight_is_mark_due(const struct holt_flight *flight) {
   return flight->sent - flight->marked >= flight->step;
+}
+/* One end may only have stood still, and a mark on the empty path would show that. */
+static inline bool holt__flight_is_check_due(const struct holt_flight *flight) {
+  return flight->doubted != 0 && flight->marked == flight->arrived;
 }
 /* The mark that follows the bytes sent so far. */
 struct holt_mark holt__flight_mark(struct holt_flight *flight, uint64_t now_ms);

@@ -5,9 +5,10 @@
  *   pings. A client pings whatever else it says, since its member has a longer limit and would not speak in
  *   time.
  * - The limit of a client grows with the round trip of its marks, since TCP needs several round trips to
- *   repair a loss. Some of its pings have a mark behind them.
- * - A connection that came in is not up within handshake_timeout: it is closed. dial/timeouts.c has the
- *   limits of those that this node dials. */
+ *   repair a loss. Some of its pings have a mark behind them. A leap of the round trip is checked at once,
+ *   also by an idle client, since a pause of either process looks the same.
+ * - A connection that came in is not up within handshake_timeout: it is closed. One that this node has
+ *   dialled gets `timeout` more, however its bytes trickle; dial/timeouts.c has shorter limits for it. */
 #include "link/connection/connection_impl.h"
 
 enum {
@@ -72,10 +73,14 @@ static void ping(struct holt_conn *conn, uint64_t now) {
   conn->timed_ms = now;
 }
 
-/* When the handshake of a connection that came in has to be finished; UINT64_MAX: it is, or it went out. */
+static uint64_t handshake_limit_ms(const struct holt_conn *conn) {
+  const struct holt_links_config *config = &conn->links->config;
+  return config->handshake_timeout_ms + (conn->is_dialled ? config->timeout_ms : 0);
+}
+
+/* When the handshake has to be finished; UINT64_MAX: it is. */
 static uint64_t handshake_deadline_ms(const struct holt_conn *conn) {
-  if (conn->state == HOLT_CONN_UP || conn->is_dialled) return UINT64_MAX;
-  return conn->began_ms + conn->links->config.handshake_timeout_ms;
+  return conn->state == HOLT_CONN_UP ? UINT64_MAX : conn->began_ms + handshake_limit_ms(conn);
 }
 
 void holt__conn_watch(struct holt_conn *conn) {
@@ -104,10 +109,15 @@ static void forgive_own_delay(struct holt_conn *conn, uint64_t now) {
 static void end_handshake(struct holt_conn *conn) {
   struct holt_links *links = conn->links;
   struct holt_err err;
-  double limit_s = (double)links->config.handshake_timeout_ms / 1000;
-  holt_err_set(&err, HOLT_ELIMIT, "the handshake was not finished within %.3g s (handshake_timeout)",
-               limit_s);
-  holt__links_limited(links, HOLT_LIMIT_HANDSHAKE_TIME, 1, conn->stream->peer);
+  double limit_s = (double)handshake_limit_ms(conn) / 1000;
+  if (conn->is_dialled) {
+    holt_err_set(&err, HOLT_ETIMEOUT,
+                 "the handshake was not finished within %.3g s (timeout plus handshake_timeout)", limit_s);
+  } else {
+    holt_err_set(&err, HOLT_ELIMIT, "the handshake was not finished within %.3g s (handshake_timeout)",
+                 limit_s);
+    holt__links_limited(links, HOLT_LIMIT_HANDSHAKE_TIME, 1, conn->stream->peer);
+  }
   holt__conn_close(conn, &err, false);
 }
 
@@ -145,6 +155,13 @@ void holt__keepalive_established(struct holt_conn *conn) {
   if (!conn->links->config.is_client) return;
   conn->grace_ms = 2 * (holt_env_now_ms(conn->links->env) - conn->began_ms);
   conn->bulk.is_mark_wanted = conn->bulk.flight.is_adaptive;
+}
+
+void holt__keepalive_measured(struct holt_conn *conn) {
+  if (!conn->links->config.is_client || conn->silence_ms == 0) return;
+  if (trips_ms(conn) > conn->silence_ms && holt__flight_is_check_due(&conn->bulk.flight))
+    conn->bulk.is_mark_wanted = true;
+  if (ping_due_ms(conn) < conn->watch_ms) holt__conn_watch(conn);
 }
 
 void holt__conn_set_silence(struct holt_conn *conn, uint64_t silence_ms) {

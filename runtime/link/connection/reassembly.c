@@ -24,6 +24,7 @@ int holt__pieces_on_mark(struct holt_conn *conn, uint8_t type, struct holt_buf b
     bulk->is_echo_due = true;
   } else if (holt__flight_echo(&bulk->flight, &mark, now) == 0) {
     holt__throttle_answered(conn, 1);
+    holt__keepalive_measured(conn);
   } else {
     return holt_err_set(err, HOLT_EPROTOCOL, "%s echoed a mark that is not under way",
                         conn->greeting.hello.name);
