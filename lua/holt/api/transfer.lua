@@ -198,7 +198,7 @@ local function pack_names(names)
 end
 
 ---Open snapshots of the state and of the journals that fit each other: { node, objects = { id, size }, journals = { id, size, names64,
----behind64 } }. Either may be missing.
+---behind64, closed64 } }. Either may be missing.
 function actions.copy_all(node, request)
   local is_member = node.cluster_settings.has_cluster and node.backend.holds_state(node) == true
   local copy = is_member and function() return copy_objects(node, request) end
@@ -214,7 +214,7 @@ function actions.copy_all(node, request)
   end
   if journals then
     answer.journals = { id = keep(node, journals, idle), size = journals.size, names64 = pack_names(journals.names),
-      behind64 = pack_names(journals.behind) }
+      behind64 = pack_names(journals.behind), closed64 = pack_names(journals.closed) }
   end
   return answer
 end

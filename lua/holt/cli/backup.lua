@@ -61,6 +61,8 @@ local function run_with_journals(carrier, path)
   local objects, journals = copies.objects, copies.journals
   local head = { node = copies.node, time = math.floor(core.wall()), has_objects = objects ~= nil }
   head.journals = journals and unpack_names(journals.names64)
+  head.behind = journals and unpack_names(journals.behind64) or {}
+  head.closed = journals and unpack_names(journals.closed64)
   local writer = archive.writer(file, head)
   if objects then
     fetch_objects(carrier, objects, journals and journals.id, function(bytes) writer:write(archive.OBJECTS, bytes) end)
@@ -69,12 +71,9 @@ local function run_with_journals(carrier, path)
     fetch(carrier, journals, nil, function(bytes) writer:write(archive.JOURNALS, bytes) end)
   end
   writer:finish()
-  for _, name in ipairs(journals and unpack_names(journals.behind64) or {}) do
-    term.say("backup: warning: the journal '%s' of this node lacks entries that a group has handled. The objects have their effects; "
-      .. "for the entries themselves, back up a member that has them", name)
-  end
+  archive.warn("backup", head)
   term.say("backup: %s has %s, %d bytes; holt restore %s tells what is in it", path, archive.describe(head), writer.size, path)
-  return 0
+  return #head.behind == 0 and 0 or 1
 end
 
 return {

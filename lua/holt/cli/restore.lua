@@ -9,6 +9,7 @@ local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local PIECE = 1024 * 1024
+local MARK = "restoring" -- No member starts with a folder that has this file.
 
 local function check(path, ok, err)
   if not ok then
@@ -22,13 +23,31 @@ local function tell_objects(path, about)
   state.tell_objects(about)
 end
 
-local function settle(held, folder, values)
+-- Mark the folder on the disk, and return a function that takes a new mark back.
+local function mark(folder)
+  local path = folder .. "/" .. MARK
+  local was_marked = files.stat(path) ~= nil
+  transfer.must(core.file_begin(folder, MARK))
+  transfer.must(core.file_settle(folder, MARK, MARK))
+  return function()
+    if not was_marked then
+      os.remove(path)
+    end
+  end
+end
+
+-- If journals follow, the folder is left with the mark.
+local function settle(held, folder, values, do_journals_follow)
   local name = values.cluster or held:about().cluster
   if name == "" or #name > 64 then
     transfer.fail("the name of a cluster has 1 to 64 bytes")
   end
+  local unmark = do_journals_follow and mark(folder)
   local ok, err = held:settle(folder, name, values.replace, values.above)
   if not ok and err.code == "exists" then
+    if unmark then
+      unmark()
+    end
     transfer.fail("%s; give another folder, or --replace to begin a new cluster there all the same", err.message)
   end
   transfer.must(ok, err)
@@ -78,6 +97,23 @@ local function say_journals(folder, head, values)
   end
 end
 
+local function put_in_place(head, held, journals, folder, values)
+  local has_objects = head.has_objects and not values.journals_only
+  local name = has_objects and settle(held, folder, values, journals)
+  if journals then
+    transfer.must(journals:install())
+  end
+  if name and journals then
+    transfer.must(os.remove(folder .. "/" .. MARK))
+  end
+  if name then
+    say_cluster(folder, name)
+  end
+  if journals then
+    say_journals(folder, head, values)
+  end
+end
+
 -- The journals are written under a temporary name as they are read. Nothing is put in place before all of the file is checked.
 local function restore_archive(file, path, folder, values)
   local head, frames = archive.reader(file, path)
@@ -96,6 +132,7 @@ local function restore_archive(file, path, folder, values)
   if head.has_objects then
     check(path, held:finish())
   end
+  archive.warn("restore", head)
   if not folder then
     if head.has_objects then
       tell_objects(path, held:about())
@@ -107,13 +144,7 @@ local function restore_archive(file, path, folder, values)
   if journals then
     check(path, journals:finish())
   end
-  if head.has_objects and not values.journals_only then
-    say_cluster(folder, settle(held, folder, values))
-  end
-  if journals then
-    transfer.must(journals:install())
-    say_journals(folder, head, values)
-  end
+  put_in_place(head, held, journals, folder, values)
 end
 
 -- A folder that the restore has made goes again, unless there is something in it by the end of the scope.

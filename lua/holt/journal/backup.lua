@@ -23,6 +23,7 @@ local CATCH_UP = 5 -- seconds
 ---@field names string[]
 ---@field size integer About this many bytes.
 ---@field behind string[] The journals that lack entries which a group has handled.
+---@field closed string[] The journals of groups that are not open here.
 ---@field package backup holt.JournalsBackup
 ---@field package rest string What was read from the store, and not handed on yet.
 local Snapshot = {}
@@ -65,10 +66,12 @@ end
 ---@param key string
 ---@param author string
 ---@return table|nil log
+---@return string|nil name If the key tells it.
 local function journal_of(node, key, author)
   local escaped = key:match("^([^/#]+)/")
   if escaped then
-    return node.journals_open[(escaped:gsub("%%(%x%x)", function(code) return string.char(tonumber(code, 16)) end))]
+    local name = escaped:gsub("%%(%x%x)", function(code) return string.char(tonumber(code, 16)) end)
+    return node.journals_open[name], name
   end
   for _, log in pairs(node.journals_open) do
     if core.journal_tip(log[1], author) then
@@ -80,22 +83,28 @@ end
 -- The entries that the offsets of groups name, and that this node lacks.
 ---@param node table
 ---@return { log: table, author: string, sequence: integer }[]
+---@return string[] closed The journals in which it cannot look.
 local function find_lacking(node)
-  local lacking, count = {}, 0
+  local lacking, closed, count = {}, {}, 0
   if not registry.find(node, PLACES, true) then
-    return lacking
+    return lacking, {}
   end
   for key, record in node:map(PLACES):pairs() do
     local author = key:match("#(%x+)$")
-    local log = author and journal_of(node, key, author)
+    local log, name
+    if author then
+      log, name = journal_of(node, key, author)
+    end
     local sequence = type(record) == "table" and record[1] or record
     if log and not holds(log, author, sequence) then
       lacking[#lacking + 1] = { log = log, author = author, sequence = sequence }
+    elseif name and not log then
+      closed[name] = true
     end
     count = count + 1
     pending.pace(count)
   end
-  return lacking
+  return lacking, lists.keys(closed)
 end
 
 ---@param log table
@@ -116,11 +125,11 @@ local function await(log, author, sequence, deadline)
   return false
 end
 
----@param node table
+---@param lacking { log: table, author: string, sequence: integer }[]
 ---@return string[] names The journals that have not caught up.
-local function catch_up(node)
+local function catch_up(lacking)
   local behind, deadline = {}, core.now() + CATCH_UP
-  for _, entry in ipairs(find_lacking(node)) do
+  for _, entry in ipairs(lacking) do
     if not await(entry.log, entry.author, entry.sequence, deadline) then
       behind[entry.log.name] = true
     end
@@ -158,8 +167,12 @@ function M.begin(node, copy_objects)
     end
   end)
   objects = copy_objects and copy_objects()
-  local behind = objects and catch_up(node) or {}
-  local snapshot = setmetatable({ backup = backup, rest = must(backup:read()), behind = behind, size = 0 }, Snapshot)
+  local lacking, closed = {}, {}
+  if objects then
+    lacking, closed = find_lacking(node)
+  end
+  local behind = catch_up(lacking)
+  local snapshot = setmetatable({ backup = backup, rest = must(backup:read()), behind = behind, closed = closed, size = 0 }, Snapshot)
   snapshot.names = must(core.journal_names(node))
   local _, log = next((node --[[@as table]]).journals_open)
   if log then

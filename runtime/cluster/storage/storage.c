@@ -127,6 +127,16 @@ static int resume(struct holt_cluster *c, const struct content *content, struct 
   return rc == HOLT_ENOTFOUND ? advise_missing(c, err) : rc;
 }
 
+/* `holt restore` keeps this file while it has put only one of objects and journals in place. */
+static int check_restore_ended(struct holt_cluster *c, const struct content *content, struct holt_err *err) {
+  static const char MARK[] = "restoring";
+  if (!holds(content, MARK, sizeof MARK)) return 0;
+  return holt_err_set(err, HOLT_EINVAL,
+                      "%s: holt restore was interrupted, so the journals may not fit the shared objects; "
+                      "run it again with --replace",
+                      holt_dir_path(c->dir));
+}
+
 int holt__storage_open(struct holt_cluster *c, struct holt_err *err, holt__resume_cb resume_cb) {
   struct content content;
   int rc = holt_dir_open(c->env, c->config.directory, &c->dir, err);
@@ -134,7 +144,8 @@ int holt__storage_open(struct holt_cluster *c, struct holt_err *err, holt__resum
   rc = holt_dir_list(c->dir, &content.names, &content.count, err);
   if (rc != 0) return rc;
   holt__scrubber_open(c);
-  rc = load_identity(c, &content, err);
+  rc = check_restore_ended(c, &content, err);
+  if (rc == 0) rc = load_identity(c, &content, err);
   if (rc == 0) rc = resume(c, &content, err, resume_cb);
   free(content.names);
   return rc;

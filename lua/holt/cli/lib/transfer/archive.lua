@@ -5,6 +5,7 @@
 -- `J`, those of the journals; `E`, the end.
 -- @module holt.cli.lib.transfer.archive
 local core = require("holt.core")
+local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local M = {}
@@ -23,6 +24,8 @@ local DIGEST_BYTES = 32
 ---@field time integer
 ---@field has_objects boolean
 ---@field journals? string[] Nil if the node had no store of journals.
+---@field behind? string[] The journals that lack entries which a group has handled.
+---@field closed? string[] The journals of groups that the node had not opened.
 
 ---"the shared objects and the journals of n1 (orders, sales)"
 ---@param head holt.ArchiveHead
@@ -33,6 +36,20 @@ function M.describe(head)
     journals = ("no journals (%s has none)"):format(head.node)
   end
   return head.has_objects and ("the shared objects and " .. journals) or journals
+end
+
+---Say which journals may not fit the objects.
+---@param verb string
+---@param head holt.ArchiveHead
+function M.warn(verb, head)
+  local ADVICE = "The objects have their effects; for the entries themselves, back up a member that has them"
+  for _, name in ipairs(head.behind or {}) do
+    term.say("%s: warning: the journal '%s' of %s lacks entries that a group has handled. %s", verb, name, head.node, ADVICE)
+  end
+  for _, name in ipairs(head.closed or {}) do
+    term.say("%s: warning: the journal '%s' was not open at %s, and may lack entries that a group has handled. %s",
+      verb, name, head.node, ADVICE)
+  end
 end
 
 ---@class holt.ArchiveWriter
