@@ -228,7 +228,7 @@ static int open_database(struct holt_kv *kv, const struct holt_kv_options *optio
   kv->is_wal_inherited = holt__kv_size_of(kv, HOLT__KV_FILE "-wal") > 0;
   int copied = rc == 0 ? holt__kv_checkpoint(kv, SQLITE_CHECKPOINT_PASSIVE) : rc;
   rc = copied == HOLT_ENOSPC ? rc : copied; /* reading needs no room */
-  if (rc == 0) holt__kv_reserve_open(kv);
+  if (rc == 0) holt__kv_reserve_open(kv, copied == HOLT_ENOSPC);
   sqlite3_db_release_memory(kv->writer.db);
   if (rc == 0) rc = open_reader(kv, &kv->reader);
   if (rc == 0 && holt__kv_has_real_disk(kv)) rc = open_reader(kv, &kv->scanner);

@@ -221,7 +221,8 @@ enum { HOLT__KV_DUMP_VERSION = 1, HOLT__KV_DUMP_SCHEMA, HOLT__KV_DUMP_TABLE, HOL
 void holt__kv_fail_dumps(struct holt_kv *kv, int code);
 
 /* kv_reserve.c: with the writer's lock. */
-void holt__kv_reserve_open(struct holt_kv *kv);
+/* `is_log_stuck`: the database has no room for the pages in the log. */
+void holt__kv_reserve_open(struct holt_kv *kv, bool is_log_stuck);
 void holt__kv_reserve_keep(struct holt_kv *kv);  /* After the log was emptied. */
 void holt__kv_reserve_spare(struct holt_kv *kv); /* After a checkpoint. */
 /* Before a commit. HOLT_ENOSPC: it must be undone. */

@@ -14,6 +14,7 @@
  *
  * The reserve grows with the database, so a tiny disk loses nothing to it. A copy-on-write file system needs
  * new blocks for every write, and keeps no reserve. */
+#include "base/log.h"
 #include "store/kv_impl.h"
 
 enum {
@@ -63,10 +64,15 @@ void holt__kv_reserve_keep(struct holt_kv *kv) {
   if (bytes >= SMALL_BYTES) (void)allocate(kv, SQLITE_FCNTL_JOURNAL_POINTER, reserve_for(bytes));
 }
 
-void holt__kv_reserve_open(struct holt_kv *kv) {
-  int64_t bytes = bytes_of(kv, "page_count");
+void holt__kv_reserve_open(struct holt_kv *kv, bool is_log_stuck) {
   holt__kv_reserve_keep(kv);
-  if (bytes >= SMALL_BYTES && !holt_kv_has_room(kv, RESERVE_LEAST)) note_shortage(kv);
+  if (bytes_of(kv, "page_count") < SMALL_BYTES || holt_kv_has_room(kv, RESERVE_LEAST)) return;
+  note_shortage(kv);
+  if (is_log_stuck || allocate(kv, SQLITE_FCNTL_JOURNAL_POINTER, RESERVE_LEAST) == HOLT_ENOSPC)
+    holt_log(HOLT_LOG_WARN,
+             "the disk of '%s' is full and the store has no reserve yet, so it cannot drop entries: free "
+             "4 MiB once, and delete none of its files",
+             kv->path);
 }
 
 /* The size that a database of `bytes` needs with its spare pages. Its free pages count among them. */

@@ -1,5 +1,6 @@
 -- Retention on a disk that the journal itself, or another file, has filled.
 local holt = require("holt")
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local MIB = 1 << 20
@@ -195,6 +196,31 @@ describe("a journal on a real disk", function()
     if not output then
       return pending("no small file system can be mounted here")
     end
+    assert.equal("true\ttrue\n", output, errors)
+  end)
+
+  releases.one("HOLT_PREVIOUS", "says that a disk which 0.4.0 has filled needs room once, and then frees it", function(OLD)
+    test.write("fill.lua", [[
+      local log = assert(require("holt").node { data = "card" }:journal("readings", { codec = "raw" }))
+      repeat until not log:emit("Reading", ("x"):rep(20000))
+      os.exit(0)]])
+    test.write("open.lua", [[
+      local node = require("holt").node { data = "card" }
+      assert(node:journal("readings", { codec = "raw" }))
+      node:close()]])
+    test.write("drop.lua", [[
+      local holt = require "holt"
+      local node = holt.node { data = "card" }
+      local log = assert(node:journal("readings", { codec = "raw", keep = { entries = 1 } }))
+      repeat holt.sleep(0.05) until log:stats().bytes - log:stats().bytes_free < 1000000
+      print(log:emit("Reading", ("x"):rep(20000)) ~= nil, (log:verify()))
+      node:close()]])
+    local commands = "head -c 4M /dev/zero >card/other; %s run fill.lua; $HOLT run open.lua; rm card/other; timeout 20 $HOLT run drop.lua"
+    local output, errors = run_on_tmpfs("12m", commands:format(OLD))
+    if not output then
+      return pending("no small file system can be mounted here")
+    end
+    assert.matches("free 4 MiB once", errors)
     assert.equal("true\ttrue\n", output, errors)
   end)
 

@@ -31,6 +31,8 @@ return {
     reason = "a reworded message: it names the newest layout" },
   { spec = "says why a run is stuck, retries it, and cancels it", failure = "Z  stuck  %- +a",
     reason = "a corrected wrong result: a first attempt that fails fixes the run's version, so the list shows it" },
+  { spec = "refuses in words, goes on reading, goes on writing with room", failure = "journal_disk_spec.lua:216:",
+    reason = "an addition: the store has allocated room ahead, so more entries are written before a full disk refuses them" },
   { spec = "is told as it stands there, and its fix passes", failure = "0.603 s  n3 marks: printed",
     reason = "a reworded message: one simulated time of the transcript is 17 ms earlier, since a leader waits for no poll" },
 }
