@@ -152,7 +152,7 @@ uint32_t holt__replicas_holding(const struct holt_journal *j, uint32_t chain, ui
 
 bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next)
-    if (holt__replica_confirms(j, replica_at(at), chain, number)) return true;
+    if (holt_dag_link_holds(replica_at(at)->link, chain, number)) return true;
   return false;
 }
 

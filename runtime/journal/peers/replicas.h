@@ -63,9 +63,6 @@ const struct holt__journal_peer *holt__replicas_peer(const struct holt_journal *
 /* Of an entry: how many hold it, whether any does, and whether the node of that name does. */
 uint32_t holt__replicas_holding(const struct holt_journal *j, uint32_t chain, uint64_t number);
 bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint64_t number);
-/* Whether retention may count on this replica for the entry. */
-bool holt__replica_confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
-                            uint64_t number);
 bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, uint32_t chain,
                                uint64_t number);
 /* Whether retention may count this replica, or any, as a holder of the entry. */
