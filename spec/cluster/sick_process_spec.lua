@@ -180,6 +180,32 @@ end
     replica:wait_for("log:read { filter = 'Refund' }:next() ~= nil")
   end)
 
+  it("takes an entry that follows an old one of its own, when it has just written another #slow", function()
+    local node, flag = start_member()
+    local replica = test.start({ name = "copy", connect = { node },
+      script = "node = require('holt').node {} log = assert(node:journal('sales', { codec = 'json' }))" })
+    node:eval("assert(log:emit('Sale', 301, { holders = 1 }))")
+    node:eval("holt.sleep(4.5)") -- The entry leaves the memory.
+    replica:eval(([[
+      require("holt").go(function()
+        require("holt").sleep(0.05)
+        repeat os.execute("sleep 0.01") until io.open(%q) -- It does not hear of the next sale meanwhile.
+        assert(log:emit("Refund", 1))
+      end)
+      return true
+    ]]):format(flag))
+    node:eval(([[
+      log:on("Refund", function() has_refund = true end)
+      holt.sleep(0.2)
+      assert(log:emit("Sale", 302))
+      io.open(%q, "w"):close()
+      return true
+    ]]):format(flag))
+    node:wait_for("has_refund or log:stats().problem_code == 'stalled'") -- The commit may have to read.
+    os.remove(flag)
+    node:wait_for("has_refund")
+  end)
+
   it("stays responsive while retention waits for it #slow", function()
     local node, flag = start_member("{ time = 3600 }")
     test.write("hang", "")

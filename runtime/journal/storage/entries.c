@@ -44,14 +44,34 @@ int holt__journal_hash_of_damaged(struct holt_journal *j, uint32_t chain_number,
   return rc == 0 ? 0 : HOLT_ECORRUPT;
 }
 
-int holt__journal_hash_at(void *arg, uint32_t chain, uint64_t number, uint8_t out[HOLT_DAG_HASH]) {
-  struct holt_journal *j = arg;
+static bool find_in_memory(const struct holt_journal *j, uint32_t chain, uint64_t number,
+                           struct holt_logstore_entry *out) {
   const struct holt__chunk *chunk = holt__chunks_find(j, chain, number);
   if (chunk == NULL) chunk = holt__tail_find(j, chain, number);
-  if (chunk != NULL) {
-    memcpy(out, chunk->run.items[chunk->skip + (number - chunk->first)].hash, HOLT_DAG_HASH);
-    return 0;
+  if (chunk == NULL) return false;
+  *out = holt__chunk_entry(chunk, (uint32_t)(number - chunk->first));
+  return true;
+}
+
+/* A former tip may be of any age while other holders still name it. Its successor is new, and names it too.
+ */
+static bool find_hash_in_memory(const struct holt_journal *j, uint32_t chain, uint64_t number,
+                                uint8_t out[HOLT_DAG_HASH]) {
+  struct holt_logstore_entry found;
+  struct holt_dag_entry successor;
+  if (find_in_memory(j, chain, number, &found)) {
+    memcpy(out, found.hash, HOLT_DAG_HASH);
+    return true;
   }
+  if (!find_in_memory(j, chain, number + 1, &found)) return false;
+  if (holt_dag_entry_decode(found.bytes, &j->options.limits, &successor) != 0) return false;
+  memcpy(out, successor.prev, HOLT_DAG_HASH);
+  return true;
+}
+
+int holt__journal_hash_at(void *arg, uint32_t chain, uint64_t number, uint8_t out[HOLT_DAG_HASH]) {
+  struct holt_journal *j = arg;
+  if (find_hash_in_memory(j, chain, number, out)) return 0;
   struct holt_writer bytes = {0};
   int rc = holt__journal_entry(j, chain, number, &bytes, NULL);
   if (rc == 0) holt_crypto_hash(j->loop_crypto, holt_buf(bytes.data, bytes.len), out);
