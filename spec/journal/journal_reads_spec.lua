@@ -110,6 +110,29 @@ describe("a reader that catches up", function()
     ]]))
   end)
 
+  it("leaves no read behind when its task is canceled", function()
+    local SIZE, TASKS = 100000, 200
+    local node = start(1)
+    node:eval(("assert(log:emit('Photo', ('x'):rep(%d))) return true"):format(SIZE))
+    node:stop()
+    node:restart()
+    local bytes = node:eval(([[
+      local function bytes_read()
+        local file <close> = assert(io.open("/proc/self/io"))
+        return tonumber(file:read("a"):match("rchar: (%%d+)"))
+      end
+      local function read() return log:read { from = "start", follow = true, filter = "Photo" }:next() end
+      collectgarbage("stop")
+      local before, tasks = bytes_read(), {}
+      for i = 1, %d do tasks[i] = holt.go(read) end
+      holt.sleep(0)
+      for _, task in ipairs(tasks) do task:cancel() end
+      assert(read())
+      return bytes_read() - before
+    ]]):format(TASKS))
+    assert.is_true(bytes < SIZE * TASKS / 2, bytes .. " bytes were read")
+  end)
+
   it("goes on beside a compaction", function()
     local node = start(2000)
     node:eval([[got = {} log:on("Sale", collect(got), { cursor = "new" }) assert(log:compact()) return true]])

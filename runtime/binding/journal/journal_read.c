@@ -216,7 +216,7 @@ static bool is_reader_closed(lua_State *L, int index) {
   return is_closed;
 }
 
-/* A userdata on the stack of the task that waits. The collector frees the page of a canceled task. */
+/* A to-be-closed userdata on the stack of the task that waits, so a cancel withdraws the read. */
 struct fetch {
   struct lua_journal *journal; /* Counted; NULL once released. */
   struct holt_journal_page *page;
@@ -224,15 +224,12 @@ struct fetch {
   int (*push)(lua_State *L, const struct lua_journal *journal, const struct holt_journal_page *page);
 };
 
-static void release_fetch(struct fetch *fetch) {
+static int l_fetch_close(lua_State *L) {
+  struct fetch *fetch = luaL_checkudata(L, 1, FETCH_TYPE);
   holt_journal_page_free(fetch->page);
   holt_writer_free(&fetch->names);
   if (fetch->journal != NULL) holt__journal_release(fetch->journal);
   *fetch = (struct fetch){0};
-}
-
-static int l_fetch_gc(lua_State *L) {
-  release_fetch(luaL_checkudata(L, 1, FETCH_TYPE));
   return 0;
 }
 
@@ -240,10 +237,11 @@ static struct fetch *push_fetch(lua_State *L, struct lua_journal *journal) {
   struct fetch *fetch = lua_newuserdatauv(L, sizeof *fetch, 0);
   *fetch = (struct fetch){0};
   if (luaL_newmetatable(L, FETCH_TYPE)) {
-    lua_pushcfunction(L, l_fetch_gc);
-    lua_setfield(L, -2, "__gc");
+    static const luaL_Reg methods[] = {{"__close", l_fetch_close}, {"__gc", l_fetch_close}, {NULL, NULL}};
+    luaL_setfuncs(L, methods, 0);
   }
   lua_setmetatable(L, -2);
+  lua_toclose(L, -1);
   fetch->journal = journal;
   journal->refs++;
   return fetch;
@@ -286,18 +284,12 @@ static int push_page(lua_State *L, const struct lua_journal *journal, const stru
 static int go_fetch(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_journal *journal = owner;
   struct fetch *fetch = lua_touserdata(L, FETCH);
-  int results;
+  if (journal->journal == NULL || is_reader_closed(L, READER)) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (fetch->page == NULL || holt_journal_page_is_done(fetch->page))
+    return fetch->push(L, journal, fetch->page);
+  if (status != 0 && holt_journal_is_read_slow(journal->journal)) return holt_lua_fail_code(L, status);
   if (status != 0) deadline_ms += GRACE_MS;
-  if (journal->journal == NULL || is_reader_closed(L, READER))
-    results = holt_lua_fail_code(L, HOLT_ECLOSED);
-  else if (fetch->page == NULL || holt_journal_page_is_done(fetch->page))
-    results = fetch->push(L, journal, fetch->page);
-  else if (status != 0 && holt_journal_is_read_slow(journal->journal))
-    results = holt_lua_fail_code(L, status);
-  else
-    return holt__pend(L, &journal->waits, deadline_ms, go_fetch, journal);
-  release_fetch(fetch);
-  return results;
+  return holt__pend(L, &journal->waits, deadline_ms, go_fetch, journal);
 }
 
 static void on_page(void *arg) {
