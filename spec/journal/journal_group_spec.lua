@@ -122,8 +122,8 @@ describe("a journal handler with a group", function()
     local first = find(s, "billed == 1000")
     s:each(function()
       local core = require("holt.core")
-      local read = core.journal_read
-      function core.journal_read(box, position, ...) -- luacheck: ignore 122
+      local read = core.journal_fetch
+      function core.journal_fetch(box, position, ...) -- luacheck: ignore 122
         rawset(_G, "lowest", math.min(rawget(_G, "lowest") or position, position))
         return read(box, position, ...)
       end
