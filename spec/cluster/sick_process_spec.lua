@@ -206,6 +206,31 @@ end
     node:wait_for("has_refund")
   end)
 
+  it("stays responsive when a replica with keys comes back, and no author is in memory #slow", function()
+    local folder = test.folder()
+    local library, flag = folder .. "/disk.so", folder .. "/hang"
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_READ))))
+    assert.equal(0, test.holt("keys", "init", "--dir=" .. folder):wait())
+    local function start(name, connect, env)
+      assert.equal(0, test.holt("keys", "issue", "--dir=" .. folder, name):wait())
+      local path = folder .. "/" .. name
+      return test.start({ name = name, connect = connect, env = env, flags = { "--data", path, "--keys", path .. ".keys" },
+        script = "node = require('holt').node {} log = assert(node:journal('sales', { codec = 'json' }))" })
+    end
+    local office = start("office", nil, { LD_PRELOAD = library, HANG = flag, ASAN_OPTIONS = "verify_asan_link_order=0" })
+    local shop = start("shop", { office })
+    shop:eval("assert(log:emit('Sale', 1, { holders = 1 }))")
+    shop:stop()
+    office:stop()
+    office:restart()
+    office:wait_for("log ~= nil")
+    test.write("hang", "")
+    shop:restart()
+    office:wait_for("log:stats().problem_code == 'stalled'")
+    os.remove(flag)
+    shop:eval("assert(log:emit('Sale', 2, { holders = 1 }))")
+  end)
+
   it("stays responsive while retention waits for it #slow", function()
     local node, flag = start_member("{ time = 3600 }")
     test.write("hang", "")

@@ -138,6 +138,10 @@ struct holt__author *holt__author(struct holt_journal *j, uint32_t number) {
   return author;
 }
 
+bool holt__author_is_loaded(const struct holt_journal *j, uint32_t number) {
+  return holt_map_get(&j->authors->records, (uint64_t)number + 1) != NULL;
+}
+
 void holt__authors_forget(struct holt_journal *j) {
   size_t cursor = 0;
   uint64_t key;

@@ -42,6 +42,8 @@ void holt__authors_self_opened(struct holt_journal *j, const struct holt_dag_cer
                                struct holt_buf proof);
 /* Sign a chain of this node again, if its proof was made with an earlier certificate. */
 void holt__author_renew(struct holt_journal *j, uint32_t number);
+/* False: the first use of this author reads the disk. */
+bool holt__author_is_loaded(const struct holt_journal *j, uint32_t number);
 /* The index was replaced, so numbers may mean other authors. */
 void holt__authors_forget(struct holt_journal *j);
 /* Replace `out` with the proof for a chain of this node. It is empty without keys. */

@@ -1,7 +1,10 @@
 /* announce.c - the small messages to a neighbour: tips, horizons, openings, proofs and requests. */
 #include "journal/authors/authors.h"
 #include "journal/exchange/exchange_impl.h"
+#include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
+
+enum { OPENINGS_MAX = 64 }; /* The loop loads and verifies so many authors in one turn of a pass. */
 
 void holt__exchange_begin(struct holt_journal *j, uint8_t flags) {
   j->exchanges->out.len = 0;
@@ -183,16 +186,49 @@ void holt__exchange_tell_proof(struct holt_journal *j, struct holt__exchange *x,
   if (author.is_disputed) tell_dispute(j, x, &author);
 }
 
+static void stir(void *arg) {
+  holt__journal_stir(arg);
+}
+
+/* Whether a worker has read the opening of the pass's chain. If not, the journal gets a turn once it has. */
+static bool has_read_opening(struct holt_journal *j, struct holt__proof_pass *pass) {
+  if (pass->chain < pass->read_to || !holt_kv_reads_can_hang(j->all->kv)) return true;
+  if (pass->page == NULL) {
+    struct holt__page_start starts[OPENINGS_MAX];
+    for (uint32_t i = 0; i < OPENINGS_MAX; i++)
+      starts[i] = (struct holt__page_start){.chain = pass->chain + i, .number = 1};
+    pass->page =
+        holt__page_of_runs(j, holt_logstore_next(j->log), holt_buf(starts, sizeof starts), 0, stir, j);
+  }
+  if (!holt_journal_page_is_done(pass->page)) return false;
+  holt_journal_page_free(pass->page);
+  pass->page = NULL;
+  pass->read_to = pass->chain + OPENINGS_MAX;
+  return true;
+}
+
+void holt__exchange_end_proof_pass(struct holt__exchange *x) {
+  holt_journal_page_free(x->proof_pass.page);
+  x->proof_pass = (struct holt__proof_pass){0};
+}
+
 void holt__exchange_tell_reissued(struct holt_journal *j, struct holt__exchange *x) {
-  holt__replica_settle(x->replica, HOLT__OWE_PROOFS);
-  if (holt__own_identity(j) == NULL || x->interest == HOLT_DAG_NAMED) return;
-  for (uint32_t number = 0; number < holt_dag_chain_count(j->dag); number++) {
+  struct holt__proof_pass *pass = &x->proof_pass;
+  if (!pass->is_active && holt__replica_owes(x->replica, HOLT__OWE_PROOFS)) {
+    holt__replica_settle(x->replica, HOLT__OWE_PROOFS);
+    pass->is_active = holt__own_identity(j) != NULL && x->interest != HOLT_DAG_NAMED;
+  }
+  if (!pass->is_active) return;
+  for (; x->interest != HOLT_DAG_NAMED && pass->chain < holt_dag_chain_count(j->dag); pass->chain++) {
     struct holt_dag_chain chain;
-    holt_dag_chain(j->dag, number, &chain);
-    if (!holt_dag_link_holds(link_of(x), number, chain.first)) continue;
+    holt_dag_chain(j->dag, pass->chain, &chain);
+    if (!holt_dag_link_holds(link_of(x), pass->chain, chain.first)) continue;
+    if (!holt__author_is_loaded(j, chain.author) && !has_read_opening(j, pass)) return;
     holt__author_renew(j, chain.author);
     if (holt__author_info(j, chain.author).is_reissued) holt__exchange_tell_proof(j, x, chain.author);
   }
+  holt__exchange_end_proof_pass(x);
+  if (holt__replica_owes(x->replica, HOLT__OWE_PROOFS)) holt__journal_stir(j);
 }
 
 /* --- Requests ------------------------------------------------------------------------------------------- */

@@ -14,8 +14,11 @@ void holt__exchanges_init(struct holt_journal *j) {
 
 void holt__exchanges_stop(struct holt_journal *j) {
   holt_timer_stop(&j->exchanges->majority.timer);
-  HOLT_LIST_EACH(&j->exchanges->list, at, next)
-    holt__exchange_drop_page(HOLT_CONTAINER(at, struct holt__exchange, node));
+  HOLT_LIST_EACH(&j->exchanges->list, at, next) {
+    struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
+    holt__exchange_drop_page(x);
+    holt__exchange_end_proof_pass(x);
+  }
 }
 
 void holt__exchanges_free(struct holt_journal *j) {
@@ -84,6 +87,7 @@ void holt__exchange_close(struct holt_journal *j, struct holt__exchange *x) {
     holt__journal_stir(j);
   }
   holt__exchange_drop_page(x);
+  holt__exchange_end_proof_pass(x);
   holt_writer_free(&x->proofs_sent);
   holt__majority_end(j, x);
   holt__replica_free(j, x->replica);
@@ -247,7 +251,7 @@ void holt__exchanges_turn(struct holt_journal *j, bool is_settled) {
       holt__exchange_tell_all(j, x);
       is_more = true; /* what was put off for it goes on, whether or not anything comes in */
     }
-    if (holt__replica_owes(x->replica, HOLT__OWE_PROOFS)) holt__exchange_tell_reissued(j, x);
+    holt__exchange_tell_reissued(j, x);
     if (is_settled) look_caught_up(j, x);
     while (holt_dag_link_next_want(link_of(x), &ref)) holt__exchange_ask(j, x, &ref);
     is_more = holt__exchange_pump(j, x) || is_more;

@@ -44,6 +44,14 @@ struct holt__exchanges {
   struct holt__majority majority;
 };
 
+/* A pass over all chains, for the proofs that were reissued. */
+struct holt__proof_pass {
+  bool is_active;
+  uint32_t chain;                 /* The next one to look at. */
+  uint32_t read_to;               /* A worker has read the openings of the chains below it. */
+  struct holt_journal_page *page; /* Owned, or NULL: it reads the next ones. */
+};
+
 struct holt__exchange {
   struct holt_list node;
   struct holt__journal_peer *peer;
@@ -59,6 +67,7 @@ struct holt__exchange {
   bool owes_end;      /* Our last full HAVE had none. */
   bool was_caught_up; /* That is told once a connection. */
   bool may_fetch, takes_proofs;
+  struct holt__proof_pass proof_pass;
   struct holt_writer proofs_sent; /* `proof_version` + 1 of each author, 4 bytes each. */
   bool knows_majority, is_on_disk, owes_question;
   struct holt_writer question, answer; /* The marks that it waits for, and what it was told of them. */
@@ -90,8 +99,9 @@ void holt__exchange_tell_all(struct holt_journal *j, struct holt__exchange *x);
 void holt__exchange_send_opening(struct holt_journal *j, struct holt__exchange *x, uint32_t chain);
 /* What is known of an author's name goes once a connection, and again with each new proof. */
 void holt__exchange_tell_proof(struct holt_journal *j, struct holt__exchange *x, uint32_t number);
-/* The successors of revoked proofs, for chains that the neighbour has already. */
+/* Each turn. If they are owed, send the successors of revoked proofs for chains that the neighbour has. */
 void holt__exchange_tell_reissued(struct holt_journal *j, struct holt__exchange *x);
+void holt__exchange_end_proof_pass(struct holt__exchange *x);
 void holt__exchange_ask(struct holt_journal *j, const struct holt__exchange *x,
                         const struct holt_dag_ref *ref);
 
