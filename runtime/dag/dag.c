@@ -374,6 +374,4 @@ void holt_dag_status(const struct holt_dag *dag, struct holt_dag_status *out) {
   out->heads = dag->head_count;
   out->pen_runs = dag->pen_runs;
   out->pen_bytes = dag->pen_bytes;
-  out->forked = 0;
-  for (uint32_t i = 0; i < dag->author_count; i++) out->forked += dag->authors[i].is_forked;
 }

@@ -125,7 +125,7 @@ bool holt_dag_link_is_ahead(const struct holt_dag_link *link, uint32_t chain);
 /* Has it this entry on its disk, by its own word? */
 bool holt_dag_link_holds(const struct holt_dag_link *link, uint32_t chain, uint64_t number);
 /* Does it hold all that is here, by its own word? */
-bool holt_dag_link_is_in_step(const struct holt_dag_link *link);
+bool holt_dag_link_is_in_step(struct holt_dag_link *link);
 /* Is all here that it told us of? False before it is ready. */
 bool holt_dag_link_is_caught_up(const struct holt_dag_link *link);
 /* A run of `chain` up to `number` was sent. */

@@ -36,6 +36,8 @@ struct holt_dag_link {
   struct mention *mentions; /* of each author */
   uint32_t mention_cap;
   uint64_t horizons_revision; /* The horizons were looked at up to this revision of the index. */
+  uint64_t step_revision;     /* The other has all that it wants of the authors up to this revision. */
+  uint32_t lagging;           /* The author of which it was last found to lack entries. */
   bool owes_reveal;
   struct holt_map told; /* hash of the author's key: struct told */
   uint32_t told_count;
@@ -89,6 +91,7 @@ static int by_key(const void *a, const void *b) {
 
 void holt_dag_link_takes(struct holt_dag_link *link, const struct holt_dag_message *m) {
   HOLT_ASSERT(m->type == HOLT_DAG_TAKES);
+  link->step_revision = 0;
   link->take_count = m->count;
   link->takes = holt_realloc(link->takes, m->count * (size_t)HOLT_DAG_KEY);
   memcpy(link->takes, m->tips, m->count * (size_t)HOLT_DAG_KEY);
@@ -96,6 +99,7 @@ void holt_dag_link_takes(struct holt_dag_link *link, const struct holt_dag_messa
 }
 
 void holt_dag_link_takes_all(struct holt_dag_link *link) {
+  if (link->takes != NULL) link->step_revision = 0;
   free(link->takes);
   link->takes = NULL;
   link->take_count = 0;
@@ -128,8 +132,17 @@ static struct mention *mention_of(struct holt_dag_link *link, uint32_t author) {
   return &link->mentions[author];
 }
 
+/* The other knows this author, so it may want more of it than it did. */
+static void name_author(struct holt_dag_link *link, uint32_t author) {
+  struct mention *mention = mention_of(link, author);
+  uint64_t revision = link->dag->authors[author].revision;
+  bool may_want_more = !mention->is_named || link->full.count > 0;
+  if (may_want_more && link->step_revision >= revision) link->step_revision = revision - 1;
+  mention->is_named = true;
+}
+
 void holt_dag_link_set_interest(struct holt_dag_link *link, enum holt_dag_interest interest) {
-  if (link->interest != interest) link->horizons_revision = 0;
+  if (link->interest != interest) link->horizons_revision = link->step_revision = 0;
   link->interest = interest;
 }
 
@@ -205,7 +218,7 @@ static uint64_t known_of(const struct holt_dag_link *link, uint32_t chain) {
 /* The other has this entry: and so all that comes before it, on the chains that this one leaves, too. */
 static void has(struct holt_dag_link *link, uint32_t chain, uint64_t number) {
   grow(link);
-  mention_of(link, link->dag->chains[chain].author)->is_named = true;
+  name_author(link, link->dag->chains[chain].author);
   while (chain != HOLT__DAG_NONE) {
     const struct holt__dag_chain *c = &link->dag->chains[chain];
     if (link->known[chain] < number) link->known[chain] = number;
@@ -301,7 +314,7 @@ static int hear_tip(struct holt_dag_link *link, const struct holt_dag_ref *ref, 
     return 0;
   }
   link->owes_reveal |= !holt_dag_link_shows(link, author);
-  mention_of(link, author)->is_named = true;
+  name_author(link, author);
   if (word == HOLT_DAG_TIP_FULL) holt_map_set(&link->full, (uint64_t)author + 1, link);
   int rc = holt__dag_find_in(dag, author, ref->number, ref->hash, &chain);
   if (rc == 0) has(link, chain, ref->number);
@@ -335,6 +348,7 @@ int holt_dag_link_have(struct holt_dag_link *link, const struct holt_dag_message
       memset(link->holds, 0, link->chain_cap * sizeof *link->holds);
     }
     link->want_count = 0;
+    link->step_revision = 0;
     link->is_receiving = true;
     link->is_ready = false;
   }
@@ -434,13 +448,29 @@ bool holt_dag_link_holds(const struct holt_dag_link *link, uint32_t chain, uint6
   return chain < link->chain_cap && number <= link->holds[chain];
 }
 
-bool holt_dag_link_is_in_step(const struct holt_dag_link *link) {
+static bool lags_in(const struct holt_dag_link *link, uint32_t author) {
+  const struct holt_dag *dag = link->dag;
+  for (uint32_t id = dag->authors[author].chain; id != HOLT__DAG_NONE; id = dag->chains[id].next) {
+    if (holt__dag_is_buried(dag, id) || is_unwanted(link, id, UINT64_MAX)) continue;
+    if (!holt_dag_link_holds(link, id, dag->chains[id].tip)) return true;
+  }
+  return false;
+}
+
+/* Monitors ask every few seconds, so this looks only at the authors that have changed since. */
+bool holt_dag_link_is_in_step(struct holt_dag_link *link) {
+  const struct holt_dag *dag = link->dag;
   if (!link->is_ready) return false;
   if (link->interest == HOLT_DAG_NAMED) return true; /* It wants nothing. */
-  for (uint32_t id = 0; id < link->dag->chain_count; id++)
-    if (!holt__dag_is_buried(link->dag, id) && !is_unwanted(link, id, UINT64_MAX) &&
-        !holt_dag_link_holds(link, id, link->dag->chains[id].tip))
+  if (link->lagging < dag->author_count && lags_in(link, link->lagging)) return false;
+  uint32_t author = holt_dag_changed_since(dag, link->step_revision);
+  for (; author != HOLT_DAG_NO_AUTHOR; author = holt_dag_changed_after(dag, author)) {
+    if (lags_in(link, author)) {
+      link->lagging = author;
       return false;
+    }
+    link->step_revision = dag->authors[author].revision;
+  }
   return true;
 }
 
@@ -450,7 +480,7 @@ bool holt_dag_link_is_caught_up(const struct holt_dag_link *link) {
 
 void holt_dag_link_sent(struct holt_dag_link *link, uint32_t chain, uint64_t number) {
   grow(link);
-  mention_of(link, link->dag->chains[chain].author)->is_named = true;
+  name_author(link, link->dag->chains[chain].author);
   if (link->known[chain] < number) link->known[chain] = number;
 }
 

@@ -340,6 +340,7 @@ static void admit(struct holt_dag *dag, const struct holt_dag_run *run, uint64_t
   if (p->chain == HOLT__DAG_NONE) {
     p->chain = dag->chain_count;
     out.is_fork = a->live > 0;
+    dag->status.forked += out.is_fork && !a->is_forked;
     a->is_forked |= out.is_fork;
     dag->status.forks += out.is_fork;
     holt__dag_chain_at(dag, p->chain, p->author, out.first, p->base);

@@ -64,6 +64,7 @@ int holt_dag_load(struct holt_dag *dag, struct holt_buf record) {
   uint8_t flags = holt_read_u8(&in);
   a->has_opening = flags & HAS_OPENING;
   a->is_forked = flags & IS_FORKED;
+  dag->status.forked += a->is_forked;
   a->horizon = holt_read_u64(&in);
   read_into(&in, a->horizon_hash, HOLT_DAG_HASH);
   a->excused = holt_read_u64(&in);

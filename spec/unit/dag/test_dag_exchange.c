@@ -64,6 +64,8 @@ static void what_the_other_lacks_is_told_by_its_tips(void **state) {
   assert_true(holt_dag_link_holds(link, 0, 11));
   news(&y, 1, link);
   assert_true(holt_dag_link_is_in_step(link));
+  give(&x, writes(&b, 1), 1); /* An author that was found in step is looked at again when it changes. */
+  assert_false(holt_dag_link_is_in_step(link));
   holt_dag_link_free(link);
   shelf_close(&x);
   shelf_close(&y);
