@@ -20,7 +20,7 @@ local SCRIPT = [[
     assert(sales:emit("Sale", 1))
     while totals:get("all") == before do holt.sleep(0.005) end
   end
-  function watch_loop()
+  function watch_loop(last_call)
     local function used_ms()
       local file <close> = assert(io.open("/proc/thread-self/schedstat"))
       return file:read("n") / 1e6
@@ -29,9 +29,9 @@ local SCRIPT = [[
     holt.go(function()
       while true do
         local before = used_ms()
-        holt.sleep(0)
+        holt.sleep(0.001)
         longest = math.max(longest, used_ms() - before)
-        if calls > 0 then return end
+        if calls >= last_call then return end
       end
     end)
   end
@@ -52,13 +52,19 @@ local function measure(boots)
     local used = a:eval("return os.clock()") + b:eval("return os.clock()") - before
     print(("%6d starts: %8.2f ms  %s"):format(boots, 1e3 * used / times, what))
   end
+  local function print_longest(member)
+    print(("%6d starts: %8.2f ms  the longest turn of the loop meanwhile"):format(boots, member:eval("return longest")))
+  end
   cost("all entries so far", 1, function()
-    a:eval(("serve() while calls < %d do holt.sleep(0.1) end holt.sleep(3) sales:off('Sale')"):format(boots))
+    a:eval(("watch_loop(%d) serve() while calls < %d do holt.sleep(0.1) end"):format(boots, boots))
+    a:eval("holt.sleep(3) sales:off('Sale')")
   end)
-  cost("the first turn of a process, with a busy loop beside it", 1, function()
-    b:eval("watch_loop() serve() sell() holt.sleep(3)")
+  print_longest(a)
+  cost("the first turn of a process", 1, function()
+    b:eval("watch_loop(1) serve() sell() holt.sleep(3)")
   end)
-  print(("%6d starts: %8.2f ms  the longest turn of the loop meanwhile"):format(boots, b:eval("return longest")))
+  print_longest(b)
+  cost("1,000 calls of log:stats()", 1, function() b:eval("for _ = 1, 1000 do sales:stats() end") end)
   cost("an entry within a turn", 300, function() b:eval("sell()") end)
   b:eval("holt.sleep(3)")
   cost("an entry with a turn of its own", 3, function() b:eval("sell() holt.sleep(2.5)") end)

@@ -92,6 +92,24 @@ describe("a group with batches", function()
     end)
   end)
 
+  it("counts each entry once at a client with limited rights #slow", function()
+    local topology = test.write("topology.lua", [[return { base_port = 7001, authority = "keys", nodes = require("holt.topology").mesh {
+      { name = "office", script = "node.lua" },
+      { name = "till", script = "node.lua", client = true,
+        allow = { "use chain", "share j", "write times", "write holt.places", "write lock:holt.group.j/g/E" } },
+    } }]])
+    test.write("node.lua", (SCRIPT:gsub("CLUSTER", [[{ name = "chain", members = 1 }]])))
+    test.sim("batch", { topology = topology, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("office", "open() write(1, 25)")
+      s:eval("till", "open() serve()")
+      s:run(8)
+      s:eval("office", "write(26, 30)")
+      s:run(8)
+      assert.same({ {}, 0 }, s:eval("till", "{ wrong(30), failures }"))
+    end)
+  end)
+
   it("gets the rest again if a member that was killed has acknowledged a part of its batch", function()
     simulate({}, function(s, step)
       step("n1", "open() write(1, 20) serve(function(...) assert(count(...)) holt.sleep(1000) end, 4)")

@@ -36,6 +36,7 @@ local LOCK = { ttl = 5, wait = 60, cancel = true }
 local SAVE_ENTRIES, SAVE_AFTER = 100, 0.1 -- a save is due after so many entries, or so many seconds after the first of them
 local SAVE_ACKED_AFTER = 1 -- The same if `t:ack` has recorded them. A batch then counts as one entry.
 local PASS_AFTER = 5 -- seconds until the place also covers the entries that the handler does not want
+local PASS_REST = 10 -- That step looks at each author with a backlog, so the next one waits this many times its duration.
 local WINDOW = 4096 -- positions that are read before other tasks run
 local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
@@ -77,7 +78,7 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field save_at number
 ---@field pass_at number
 ---@field is_stuck? boolean Its last turn has ended because its journal could not write.
----@field idle_in? any The id of the cluster, if the last turn has ended with all entries before `position` handled and saved.
+---@field idle_in? string The cluster's history, if the last turn has ended with all entries before `position` handled and saved.
 ---@field alone_since? number A client: its member has served it since then, and no holder of the journal was linked.
 ---@field has_warned? boolean Of that.
 ---@field problem? string The code of the failure that was reported last.
@@ -165,7 +166,8 @@ local function save_due(self, lock)
   if now >= self.pass_at and self.position > self.passed then
     has_new_fork = self.place:pass(self.position)
     self.position = has_new_fork and self.place:find_start() or self.position
-    self.passed, self.pass_at, self.save_at = self.position, now + PASS_AFTER, now
+    local rest = math.max(PASS_AFTER, PASS_REST * (core.now() - now))
+    self.passed, self.pass_at, self.save_at = self.position, core.now() + rest, now
   end
   if self.unsaved >= SAVE_ENTRIES or now >= self.save_at then
     save(self, lock)
@@ -349,12 +351,6 @@ local function idle_alone(self)
   return (first == following or has_read_all(self)) and seconds or nil
 end
 
----@param self holt.GroupMember
----@return any
-local function cluster_id(self)
-  return (core.cluster_status(self.handler.log.node) or {}).id
-end
-
 -- Wait without the lock for an entry, or for a restored cluster, whose place may be older.
 ---@param self holt.GroupMember
 local function await_entry(self)
@@ -365,7 +361,7 @@ local function await_entry(self)
     gate:open()
   end)
   local _ <close> = defer(function() waiter:cancel() end)
-  while not has_entry and cluster_id(self) == self.idle_in do
+  while not has_entry and places.history_of(self.handler.log) == self.idle_in do
     idle_alone(self) -- It warns if no entry can come.
     core.doze(LOOK, math.huge, gate)
   end
@@ -417,7 +413,7 @@ end
 local function request_turns(self)
   while true do
     core.sleep(REQUEST_EVERY)
-    local is_position_valid = self.idle_in ~= nil and self.idle_in == cluster_id(self)
+    local is_position_valid = self.idle_in ~= nil and self.idle_in == places.history_of(self.handler.log)
     self.place:request_turn(is_position_valid and self.position or 0, REQUEST_TTL)
   end
 end
@@ -462,8 +458,8 @@ local function take_turn(self)
     place:begin((must(reader.resolve(log, handler.from, handler.what))))
   end
   save(self, lock)
-  local start, cluster = place:find_start(), cluster_id(self)
-  if self.idle_in == cluster and not place:has_fork() then
+  local start, history = place:find_start(), places.history_of(log)
+  if self.idle_in == history and not place:has_fork() then
     start = math.max(start, self.position) -- An earlier turn has dealt with all before it.
   end
   self.position, self.idle_in = start, nil
@@ -476,7 +472,7 @@ local function take_turn(self)
     local has_new_fork = place:pass(self.position)
     save(self, lock)
     if place:is_saved() and not has_new_fork then
-      self.idle_in = cluster
+      self.idle_in = history
     end
     place:park()
   elseif not handler.is_off then

@@ -42,12 +42,12 @@ function Pending:fetch()
   return page or {}, has_more == true
 end
 
----All of them as they are now, in the order of their changes. It does not wait.
+---All of them as they are now, in the order of their changes. Other tasks may run first.
 ---@return holt.Tip[]
 function Pending:list()
-  repeat
-    local _, has_more = self:fetch()
-  until not has_more
+  while select(2, self:fetch()) do
+    core.sleep(0)
+  end
   local list = {}
   for _, tip in ipairs(self.order) do
     if self.tips[tip.index] == tip then

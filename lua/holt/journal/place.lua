@@ -13,6 +13,7 @@
 -- - This member lacks entries that the place passes: they are saved in holt.journal.missed before a later entry is handled.
 -- - The cluster is restored: the place goes back with the handlers' writes, so a member discards what it remembers.
 -- @module holt.journal.place
+local by_author = require("holt.journal.by_author")
 local core = require("holt.core")
 local forks = require("holt.journal.forks")
 local gaps = require("holt.journal.gaps")
@@ -41,7 +42,7 @@ local parked = setmetatable({}, { __mode = "k" })
 ---@field group? string Its name.
 ---@field prefix string
 ---@field id string
----@field private cluster any The id of the cluster that it was loaded from.
+---@field private history? string The one that it was loaded from: see `history_of`.
 ---@field private recalled table<string, integer> By retired author. Another member may have raised it since an earlier turn.
 ---@field private is_current table<string, true> The authors that were recalled in this turn.
 ---@field private scan "due"|"current"|"past" Whether all records were read: not yet, in this turn, or in an earlier one.
@@ -73,6 +74,14 @@ function M.new(log, id, group)
   return self
 end
 
+---Names the history of the cluster. It changes with a restore, which a client outlives, and is nil once the node is closed.
+---@param log holt.Log
+---@return string|nil
+function M.history_of(log)
+  local id = (core.cluster_status(log.node) or {}).id
+  return id and ("%s/%d"):format(id, core.client_era(log.node))
+end
+
 ---Take the place that an earlier turn has parked.
 ---@param log holt.Log
 ---@param id string
@@ -95,7 +104,8 @@ end
 ---Discard all that this member remembers.
 ---@package
 function Place:reset()
-  self.sequences, self.rounds, self.round, self.recalled, self.is_current = {}, {}, 1, {}, {}
+  self.sequences, self.rounds, self.round = by_author.new(), by_author.new(), 1
+  self.recalled, self.is_current = by_author.new(), by_author.new()
   self.moved, self.dropped, self.lacked, self.recovered, self.forked = {}, {}, {}, {}, {}
   self.forks = forks.new(self.log, MAP, self.id, self.group)
   self.pending, self.roster, self.scan, self.witness = pending.new(self.log), roster.new(), "due", nil
@@ -121,7 +131,7 @@ function Place:read(keys, most)
   return values
 end
 
----Whether the cluster has lost a record, as after a restore from copies of its data directories, which keeps its id.
+---Whether the cluster has lost a record. Before it has agreed on version 6, nothing else shows a restore from copied data directories.
 ---@private
 ---@return boolean
 function Place:has_gone_back()
@@ -142,9 +152,9 @@ function Place:load()
   local map, key = self:missed_key()
   local mark = must(map:entry(self.prefix, LINEARIZABLE))
   self.missed = self:read({ key }, 1)[key] or {}
-  local cluster, revision = (core.cluster_status(self.log.node) or {}).id, mark and mark.revision
+  local history, revision = M.history_of(self.log), mark and mark.revision
   local was_dropped = self.is_marked and (not mark or revision ~= (self.mark or revision))
-  local has_gone_back = cluster ~= self.cluster or was_dropped or self:has_gone_back()
+  local has_gone_back = history ~= self.history or was_dropped or self:has_gone_back()
   if has_gone_back or self.scan == "due" then -- A scan that was interrupted begins again.
     self:reset()
   elseif self.scan == "current" then
@@ -154,7 +164,7 @@ function Place:load()
   for _, range in ipairs(self.recovered) do
     self.missed = missed.without(self.missed, range)
   end
-  self.cluster, self.is_current, self.is_marked, self.mark = cluster, {}, mark ~= nil, revision
+  self.history, self.is_current, self.is_marked, self.mark = history, by_author.new(), mark ~= nil, revision
   local unsaved = {}
   for author in pairs(self.moved) do
     unsaved[#unsaved + 1] = { author = author, sequence = math.maxinteger }
@@ -209,6 +219,7 @@ function Place:recall_records(authors)
   local keys = {}
   for i, author in ipairs(authors) do
     keys[i] = self.prefix .. author
+    pending.pace(i)
   end
   local records = self:read(keys, WRITE_KEYS)
   for i, author in ipairs(authors) do
@@ -218,6 +229,7 @@ function Place:recall_records(authors)
     elseif not self.moved[author] then
       self:drop_record(author)
     end
+    pending.pace(i)
   end
 end
 
@@ -249,10 +261,11 @@ end
 ---@return boolean has_recalled
 function Place:recall(entries)
   local authors = {}
-  for _, entry in ipairs(entries) do
+  for i, entry in ipairs(entries) do
     if entry.sequence > self:done(entry.author) and not self:has_read(entry.author) then
       authors[#authors + 1] = entry.author
     end
+    pending.pace(i)
   end
   if not authors[1] then
     return false
@@ -406,7 +419,7 @@ function Place:save(opts)
     elseif not self.forks:is_saved() then
       ok, err = self.forks:save(opts)
     elseif not self.is_marked then
-      ok, err = map:set(self.prefix, true, opts)
+      ok, err, self.mark = map:set(self.prefix, true, { fence = opts.fence, timeout = opts.timeout, with_revision = true })
       self.is_marked = ok == true
     else
       ok, err = self:retire(opts)
@@ -649,7 +662,7 @@ function Place:survey()
   self:recall_held(self.pending:list())
 end
 
----The authors that may have news. It does not wait.
+---The authors that may have news. Other tasks may run first.
 ---@return holt.Tip[]
 function Place:news()
   return self.pending:list()
@@ -743,10 +756,11 @@ function Place:pass(position)
   gaps.check_absent(self.log, self)
   gaps.pass(self.log, self, position)
   local tips, passed, has_new_fork = self:news(), {}, false
+  local is_at_start = position <= (core.journal_bounds(self.log[1]) or 0)
   for i, tip in ipairs(tips) do
     local author = tip.author
     has_new_fork = has_new_fork or (tip.forked and not self.forked[author])
-    local last = last_before(self.log, tip, math.max(self:done(author), OPENING, tip.horizon), position)
+    local last = not is_at_start and last_before(self.log, tip, math.max(self:done(author), OPENING, tip.horizon), position)
     if last then
       passed[#passed + 1] = { author = author, sequence = last }
     end

@@ -3,6 +3,8 @@
 -- An author is *kept* while this holder has an entry that its record covers, and *gone* afterwards. The newest gone authors stay:
 -- MARGIN of them, or one for each kept author. An author that this holder has never heard of is gone once a later one is.
 -- @module holt.journal.roster
+local by_author = require("holt.journal.by_author")
+
 local M = {}
 
 local MARGIN = 256
@@ -22,8 +24,8 @@ Roster.__index = Roster
 
 ---@return holt.Roster
 function M.new()
-  return setmetatable({ standing = {}, counts = { kept = 0, gone = 0 }, last_index = 0, unknown = {}, arrivals = {}, queue = {},
-    is_queued = {}, first = 1, last = 0 }, Roster)
+  return setmetatable({ standing = by_author.new(), counts = { kept = 0, gone = 0 }, last_index = 0, unknown = {}, arrivals = {},
+    queue = {}, is_queued = by_author.new(), first = 1, last = 0 }, Roster)
 end
 
 ---@private
