@@ -107,6 +107,27 @@ describe("a revocation list", function()
     assert_refused_by(office)
   end)
 
+  it("stays in force through a restart while it is empty, and ends with a restart without the file", function()
+    local data = test.folder() .. "/office"
+    local script = SCRIPT .. "assert(node:journal('sales', { codec = 'json' }))"
+    local office = test.start({ name = "office", script = script, flags = { "--keys=" .. office_keys, "--data=" .. data } })
+    office:wait_for(("io.open(%q) ~= nil"):format(data .. "/revocations.pem"))
+    assert.not_matches("PRIVATE", files.read(data .. "/revocations.pem"))
+    replace(list, "")
+    office:restart()
+    office:wait_for("node:status().certificate.file_problem")
+    local stolen = start("stolen", stolen_keys, office)
+    stolen:wait_output("revoked")
+    assert(os.remove(list))
+    office:restart()
+    stolen:wait_links(1)
+  end)
+
+  it("is named when it is cut at a start", function()
+    replace(list, files.read(list):sub(1, 100))
+    assert.error_matches(function() holt.node({ keys = office_keys }) end, "revoked%.crl: part 1 of the PEM text is cut")
+  end)
+
   it("ends with its authority, even if the next one has the same name", function()
     local office = start("office", office_keys)
     local successor = keys.authority()

@@ -78,6 +78,19 @@ function M.retain(in_force, found)
   return keys, issuer
 end
 
+---The certificates and lists of a node's keys, without the private key.
+---@param keys string
+---@return string
+function M.public_part(keys)
+  local parts = {}
+  for pem, kind in keys:gmatch("(%-%-%-%-%-BEGIN ([%w ]+)%-%-%-%-%-.-%-%-%-%-%-END %2%-%-%-%-%-)") do
+    if kind == "CERTIFICATE" or kind == "X509 CRL" then
+      parts[#parts + 1] = pem .. "\n"
+    end
+  end
+  return table.concat(parts)
+end
+
 ---Give the keys in force the new lists of their own authorities.
 ---@param in_force string
 ---@param text string The file of revocations.

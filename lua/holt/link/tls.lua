@@ -15,6 +15,7 @@ local M = {}
 M.interval = 10
 
 local DAY = 24 * 60 * 60
+local SAVED_LISTS = "revocations.pem" -- in the data directory
 local SOON = 30 * DAY -- a certificate that ends within this time is warned about
 
 ---@class holt.KeyFiles What a node knows about its files of keys.
@@ -22,6 +23,7 @@ local SOON = 30 * DAY -- a certificate that ends within this time is warned abou
 ---@field found? string The keys that it has read last.
 ---@field problem? string Why the keys in force are not those in the files.
 ---@field is_untimely? boolean The keys in the files are not valid by this node's clock, which may change.
+---@field saved? string The keys whose lists are in the data directory.
 
 ---@type table<holt.Node, holt.KeyFiles>
 local files_of = setmetatable({}, { __mode = "k" })
@@ -57,7 +59,12 @@ function M.read(path)
   if not list and problem_number ~= 2 then
     return errors.fail("io", "cannot read the list of revoked certificates: " .. problem)
   end
-  return as_text(text) .. "\n" .. as_text(list or "")
+  list = as_text(list or "")
+  local _, damage = core.keys_read(list)
+  if damage and damage.code == "corrupt" then
+    return errors.fail(damage.code, ("%s: %s; copy the list there again"):format(list_path(path), damage.message))
+  end
+  return as_text(text) .. "\n" .. list
 end
 
 ---What is wrong with the settings for TLS, or nil.
@@ -141,15 +148,26 @@ local function rules_of(node, text)
 end
 
 ---@param path string
+---@return "missing"|"empty"|"other"|"list" content What the file of revocations holds.
+local function content_of_list(path)
+  local bytes = not core.is_simulated and paths.read(list_path(path))
+  if not bytes then
+    return "missing"
+  elseif revocations.has_list(as_text(bytes)) then
+    return "list"
+  end
+  return as_text(bytes):find("%S") and "other" or "empty"
+end
+
+---@param path string
 local function warn_of_list(path)
-  local list = not core.is_simulated and paths.read(list_path(path))
-  if not list or revocations.has_list(as_text(list)) then
-    return
-  elseif as_text(list):find("%S") then
+  local content = content_of_list(path)
+  if content == "other" then
     core.log("warn", ("%s is no revocation list in PEM, so it revokes nothing; convert DER with: openssl crl -inform DER -in FILE")
       :format(list_path(path)))
-  else
-    core.log("warn", ("%s is empty, so it revokes nothing; copy the authority's list there, or remove the file"):format(list_path(path)))
+  elseif content == "empty" then
+    core.log("warn", ("%s is empty, so it adds no revocations; if a node was ever revoked, copy the authority's list there")
+      :format(list_path(path)))
   end
 end
 
@@ -178,8 +196,8 @@ local function take(node, path, found)
   node.own_rules = rules_of(node, keys)
   core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
   if issuer then
-    return ("the revocation list of '%s' is gone from %s or from the keys, or an older one is in its place; it stays in force only "
-      .. "until this node stops, so copy it there again"):format(issuer, list_path(path))
+    return ("the revocation list of '%s' is gone from %s or from the keys, or an older one is in its place; it stays in force "
+      .. "for now, but copy it there again"):format(issuer, list_path(path))
   end
   warn_of_list(path)
 end
@@ -219,22 +237,63 @@ local function refresh(node, path)
   end
 end
 
+---Keep the lists in force for a start at which the file of revocations is empty. A failure is tried again at the next look.
+---@param node holt.Node
+---@param path string
+---@param directory string
+local function save_lists(node, path, directory)
+  local files = files_of[node]
+  local keys = files.in_force
+  if keys == files.saved or content_of_list(path) ~= "list" then
+    return
+  end
+  local text, target = revocations.public_part(keys), directory .. "/" .. SAVED_LISTS
+  if paths.read(target) == text or require("holt.file").write(target, text) then
+    files.saved = keys
+  end
+end
+
+---At a start: a file of revocations without a list leaves the lists of the last run in force. Without that file they end.
+---@param node holt.Node
+---@param path string
+---@param directory? string
+local function recall_lists(node, path, directory)
+  local files, content = files_of[node], content_of_list(path)
+  local saved = directory and not core.is_simulated and paths.read(directory .. "/" .. SAVED_LISTS)
+  if not saved or content == "list" then
+    return warn_of_list(path)
+  elseif content == "missing" then
+    os.remove(directory .. "/" .. SAVED_LISTS)
+    return
+  end
+  local found = files.in_force
+  files.in_force = found .. "\n" .. saved
+  files.problem = take(node, path, found)
+  if files.problem then
+    core.log("warn", ("%s: %s"):format(node.name, files.problem))
+  end
+end
+
 ---Look after the keys until the task is canceled: take changed ones, warn of a certificate that ends.
 ---@param node holt.Node
 ---@param path string
 ---@param text string What the node began with.
+---@param directory? string Its data directory.
 ---@return holt.Task
-function M.watch(node, path, text)
+function M.watch(node, path, text, directory)
   if not files_of[node] then
     files_of[node] = { in_force = text, found = text }
     node.own_rules = rules_of(node, text)
     warn_of_mode(path)
-    warn_of_list(path)
+    recall_lists(node, path, directory)
   end
   return core.go(function()
     local told = { at = -math.huge, is_invalid = false }
     while true do
       tell_of_dates(node, told)
+      if directory then
+        save_lists(node, path, directory)
+      end
       core.doze(M.interval, math.huge)
       refresh(node, path)
     end

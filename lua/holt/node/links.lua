@@ -28,7 +28,8 @@ function M.watch_keys(node)
   local is_listening = #node[fields.ADDRESSES] > 0 or next(node[fields.LINK_PORTS])
   local is_wanted = node[fields.KEYS] and node:is_open() and (is_listening or #core.node_peers(node) > 0)
   if is_wanted and not node[fields.KEYS_WATCH] then
-    node[fields.KEYS_WATCH] = tls.watch(node, node[fields.SETTINGS].keys, node[fields.KEYS])
+    local settings = node[fields.SETTINGS]
+    node[fields.KEYS_WATCH] = tls.watch(node, settings.keys, node[fields.KEYS], settings.data)
   elseif not is_wanted and node[fields.KEYS_WATCH] then
     node[fields.KEYS_WATCH]:cancel()
     node[fields.KEYS_WATCH] = nil
