@@ -119,6 +119,9 @@ struct holt_kv {
   int64_t allocated_bytes;           /* The database is known to have blocks up to here. */
   int64_t short_at_bytes;            /* The size of the database when the disk was last found full. */
   atomic_size_t short_reserve_bytes; /* See holt_kv_shortage. */
+  bool has_log_reserve;              /* The log is known to have the blocks of the least reserve. */
+  bool lacks_spare;                  /* The database has found no room for its spare pages. */
+  bool has_warned_of_reserve;
   /* The log is of an earlier process, whose last sync may have failed: the system then shows commits that it
    * will never write. Nothing is built on it before it is written again. */
   bool is_wal_inherited;

@@ -10,9 +10,10 @@
  *   store is short of room from then on, and its owner deletes in steps that fit into the log.
  * - Deleted pages stay in the database. If the store is short and what is left fits into the log, it is
  *   compacted there, so that other files get the room.
- * - An emptied log gets its blocks back at once, so the reserve also lasts while the store is closed.
+ * - An emptied log gets its blocks back at once, so the reserve also lasts while the store is closed. The log
+ *   of a small database gets them with the next job, and so does a log that has found no room before.
  *
- * The reserve grows with the database, so a tiny disk loses nothing to it. A copy-on-write file system needs
+ * The reserve grows with the database, so a tiny disk loses little to it. A copy-on-write file system needs
  * new blocks for every write, and keeps no reserve. */
 #include "base/log.h"
 #include "store/kv_impl.h"
@@ -20,7 +21,9 @@
 enum {
   RESERVE_LEAST = 96 << 10, /* Enough to delete one value. */
   RESERVE_MOST = 2 << 20,   /* The size of the log between two checkpoints. */
-  SMALL_BYTES = 256 << 10,  /* A smaller database is not worth a reserve, or a compaction. */
+  SMALL_BYTES =
+      256 << 10, /* A smaller database is not worth a compaction, or a reserve while it is closed. */
+  SPARE_LEAST = 24 << 10,
   SPARE_MOST = 64 << 10,
   AHEAD_MOST = 256 << 10
 };
@@ -59,8 +62,25 @@ size_t holt_kv_shortage(const struct holt_kv *kv) {
   return atomic_load(&kv->short_reserve_bytes);
 }
 
+static void warn_of_no_reserve(struct holt_kv *kv) {
+  if (kv->has_warned_of_reserve) return;
+  kv->has_warned_of_reserve = true;
+  holt_log(HOLT_LOG_WARN,
+           "the disk of '%s' is full and the store has no reserve yet, so it may be unable to drop entries: "
+           "free 4 MiB once, and delete none of its files",
+           kv->path);
+}
+
+/* A job may fit without the reserve, so a failure only warns. */
+static void reserve_log(struct holt_kv *kv) {
+  if (kv->has_log_reserve) return;
+  kv->has_log_reserve = allocate(kv, SQLITE_FCNTL_JOURNAL_POINTER, RESERVE_LEAST) != HOLT_ENOSPC;
+  if (!kv->has_log_reserve) warn_of_no_reserve(kv);
+}
+
 void holt__kv_reserve_keep(struct holt_kv *kv) {
   int64_t bytes = bytes_of(kv, "page_count");
+  kv->has_log_reserve = false;
   if (bytes >= SMALL_BYTES) (void)allocate(kv, SQLITE_FCNTL_JOURNAL_POINTER, reserve_for(bytes));
 }
 
@@ -68,27 +88,27 @@ void holt__kv_reserve_open(struct holt_kv *kv, bool is_log_stuck) {
   holt__kv_reserve_keep(kv);
   if (bytes_of(kv, "page_count") < SMALL_BYTES || holt_kv_has_room(kv, RESERVE_LEAST)) return;
   note_shortage(kv);
-  if (is_log_stuck || allocate(kv, SQLITE_FCNTL_JOURNAL_POINTER, RESERVE_LEAST) == HOLT_ENOSPC)
-    holt_log(HOLT_LOG_WARN,
-             "the disk of '%s' is full and the store has no reserve yet, so it cannot drop entries: free "
-             "4 MiB once, and delete none of its files",
-             kv->path);
+  if (is_log_stuck) warn_of_no_reserve(kv);
+  reserve_log(kv);
 }
 
 /* The size that a database of `bytes` needs with its spare pages. Its free pages count among them. */
 static int64_t with_spare(struct holt_kv *kv, int64_t bytes) {
-  if (bytes < SMALL_BYTES) return bytes;
   int64_t unused = bytes_of(kv, "freelist_count");
   int64_t spare = bytes / 16 < SPARE_MOST ? bytes / 16 : SPARE_MOST;
+  if (spare < SPARE_LEAST) spare = SPARE_LEAST;
   return unused >= spare ? bytes : bytes - unused + spare;
 }
 
 void holt__kv_reserve_spare(struct holt_kv *kv) {
-  (void)allocate(kv, SQLITE_FCNTL_FILE_POINTER, with_spare(kv, bytes_of(kv, "page_count")));
+  int64_t wanted = with_spare(kv, bytes_of(kv, "page_count"));
+  kv->lacks_spare = allocate(kv, SQLITE_FCNTL_FILE_POINTER, wanted) == HOLT_ENOSPC;
+  if (kv->has_log_reserve && !kv->lacks_spare) kv->has_warned_of_reserve = false;
 }
 
 int holt__kv_reserve_pages(struct holt_kv *kv, bool is_growing) {
   if (kv->dir == NULL) return 0;
+  reserve_log(kv);
   int64_t bytes = bytes_of(kv, "page_count");
   kv->counted_pages = (uint64_t)bytes / HOLT__KV_PAGE;
   if (bytes + SPARE_MOST <= kv->allocated_bytes) return 0;
@@ -96,7 +116,9 @@ int holt__kv_reserve_pages(struct holt_kv *kv, bool is_growing) {
   if (wanted <= kv->allocated_bytes) return 0;
   if (holt_kv_shortage(kv) == 0) wanted += bytes / 8 < AHEAD_MOST ? bytes / 8 : AHEAD_MOST;
   int rc = allocate(kv, SQLITE_FCNTL_FILE_POINTER, wanted);
+  if (rc == HOLT_ENOSPC && !is_growing && kv->lacks_spare) warn_of_no_reserve(kv);
   if (rc != 0) return rc;
+  if (is_growing) kv->lacks_spare = false;
   kv->allocated_bytes = wanted;
   if (bytes > kv->short_at_bytes + RESERVE_MOST) atomic_store(&kv->short_reserve_bytes, 0);
   return 0;
