@@ -13,6 +13,7 @@ local M = {}
 
 local WARN_EVERY = 60 -- seconds between two warnings about the same subject
 local GATHER = 0.25 -- seconds in which the losses at linked holders add up to one warning
+local KEEP_LONGER = "set or raise keep.time at their author, and raise any other limits of keep"
 
 ---@type table<holt.Log, table<string, number>>
 local warned_at = setmetatable({}, { __mode = "k" })
@@ -40,13 +41,14 @@ local function warn_of_nodes(log, text, counts)
   end
 end
 
-local function overtaken(who)
-  return ("keep has dropped entries before %s had read them; raise its limits"):format(who)
+local function overtaken(who, remedy)
+  return ("keep has dropped entries before %s had read them; %s"):format(who, remedy)
 end
 
 local function report(log, who, gap)
   if not log.events:fire("gap", gap) then
-    warn(log, overtaken(who), (". Missing: positions %d to %d"):format(gap.from, gap.to))
+    local remedy = "set or raise keep.time, and raise any other limits of keep"
+    warn(log, overtaken(who, remedy), (". Missing: positions %d to %d"):format(gap.from, gap.to))
   end
 end
 
@@ -105,7 +107,7 @@ local function fire_gaps(log, place, list)
       counts[gap.node] = (counts[gap.node] or 0) + gap.count
     end
   end
-  warn_of_nodes(log, overtaken(("group '%s'"):format(place.group)), counts)
+  warn_of_nodes(log, overtaken(("group '%s'"):format(place.group), KEEP_LONGER), counts)
 end
 
 local function report_to_group(log, place, list)
@@ -281,7 +283,8 @@ local function warn_of_truncated(log)
     local node = node_of(log, author)
     counts[node] = (counts[node] or 0) + sequence - 1
   end
-  warn_of_nodes(log, "a linked holder has dropped entries before this node had them; if it needs them all, raise keep there", counts)
+  warn_of_nodes(log, "a linked holder has dropped entries before this node had them; if it needs them all, also after a restore, "
+    .. KEEP_LONGER, counts)
 end
 
 ---A linked holder has dropped entries that never came here.
