@@ -6,7 +6,7 @@ local prices = node:map("prices", { offline = true })
 local sales = assert(node:journal("sales", {
   schema = require("sales"),
   fetch = false,
-  keep = { confirmed_by = { majority = true } },
+  keep = { confirmed_by = { majority = true }, time = 2 * 86400 },
 }))
 
 -- Returns what the customer pays, once the sale is on the shop's disk.

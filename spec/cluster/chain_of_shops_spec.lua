@@ -176,6 +176,32 @@ describe("the chain of shops", function()
     assert(not report.failure, report.failure and report.failure.text)
   end)
 
+  it("loses no sale when the office is restored from the backup of last night", function()
+    test.sim("a restore", { topology = FOLDER .. "topology.lua", env = { SHOPS = "1" }, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("office1", "assert(node:map('prices'):set('cent', 1))")
+      s:run(5)
+      local copies = {}
+      for i = 1, OFFICES do
+        copies[i] = s:copy_disk("office" .. i)
+      end
+      s:eval("shop1", "for _ = 1, 100 do sell('cent', 1) end")
+      s:run(10)
+      assert.equal(100, s:eval("office1", "node:map('totals'):get('shop1')"))
+      for i = 1, OFFICES do
+        s:restore_disk("office" .. i, copies[i])
+      end
+      s:stop("shop1")
+      s:run(86400)
+      s:restart("shop1")
+      for i = 1, OFFICES do
+        s:restart("office" .. i)
+      end
+      s:run(120)
+      assert.equal(100, s:eval("office1", "node:map('totals'):get('shop1')"))
+    end)
+  end)
+
   describe("over the years", function()
     local function live(names, seeds)
       local report = test.sim.run(years.options { seed = FIRST, seeds = seeds }, years.scenario(names))
