@@ -4,7 +4,7 @@ local jobs = require("holt.cli.lib.terminal.jobs")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 
-local STATES = { "duplicate", "away", "behind", "ok" }
+local STATES = { "duplicate", "failing", "away", "behind", "ok" }
 local ROWS, VERSIONS_MAX = 50, 10 -- Lines for people.
 local HEAD = { "CLIENT", "STATE", "LAST CONTACT", "MEMBER", "SCRIPT", "DIGEST", "RELEASE", "COPIES", "UNSENT" }
 
@@ -82,6 +82,9 @@ local function print_clients(clients)
     if client.duplicates then
       term.print(text(duplicates.sentence({ name = client.name, places = client.duplicates })))
     end
+    if client.problem then
+      term.print(("%s: %s"):format(text(client.name), text(client.problem)))
+    end
   end
 end
 
@@ -96,7 +99,7 @@ local verb = verbs.new("fleet", {
   },
   flags = {
     { "prefix", value = "TEXT", help = "only clients whose names begin with it" },
-    { "state", value = "STATE", values = STATES, help = "only clients that are duplicate, away, behind or ok" },
+    { "state", value = "STATE", values = STATES, help = "only clients that are duplicate, failing, away, behind or ok" },
     { "digest", value = "DIGEST", help = "only clients whose digest begins with it; or unknown" },
     { "release", value = "RELEASE", help = "only clients of this release of holt; or unknown" },
     { "limit", value = "N", kind = "integer", min = 0, help = ("the most clients to print (%d; with --json all)"):format(ROWS) },

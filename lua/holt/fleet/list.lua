@@ -16,7 +16,7 @@ local show = require("holt.util.show")
 local M = {}
 
 ---The worst first.
-M.STATES = { "duplicate", "away", "behind", "ok" }
+M.STATES = { "duplicate", "failing", "away", "behind", "ok" }
 
 local RULES = {
   prefix = { "string" },
@@ -38,6 +38,8 @@ local function state_of(client)
     return "duplicate"
   elseif not client.online then
     return "away"
+  elseif client.problem then
+    return "failing"
   elseif has_old_copy or (client.unsent or 0) > 0 then
     return "behind"
   end
@@ -49,7 +51,7 @@ end
 ---@param now integer
 local function add_report(client, report, now)
   client.reported, client.release, client.script, client.digest = report.time, report.release, report.script, report.digest
-  client.unsent, client.copies = report.unsent, report.copies
+  client.unsent, client.copies, client.problem = report.unsent, report.copies, report.problem
   if report.copies == "behind" then
     client.copy_age = (report.copy_age or 0) + math.max(0, now - report.time)
   elseif report.copies == "current" then -- It has followed the cluster for as long as the link was up.
@@ -101,7 +103,9 @@ end
 ---@param b holt.FleetClient
 ---@return boolean
 local function is_worse(a, b)
-  if (a.unsent or 0) ~= (b.unsent or 0) then
+  if (a.problem == nil) ~= (b.problem == nil) then
+    return a.problem ~= nil
+  elseif (a.unsent or 0) ~= (b.unsent or 0) then
     return (a.unsent or 0) > (b.unsent or 0)
   elseif a.silence ~= b.silence then
     return a.silence > b.silence

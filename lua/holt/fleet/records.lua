@@ -8,7 +8,7 @@ local show = require("holt.util.show")
 
 local M = {}
 
-local TEXT_MAX = 64
+local TEXT_MAX, PROBLEM_MAX = 64, 100
 local NUMBER_MAX = 1 << 53
 local KEPT_LEAST, KEPT_MOST = 3600, 30 * 86400 -- Seconds for which an absent client without a data directory stays listed.
 local MOVE_MAX = 3600 -- A link that began so much after the end of another, and yet ended first, was stamped by a wrong clock.
@@ -37,9 +37,11 @@ local RANDOM_DIGITS = ("%x"):rep(8) .. "$" -- See draw_instance in runtime/node/
 --- Reading. A client may report anything, and a script may write anything into the map. ---------------------------------
 
 ---@param value any
+---@param most? integer Bytes.
 ---@return string|nil
-local function text(value)
-  return type(value) == "string" and show.cut(show.utf8(show.cut(value, TEXT_MAX)), TEXT_MAX) or nil
+local function text(value, most)
+  most = most or TEXT_MAX
+  return type(value) == "string" and show.cut(show.utf8(show.cut(value, most)), most) or nil
 end
 
 ---@param value any
@@ -66,6 +68,7 @@ function M.read_report(value, time)
     unsent = whole(value.unsent),
     copies = COPY_STATES[value.copies] and value.copies or nil,
     copy_age = whole(value.copy_age),
+    problem = text(value.problem, PROBLEM_MAX),
   }
 end
 

@@ -1,4 +1,5 @@
---- A client tells its member what it runs, how old its offline copies are, and how many entries of its journals are unsent.
+--- A client tells its member what it runs, how old its offline copies are, how many entries of its journals are unsent,
+-- and whether a journal or a copy has a problem.
 --
 -- - It reports once on each link. A member that does not know the question gets nothing more.
 -- - It then looks at itself periodically, and reports only a change that matters: a sale that is sent at once is none.
@@ -7,7 +8,9 @@
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local digest = require("holt.script.digest")
+local lists = require("holt.util.lists")
 local reload = require("holt.script.reload")
+local show = require("holt.util.show")
 
 local M = {}
 
@@ -15,6 +18,7 @@ local FIRST_LOOK, LOOK = 3, 10 -- Seconds until the script has opened its journa
 local PROMPT_REPORTS = 3 -- After so many reports on a link, the figures are reported at most once in PAUSE seconds.
 local PAUSE = 60
 local SMALL_CHANGE_PAUSE = 900 -- Seconds until a backlog is reported that has neither halved nor doubled.
+local NAME_MAX = 32 -- Bytes of a name in the text of a problem.
 
 ---@class holt.FleetReport
 ---@field release? string
@@ -25,6 +29,7 @@ local SMALL_CHANGE_PAUSE = 900 -- Seconds until a backlog is reported that has n
 ---@field unsent? integer Absent without a journal.
 ---@field copies? "current"|"behind"|"unknown" The worst state of its offline copies.
 ---@field copy_age? number Of the oldest copy, if that is "behind".
+---@field problem? string Of one journal, or else of one copy.
 
 ---@class holt.FleetReporter
 ---@field task holt.Task
@@ -36,18 +41,43 @@ local SMALL_CHANGE_PAUSE = 900 -- Seconds until a backlog is reported that has n
 local Reporter = {}
 Reporter.__index = Reporter
 
+---The text has no figures, so it stays the same while the problem lasts.
+---@param report holt.FleetReport
+---@param format string
+---@param name string
+---@param code string
+local function add_problem(report, format, name, code)
+  report.problem = report.problem or format:format(show.cut(name, NAME_MAX), code)
+end
+
 ---@param node holt.Node
 ---@param report holt.FleetReport
 local function add_copies(node, report)
   local copies = package.loaded["holt.backend.client.copy"]
   for _, copy in ipairs(copies and copies.statuses(node) or {}) do
     report.copies = report.copies or "current"
+    if copy.problem_code then
+      add_problem(report, "the copy of '%s' cannot be updated (%s)", copy.name, copy.problem_code)
+    end
     if not copy.is_current then
       report.copies, report.copy_age = "behind", math.max(report.copy_age or 0, copy.age)
     end
   end
   if report.copy_age == math.huge then
     report.copies, report.copy_age = "unknown", nil
+  end
+end
+
+---@param report holt.FleetReport
+---@param log holt.Log
+---@param stats table
+local function add_journal(report, log, stats)
+  local stalls = require("holt.journal.stalls").list(log)
+  report.unsent = (report.unsent or 0) + stats.unshared
+  if stats.problem_code then
+    add_problem(report, "journal '%s' is not writable (%s)", log.name, stats.problem_code)
+  elseif stalls then
+    add_problem(report, "journal '%s' has a stalled reader (%s)", log.name, stalls[1].code)
   end
 end
 
@@ -63,13 +93,15 @@ local function look(node)
     digest = (digest.status() or {}).digest,
     has_data = node.cluster_settings.data ~= nil,
   }
-  add_copies(node, report)
-  for _, log in pairs(node.journals_open) do
+  for _, name in ipairs(lists.keys(node.journals_open)) do
+    local log = node.journals_open[name]
     local stats = core.journal_status(log[1])
     if stats then
-      report.unsent, emitted = (report.unsent or 0) + stats.unshared, emitted + stats.emitted
+      add_journal(report, log, stats)
+      emitted = emitted + stats.emitted
     end
   end
+  add_copies(node, report)
   return report, emitted
 end
 
@@ -94,7 +126,7 @@ local function is_news(self, report)
     return true
   elseif self.count >= PROMPT_REPORTS and elapsed < PAUSE then
     return false
-  elseif report.copies ~= sent.copies then
+  elseif report.copies ~= sent.copies or report.problem ~= sent.problem then
     return true
   elseif report.unsent == sent.unsent then
     return false
@@ -136,8 +168,13 @@ function Reporter:report_last()
   if not sent then
     return
   end
+  local has_closed_journals, has_closed_copies = sent.unsent and not report.unsent, sent.copies and not report.copies
+  if has_closed_journals or has_closed_copies then
+    report.problem = report.problem or sent.problem
+  end
   report.unsent, report.copies = report.unsent or sent.unsent, report.copies or sent.copies
-  if is_news(self, report) or report.unsent ~= sent.unsent or report.copies ~= sent.copies then
+  local differs = report.unsent ~= sent.unsent or report.copies ~= sent.copies
+  if differs or report.problem ~= sent.problem or is_news(self, report) then
     ask.notify(self.node, "fleet.report", report)
   end
 end

@@ -1,8 +1,9 @@
 ---@meta
 -- The clients of a cluster.
 
----`duplicate`: two live clients have the name. `behind`: it is online, with unsent entries or a copy that is not current.
----@alias holt.FleetState "duplicate"|"away"|"behind"|"ok"
+---`duplicate`: two live clients have the name. `failing`: it is online, and has a `problem`.
+---`behind`: it is online, with unsent entries or a copy that is not current.
+---@alias holt.FleetState "duplicate"|"failing"|"away"|"behind"|"ok"
 
 ---@class holt.FleetOptions
 ---@field prefix? string Only clients whose names begin with it.
@@ -38,6 +39,7 @@
 ---@field unsent? integer Entries of its journals that no other replica has confirmed. Absent without a journal.
 ---@field copies? "current"|"behind"|"unknown" The worst state of its offline copies. Absent without one.
 ---@field copy_age? integer The age of its oldest copy in seconds, unless that is unknown.
+---@field problem? string A journal that is not writable or has a stalled reader, or a copy that cannot be updated.
 
 ---@class holt.FleetVersion
 ---@field script? string
@@ -46,7 +48,7 @@
 ---@field count integer Of the clients that run it.
 
 ---@class holt.Fleet
----@field clients holt.FleetClient[] The worst first: by state, then by unsent entries, then by silence.
+---@field clients holt.FleetClient[] The worst first: by state, then those with a problem, then by unsent entries, then by silence.
 ---@field count integer Of all clients that match.
 ---@field counts table<holt.FleetState, integer> The same by state.
 ---@field versions holt.FleetVersion[] What they run: the hundred commonest versions.

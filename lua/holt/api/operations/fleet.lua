@@ -5,8 +5,9 @@ local layout = require("holt.fleet.layout")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
-local STATE = { type = "string", enum = { "duplicate", "away", "behind", "ok" },
-  description = "`duplicate`: two live clients have the name. `behind`: it has unsent entries, or a copy that is not current." }
+local STATE = { type = "string", enum = { "duplicate", "failing", "away", "behind", "ok" },
+  description = "`duplicate`: two live clients have the name. `failing`: it is online, and has a `problem`. "
+    .. "`behind`: it has unsent entries, or a copy that is not current." }
 local SCRIPT, DIGEST = schema.text("The name of the script's file."), schema.text("Of the script and its modules.")
 local RELEASE = schema.text("Of holt.")
 local MEMBER, ADDRESS = schema.text("The member that it has reached."), schema.text("The host that it comes from.")
@@ -20,6 +21,7 @@ local CLIENT = schema.object({
   unsent = schema.integer("Entries of its journals that no other replica has confirmed."),
   copies = { type = "string", enum = { "current", "behind", "unknown" }, description = "The worst state of its offline copies." },
   copy_age = schema.integer("The age of its oldest copy, in seconds."),
+  problem = schema.text("A journal that is not writable or has a stalled reader, or a copy that cannot be updated."),
 }, "name", "state", "online", "member", "last_contact", "silence")
 
 local COUNT = schema.integer("")
@@ -47,7 +49,8 @@ return {
     }),
     answer = schema.object({
       clients = schema.list("", CLIENT), count = schema.integer("Of all clients that match."),
-      counts = schema.object({ duplicate = COUNT, away = COUNT, behind = COUNT, ok = COUNT }, "duplicate", "away", "behind", "ok"),
+      counts = schema.object({ duplicate = COUNT, failing = COUNT, away = COUNT, behind = COUNT, ok = COUNT },
+        "duplicate", "failing", "away", "behind", "ok"),
       versions = schema.list("What they run, the commonest first.",
         schema.object({ script = SCRIPT, digest = DIGEST, release = RELEASE, count = COUNT }, "count")),
       warnings = schema.list("Why the list may be incomplete or out of date.", schema.text("")),

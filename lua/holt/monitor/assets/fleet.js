@@ -1,13 +1,14 @@
 // The table of the cluster's clients, the worst first.
 /* global $, counted, get, make, marked, repeat, show, span, table */
 const FLEET_MS = 5000;
-const FLEET_LEVELS = { duplicate: "error", away: "warning", behind: "warning", ok: "good" };
+const FLEET_LEVELS = { duplicate: "error", failing: "error", away: "warning", behind: "warning", ok: "good" };
 
 function clientCells(client) {
   const places = (client.duplicates ?? [client]).map(place => make("div", {}, `${place.address ?? "?"} at ${place.member}`));
+  const state = marked(FLEET_LEVELS[client.state], client.state);
   return [
     client.name,
-    marked(FLEET_LEVELS[client.state], client.state),
+    client.problem ? make("div", {}, state, make("div", { class: "error problem" }, client.problem)) : state,
     client.online ? "now" : `${client.is_estimated ? "≥ " : ""}${span(client.silence)} ago`,
     client.unsent > 0 ? marked("warning", client.unsent) : client.unsent,
     client.copies === "behind" ? `${span(client.copy_age)} old` : client.copies,
