@@ -1,9 +1,13 @@
 --- The specs of the last release that fail today, and why that breaks no program. expect.lua describes the fields.
+local FLEET_RECORDS = "an addition: the spec counts all entries of the log, and the members record new clients for holt fleet"
 local MQTT_MOCK = "a private name: the mock of the connection to a broker must return an error from its method error"
 
 return {
   { spec = "do not try while the queue is paused, nor faster than its rate", failure = "client_waits_spec.lua:138:",
-    reason = "an addition: the spec counts all entries of the log, and the members record new clients for holt fleet" },
+    reason = FLEET_RECORDS },
+  { spec = "through clients: jobs of a queue on one node cost the log", failure = "jobs_spec.lua:265:", reason = FLEET_RECORDS },
+  { spec = "through clients: waiting for results adds nothing", failure = "job_outcomes_spec.lua:197:", reason = FLEET_RECORDS },
+  { spec = "through clients: a snooze without end adds nothing", failure = "job_replies_spec.lua:265:", reason = FLEET_RECORDS },
   { spec = "have --limit wherever a list is printed", failure = "[fleet]", reason = "an addition: holt fleet has --limit" },
   { spec = "have few tickets in the log, and a release costs a few questions", failure = "client_waits_spec.lua:195:",
     reason = "an addition: the spec counts all questions, and each client reports on itself once" },
