@@ -60,6 +60,14 @@ describe("a script that uses only events, an emitter, a map and a queue", functi
   end)
 end)
 
+describe("the command line", function()
+  it("loads the client of the control socket only for a command that asks a node", function()
+    local program = test.lua("require('holt.cli') print('loaded: ' .. tostring(package.loaded['holt.cli.lib.ask']))")
+    assert.same(0, (program:wait()), program:output())
+    assert.matches("loaded: nil", program:output(), 1, true)
+  end)
+end)
+
 describe("the methods that higher layers add to a transaction", function()
   it("exist also if the module of transactions is loaded before that of nodes, as by some commands #slow", function()
     local start = ("package.path, package.cpath = %q, %q"):format(package.path, package.cpath)

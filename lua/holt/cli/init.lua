@@ -20,7 +20,6 @@ local lists = require("holt.util.lists")
 local manual = require("holt.cli.lib.help.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
-local transfer = require("holt.cli.lib.transfer")
 
 local M = {}
 
@@ -120,7 +119,7 @@ local function dispatch(argv)
   if values.log_format then
     core.log_format(values.log_format)
   end
-  return transfer.guard(name, verb.run, values, arguments, rest, M.entries) -- `man` and `completion` describe all verbs
+  return term.guard(name, verb.run, values, arguments, rest, M.entries) -- `man` and `completion` describe all verbs
 end
 
 ---Run the program. Returns the exit code, or nil when the process shall live on until nothing is left to do.
@@ -128,7 +127,7 @@ end
 ---@return integer|nil
 function M.main(...)
   require("holt.script.loader").look_in_prefix()
-  return transfer.guard("holt", dispatch, { ... })
+  return term.guard("holt", dispatch, { ... })
 end
 
 return M

@@ -72,6 +72,24 @@ function M.stop(exit, format, ...)
   error({ exit = exit }, 0)
 end
 
+---Run `f(...)`, print the message if it stops with one, and return the exit code.
+---@param verb string
+---@param f function
+---@param ... any
+---@return any
+function M.guard(verb, f, ...)
+  local ok, result = pcall(f, ...)
+  if ok then
+    return result
+  elseif type(result) ~= "table" or not result.exit then
+    error(result, 0)
+  end
+  if result.message then
+    M.say("%s: %s", verb, result.message)
+  end
+  return result.exit
+end
+
 ---As `say`, for a message about success.
 ---@param format string
 function M.note(format, ...)

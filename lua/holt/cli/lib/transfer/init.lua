@@ -52,23 +52,9 @@ function M.run(verb, values, f)
     term.say("%s", problem)
     return code
   end
-  code = M.guard(verb, f, setmetatable({ client = client, values = values }, Carrier))
+  code = term.guard(verb, f, setmetatable({ client = client, values = values }, Carrier))
   client:close()
   return code
-end
-
----Run `f(...)`, print the message if it stops with one, and return the exit code.
-function M.guard(verb, f, ...)
-  local ok, result = pcall(f, ...)
-  if ok then
-    return result
-  elseif type(result) ~= "table" or not result.exit then
-    error(result, 0)
-  end
-  if result.message then
-    term.say("%s: %s", verb, result.message)
-  end
-  return result.exit
 end
 
 return M
