@@ -71,15 +71,23 @@ holt_folder(cli holt_binding PkgConfig::EDIT)
 target_link_libraries(holt_base PUBLIC dl)
 target_compile_definitions(holt_binding PRIVATE HOLT_VERSION="${PROJECT_VERSION}")
 
-# --- Lua sources, carried inside the binary ----------------------------------------------------------------------
+# --- Lua modules, carried inside the binary ----------------------------------------------------------------------
+set(PRECOMPILE "") # A cross build carries only the sources: bytecode depends on the machine.
+if(NOT CMAKE_CROSSCOMPILING)
+  add_executable(holt_precompile scripts/cmake/precompile.c)
+  target_link_libraries(holt_precompile PRIVATE holt_lua_headers ${LUA_INSIDE} m dl)
+  target_compile_options(holt_precompile PRIVATE -fno-sanitize=all -fno-lto)
+  target_link_options(holt_precompile PRIVATE -fno-sanitize=all)
+  set(PRECOMPILE $<TARGET_FILE:holt_precompile>)
+endif()
 file(GLOB_RECURSE LUA_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/lua/holt/*.lua
   ${CMAKE_SOURCE_DIR}/lua/holt/*.js ${CMAKE_SOURCE_DIR}/lua/holt/*.css ${CMAKE_SOURCE_DIR}/lua/holt/*.html)
 list(FILTER LUA_SOURCES EXCLUDE REGEX "/types/")
 add_custom_command(
   OUTPUT ${CMAKE_BINARY_DIR}/lua_sources.c
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${CMAKE_BINARY_DIR}/lua_sources.c -DROOT=${CMAKE_SOURCE_DIR}/lua
-          "-DSOURCES=${LUA_SOURCES}" -P ${CMAKE_SOURCE_DIR}/scripts/cmake/embed.cmake
-  DEPENDS ${LUA_SOURCES} ${CMAKE_SOURCE_DIR}/scripts/cmake/embed.cmake
+          "-DSOURCES=${LUA_SOURCES}" -DPRECOMPILE=${PRECOMPILE} -P ${CMAKE_SOURCE_DIR}/scripts/cmake/embed.cmake
+  DEPENDS ${LUA_SOURCES} ${PRECOMPILE} ${CMAKE_SOURCE_DIR}/scripts/cmake/embed.cmake
   VERBATIM)
 add_library(holt_lua_sources STATIC ${CMAKE_BINARY_DIR}/lua_sources.c)
 target_include_directories(holt_lua_sources PUBLIC ${CMAKE_SOURCE_DIR}/runtime)

@@ -4,8 +4,9 @@ if _VERSION ~= "Lua 5.4" then -- for this message, the whole file keeps to the s
   error("holt needs Lua 5.4, and this is " .. _VERSION .. ". Run scripts with lua5.4, and specs with: busted --lua=lua5.4", 0)
 end
 
+local core = require("holt.core") -- It comes first, for it has the bytecode of the other modules.
+
 local arguments = require("holt.util.arguments")
-local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local reload = require("holt.script.reload")

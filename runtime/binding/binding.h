@@ -8,7 +8,7 @@
 /* Make `holt.core` in a state that has a script, and push it. The same table each time. May raise. */
 void holt_binding_open(lua_State *L);
 /* Our embedded Lua modules become findable by `require`; before the search path with `first`, else after it.
- */
+ * Then a file on the search path that equals our copy is loaded from our bytecode. */
 void holt_binding_add_searcher(lua_State *L, bool first);
 
 /* Each sets its functions on the table on top of the stack. */

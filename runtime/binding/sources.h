@@ -9,10 +9,16 @@ struct holt_lua_source {
   const char *path;   /* "lua/holt/json.lua", for tracebacks */
   const char *text;
   size_t len;
+  const char *bytecode; /* NULL in a cross build */
+  size_t bytecode_len;
 };
 
-/* Ends with an entry whose module is NULL. */
+/* Sorted by module. */
 extern const struct holt_lua_source holt_lua_sources[];
+extern const size_t holt_lua_source_count;
+
+/* The `lua_ident` of the Lua that made the bytecode; "" in a cross build. */
+extern const char holt_lua_compiler[];
 
 /* The commit this was built from, "15b98a3" or "15b98a3, modified"; "" when it is not known (made by
  * scripts/cmake/commit.cmake). The program and the module have it, not the libraries: a commit links those

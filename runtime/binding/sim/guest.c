@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/sources.h"
+#include "binding/script/modules.h"
 
 static void mail(struct holt_guest *guest, enum holt_mail_kind kind, struct holt_buf bytes) {
   struct holt_writer *out = &guest->guests->mail;
@@ -37,15 +37,17 @@ static int l_send(lua_State *L) {
 /* searcher(name) -> loader, path */
 static int l_search(lua_State *L) {
   const struct holt_guest *guest = lua_touserdata(L, lua_upvalueindex(1));
-  const char *name = luaL_checkstring(L, 1);
-  for (size_t i = 0; holt_lua_sources[i].module != NULL; i++) {
-    if (strcmp(holt_lua_sources[i].module, name) != 0) continue;
-    const struct holt_writer *chunk = &guest->guests->chunks[i];
-    if (luaL_loadbufferx(L, (const char *)chunk->data, chunk->len, name, "b") != LUA_OK) return lua_error(L);
-    lua_pushstring(L, holt_lua_sources[i].path);
-    return 2;
+  const struct holt_lua_source *source = holt__module_find(luaL_checkstring(L, 1));
+  if (source == NULL) return 0;
+  if (guest->guests->chunks == NULL) {
+    holt__module_load(L, source);
+  } else {
+    const struct holt_writer *chunk = &guest->guests->chunks[source - holt_lua_sources];
+    if (luaL_loadbufferx(L, (const char *)chunk->data, chunk->len, source->module, "b") != LUA_OK)
+      return lua_error(L);
   }
-  return 0;
+  lua_pushstring(L, source->path);
+  return 2;
 }
 
 static void open_guest(lua_State *L, void *arg) {

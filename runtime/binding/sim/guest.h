@@ -13,9 +13,11 @@ struct holt_guests {
   struct holt_sim *sim;
   void (*open_core)(lua_State *L); /* makes and pushes holt.core */
   struct holt_list all;
-  struct holt_writer mail;    /* for the spec: kind u8, name text8, length u32, bytes */
-  struct holt_writer answer;  /* of the last holt_guest_ask */
-  struct holt_writer *chunks; /* borrowed: our modules as bytecode, in the order of holt_lua_sources */
+  struct holt_writer mail;   /* for the spec: kind u8, name text8, length u32, bytes */
+  struct holt_writer answer; /* of the last holt_guest_ask */
+  /* Borrowed: our modules as this Lua compiles them, in the order of holt_lua_sources. NULL if it takes the
+   * bytecode that we carry. */
+  struct holt_writer *chunks;
 };
 
 struct holt_guest {

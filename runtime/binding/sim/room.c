@@ -7,9 +7,9 @@
 #include "base/assert.h"
 #include "base/rand.h"
 #include "binding/binding.h"
+#include "binding/script/modules.h"
 #include "binding/sim/blocker.h"
 #include "binding/sim/guest.h"
-#include "binding/sources.h"
 #include "env/sim_disk.h"
 #include "history/history_file.h"
 
@@ -274,7 +274,7 @@ static int l_close(lua_State *L) {
 
 static int l_free_chunks(lua_State *L) {
   struct holt_writer *chunks = lua_touserdata(L, 1);
-  for (size_t i = 0; holt_lua_sources[i].module != NULL; i++) holt_writer_free(&chunks[i]);
+  for (size_t i = 0; i < holt_lua_source_count; i++) holt_writer_free(&chunks[i]);
   return 0;
 }
 
@@ -284,22 +284,19 @@ static int write_chunk(lua_State *L, const void *data, size_t len, void *chunk) 
   return 0;
 }
 
-/* Compiled once, as a run starts many states. Leaves a value on the stack. */
+/* Compiled once, as a run starts many states. May leave a value on the stack. */
 static struct holt_writer *compile_modules(lua_State *L) {
   if (lua_getfield(L, LUA_REGISTRYINDEX, CHUNKS) == LUA_TUSERDATA) return lua_touserdata(L, -1);
-  size_t count = 0;
-  while (holt_lua_sources[count].module != NULL) count++;
+  size_t count = holt_lua_source_count;
   struct holt_writer *chunks =
       memset(lua_newuserdatauv(L, count * sizeof *chunks, 0), 0, count * sizeof *chunks);
   lua_createtable(L, 0, 1);
   holt_lua_set_finalizer(L, l_free_chunks);
   lua_setmetatable(L, -2);
   for (size_t i = 0; i < count; i++) {
-    const struct holt_lua_source *source = &holt_lua_sources[i];
-    if (luaL_loadbuffer(L, source->text, source->len, lua_pushfstring(L, "@%s", source->path)) != LUA_OK)
-      lua_error(L);
+    holt__module_load(L, &holt_lua_sources[i]);
     lua_dump(L, write_chunk, &chunks[i], 0);
-    lua_pop(L, 2);
+    lua_pop(L, 1);
   }
   lua_setfield(L, LUA_REGISTRYINDEX, CHUNKS);
   return chunks;
@@ -335,7 +332,7 @@ static int l_sim_room(lua_State *L) {
   config.delay_min_us = 1 + config.delay_max_us / 10;
   config.disk_min_us = 1 + config.disk_max_us / 10;
   lua_settop(L, 4);
-  struct holt_writer *chunks = compile_modules(L);
+  struct holt_writer *chunks = holt__modules_have_bytecode(L) ? NULL : compile_modules(L);
   struct room *room = lua_newuserdatauv(L, sizeof *room, 1);
   *room = (struct room){.guests.chunks = chunks, .is_traced = lua_toboolean(L, 4)};
   room->guests.open_core = *(open_cb *)lua_touserdata(L, lua_upvalueindex(1));
