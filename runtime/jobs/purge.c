@@ -44,8 +44,8 @@ void holt__purge_postpone(struct holt__run *run, const struct holt_object *queue
 
 void holt__purge_revoke(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job) {
   uint8_t number[8];
-  struct holt_buf key = holt_buf(number, sizeof number);
   holt__position_key(number, job->number);
+  struct holt_buf key = holt_buf(number, sizeof number);
   for (struct holt__batch *batch = run->c->batches; batch; batch = batch->next) {
     if (strcmp(batch->name, queue->name) != 0) continue;
     const struct holt_item *record = holt_tree_get(&batch->items, key);
