@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.22)
 project(holt VERSION 0.5.0 LANGUAGES C)
 
 option(HOLT_SANITIZE "Build with address and undefined behaviour sanitizers" OFF)

@@ -1,7 +1,7 @@
 # Writes OUTPUT, a C file that says which commit of the tree ROOT this is: "15b98a3", "15b98a3, modified", or "" where nothing tells
 # it. Every build runs it; the file changes only when its content does. An archive made by `git archive` has its commit in
 # scripts/packaging/commit. LuaRocks deletes .git from its clone, so the rockspec gives ORIGIN: "git+URL#BRANCH", with or without a branch.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.22)
 
 # Sets `commit` to the head of a repository, if ROOT has exactly its files. The head may have moved since ROOT was fetched.
 function(ask_origin url branch)

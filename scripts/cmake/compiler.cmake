@@ -14,6 +14,9 @@ endif()
 add_compile_options(-Wall -Wextra -Wshadow $<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes>
                     $<$<COMPILE_LANGUAGE:C>:-Wmissing-prototypes> -Wpointer-arith
                     -Wwrite-strings -Wvla -fno-omit-frame-pointer)
+if(CMAKE_COMPILE_WARNING_AS_ERROR AND CMAKE_VERSION VERSION_LESS 3.24) # Later versions know the variable.
+  add_compile_options(-Werror)
+endif()
 add_compile_definitions(_GNU_SOURCE)
 if(HOLT_SANITIZE)
   add_compile_options(-fsanitize=address,undefined -fno-sanitize-recover=undefined)

@@ -12,7 +12,7 @@ function(holt_find name header)
   endif()
 endfunction()
 
-pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv>=1.44)
+pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv>=1.43)
 pkg_search_module(LUA REQUIRED IMPORTED_TARGET lua5.4 lua-5.4 lua54 lua)
 if(NOT LUA_VERSION MATCHES "^5\\.4")
   unset(LUA_FOUND CACHE) # the next run searches again
@@ -42,3 +42,6 @@ if(EXISTS ${LUA_ARCHIVE})
 else()
   set(LUA_INSIDE PkgConfig::LUA)
 endif()
+
+# Where the system has no lua-cjson or busted for Lua 5.4, scripts/setup puts them into build/rocks. The program looks beside itself.
+file(CREATE_LINK ${CMAKE_SOURCE_DIR}/build/rocks ${CMAKE_BINARY_DIR}/rocks SYMBOLIC)

@@ -6,10 +6,24 @@ add_custom_target(holt_parts)
 add_dependencies(holt holt_parts) # whoever builds one of them means to use it
 add_dependencies(holt_core holt_parts)
 
-# holt_part(FILE OPTION name TARGETS libraries... NEEDS text DEBIAN packages DESTINATION folder) sets `is_built`.
+# holt_check_version(NAME MODULE VERSION others...) is pkg_check_modules. If the module is too old, NAME_OLD has its name and version.
+function(holt_check_version name module version)
+  pkg_check_modules(${name} IMPORTED_TARGET ${module}>=${version} ${ARGN})
+  if(TARGET PkgConfig::${name})
+    return()
+  endif()
+  unset(${name}_ANY_FOUND CACHE) # The library may have been upgraded.
+  pkg_check_modules(${name}_ANY QUIET ${module})
+  if(${name}_ANY_FOUND AND ${name}_ANY_VERSION VERSION_LESS version)
+    set(${name}_OLD "${module} ${${name}_ANY_VERSION}" PARENT_SCOPE)
+  endif()
+endfunction()
+
+# holt_part(FILE OPTION name TARGETS libraries... NEEDS text OLD text DEBIAN packages DESTINATION folder) sets `is_built`.
+# OLD names the library that the system has, if that is too old.
 # A part that is left out leaves FILE.missing in its place: one line, which holt shows at the first use.
 function(holt_part file)
-  cmake_parse_arguments(PARSE_ARGV 1 part "" "OPTION;NEEDS;DEBIAN;DESTINATION" TARGETS)
+  cmake_parse_arguments(PARSE_ARGV 1 part "" "OPTION;NEEDS;OLD;DEBIAN;DESTINATION" TARGETS)
   set(is_built ${${part_OPTION}})
   foreach(library ${part_TARGETS})
     if(NOT TARGET ${library})
@@ -21,25 +35,32 @@ function(holt_part file)
     file(REMOVE ${PARTS}/${file}.missing)
     return()
   endif()
+  set(needs ${part_NEEDS})
+  set(remedy "on Debian, install ${part_DEBIAN}")
+  set(advice "run scripts/build in its source folder, or install ${part_DEBIAN} and build with -D${part_OPTION}=ON")
+  if(part_OLD)
+    set(needs "${part_NEEDS} (${part_OLD} is too old)")
+    set(remedy "install a newer version")
+    set(advice "install a newer version, and run scripts/build in its source folder")
+  endif()
   string(TOUPPER "${${part_OPTION}}" wish)
   if(wish AND NOT wish STREQUAL "AUTO")
-    message(FATAL_ERROR "${part_OPTION} needs ${part_NEEDS}; on Debian, install ${part_DEBIAN}")
+    message(FATAL_ERROR "${part_OPTION} needs ${needs}; ${remedy}")
   endif()
-  message(STATUS "Left out: ${file}, which needs ${part_NEEDS} (${part_OPTION}=${wish})")
+  message(STATUS "Left out: ${file}, which needs ${needs} (${part_OPTION}=${wish})")
   file(REMOVE ${PARTS}/${file})
-  file(WRITE ${PARTS}/${file}.missing "this holt was built without ${part_NEEDS}: run scripts/build in its source folder, "
-                                      "or install ${part_DEBIAN} and build with -D${part_OPTION}=ON\n")
+  file(WRITE ${PARTS}/${file}.missing "this holt was built without ${needs}: ${advice}\n")
   install(FILES ${PARTS}/${file}.missing DESTINATION ${part_DESTINATION})
 endfunction()
 
 # holt_module(FOLDER PATH USES libraries... ...): runtime/modules/FOLDER as the Lua module holt/PATH.so, which lua/holt/util/native.lua
 # loads. The other arguments are those of holt_part.
 function(holt_module folder path)
-  cmake_parse_arguments(PARSE_ARGV 2 module "" "OPTION;NEEDS;DEBIAN" "TARGETS;USES")
+  cmake_parse_arguments(PARSE_ARGV 2 module "" "OPTION;NEEDS;OLD;DEBIAN" "TARGETS;USES")
   cmake_path(GET path PARENT_PATH below)
   cmake_path(GET path FILENAME name)
-  holt_part(${path}.so OPTION ${module_OPTION} TARGETS ${module_TARGETS} NEEDS ${module_NEEDS} DEBIAN ${module_DEBIAN}
-            DESTINATION ${LUA_CMOD}/holt/${below})
+  holt_part(${path}.so OPTION ${module_OPTION} TARGETS ${module_TARGETS} NEEDS ${module_NEEDS} OLD ${module_OLD}
+            DEBIAN ${module_DEBIAN} DESTINATION ${LUA_CMOD}/holt/${below})
   if(NOT is_built)
     return()
   endif()
@@ -65,10 +86,10 @@ if(HOLT_SCHEMAS AND HOLT_CXX AND PROTOBUF_PARSER)
   if(protobuf_FOUND AND protobuf_VERSION VERSION_GREATER_EQUAL 3.21)
     set(PROTOBUF protobuf::libprotobuf)
   else()
-    pkg_check_modules(PROTOBUF IMPORTED_TARGET protobuf>=3.21)
+    holt_check_version(PROTOBUF protobuf 3.21)
   endif()
 endif()
-holt_part(holt_schema.so OPTION HOLT_SCHEMAS TARGETS ${PROTOBUF} NEEDS libprotobuf
+holt_part(holt_schema.so OPTION HOLT_SCHEMAS TARGETS ${PROTOBUF} NEEDS "libprotobuf 3.21 or later" OLD ${PROTOBUF_OLD}
           DEBIAN "g++ libprotobuf-dev libprotoc-dev" DESTINATION ${HOLT_LIBDIR})
 if(is_built)
   file(GLOB SCHEMA_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/schema/*.cc)
@@ -96,46 +117,60 @@ if(is_built)
 endif()
 
 if(HOLT_POSTGRES)
-  pkg_check_modules(LIBPQ IMPORTED_TARGET libpq>=14)
+  holt_check_version(LIBPQ libpq 14)
 endif()
-holt_module(postgres postgres/libpq OPTION HOLT_POSTGRES TARGETS PkgConfig::LIBPQ NEEDS libpq DEBIAN libpq-dev
+holt_module(postgres postgres/libpq OPTION HOLT_POSTGRES TARGETS PkgConfig::LIBPQ NEEDS "libpq 14 or later" OLD ${LIBPQ_OLD}
+            DEBIAN libpq-dev
             USES holt_base PkgConfig::TLS Threads::Threads -Wl,-z,nodelete) # its threads that cancel may outlive the Lua state
 
 if(HOLT_REDIS)
-  pkg_check_modules(HIREDIS IMPORTED_TARGET hiredis>=0.14)
+  holt_check_version(HIREDIS hiredis 0.14)
 endif()
-holt_module(redis redis/replies OPTION HOLT_REDIS TARGETS PkgConfig::HIREDIS NEEDS hiredis DEBIAN libhiredis-dev)
+holt_module(redis redis/replies OPTION HOLT_REDIS TARGETS PkgConfig::HIREDIS NEEDS "hiredis 0.14 or later" OLD ${HIREDIS_OLD}
+            DEBIAN libhiredis-dev)
 
 if(HOLT_MQTT)
-  pkg_check_modules(MOSQUITTO IMPORTED_TARGET libmosquitto>=2.0.11 libssl libcrypto)
+  holt_check_version(MOSQUITTO libmosquitto 2.0.11 libssl libcrypto)
 endif()
-holt_module(mqtt mqtt/handle OPTION HOLT_MQTT TARGETS PkgConfig::MOSQUITTO NEEDS libmosquitto DEBIAN libmosquitto-dev USES holt_base)
+holt_module(mqtt mqtt/handle OPTION HOLT_MQTT TARGETS PkgConfig::MOSQUITTO NEEDS "libmosquitto 2.0.11 or later" OLD ${MOSQUITTO_OLD}
+            DEBIAN libmosquitto-dev USES holt_base)
 
 if(HOLT_NATS)
-  pkg_check_modules(NATS IMPORTED_TARGET libnats>=3.4)
+  holt_check_version(NATS libnats 3.4)
 endif()
-holt_module(nats nats/line OPTION HOLT_NATS TARGETS PkgConfig::NATS NEEDS libnats DEBIAN libnats-dev
+holt_module(nats nats/line OPTION HOLT_NATS TARGETS PkgConfig::NATS NEEDS "libnats 3.4 or later" OLD ${NATS_OLD} DEBIAN libnats-dev
             USES holt_base PkgConfig::TLS PkgConfig::CRYPTO -Wl,-z,nodelete) # its threads may outlive the Lua state
-if(TARGET holt_nats_so) # later versions of libnats expect these calls from an adapter for event loops
+function(holt_check_nats call)
   include(CheckSymbolExists)
-  block()
-    set(CMAKE_REQUIRED_LIBRARIES PkgConfig::NATS)
-    set(CMAKE_REQUIRED_QUIET ON)
-    set(CMAKE_TRY_COMPILE_TARGET_TYPE STATIC_LIBRARY)
-    foreach(call natsConnection_ProcessCloseEvent natsConnection_ProcessDetachedEvent)
-      unset(HAS_${call} CACHE) # libnats may have been upgraded
-      check_symbol_exists(${call} nats/nats.h HAS_${call})
-      target_compile_definitions(holt_nats_so PRIVATE $<$<BOOL:${HAS_${call}}>:HAS_${call}>)
-    endforeach()
-  endblock()
+  set(CMAKE_REQUIRED_LIBRARIES PkgConfig::NATS)
+  set(CMAKE_REQUIRED_QUIET ON)
+  set(CMAKE_TRY_COMPILE_TARGET_TYPE STATIC_LIBRARY)
+  unset(HAS_${call} CACHE) # libnats may have been upgraded
+  check_symbol_exists(${call} nats/nats.h HAS_${call})
+  target_compile_definitions(holt_nats_so PRIVATE $<$<BOOL:${HAS_${call}}>:HAS_${call}>)
+endfunction()
+if(TARGET holt_nats_so) # later versions of libnats expect these calls from an adapter for event loops
+  holt_check_nats(natsConnection_ProcessCloseEvent)
+  holt_check_nats(natsConnection_ProcessDetachedEvent)
 endif()
 
+set(LLHTTP found::LLHTTP)
 if(HOLT_HTTP)
-  pkg_check_modules(CURL IMPORTED_TARGET libcurl>=7.87)
+  holt_check_version(CURL libcurl 7.87)
   holt_find(WSLAY wslay/wslay.h wslay)
   holt_find(LLHTTP llhttp.h llhttp)
   find_path(LLHTTP_SOURCES llhttp.c PATHS /usr/share/llhttp)
-  if(NOT TARGET found::LLHTTP AND LLHTTP_SOURCES) # Debian 12 has llhttp 8, as sources only
+  set(header ${LLHTTP_SOURCES}/../include/llhttp/llhttp.h)
+  if(TARGET found::LLHTTP)
+    set(header ${LLHTTP_INCLUDE}/llhttp.h)
+  endif()
+  if(EXISTS ${header})
+    file(STRINGS ${header} major REGEX "^#define LLHTTP_VERSION_MAJOR ")
+  endif()
+  if(major MATCHES " ([0-7])$")
+    set(LLHTTP_OLD "llhttp ${CMAKE_MATCH_1}")
+    set(LLHTTP LLHTTP-NOTFOUND)
+  elseif(NOT TARGET found::LLHTTP AND LLHTTP_SOURCES) # Debian 12 has llhttp 8, as sources only
     add_library(llhttp STATIC ${LLHTTP_SOURCES}/llhttp.c ${LLHTTP_SOURCES}/api.c ${LLHTTP_SOURCES}/http.c)
     target_include_directories(llhttp SYSTEM PUBLIC ${LLHTTP_SOURCES}/../include/llhttp)
     target_compile_options(llhttp PRIVATE -w -fvisibility=hidden -fno-sanitize=undefined)
@@ -143,7 +178,8 @@ if(HOLT_HTTP)
     add_library(found::LLHTTP ALIAS llhttp)
   endif()
 endif()
-holt_module(http http/wire OPTION HOLT_HTTP TARGETS found::LLHTTP found::WSLAY USES holt_base
-            NEEDS "llhttp and wslay" DEBIAN "libwslay-dev libllhttp-dev (Debian 12: node-llhttp)")
-holt_module(curl http/curl OPTION HOLT_HTTP TARGETS PkgConfig::CURL NEEDS libcurl DEBIAN libcurl4-openssl-dev
+holt_module(http http/wire OPTION HOLT_HTTP TARGETS ${LLHTTP} found::WSLAY USES holt_base
+            NEEDS "wslay and llhttp 8 or later" OLD ${LLHTTP_OLD} DEBIAN "libwslay-dev libllhttp-dev (Debian 12: node-llhttp)")
+holt_module(curl http/curl OPTION HOLT_HTTP TARGETS PkgConfig::CURL NEEDS "libcurl 7.87 or later" OLD ${CURL_OLD}
+            DEBIAN libcurl4-openssl-dev
             USES holt_base -Wl,-z,nodelete) # its threads that look up names may outlive the Lua state
