@@ -5,6 +5,11 @@
 #   finish                        waits for all that were started
 #   summary                       names what was skipped, prints the totals, and fails unless all is well
 : "${work:?}"
+# shellcheck source=scripts/checks/parts.sh
+. "$(dirname "${BASH_SOURCE[0]}")/parts.sh"
+
+# For plain Lua and for copies of the program, which do not look in build/rocks.
+[ ! -d build/rocks/lib ] || export LUA_CPATH="$PWD/build/rocks/lib/lua/5.4/?.so;${LUA_CPATH:-;}"
 
 # These use fixed ports, or depend on the pace of the processor or the disk.
 # shellcheck disable=SC2034 # for the caller
@@ -18,7 +23,12 @@ skips=()
 declare -A running=() # kinds by label
 
 start() {
-  local files=$work/${2//\//_}
+  local files=$work/${2//\//_} why
+  if why=$(why_skipped "$2"); then
+    skips+=("$2: the whole file ($why)")
+    printf '  %-5s %s\n' skip "$2"
+    return
+  fi
   await_fewer "$test_jobs"
   running[$2]=$1
   {
@@ -44,6 +54,7 @@ collect() {
 }
 
 # A reader takes a log and prints "PASSED FAILED", then a line for each test that was skipped; nothing if the log breaks off.
+# A third number is that of the failures that count as skipped, because the build left a part out.
 read_plain() { echo 1 0; }
 
 read_unit() {
@@ -54,17 +65,31 @@ read_unit() {
        END { if (has_ended) print passed, failed + 0 names }' "$1"
 }
 
-read_spec() { # a skip has three lines: its place, its name, and why
-  awk '/^[0-9]+ success(es)? \/ [0-9]+ failures? \/ [0-9]+ errors? / { counts = $1 " " ($4 + $7) }
-       /^Pending -> / { getline name; getline why; sub(/^[^ ]+:[0-9]+: /, "", why); names = names "\n" name (why ? " (" why ")" : "") }
-       END { if (counts) print counts names }' "$1"
+# A skip has three lines: its place, its name, and why. A failure has its place, its name, and a message of any length.
+read_spec() {
+  LEFT_OUT=$(left_out) awk '
+    BEGIN { split(ENVIRON["LEFT_OUT"], notes, "\n") }
+    /^[0-9]+ success(es)? \/ [0-9]+ failures? \/ [0-9]+ errors? / { passed = $1; failed = $4 + $7; has_ended = 1 }
+    /^Pending -> / { getline name; getline why; sub(/^[^ ]+:[0-9]+: /, "", why); names = names "\n" name (why ? " (" why ")" : "") }
+    /^(Failure|Error) -> / { getline name; is_failure = 1 }
+    is_failure {
+      for (i in notes) {
+        if (!is_failure || !index($0, notes[i])) continue
+        names = names "\n" name " (" notes[i] ")"
+        failed--
+        excused++
+        is_failure = 0
+      }
+    }
+    END { if (has_ended) print passed, failed, excused + 0 names }' "$1"
 }
 
 report() {
-  local label=$2 log=$work/${2//\//_}.log status seconds ok bad lines name verdict=ok more=
+  local label=$2 log=$work/${2//\//_}.log status seconds ok bad excused lines name verdict=ok more=
   read -r status seconds <"${log%.log}.end"
   mapfile -t lines < <("read_$1" "$log")
-  read -r ok bad <<<"${lines[0]:-0 0}"
+  read -r ok bad excused <<<"${lines[0]:-0 0}"
+  if [ "${excused:-0}" -gt 0 ] && [ "$status" -eq 1 ]; then status=0; fi
   local skipped=("${lines[@]:1}")
   if [ "$bad" -eq 0 ] && { [ "$status" -ne 0 ] || [ $((ok + ${#skipped[@]})) -eq 0 ]; }; then
     [ "$1" = plain ] && ok=0

@@ -261,7 +261,9 @@ end)
 
 describe("holt test", function()
   it("says what to install where busted is missing", function()
-    local program = test.holt { "test", "spec", env = { LUA_PATH = "/none/?.lua", LUA_PATH_5_4 = false } }
+    local copy = test.folder() .. "/holt" -- It has no rocks beside it.
+    assert.equal(0, (test.program { "cp", test.executable, copy }:wait()))
+    local program = test.program { copy, "test", "spec", env = { LUA_PATH = "/none/?.lua", LUA_PATH_5_4 = false } }
     assert.equal(2, (program:wait()))
     assert.matches("apt-get install lua-busted", program:output(), 1, true)
     program = test.program { "/usr/bin/env", "PATH=" .. test.folder() .. "/bin", require("holt.test.program").holt, "test" }

@@ -63,6 +63,19 @@ describe("a build without the optional libraries", function()
     assert.is_nil(commands:find("liblua5.4", 1, true))
   end)
 
+  it("leaves out a part whose library is too old, and names both versions", function()
+    local old = nodes.write("old/lib/pkgconfig/libcurl.pc", "Name: curl\nDescription: curl\nVersion: 7.81.0\n"):match("^(.*)/lib/")
+    nodes.write("old/include/llhttp.h", "#define LLHTTP_VERSION_MAJOR 6\n")
+    local folder, result = configure("-DHOLT_SCHEMAS=OFF", "-DCMAKE_PREFIX_PATH=" .. old, "-DLLHTTP_LIBRARY=libllhttp.so")
+    assert.is_true(result.ok, result.stderr)
+    local needs = "libcurl 7.87 or later (libcurl 7.81.0 is too old)"
+    assert.matches("Left out: http/curl.so, which needs " .. needs, result.stdout, 1, true)
+    assert.matches("llhttp 8 or later (llhttp 6 is too old)", result.stdout, 1, true)
+    result = shell('cp "$2" "$1/holt" && timeout 20 "$1/holt" run "$3"', folder, nodes.executable,
+      nodes.write("use.lua", ("require('holt').http.request('http://127.0.0.1:%d/')"):format(nodes.free_port())))
+    assert.matches("built without " .. needs .. ": install a newer version", result.stderr, 1, true)
+  end)
+
   it("stops if a part is asked for", function()
     local _, result = configure("-DHOLT_SCHEMAS=OFF", "-DHOLT_OLD_JOURNALS=ON")
     assert.is_false(result.ok)
@@ -86,8 +99,9 @@ describe("scripts/setup", function()
   -- Runs a copy of it, with only the given stand-ins and a few plain programs in PATH.
   local function setup(flag, stand_ins)
     local folder = nodes.folder() .. "/system"
-    shell([[mkdir -p "$1"/{bin,scripts} && cp scripts/setup "$1/scripts"
+    shell([[mkdir -p "$1"/{bin,scripts} && cp -r scripts/setup scripts/systems "$1/scripts"
       for name in bash sh cat dirname grep ln mkdir mktemp rm tee; do ln -s "$(command -v $name)" "$1/bin"; done]], folder)
+    stand_ins["lua5.4"] = "exit 0" -- It has every module.
     for name, script in pairs(stand_ins) do
       shell([[printf '#!/bin/sh\n%s\n' "$2" >"$1" && chmod +x "$1"]], folder .. "/bin/" .. name, script)
     end
@@ -96,7 +110,7 @@ describe("scripts/setup", function()
   end
   local BARE_DEBIAN = { id = "echo 0", ["dpkg-query"] = "exit 1", ["apt-get"] = 'echo "$* " >>asked; echo pmstatus:gcc:50.0:x >&3' }
 
-  it("names the libraries and succeeds on a system without apt", function()
+  it("names the libraries and succeeds on a system without a package manager that it knows", function()
     local result = setup("--demo", {})
     assert.is_true(result.ok, result.stderr)
     assert.matches("libuv.*msgpack%-c.*protobuf.*hiredis", result.stderr)

@@ -19,8 +19,9 @@ end
 local function try(command)
   local tree = test.folder() .. "/tree"
   local said, result = shell([[
-    mkdir -p "$1"/{bin,spec,examples} && cp -r scripts "$1" && cd "$1" && : >asked
-    for name in cmake apt-get; do printf '#!/bin/sh\necho %s "$@" >>"%s/asked"\n' $name "$1" >bin/$name; done
+    mkdir -p "$1"/{bin,spec,examples} && cp -r scripts "$1"
+    mkdir "$1/build" && ln -s "$PWD/build/rocks" "$1/build" && cd "$1" && : >asked
+    for name in cmake apt-get luarocks; do printf '#!/bin/sh\necho %s "$@" >>"%s/asked"\n' $name "$1" >bin/$name; done
     printf '#!/bin/sh\nexec "$@"\n' >bin/sudo # The real one has its own PATH, with the real apt-get.
     printf '#!/bin/sh\nexit 1\n' >bin/dpkg-query && chmod +x bin/*
     PATH=$1/bin:$PATH && eval "$2"]], tree, command)

@@ -280,7 +280,7 @@ describe("what the editor shows is what there is:", function()
     local ok, problem = pcall(f)
     assert.is_false(ok)
     local set = {}
-    for name in tostring(problem):match("there are: (.+)"):gmatch("%w[%w_]*") do
+    for name in assert(tostring(problem):match("there are: (.+)"), tostring(problem)):gmatch("%w[%w_]*") do
       set[name] = true
     end
     return set

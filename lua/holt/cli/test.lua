@@ -110,6 +110,19 @@ local function command_of(lua, values, paths, rest)
   return lists.joined(command, rest, paths)
 end
 
+-- A build folder has a link to the rocks that scripts/setup has installed. Make Lua look there first.
+---@param command table
+local function add_rocks(command)
+  local rocks = core.real_path(core.executable():match("^(.*/)") .. "rocks")
+  if not rocks then
+    return
+  end
+  local path = ("%s/share/lua/5.4/?.lua;%s/share/lua/5.4/?/init.lua;"):format(rocks, rocks)
+  local cpath = rocks .. "/lib/lua/5.4/?.so;"
+  table.insert(command, 2, "-e")
+  table.insert(command, 3, ("package.path, package.cpath = %q .. package.path, %q .. package.cpath"):format(path, cpath))
+end
+
 local function report_coverage(folder, values, paths)
   local files = coverage.collect(folder, paths)
   if values.output and not values.output:find("Terminal$") then -- A program reads stdout.
@@ -141,6 +154,7 @@ function verb.run(values, paths, rest)
   local wants_coverage = values.coverage or values.coverage_file
   local counters <close> = wants_coverage and not values.list and coverage.folder()
   command.env.HOLT_COVERAGE = counters and counters.path or nil
+  add_rocks(command)
   local process, err = core.spawn(command)
   if not process then
     return term.stop(1, "cannot start %s: %s", lua, err.message)

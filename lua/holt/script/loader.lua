@@ -235,8 +235,10 @@ function M.tidy_paths()
 end
 
 ---Find C modules in the program's own prefix first, if lua-cjson is there, as in the archive and in a tree of LuaRocks.
+---In a build folder, that prefix is the link to the rocks of scripts/setup.
 function M.look_in_prefix()
-  local folder = (core.executable() or ""):match("^(.*/)bin/[^/]+$")
+  local here = (core.executable() or ""):match("^.*/")
+  local folder = here and (here:match("^(.*/)bin/$") or (here .. "rocks/"))
   local cjson = folder and folder .. "lib/lua/5.4/cjson.so"
   if not cjson or not core.real_path(cjson) then
     return
