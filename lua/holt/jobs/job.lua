@@ -479,6 +479,13 @@ function Job:snooze(time, opts)
   return or_undone(self, ok, err)
 end
 
+---Give a job the traceback that its nack or fail stores.
+---@param job table
+---@param traceback string|nil
+function M.set_traceback(job, traceback)
+  job.raised = traceback
+end
+
 ---The queue that gets the letter of a `fail`.
 ---@param queue holt.Queue
 ---@return string

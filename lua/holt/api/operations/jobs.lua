@@ -17,6 +17,7 @@ local NAME = schema.text("The name of the queue.", 255)
 local BODY, ID = { description = "Any JSON value but null." }, "The id that it was put with, else its number."
 local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 64), 1, BATCH_MAX)
 local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: the stored option of the queue, else 30.", 0.05)
+local TRACEBACK = schema.text("The stack and the causes of the error; the first 16,000 bytes are kept.")
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
 
 ---A record has its answer before the commit. So a job without an id gets a UUID, and the commit marks the duplicates in the record.
@@ -162,6 +163,7 @@ local function finish(call, request, step, argument)
     if not is_taken[lease] then
       local job, err = queue:attach(lease)
       held[i] = job or error(err, 0)
+      jobs.set_traceback(held[i], request.traceback)
       is_taken[lease] = step ~= "extend"
     end
   end
@@ -266,8 +268,8 @@ return {
   job_fail = {
     route = "POST /v1/queues/{name}/fail", rights = { name = "write", dead_letters = "write" }, errors = { "fenced" }, is_atomic = true,
     summary = "Turn jobs into dead letters now, whatever attempts they have left.",
-    request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept.") }, "name",
-      "leases"),
+    request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept."),
+      traceback = TRACEBACK }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
       call:reach("dead_letters", jobs.letters_of(call:open("queue", request)))
@@ -278,6 +280,7 @@ return {
     route = "POST /v1/queues/{name}/nack", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
     summary = "Report that jobs have failed. Each is tried again, or becomes a dead letter after its last attempt.",
     request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept."),
+      traceback = TRACEBACK,
       delay = schema.seconds("Seconds until the next attempt. Default: the queue's back-off.", 0) }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
