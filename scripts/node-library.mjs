@@ -36,7 +36,7 @@ function join(entry, replaced = {}) {
       else imports.set(clause, from);
     }
     const code = text.replace(IMPORT, "").replace(/^\/\*\* @import .*\n/gm, "");
-    parts.set(file, code.replace(/^export (\w+ (\w+))/gm, (whole, rest, name) => (exported.includes(name) ? whole : rest)));
+    parts.set(file, code.replace(/^export ((?:async )?\w+ (\w+))/gm, (whole, rest, name) => (exported.includes(name) ? whole : rest)));
   })(entry);
   return { imports: [...imports], code: [...parts].map(([file, code]) => `\n// --- src/${file}\n${code}`).join("") };
 }

@@ -1,8 +1,9 @@
 -- What both libraries owe to the programs that use them. The drivers are in spec/http/libraries/conformance, and run with the
--- python3, node, gunicorn and esbuild of the PATH.
+-- python3, node, gunicorn, pytest and esbuild of the PATH.
 local files = require("spec.helper.files")
 local holt = require("holt")
 local lists = require("holt.util.lists")
+local releases = require("spec.helper.releases")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 local values = require("spec.http.libraries.conformance.values")
@@ -124,11 +125,99 @@ for _, library in ipairs(CLIENTS) do
     it("of any kind runs to its end, or its job fails", function()
       local wanted = tables.merged(each("plain async wrapped partial method object awaitable nested", 42),
         each("rejects aborts generator async_generator", "failed"))
+      wanted.list = { 42, 1, { 42 } }
       for kind in pairs(wanted) do
         put(kind, "21")
       end
       assert.same(wanted, report_of(start_row(library, "callables", lists.keys(wanted))))
     end)
+  end)
+end
+
+-- Put a job into each of these queues, which keep no results, and start the workers of their names.
+local function serve(library, kinds)
+  for _, kind in ipairs(kinds) do
+    member:eval(("assert(node:queue(%q, { attempts = 1, visibility = 600 }):put(21, { id = 'job' }))"):format(kind))
+  end
+  start_row(library, "serve", kinds)
+end
+
+-- The job of such a queue once it has ended; nil if it is done.
+local function letter_of(kind)
+  local job = ("node:queue(%q):get('job')"):format(kind)
+  member:wait_for(("(%s or { state = 'dead' }).state == 'dead'"):format(job), TIMEOUT)
+  return member:eval(job)
+end
+
+for _, library in ipairs { ASYNCIO, NODE } do
+  local declined = library == NODE and "Error: declined" or "ValueError: declined"
+
+  describe(library.name .. ": the dead letter", function()
+    lazy_setup(function()
+      prepare()
+      serve(library, { "failing_list", "failing_nested", "lazy", "declines", "gives_up", "rambles", "older" })
+    end)
+
+    it("of work that a handler returns in a list has the error of that work", function()
+      assert.equal(declined, letter_of("failing_list").error)
+      assert.equal(declined, letter_of("failing_nested").error)
+    end)
+
+    it("comes for work that nothing runs", function()
+      assert.matches("handler has returned a", letter_of("lazy").error, 1, true)
+    end)
+
+    it("has the plain text as its error, and the cause and the place in its traceback", function()
+      assert.equal(declined, letter_of("declines").error)
+      for _, kind in ipairs { "declines", "gives_up", "rambles" } do
+        local traceback = letter_of(kind).traceback
+        assert.matches("the bank is down", traceback, 1, true)
+        assert.matches("calls." .. library.ending, traceback, 1, true)
+      end
+    end)
+
+    it("keeps its error at a member that refuses the traceback", function()
+      local letter = letter_of("older")
+      assert.same({ declined }, { letter.error, letter.traceback })
+    end)
+  end)
+
+  describe(library.name .. ": a client", function()
+    lazy_setup(prepare)
+
+    it("joins the puts of all handles of a queue, in their order", function()
+      local wanted = {}
+      for i = 1, 300 do
+        wanted[i] = i - 1
+      end
+      assert.same(wanted, report_of(start_row(library, "handles", #wanted)))
+      assert.is_true(member:eval("polls['/v1/queues/edits/jobs']") < 100)
+    end)
+
+    it("sends a request beside many long polls, and then keeps few of their connections", function()
+      local report = report_of(start_row(library, "polls", 100))
+      assert.equal(100, report.results)
+      assert.equal(100, member:eval("polls['/v1/workflows/awaited/result']"))
+      assert.equal(32, report.idle)
+    end)
+
+    it("refuses a name that is missing", function()
+      assert.same(each("put result work start object url job run signal", "invalid"), report_of(start_row(library, "nameless", 0)))
+    end)
+
+    it("appends an entry that a majority confirms", function()
+      member:eval("open_journal()")
+      local answer = report_of(start_row(library, "append", { type = "Sale", payload = "tea", majority = true }))
+      assert.same({ { hash = assert(answer.hash), majority = true } }, member:eval("appends"))
+    end)
+  end)
+
+  releases.one("HOLT_PREVIOUS", library.name .. " sends no traceback to a member that takes none", function(old)
+    test.executable = old
+    prepare()
+    serve(library, { "declines" })
+    assert.equal(declined, letter_of("declines").error)
+    assert.equal(1, member:eval("polls['/v1/queues/declines/nack']"))
   end)
 end
 
@@ -147,6 +236,8 @@ local function start_slow_rows(library)
     upload = start_row(library, "upload", 250000, slow),
     silent = start_row(library, "put", "moved", silent .. "," .. url),
     run = start_row(library, "await_run", 5),
+    named = start_row(library, "addresses", { { "127.0.0.2", "127.0.0.1" } }),
+    renamed = start_row(library, "addresses", { { "127.0.0.3" }, { "127.0.0.1" } }),
   }
 end
 
@@ -185,6 +276,14 @@ describe("with slow answers,", function()
 
   row("leaves a member that is silent", function(rows)
     assert.equal("job", report_of(rows.silent))
+  end)
+
+  row("leaves a silent address for another of the same name, and stays there", function(rows)
+    assert.same({ ids = { "a", "b" }, frozen = 1 }, report_of(rows.named))
+  end)
+
+  row("resolves a name again when its address is silent", function(rows)
+    assert.same({ ids = { "a", "b" }, frozen = 1 }, report_of(rows.renamed))
   end)
 
   row("waits for a run with a long poll", function(rows)
@@ -331,6 +430,68 @@ describe("a host:", function()
       --typeRoots "$1/@types" --types node "$2/typed.mts"]], LINTERS, folder)
   end)
 end)
+
+for _, library in ipairs { PYTHON, NODE } do
+  describe(library.name .. ": the node for a test", function()
+    local temporary
+
+    lazy_setup(prepare)
+
+    before_each(function()
+      temporary = shell([[mktemp -d "$1/tmp.XXXX"]], folder)
+    end)
+
+    -- The variables of a real cluster must not reach the node.
+    local function start_test(command, program)
+      return start(command, { HOLT_PROGRAM = program or test.executable, TMPDIR = temporary, HOLT_CLIENT = "1", HOLT_API_TOKENS = "none" })
+    end
+
+    local function start_with(source, timeout, program)
+      files.write(folder .. "/script.lua", source)
+      return start_test({ library.program, "fixture." .. library.ending, "script.lua", timeout or 600 }, program)
+    end
+
+    local function expect_no_files()
+      shell([[while [ "$(ls "$1")" ]; do sleep 0.05; done]], temporary)
+    end
+
+    it("is new for each test", function()
+      if library == NODE then
+        assert.matches("pass 2", succeed(start_test { "node", "fixture.mjs" }), 1, true)
+      elseif has("command -v pytest") then
+        local pytest = { "env", "PYTHONPATH=.", "pytest", "-p", "holt.pytest_plugin", "fixture.py" }
+        assert.matches("2 passed", succeed(start_test(pytest)), 1, true)
+      else
+        return pending("pytest is missing: scripts/setup --test")
+      end
+      expect_no_files()
+    end)
+
+    it("runs a script, and ends when the test is killed", function()
+      local run = start_with([[
+        local holt = require("holt")
+        holt.node { cluster = { members = 1 }, data = "/proc/real-data" }:serve("pid", function() return require("holt.core").pid() end)]])
+      local address = run:wait_output("ready at (%S+)", TIMEOUT)
+      local pid = assert(holt.http.request(address .. "/v1/calls/pid", { method = "POST", body = { value = 1 } })):json().values[1]
+      run.process:kill("KILL")
+      shell([[while grep -qs '^State:.[^Z]' "/proc/$1/status"; do sleep 0.05; done]], pid)
+      expect_no_files()
+    end)
+
+    it("says why it does not start", function()
+      for _, row in ipairs {
+        { "not_found", "HOLT_PROGRAM", "", nil, temporary .. "/absent" },
+        { "failed", "script.lua:1: a typo", "error 'a typo'" },
+        { "timeout", "not ready after 0.5 s", "require('holt').node { listen = '127.0.0.1:0', cluster = { members = 3 } }", 0.5 },
+      } do
+        local report = report_of(start_with(table.unpack(row, 3, 5)))
+        assert.equal(row[1], report.code)
+        assert.matches(row[2], report.message, 1, true)
+        expect_no_files()
+      end
+    end)
+  end)
+end
 
 describe("the programs of release 0.3,", function()
   before_each(prepare)

@@ -23,6 +23,7 @@ local ROWS = {
   { "resent", "passes on the signal that a listener of process.once sends again" },
   { "reason", "throws the code of a member that has answered, though the last one is unreachable" },
   { "stalled", "fails the puts that have waited behind a request that times out, and does not send them" },
+  { "polls", "waits for more results than one request takes with polls side by side" },
   { "copies", "exits at SIGTERM beside a second copy of itself" },
 }
 

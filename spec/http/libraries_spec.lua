@@ -443,6 +443,7 @@ describe("docs/use/languages.md", function()
     assert(os.execute(("cp -r --parents examples/languages '%s'"):format(reader.folder)))
     reader:type("mkdir bin && ln -s /usr/bin/python3 bin && echo {} >package.json")
     local blocks = pages.blocks("docs/use/languages.md")
+    local tests = { table.remove(blocks), table.remove(blocks) }
     local booking = table.remove(blocks)
     local asking = table.move(blocks, #blocks - 1, #blocks, 1, {})
     local installing = test.program { "bash", "-euc", blocks[1].text, directory = reader.folder, env = reader.env }
@@ -459,5 +460,10 @@ describe("docs/use/languages.md", function()
     local code, output = reader:try("venv/bin/python book.py")
     assert.equal(0, code, output)
     assert.matches("12A approved", output, 1, true)
+    reader:follow(tests)
+    reader:type("node --test words_test.mjs")
+    if reader:try("venv/bin/python -c 'import pytest'") == 0 then
+      reader:type("venv/bin/python -m pytest test_words.py")
+    end
   end)
 end)

@@ -1,4 +1,13 @@
 // The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
+/**
+ * Run a node with the API at a free port, and return it when it is ready. Throws "not_found", "failed" or "timeout".
+ * @param {{ after(hook: () => Promise<void>): unknown } | null} [context] That of a test of node:test. The node ends with that test.
+ * @param {NodeOptions} [options]
+ * @returns {Promise<TestNode>}
+ */
+export function startNode(context?: {
+    after(hook: () => Promise<void>): unknown;
+} | null, options?: NodeOptions): Promise<TestNode>;
 export class HoltError extends Error {
     /**
      * @param {string} code One of holt's error codes, or "failed" for a job or run.
@@ -204,6 +213,41 @@ export class Client {
     close(): void;
 }
 export function connect(urls?: string | string[], options?: ClientOptions): Client;
+/** What `startNode` returns. */
+export class TestNode {
+    /** @param {string} program @param {string} [script] */
+    constructor(program: string, script?: string);
+    url: string;
+    /** A client of this node. */
+    get client(): Client;
+    /** What the node has printed and logged so far. @returns {string} */
+    output(): string;
+    /** End the node, and delete its files. @returns {Promise<void>} */
+    close(): Promise<void>;
+}
+export type GoesOn = (error: HoltError, haveAllFailed: boolean) => boolean;
+export type Access = {
+    urls: string[];
+    token?: string;
+    ca?: string;
+    timeout: number;
+};
+export type NodeOptions = {
+    /**
+     * The path or file URL of a Lua script. Default: that of a bare member.
+     */
+    script?: string | {
+        href: string;
+    } | undefined;
+    /**
+     * Default: HOLT_PROGRAM, else `holt` in the PATH.
+     */
+    program?: string | undefined;
+    /**
+     * How long the node may take to become ready. Default: 30.
+     */
+    timeout?: number | undefined;
+};
 export type Reserved = {
     lease: string;
     id: string;
@@ -219,19 +263,13 @@ export type Reserved = {
 export type Settings = {
     access: Access;
     queue: string;
+    path: string;
     workers: number;
     drain: number;
     visibility?: number;
     timeout?: number;
     name: string;
     signals: boolean;
-};
-export type GoesOn = (error: HoltError, haveAllFailed: boolean) => boolean;
-export type Access = {
-    urls: string[];
-    token?: string;
-    ca?: string;
-    timeout: number;
 };
 export type PutOptions = {
     id?: string;

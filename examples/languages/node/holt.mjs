@@ -1,15 +1,159 @@
 // The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { inspect } from "node:util";
 import { types } from "node:util";
-import { readFileSync } from "node:fs";
 import http from "node:http";
-import https from "node:https";
 import { urlToHttpOptions } from "node:url";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import dns from "node:dns";
+import { readFileSync } from "node:fs";
+import https from "node:https";
+import { isIP } from "node:net";
 import { hostname } from "node:os";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import threads from "node:worker_threads";
+import { spawn } from "node:child_process";
+import fs from "node:fs";
+import { tmpdir } from "node:os";
+import { fileURLToPath } from "node:url";
+
+// --- src/errors.mjs
+// The error of all calls, and how failures of HTTP become one.
+
+export class HoltError extends Error {
+  /**
+   * @param {string} code One of holt's error codes, or "failed" for a job or run.
+   * @param {string} message
+   * @param {number} status That of HTTP, or 0 if no member has refused the request.
+   */
+  constructor(code, message, status = 0) {
+    super(message);
+    this.name = "HoltError";
+    this.code = code;
+    this.status = status;
+    /** True if a member has said that the handler of a call has run, or can still run. */
+    this.mayHaveRun = false;
+  }
+}
+
+/** @param {object} options @param {string[]} names */
+function checkOptions(options, names) {
+  if (typeof options !== "object" || options === null) {
+    throw new HoltError("invalid", `the options are an object, not ${inspect(options)}; there are: ${names.join(", ")}`);
+  }
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
+}
+
+/** @param {number} status @param {any} answer */
+function refusal(status, answer) {
+  let { code, error: message = `the answer, with status ${status}, is not one of holt's API` } = answer ?? {};
+  if (status === 401) message += "; check the `token` of connect(), or HOLT_TOKEN";
+  else if (status === 413 && !code) [code, message] = ["too_large", `${message}; send less, or raise the member's max_body_bytes`];
+  else if (status < 500 && ![408, 429].includes(status) && !code) {
+    [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
+  }
+  const error = new HoltError(code ?? "unreachable", message, status);
+  error.mayHaveRun = answer?.may_have_run === true;
+  return error;
+}
+
+/** @param {NodeJS.ErrnoException} error @param {boolean} isSent */
+function breakdown({ code = "", message }, isSent) {
+  if (isSent) return new HoltError("unknown", message);
+  if (/CERT|SIGNATURE/.test(code)) return new HoltError("tls", `${message}; give connect() the authority's file as \`ca\`, or set HOLT_CA`);
+  return new HoltError("unreachable", `${message || code}; check the URL, and that the member runs with --http and --api`);
+}
+
+/** @param {unknown} error */
+const isTransient = (error) => error instanceof HoltError
+  && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
+
+// --- src/time.mjs
+// The clock, and the durations that several files share, in seconds.
+const SILENCE = 2; // A member that is silent for so long is left. It doubles with each round through the members.
+const POLL = 1; // The long poll for jobs is short, because a stop waits for its answer, which may hold leases.
+const WAIT_MAX = 20; // The API takes no longer `wait` or `timeout`.
+const TICK = 0.05; // The pause between two looks at the leases.
+
+const now = () => performance.now() / 1000;
+
+// --- src/batches.mjs
+// Calls that come together share a request.
+
+const BATCH_MAX = 1000;
+const BATCH_BYTES = 512 * 1024;
+
+/**
+ * @typedef {{ item: any, size: number, deadline: number, resolve: (answer: any) => void, reject: (error: unknown) => void }} Call
+ * @typedef {{ at: number, error: HoltError }} Stall A request has given up after its time-out.
+ * @typedef {(items: any[]) => Promise<any[]>} Send It returns an answer for each item.
+ */
+
+/** Returns the calls that remain. @param {Call[]} calls @param {Stall} stall */
+function failOverdue(calls, { at, error }) {
+  const code = error.code === "unknown" ? "unreachable" : error.code;
+  const unsent = new HoltError(code, `nothing was sent, because an earlier request has timed out: ${error.message}`);
+  for (const call of calls) if (call.deadline <= at) call.reject(unsent);
+  return calls.filter((call) => !(call.deadline <= at));
+}
+
+/** Calls of one key share requests: one request is under way, and the calls that come meanwhile form the next, in their order. */
+class Batches {
+  /** @type {Map<string, Call[]>} */
+  #waiting = new Map();
+  #isOrdered;
+
+  /** @param {{ isOrdered?: boolean }} [options] Without order, as for long polls, no request waits for an earlier one. */
+  constructor({ isOrdered = true } = {}) {
+    this.#isOrdered = isOrdered;
+  }
+
+  /**
+   * When a request gives up, the unsent calls that have waited for their `timeout` fail too.
+   * @param {string} key @param {any} item @param {number} size @param {Send} send @returns {Promise<any>}
+   */
+  add(key, item, size, send, timeout = Infinity) {
+    return new Promise((resolve, reject) => {
+      const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
+      if (waiting) waiting.push(call);
+      else this.#drain(key, [call], send);
+    });
+  }
+
+  /** @param {string} key @param {Call[]} waiting @param {Send} send */
+  async #drain(key, waiting, send) {
+    this.#waiting.set(key, waiting);
+    let stall;
+    for (await nextTurn(); waiting.length > 0; await nextTurn()) {
+      let [count, size] = [1, waiting[0].size];
+      while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
+      const sent = this.#send(waiting.splice(0, count), send, stall);
+      if (this.#isOrdered) stall = await sent;
+    }
+    this.#waiting.delete(key);
+  }
+
+  /** @param {Call[]} calls @param {Send} send @param {Stall} [stall] @returns {Promise<Stall | undefined>} The latest stall. */
+  async #send(calls, send, stall) {
+    if (stall) calls = failOverdue(calls, stall);
+    if (calls.length === 0) return stall;
+    try {
+      const answers = await send(calls.map((call) => call.item));
+      calls.forEach((call, i) => call.resolve(answers[i]));
+    } catch (error) {
+      if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
+        const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        if (this.#isOrdered) stall = await sent;
+        stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
+      } else {
+        for (const call of calls) call.reject(error);
+        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
+      }
+    }
+    return stall;
+  }
+}
 
 // --- src/maps.mjs
 // A table whose keys are not all texts arrives as a true Map. Its entries are also properties that are not enumerable, so m[7] is m.get(7).
@@ -155,58 +299,6 @@ function decodeAnswer(text, answer, textKeys = false) {
   if (text.includes('_exact"')) applyTwins(answer, textKeys);
   return answer;
 }
-
-// --- src/errors.mjs
-// The error of all calls, and how failures of HTTP become one.
-
-export class HoltError extends Error {
-  /**
-   * @param {string} code One of holt's error codes, or "failed" for a job or run.
-   * @param {string} message
-   * @param {number} status That of HTTP, or 0 if no member has refused the request.
-   */
-  constructor(code, message, status = 0) {
-    super(message);
-    this.name = "HoltError";
-    this.code = code;
-    this.status = status;
-    /** True if a member has said that the handler of a call has run, or can still run. */
-    this.mayHaveRun = false;
-  }
-}
-
-/** @param {object} options @param {string[]} names */
-function checkOptions(options, names) {
-  if (typeof options !== "object" || options === null) {
-    throw new HoltError("invalid", `the options are an object, not ${inspect(options)}; there are: ${names.join(", ")}`);
-  }
-  const unknown = Object.keys(options).find((name) => !names.includes(name));
-  if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
-}
-
-/** @param {number} status @param {any} answer */
-function refusal(status, answer) {
-  let { code, error: message = `the answer, with status ${status}, is not one of holt's API` } = answer ?? {};
-  if (status === 401) message += "; check the `token` of connect(), or HOLT_TOKEN";
-  else if (status === 413 && !code) [code, message] = ["too_large", `${message}; send less, or raise the member's max_body_bytes`];
-  else if (status < 500 && ![408, 429].includes(status) && !code) {
-    [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
-  }
-  const error = new HoltError(code ?? "unreachable", message, status);
-  error.mayHaveRun = answer?.may_have_run === true;
-  return error;
-}
-
-/** @param {NodeJS.ErrnoException} error @param {boolean} isSent */
-function breakdown({ code = "", message }, isSent) {
-  if (isSent) return new HoltError("unknown", message);
-  if (/CERT|SIGNATURE/.test(code)) return new HoltError("tls", `${message}; give connect() the authority's file as \`ca\`, or set HOLT_CA`);
-  return new HoltError("unreachable", `${message || code}; check the URL, and that the member runs with --http and --api`);
-}
-
-/** @param {unknown} error */
-const isTransient = (error) => error instanceof HoltError
-  && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
 
 // --- src/encode.mjs
 // Values on their way to holt. What JSON would change goes into the twin of its field, NAME_exact, or is refused.
@@ -375,15 +467,6 @@ function encodeQuery(fields) {
   return given.map((pair) => pair.map(percentEncode).join("=")).join("&");
 }
 
-// --- src/time.mjs
-// The clock, and the durations that several files share, in seconds.
-const SILENCE = 2; // A member that is silent for so long is left. It doubles with each round through the members.
-const POLL = 1; // The long poll for jobs is short, because a stop waits for its answer, which may hold leases.
-const WAIT_MAX = 20; // The API takes no longer `wait` or `timeout`.
-const TICK = 0.05; // The pause between two looks at the leases.
-
-const now = () => performance.now() / 1000;
-
 // --- src/exchange.mjs
 // One request at one member. Its time-out measures silence: each piece that leaves or arrives starts it again.
 
@@ -391,7 +474,6 @@ const PIECE_BYTES = 64 * 1024;
 const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a body that was written, so it gets the time of such a link.
 const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
 
-/** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
 /** @typedef {{ leases: string[], visibility: number }} Arriving */
 /** @typedef {{ answer: any, text: string, began: number }} Reply `began` is the time of its first byte. */
 /**
@@ -404,15 +486,6 @@ const LATE_WAIT = 60; // Seconds of further silence after which no late answer i
  * @property {(arriving: Arriving) => (isWhole: boolean) => void} [onArriving] It gets the leases with which a long answer begins.
  *   What it returns is called when the transfer has ended.
  */
-
-/** @param {string} url @param {string} [ca] @returns {Member} */
-function memberAt(url, ca) {
-  url = url.trim().replace(/\/+$/, "");
-  if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
-  const root = urlToHttpOptions(new URL(`${url}/v1`));
-  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
-  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
-}
 
 /** @param {http.ClientRequest} request @param {Buffer} bytes @param {() => void} onProgress */
 function upload(request, bytes, onProgress) {
@@ -448,18 +521,19 @@ function readPreface(response, onArriving) {
 }
 
 /**
- * @param {Member} member
+ * @param {Host} host
+ * @param {string} address
  * @param {Outgoing} outgoing
  * @param {{ silence: number, wait: number, stall: number }} limits A member that has the request gets `wait` seconds besides `silence`.
  *   A transfer that has begun gets up to `stall` seconds besides.
  * @returns {Promise<Reply>}
  */
-function exchange({ url, root, transport, agent }, outgoing, { silence, wait, stall }) {
+function exchange({ url, root, header, transport, agent }, address, outgoing, { silence, wait, stall }) {
   const { method, path, headers, body = "", onLate, onArriving } = outgoing;
   return new Promise((resolve, reject) => {
-    const { hostname: host, port, auth } = root;
+    const { port, auth } = root;
     const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
-    const request = transport.request({ host, port, auth, path: target, method, headers, agent });
+    const request = transport.request({ host: address, port, auth, path: target, method, headers: { Host: header, ...headers }, agent });
     const size = Buffer.byteLength(body);
     let isSent = false;
     let isLate = false;
@@ -515,11 +589,123 @@ function exchange({ url, root, transport, agent }, outgoing, { silence, wait, st
     request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
     request.on("socket", (socket) => {
       if (request.reusedSocket || socket.bytesRead > 0) onSent();
-      else socket.once(transport === https ? "secureConnect" : "connect", onSent);
+      else socket.once(transport === http ? "connect" : "secureConnect", onSent);
     });
     if (size <= PIECE_BYTES) request.end(body);
     else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);
   });
+}
+
+// --- src/failures.mjs
+// The failed attempts of one request, and the error that they add up to.
+
+/** @param {HoltError} error */
+const isUnconnected = (error) => error.code === "unreachable" && error.status === 0;
+
+class Failures {
+  /** @type {Map<string, { host: Host, address?: string, error: HoltError }>} A name that cannot be resolved has no address. */
+  #attempts = new Map();
+  #mayHaveRun = false;
+
+  /** @param {Host} host @param {string | undefined} address @param {HoltError} error */
+  add(host, address, error) {
+    this.#attempts.set(`${host.url} ${address}`, { host, address, error });
+    this.#mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+  }
+
+  /** Whether each address of a host that took a connection has shown a certificate that is not trusted. @param {Host} host */
+  isUntrusted(host) {
+    const connected = [...this.#attempts.values()].filter((each) => each.host.url === host.url && !isUnconnected(each.error));
+    return connected.length > 0 && connected.every((each) => each.error.code === "tls");
+  }
+
+  /** @param {string} code It counts if no member has refused the request. @param {HoltError} [last] */
+  summary(code, last) {
+    const attempts = [...this.#attempts.values()];
+    const reasons = attempts.map(({ host, address, error }) => `${host.label(address)}: ${error.message}`).join("; ");
+    if (this.#mayHaveRun) return new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`);
+    const refusal = [last, ...attempts.map((each) => each.error)].find((each) => each?.status && each.code !== "unreachable");
+    return new HoltError(refusal?.code ?? code, `no member has taken the request (${reasons})`);
+  }
+}
+
+// --- src/hosts.mjs
+// One URL of a client: the addresses that its name stands for, and the idle connections to them.
+
+const IDLE_MAX = 32; // Idle connections to one address. Those in use have no limit, so no request waits behind a long poll.
+
+class Host {
+  /** @type {string[]} Requests go to the first. One that fails becomes the last. */
+  addresses = [];
+  #name;
+  #hasFailed = false; // An address has failed since the name was resolved.
+  /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
+  #lookup;
+
+  /** @param {string} url @param {string} [ca] */
+  constructor(url, ca) {
+    this.url = String(url).trim().replace(/\/+$/, "");
+    if (!/^https?:\/\/[^/]/.test(this.url)) {
+      throw new HoltError("invalid", `'${this.url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
+    }
+    const parsed = new URL(`${this.url}/v1`);
+    const options = { keepAlive: true, maxFreeSockets: IDLE_MAX };
+    this.root = urlToHttpOptions(parsed);
+    this.header = parsed.host; // Node also takes the name for the check of a certificate from the header Host.
+    this.transport = parsed.protocol === "http:" ? http : https;
+    this.agent = this.transport === http ? new http.Agent(options) : new https.Agent({ ...options, ca: ca ? readFileSync(ca) : undefined });
+    this.#name = this.root.hostname ?? "";
+  }
+
+  /**
+   * The address for the next attempt. The name is resolved after a failure, and when no connection is idle.
+   * @param {Set<string>} tried @param {number} seconds
+   */
+  async choose(tried, seconds) {
+    if (isIP(this.#name)) return this.#name;
+    try {
+      if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
+    } catch (error) {
+      // The known addresses serve while the name service is down.
+      if (this.addresses.length === 0) throw breakdown(/** @type {Error} */ (error), false);
+    }
+    return this.addresses.find((address) => !tried.has(address)) ?? this.addresses[0];
+  }
+
+  /** @param {string} address */
+  leave(address) {
+    this.#hasFailed = true;
+    if (this.addresses.includes(address)) this.addresses = [...this.addresses.filter((each) => each !== address), address];
+  }
+
+  /** @param {string} [address] */
+  label(address) {
+    return address && this.addresses.length > 1 ? `${this.url} (${address})` : this.url;
+  }
+
+  #hasIdleConnection() {
+    return Object.values(this.agent.freeSockets).some((sockets) => sockets?.[0]?.remoteAddress === this.addresses[0]);
+  }
+
+  /** After a long computation the timer is due, but the answer may be there: the loop reads first. @param {number} seconds */
+  #resolveWithin(seconds) {
+    const lookup = (this.#lookup ??= this.#resolve().finally(() => (this.#lookup = undefined)));
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => setImmediate(() => reject(new Error(`the lookup of ${this.#name} has timed out`))), seconds * 1000);
+      lookup.then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+  }
+
+  async #resolve() {
+    /** @type {dns.LookupAddress[]} */
+    const answers = await new Promise((resolve, reject) => {
+      dns.lookup(this.#name, { all: true }, (error, all) => (error ? reject(error) : resolve(all)));
+    });
+    const found = answers.map((answer) => answer.address);
+    if (found.length === 0) throw new Error(`${this.#name} has no address`);
+    this.addresses = [...new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
+    this.#hasFailed = false;
+  }
 }
 
 // --- src/members.mjs
@@ -528,11 +714,18 @@ function exchange({ url, root, transport, agent }, outgoing, { silence, wait, st
 /** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 /** @typedef {{ urls: string[], token?: string, ca?: string, timeout: number }} Access */
 
-/** @param {string} queue */
-const pathOf = (queue) => `/queues/${encodeURIComponent(queue)}`;
+/** A number, or an object with a text of its own, also serves as a name. @param {"queue" | "workflow"} kind @param {string} name */
+function pathOf(kind, name) {
+  const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
+  const isMissing = name == null || Number.isNaN(name);
+  if (isMissing || hasNoText || typeof name === "function") {
+    throw new HoltError("invalid", `the name of a ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
+  }
+  return `/${kind}s/${encodeURIComponent(name)}`;
+}
 
 class Members {
-  #members;
+  #hosts;
   #current = 0;
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
@@ -540,7 +733,7 @@ class Members {
   /** @param {Access} access */
   constructor(access) {
     if (access.token) this.#headers.Authorization = `Bearer ${access.token.trim()}`;
-    this.#members = access.urls.map((url) => memberAt(url, access.ca));
+    this.#hosts = access.urls.map((url) => new Host(url, access.ca));
     this.access = access;
   }
 
@@ -559,110 +752,88 @@ class Members {
   }
 
   close() {
-    for (const member of this.#members) member.agent.destroy();
+    for (const host of this.#hosts) host.agent.destroy();
   }
 
-  /** @param {Outgoing} outgoing @param {number} wait @param {number} silence @param {GoesOn} goesOn */
+  /**
+   * A round visits each host, and a visit tries each address of the host.
+   * @param {Outgoing} outgoing @param {number} wait @param {number} silence @param {GoesOn} goesOn
+   */
   async #insist(outgoing, wait, silence, goesOn) {
-    const [deadline, count] = [now() + wait + this.access.timeout, this.#members.length];
-    const stall = this.access.timeout / count;
-    /** @type {Map<number, HoltError>} */
-    const errors = new Map();
-    for (let tries = 1, mayHaveRun = false; ; tries++) {
-      const index = this.#current;
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#hosts.length];
+    const failures = new Failures();
+    const visited = new Set();
+    /** @type {Set<string>} In this visit. */
+    const tried = new Set();
+    for (let index = this.#current, visits = 0; ;) {
+      const host = this.#hosts[index];
+      let address;
       try {
         const left = Math.max(TICK, deadline - now());
-        const limits = { silence: Math.max(TICK, Math.min(silence, left, this.access.timeout)), wait: Math.min(wait, left), stall };
-        return await exchange(this.#members[index], outgoing, limits);
+        const seconds = Math.max(TICK, Math.min(silence, left, this.access.timeout));
+        address = await host.choose(tried, seconds);
+        const stall = this.access.timeout / Math.max(count, host.addresses.length);
+        return await exchange(host, address, outgoing, { silence: seconds, wait: Math.min(wait, left), stall });
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
-        errors.set(index, error);
-        mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
-        if (this.#current === index) this.#current = (index + 1) % count;
-        const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
-        const reasons = [...errors].map(([i, each]) => `${this.#members[i].url}: ${each.message}`).join("; ");
-        const answered = [error, ...errors.values()].find((each) => each.status > 0 && each.code !== "unreachable");
-        const failed = mayHaveRun
-          ? new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`)
-          : new HoltError((answered ?? error).code, `no member has taken the request (${reasons})`);
-        if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
+        failures.add(host, address, error);
+        if (address) {
+          host.leave(address);
+          tried.add(address);
+        }
+        const hasMore = address !== undefined && host.addresses.some((each) => !tried.has(each));
+        if (hasMore && isUnconnected(error)) continue; // As with the two addresses of localhost, this is part of one attempt to connect.
+        if (!hasMore) {
+          visited.add(index);
+          if (this.#current === index) this.#current = (index + 1) % count;
+        }
+        const haveAllFailed = visited.size === count;
+        if (haveAllFailed && this.#hosts.every((each) => failures.isUntrusted(each))) throw failures.summary("tls");
+        const failed = failures.summary(error.code, error);
+        if (now() >= deadline || !goesOn(failed, haveAllFailed)) throw failed;
+        if (hasMore) continue;
       }
-      if (tries % count === 0) {
+      if (++visits % count === 0) {
         silence *= 2;
-        await sleep(Math.min(1, TICK * tries) * (500 + 500 * Math.random()));
+        await sleep(Math.min(1, TICK * visits) * (500 + 500 * Math.random()));
       }
+      index = this.#current;
+      tried.clear();
     }
   }
 }
 
-// --- src/batches.mjs
-// Calls that come together share a request.
+// --- src/traceback.mjs
+// The stack of an error and of its causes. Other fields of an error stay out, because they often hold a request with its credentials.
 
-const BATCH_MAX = 1000;
-const BATCH_BYTES = 512 * 1024;
+const STACK_MAX = 4000; // Characters of one error.
+const ERRORS_MAX = 10;
 
-/**
- * @typedef {{ item: any, size: number, deadline: number, resolve: (answer: any) => void, reject: (error: unknown) => void }} Call
- * @typedef {{ at: number, error: HoltError }} Stall A request has given up after its time-out.
- * @typedef {(items: any[]) => Promise<any[]>} Send It returns an answer for each item.
- */
+/** @param {unknown} value @returns {value is Error} */
+const isError = (value) => value instanceof Error || types.isNativeError(value);
 
-/** Returns the calls that remain. @param {Call[]} calls @param {Stall} stall */
-function failOverdue(calls, { at, error }) {
-  const code = error.code === "unknown" ? "unreachable" : error.code;
-  const unsent = new HoltError(code, `nothing was sent, because an earlier request has timed out: ${error.message}`);
-  for (const call of calls) if (call.deadline <= at) call.reject(unsent);
-  return calls.filter((call) => !(call.deadline <= at));
+/** A long message must not push the frames out. @param {unknown} error */
+function stackOf(error) {
+  const text = isError(error) ? String(error.stack ?? error) : inspect(error, { depth: -1 });
+  return text.length > STACK_MAX ? `${text.slice(0, STACK_MAX / 2)}\n...\n${text.slice(-STACK_MAX / 2)}` : text;
 }
 
-/** Calls of one key share requests: one request is under way, and the calls that come meanwhile form the next, in their order. */
-class Batches {
-  /** @type {Map<string, Call[]>} */
-  #waiting = new Map();
-
-  /**
-   * When a request gives up, the unsent calls that have waited for their `timeout` fail too.
-   * @param {string} key @param {any} item @param {number} size @param {Send} send @returns {Promise<any>}
-   */
-  add(key, item, size, send, timeout = Infinity) {
-    return new Promise((resolve, reject) => {
-      const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
-      if (waiting) waiting.push(call);
-      else this.#drain(key, [call], send);
-    });
-  }
-
-  /** @param {string} key @param {Call[]} waiting @param {Send} send */
-  async #drain(key, waiting, send) {
-    this.#waiting.set(key, waiting);
-    let stall;
-    for (await nextTurn(); waiting.length > 0; await nextTurn()) {
-      let [count, size] = [1, waiting[0].size];
-      while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
-      stall = await this.#send(waiting.splice(0, count), send, stall);
+/** @param {unknown} thrown @returns {string | undefined} Undefined for what is no error. */
+function tracebackOf(thrown) {
+  if (!isError(thrown)) return undefined;
+  /** @type {Set<unknown>} The loop also visits what it adds. */
+  const errors = new Set([thrown]);
+  try {
+    for (const error of errors) {
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
+      if (error.cause != null) errors.add(error.cause);
+      if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
-    this.#waiting.delete(key);
-  }
-
-  /** @param {Call[]} calls @param {Send} send @param {Stall} [stall] @returns {Promise<Stall | undefined>} The latest stall. */
-  async #send(calls, send, stall) {
-    if (stall) calls = failOverdue(calls, stall);
-    if (calls.length === 0) return stall;
-    try {
-      const answers = await send(calls.map((call) => call.item));
-      calls.forEach((call, i) => call.resolve(answers[i]));
-    } catch (error) {
-      if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
-        stall = await this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
-        stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
-      } else {
-        for (const call of calls) call.reject(error);
-        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
-      }
-    }
-    return stall;
+    return [...errors].slice(0, ERRORS_MAX).map(stackOf).join("\nCaused by: ");
+  } catch {
+    return undefined; // A getter of the error has thrown.
   }
 }
 
@@ -670,20 +841,24 @@ class Batches {
 // What a worker and the thread of its keeper tell each other.
 
 /**
- * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean }} Step An operation on a lease.
- *   `fields` is JSON text without its braces.
+ * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean, traceback?: string }} Step An operation on a lease.
+ *   `fields` is JSON text without its braces, and `result` and `traceback` are JSON text.
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
  *   error?: string, idempotency_key?: string, unique_key?: string }} Reserved
- * @typedef {{ access: Access, queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
+ * @typedef {{ access: Access, queue: string, path: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
  *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
  * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
  */
 
-/** @param {string} verb @param {unknown} why @returns {Step} */
+/** @param {string} text @param {number} length */
+const encodeText = (text, length) => JSON.stringify(Buffer.from(text.slice(0, length).replaceAll("\0", " ")).toString());
+
+/** If `why` is an error, the step has its traceback. @param {string} verb @param {unknown} why @returns {Step} */
 function failure(verb, why) {
-  return { verb, fields: `"error":${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\0", " ")).toString())}` };
+  const traceback = tracebackOf(why);
+  return { verb, fields: `"error":${encodeText(String(why), 4000)}`, traceback: traceback && encodeText(traceback, 16000) };
 }
 
 /** @type {Step} */
@@ -749,10 +924,13 @@ const threads = require("node:worker_threads");
 const { setImmediate: nextTurn } = require("node:timers/promises");
 const { inspect } = require("node:util");
 const { randomUUID } = require("node:crypto");
-const { readFileSync } = require("node:fs");
 const http = require("node:http");
-const https = require("node:https");
 const { urlToHttpOptions } = require("node:url");
+const dns = require("node:dns");
+const { readFileSync } = require("node:fs");
+const https = require("node:https");
+const { isIP } = require("node:net");
+const { types } = require("node:util");
 class HoltError extends Error {
   constructor(code, message, status = 0) {
     super(message);
@@ -802,6 +980,10 @@ function failOverdue(calls, { at, error }) {
 }
 class Batches {
   #waiting = new Map();
+  #isOrdered;
+  constructor({ isOrdered = true } = {}) {
+    this.#isOrdered = isOrdered;
+  }
   add(key, item, size, send, timeout = Infinity) {
     return new Promise((resolve, reject) => {
       const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
@@ -815,7 +997,8 @@ class Batches {
     for (await nextTurn(); waiting.length > 0; await nextTurn()) {
       let [count, size] = [1, waiting[0].size];
       while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
-      stall = await this.#send(waiting.splice(0, count), send, stall);
+      const sent = this.#send(waiting.splice(0, count), send, stall);
+      if (this.#isOrdered) stall = await sent;
     }
     this.#waiting.delete(key);
   }
@@ -827,7 +1010,8 @@ class Batches {
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
       if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
-        stall = await this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        if (this.#isOrdered) stall = await sent;
         stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);
@@ -840,13 +1024,6 @@ class Batches {
 const PIECE_BYTES = 64 * 1024;
 const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a body that was written, so it gets the time of such a link.
 const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
-function memberAt(url, ca) {
-  url = url.trim().replace(/\\/+$/, "");
-  if (!/^https?:\\/\\/[^/]/.test(url)) throw new HoltError("invalid", \`'\${url}' is not the URL of a member; write it as http://127.0.0.1:8080\`);
-  const root = urlToHttpOptions(new URL(\`\${url}/v1\`));
-  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
-  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
-}
 function upload(request, bytes, onProgress) {
   request.write(bytes.subarray(0, PIECE_BYTES), (error) => {
     if (error) return;
@@ -874,12 +1051,12 @@ function readPreface(response, onArriving) {
     response.on("close", () => onEnd(response.complete));
   });
 }
-function exchange({ url, root, transport, agent }, outgoing, { silence, wait, stall }) {
+function exchange({ url, root, header, transport, agent }, address, outgoing, { silence, wait, stall }) {
   const { method, path, headers, body = "", onLate, onArriving } = outgoing;
   return new Promise((resolve, reject) => {
-    const { hostname: host, port, auth } = root;
+    const { port, auth } = root;
     const target = /^[\\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(\`\${url}/v1\${path}\`)).path;
-    const request = transport.request({ host, port, auth, path: target, method, headers, agent });
+    const request = transport.request({ host: address, port, auth, path: target, method, headers: { Host: header, ...headers }, agent });
     const size = Buffer.byteLength(body);
     let isSent = false;
     let isLate = false;
@@ -926,20 +1103,102 @@ function exchange({ url, root, transport, agent }, outgoing, { silence, wait, st
     request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
     request.on("socket", (socket) => {
       if (request.reusedSocket || socket.bytesRead > 0) onSent();
-      else socket.once(transport === https ? "secureConnect" : "connect", onSent);
+      else socket.once(transport === http ? "connect" : "secureConnect", onSent);
     });
     if (size <= PIECE_BYTES) request.end(body);
     else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);
   });
 }
-const pathOf = (queue) => \`/queues/\${encodeURIComponent(queue)}\`;
+const isUnconnected = (error) => error.code === "unreachable" && error.status === 0;
+class Failures {
+  #attempts = new Map();
+  #mayHaveRun = false;
+  add(host, address, error) {
+    this.#attempts.set(\`\${host.url} \${address}\`, { host, address, error });
+    this.#mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+  }
+  isUntrusted(host) {
+    const connected = [...this.#attempts.values()].filter((each) => each.host.url === host.url && !isUnconnected(each.error));
+    return connected.length > 0 && connected.every((each) => each.error.code === "tls");
+  }
+  summary(code, last) {
+    const attempts = [...this.#attempts.values()];
+    const reasons = attempts.map(({ host, address, error }) => \`\${host.label(address)}: \${error.message}\`).join("; ");
+    if (this.#mayHaveRun) return new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`);
+    const refusal = [last, ...attempts.map((each) => each.error)].find((each) => each?.status && each.code !== "unreachable");
+    return new HoltError(refusal?.code ?? code, \`no member has taken the request (\${reasons})\`);
+  }
+}
+const IDLE_MAX = 32; // Idle connections to one address. Those in use have no limit, so no request waits behind a long poll.
+class Host {
+  addresses = [];
+  #name;
+  #hasFailed = false; // An address has failed since the name was resolved.
+  #lookup;
+  constructor(url, ca) {
+    this.url = String(url).trim().replace(/\\/+$/, "");
+    if (!/^https?:\\/\\/[^/]/.test(this.url)) {
+      throw new HoltError("invalid", \`'\${this.url}' is not the URL of a member; write it as http://127.0.0.1:8080\`);
+    }
+    const parsed = new URL(\`\${this.url}/v1\`);
+    const options = { keepAlive: true, maxFreeSockets: IDLE_MAX };
+    this.root = urlToHttpOptions(parsed);
+    this.header = parsed.host; // Node also takes the name for the check of a certificate from the header Host.
+    this.transport = parsed.protocol === "http:" ? http : https;
+    this.agent = this.transport === http ? new http.Agent(options) : new https.Agent({ ...options, ca: ca ? readFileSync(ca) : undefined });
+    this.#name = this.root.hostname ?? "";
+  }
+  async choose(tried, seconds) {
+    if (isIP(this.#name)) return this.#name;
+    try {
+      if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
+    } catch (error) {
+      if (this.addresses.length === 0) throw breakdown(/** @type {Error} */ (error), false);
+    }
+    return this.addresses.find((address) => !tried.has(address)) ?? this.addresses[0];
+  }
+  leave(address) {
+    this.#hasFailed = true;
+    if (this.addresses.includes(address)) this.addresses = [...this.addresses.filter((each) => each !== address), address];
+  }
+  label(address) {
+    return address && this.addresses.length > 1 ? \`\${this.url} (\${address})\` : this.url;
+  }
+  #hasIdleConnection() {
+    return Object.values(this.agent.freeSockets).some((sockets) => sockets?.[0]?.remoteAddress === this.addresses[0]);
+  }
+  #resolveWithin(seconds) {
+    const lookup = (this.#lookup ??= this.#resolve().finally(() => (this.#lookup = undefined)));
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => setImmediate(() => reject(new Error(\`the lookup of \${this.#name} has timed out\`))), seconds * 1000);
+      lookup.then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+  }
+  async #resolve() {
+    const answers = await new Promise((resolve, reject) => {
+      dns.lookup(this.#name, { all: true }, (error, all) => (error ? reject(error) : resolve(all)));
+    });
+    const found = answers.map((answer) => answer.address);
+    if (found.length === 0) throw new Error(\`\${this.#name} has no address\`);
+    this.addresses = [...new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
+    this.#hasFailed = false;
+  }
+}
+function pathOf(kind, name) {
+  const hasNoText = typeof name === "object" && /^\\[object \\w+\\]$/.test(String(name));
+  const isMissing = name == null || Number.isNaN(name);
+  if (isMissing || hasNoText || typeof name === "function") {
+    throw new HoltError("invalid", \`the name of a \${kind} is a text, not \${inspect(name, { depth: -1 })}\`);
+  }
+  return \`/\${kind}s/\${encodeURIComponent(name)}\`;
+}
 class Members {
-  #members;
+  #hosts;
   #current = 0;
   #headers = { "Content-Type": "application/json" };
   constructor(access) {
     if (access.token) this.#headers.Authorization = \`Bearer \${access.token.trim()}\`;
-    this.#members = access.urls.map((url) => memberAt(url, access.ca));
+    this.#hosts = access.urls.map((url) => new Host(url, access.ca));
     this.access = access;
   }
   send({ method, path, body, onLate, onArriving }, { once = false, wait = 0, silence = SILENCE, goesOn = () => true }) {
@@ -951,42 +1210,77 @@ class Members {
     return this.#insist({ method, path, headers, body, onLate, onArriving }, wait, silence, goesOn);
   }
   close() {
-    for (const member of this.#members) member.agent.destroy();
+    for (const host of this.#hosts) host.agent.destroy();
   }
   async #insist(outgoing, wait, silence, goesOn) {
-    const [deadline, count] = [now() + wait + this.access.timeout, this.#members.length];
-    const stall = this.access.timeout / count;
-    const errors = new Map();
-    for (let tries = 1, mayHaveRun = false; ; tries++) {
-      const index = this.#current;
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#hosts.length];
+    const failures = new Failures();
+    const visited = new Set();
+    const tried = new Set();
+    for (let index = this.#current, visits = 0; ;) {
+      const host = this.#hosts[index];
+      let address;
       try {
         const left = Math.max(TICK, deadline - now());
-        const limits = { silence: Math.max(TICK, Math.min(silence, left, this.access.timeout)), wait: Math.min(wait, left), stall };
-        return await exchange(this.#members[index], outgoing, limits);
+        const seconds = Math.max(TICK, Math.min(silence, left, this.access.timeout));
+        address = await host.choose(tried, seconds);
+        const stall = this.access.timeout / Math.max(count, host.addresses.length);
+        return await exchange(host, address, outgoing, { silence: seconds, wait: Math.min(wait, left), stall });
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
-        errors.set(index, error);
-        mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
-        if (this.#current === index) this.#current = (index + 1) % count;
-        const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
-        const reasons = [...errors].map(([i, each]) => \`\${this.#members[i].url}: \${each.message}\`).join("; ");
-        const answered = [error, ...errors.values()].find((each) => each.status > 0 && each.code !== "unreachable");
-        const failed = mayHaveRun
-          ? new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`)
-          : new HoltError((answered ?? error).code, \`no member has taken the request (\${reasons})\`);
-        if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
+        failures.add(host, address, error);
+        if (address) {
+          host.leave(address);
+          tried.add(address);
+        }
+        const hasMore = address !== undefined && host.addresses.some((each) => !tried.has(each));
+        if (hasMore && isUnconnected(error)) continue; // As with the two addresses of localhost, this is part of one attempt to connect.
+        if (!hasMore) {
+          visited.add(index);
+          if (this.#current === index) this.#current = (index + 1) % count;
+        }
+        const haveAllFailed = visited.size === count;
+        if (haveAllFailed && this.#hosts.every((each) => failures.isUntrusted(each))) throw failures.summary("tls");
+        const failed = failures.summary(error.code, error);
+        if (now() >= deadline || !goesOn(failed, haveAllFailed)) throw failed;
+        if (hasMore) continue;
       }
-      if (tries % count === 0) {
+      if (++visits % count === 0) {
         silence *= 2;
-        await sleep(Math.min(1, TICK * tries) * (500 + 500 * Math.random()));
+        await sleep(Math.min(1, TICK * visits) * (500 + 500 * Math.random()));
       }
+      index = this.#current;
+      tried.clear();
     }
   }
 }
+const STACK_MAX = 4000; // Characters of one error.
+const ERRORS_MAX = 10;
+const isError = (value) => value instanceof Error || types.isNativeError(value);
+function stackOf(error) {
+  const text = isError(error) ? String(error.stack ?? error) : inspect(error, { depth: -1 });
+  return text.length > STACK_MAX ? \`\${text.slice(0, STACK_MAX / 2)}\\n...\\n\${text.slice(-STACK_MAX / 2)}\` : text;
+}
+function tracebackOf(thrown) {
+  if (!isError(thrown)) return undefined;
+  const errors = new Set([thrown]);
+  try {
+    for (const error of errors) {
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
+      if (error.cause != null) errors.add(error.cause);
+      if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
+    }
+    return [...errors].slice(0, ERRORS_MAX).map(stackOf).join("\\nCaused by: ");
+  } catch {
+    return undefined; // A getter of the error has thrown.
+  }
+}
+const encodeText = (text, length) => JSON.stringify(Buffer.from(text.slice(0, length).replaceAll("\\0", " ")).toString());
 function failure(verb, why) {
-  return { verb, fields: \`"error":\${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\\0", " ")).toString())}\` };
+  const traceback = tracebackOf(why);
+  return { verb, fields: \`"error":\${encodeText(String(why), 4000)}\`, traceback: traceback && encodeText(traceback, 16000) };
 }
 const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
 const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
@@ -1051,7 +1345,7 @@ class Keeper {
     this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
   }
   async #take() {
-    const { queue, workers, visibility, name } = this.#settings;
+    const { path, workers, visibility, name } = this.#settings;
     while (this.#cutAt === Infinity) {
       const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
       if (count <= 0) {
@@ -1060,7 +1354,7 @@ class Keeper {
       }
       try {
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
-        const outgoing = { method: "POST", path: \`\${pathOf(queue)}/reserve\`, body, onLate: this.#giveBack, onArriving: this.#expect };
+        const outgoing = { method: "POST", path: \`\${path}/reserve\`, body, onLate: this.#giveBack, onArriving: this.#expect };
         const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
         this.#isCutOff = false;
         if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
@@ -1097,11 +1391,12 @@ class Keeper {
   #admit({ answer, text: reserved, began }, isWanted) {
     const { jobs, visibility, keeps_results: hasResult } = answer;
     const timeout = this.#settings.timeout ?? answer.timeout;
-    for (const { lease: text, id } of jobs) {
+    for (const { lease: text, id, unique_key: uniqueKey } of jobs) {
       const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
       lease.id = id;
       lease.timeout = timeout;
       lease.hasResult = hasResult;
+      lease.takesTraceback = uniqueKey !== undefined; // A member of release 0.4 knows neither.
       this.#inTransit.delete(text);
       this.#held.set(text, lease);
       if (!isWanted) this.#end(lease, GIVE_BACK);
@@ -1127,7 +1422,7 @@ class Keeper {
   }
   async #watch() {
     this.#watchAt = Infinity;
-    const path = \`\${pathOf(this.#settings.queue)}/watch\`;
+    const path = \`\${this.#settings.path}/watch\`;
     const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
     let pause = WATCH_PAUSE;
     try {
@@ -1174,6 +1469,7 @@ class Keeper {
   }
   async #report(lease, outcome) {
     this.#reporting++;
+    if (outcome.traceback && !lease.takesTraceback) outcome = { ...outcome, traceback: undefined };
     if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
@@ -1187,8 +1483,11 @@ class Keeper {
         lease.lacksRoom = true;
         this.#tell({ warning: \`job \${lease.id} waits with its result: \${error.message}\` });
       }
+      const isRefused = [400, 413].includes(error.status);
       if (isTransient(error)) this.#report(lease, outcome);
-      else if ([400, 413].includes(error.status) && outcome.result) {
+      else if (isRefused && outcome.traceback) { // The request has moved on to an older member, or is too large.
+        this.#report(lease, { ...outcome, traceback: undefined });
+      } else if (isRefused && outcome.result) {
         const refused = failure("fail", \`its result was refused: \${error.message}\`);
         this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
       } else this.#tell({ warning: \`job \${lease.id} may run again: \${error.message}\` });
@@ -1196,7 +1495,8 @@ class Keeper {
     this.#reporting--;
     this.#wake();
   }
-  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin }) {
+  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin, traceback }) {
+    if (traceback) fields += \`,"traceback":\${traceback}\`;
     const suffix = needsTwin ? "_exact" : "";
     const isAlone = lacksRoom && verb === "ack";
     const goesOn = (error) => isAlone || verb !== "ack" || error.code !== "full";
@@ -1205,7 +1505,7 @@ class Keeper {
       const leases = items.map((item) => item.text);
       const results = items.some((item) => item.result) && \`"results\${suffix}":[\${items.map((item) => item.result ?? "null")}]\`;
       const body = \`{\${[\`"leases":\${JSON.stringify(leases)}\`, fields, results].filter(Boolean)}}\`;
-      const outgoing = { method: "POST", path: \`\${pathOf(this.#settings.queue)}/\${verb}\`, body };
+      const outgoing = { method: "POST", path: \`\${this.#settings.path}/\${verb}\`, body };
       const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
         if (error.code !== "fenced") throw error;
         return { answer: { lost: leases } };
@@ -1304,10 +1604,28 @@ function stopAtSignals(worker) {
 // --- src/worker.mjs
 // The side of a worker that runs in the program's thread.
 
-/** Also one that a compiler has rewritten for an older JavaScript. @param {any} value */
+/** Also one that a compiler has rewritten for an older JavaScript, and the `map` of an iterator. @param {any} value */
 function isGenerator(value) {
   if (typeof value?.next !== "function") return false;
+  if (value[Symbol.toStringTag] === "Iterator Helper") return true;
   return types.isGeneratorObject(value) || typeof value.throw === "function";
+}
+
+/** Whether an array has a promise, also in an array inside it. @param {unknown} value @param {Set<unknown>} [seen] @returns {boolean} */
+function holdsPromise(value, seen) {
+  if (!Array.isArray(value) || seen?.has(value)) return false;
+  const arrays = (seen ?? new Set()).add(value);
+  return value.some((item) => typeof item?.then === "function" || holdsPromise(item, arrays));
+}
+
+/**
+ * Await a value, and the promises in an array, as Promise.all does. A promise in a field of an object is not the handler's work.
+ * @param {any} pending @param {unknown[]} parents @returns {Promise<unknown>}
+ */
+async function settle(pending, parents = []) {
+  const value = await pending;
+  if (parents.includes(value) || !holdsPromise(value)) return value;
+  return Promise.all(Array.from(value, (item) => settle(item, [...parents, value])));
 }
 
 /** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
@@ -1404,6 +1722,7 @@ export class Worker {
     let result;
     try {
       result = await this.#handler.call(undefined, job);
+      if (holdsPromise(result)) result = await settle(result);
     } catch (error) {
       if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
@@ -1441,9 +1760,6 @@ export class Worker {
  */
 
 export class Queue {
-  #batches = new Batches();
-  #turn = 0; // names the batch of the calls of `result` that have not been sent
-
   /** @param {Client} client @param {string} name */
   constructor(client, name) {
     this.client = client;
@@ -1457,7 +1773,7 @@ export class Queue {
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
     const text = encodeFields({ ...options, body });
-    return this.#batches.add("put", text, Buffer.byteLength(text), this.#put, this.client.timeout);
+    return this.client._puts.add(this.#path, text, Buffer.byteLength(text), this.#put, this.client.timeout);
   }
 
   /**
@@ -1468,7 +1784,7 @@ export class Queue {
     checkOptions(options, ["wait"]);
     const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
     for (const deadline = now() + wait; ;) {
-      const found = await this.#batches.add(`results ${this.#turn}`, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
+      const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
       if (found.state === "done" && found.error) throw new HoltError("not_kept", `${job} is done, but ${found.error}`);
       if (found.state === "done") return found.result ?? null;
       if (found.state === "failed") throw new HoltError("failed", `${job} has failed: ${found.error}`);
@@ -1496,23 +1812,27 @@ export class Queue {
     if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
-    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals }, this.client._textKeys);
+    const settings = { access, queue: String(this.name), path: this.#path, workers, drain, visibility, timeout, name, signals };
+    return new Worker(handler, settings, this.client._textKeys);
+  }
+
+  get #path() {
+    return pathOf("queue", this.name);
   }
 
   /** @type {Send} */
   #put = async (jobs) => {
-    const outgoing = { method: "POST", path: `${pathOf(this.name)}/jobs`, body: `{"jobs":[${jobs}]}` };
+    const outgoing = { method: "POST", path: `${this.#path}/jobs`, body: `{"jobs":[${jobs}]}` };
     const { text, answer } = await this.client._members.send(outgoing, { once: true });
     return decodeAnswer(text, answer).ids;
   };
 
   /** @type {Send} */
   #results = async (items) => {
-    this.#turn++; // later calls do not wait behind this long poll
     const wait = Math.max(0, Math.min(POLL, ...items.map((item) => item.deadline - now())));
     const fields = { ids: items.map((item) => item.id), wait };
     /** @type {{ results: { state: string }[] }} */
-    const { results } = await this.client.request("POST", `${pathOf(this.name)}/results`, fields, { once: false });
+    const { results } = await this.client.request("POST", `${this.#path}/results`, fields, { once: false });
     if (results.length === 0) await sleep(TICK * 1000); // the member stops or reloads
     const isFull = results.some((found) => found.state !== "pending"); // then "pending" may mean that the answer had no more room
     return items.map((_, i) => (!results[i] || (isFull && results[i].state === "pending") ? { state: "again" } : results[i]));
@@ -1694,8 +2014,8 @@ export class Workflow {
    * A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full.
    * @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields
    */
-  #ask(method, verb, fields) {
-    const path = `/workflows/${encodeURIComponent(this.name)}/${verb}`;
+  async #ask(method, verb, fields) {
+    const path = `${pathOf("workflow", this.name)}/${verb}`;
     return this.client.request(method, path, fields, { once: ["runs", "signal", "rerun"].includes(verb) });
   }
 }
@@ -1721,6 +2041,9 @@ function durationOf(path, fields) {
 
 /** The members of one cluster. It connects when it is first used. */
 export class Client {
+  _puts = new Batches(); // All handles of a queue share these two, by the queue's path.
+  _polls = new Batches({ isOrdered: false });
+
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
     checkOptions(options, ["token", "ca", "timeout", "textKeys"]);
@@ -1783,6 +2106,141 @@ export class Client {
 
 /** @param {string | string[]} [urls] @param {ClientOptions} [options] */
 export const connect = (urls, options) => new Client(urls, options);
+
+// --- src/testing.mjs
+// A real node for a test.
+
+const BARE_SCRIPT = 'require("holt").node { cluster = { members = 1 } }\n';
+const NODE_FLAGS = ["--http", "127.0.0.1:0", "--api", "--control", "none", "--log-level", "info"];
+
+// The shell becomes the node. Its subshell waits for the end of a pipe from the test, which also comes when the test is killed.
+const GUARD = `folder=$1; shift; exec 3<&0
+(read -r _ <&3; kill -KILL $$; rm -rf "$folder"; kill -KILL 0) >/dev/null 2>&1 &
+exec "$@" </dev/null 3<&-`;
+
+/** @param {string} url @param {number} seconds @returns {Promise<string | undefined>} Why the node is not ready. */
+function askReady(url, seconds) {
+  return new Promise((resolve) => {
+    const onError = (/** @type {Error} */ error) => resolve(`/ready does not answer: ${error.message}`);
+    const request = http.get(`${url}/ready`, { agent: false, timeout: seconds * 1000 }, (response) => {
+      let text = "";
+      response.on("error", onError).on("data", (piece) => (text += piece)).on("end", () => {
+        resolve(response.statusCode === 200 ? undefined : tryParse(text)?.reason ?? `/ready answers ${response.statusCode}`);
+      });
+    });
+    request.on("error", onError).on("timeout", () => request.destroy(new Error("timed out")));
+  });
+}
+
+/** What `startNode` returns. */
+export class TestNode {
+  url = "";
+  #program;
+  #folder = fs.mkdtempSync(`${tmpdir()}/holt-node-`);
+  #log = fs.openSync(`${this.#folder}/log`, "a+");
+  #process;
+  #exit;
+  /** @type {number | string | undefined} How the process has ended. */
+  #status;
+  /** @type {Client | undefined} */
+  #client;
+  /** @type {string | undefined} It is set when the log is closed. */
+  #lastOutput;
+  /** @type {Promise<void> | undefined} */
+  #closing;
+
+  /** @param {string} program @param {string} [script] */
+  constructor(program, script) {
+    this.#program = program;
+    if (script === undefined) {
+      script = `${this.#folder}/node.lua`;
+      fs.writeFileSync(script, BARE_SCRIPT);
+    }
+    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("HOLT_")); // These may name a real cluster.
+    const env = { ...Object.fromEntries(inherited), HOLT_TEST_DATA: `${this.#folder}/data` };
+    const words = ["-c", GUARD, "sh", this.#folder, program, "run", script, ...NODE_FLAGS];
+    this.#process = spawn("/bin/sh", words, { stdio: ["pipe", this.#log, this.#log], env, detached: true });
+    this.#process.unref();
+    this.#exit = new Promise((resolve) => {
+      this.#process.on("error", (error) => resolve((this.#status = error.message)));
+      this.#process.on("exit", (code, signal) => resolve((this.#status = code ?? String(signal))));
+    });
+  }
+
+  /** A client of this node. */
+  get client() {
+    return (this.#client ??= new Client(this.url));
+  }
+
+  /** What the node has printed and logged so far. @returns {string} */
+  output() {
+    if (this.#lastOutput !== undefined) return this.#lastOutput;
+    const bytes = Buffer.alloc(fs.fstatSync(this.#log).size);
+    return bytes.toString("utf8", 0, fs.readSync(this.#log, bytes, 0, bytes.length, 0));
+  }
+
+  /** End the node, and delete its files. @returns {Promise<void>} */
+  close() {
+    return (this.#closing ??= this.#end());
+  }
+
+  async #end() {
+    this.#client?.close();
+    this.#process.ref();
+    if (this.#process.pid && this.#status === undefined) process.kill(-this.#process.pid, "SIGKILL");
+    await this.#exit;
+    this.#lastOutput = this.output();
+    fs.closeSync(this.#log);
+    fs.rmSync(this.#folder, { recursive: true, force: true });
+  }
+
+  /** @param {number} timeout */
+  async _waitUntilReady(timeout) {
+    for (const deadline = now() + timeout; ; await sleep(TICK * 1000)) {
+      if (this.#status === 126 || this.#status === 127) { // The shell could not run the program.
+        throw new HoltError("not_found", `cannot run '${this.#program}'; install holt, or name the program in HOLT_PROGRAM`);
+      }
+      if (this.#status !== undefined) {
+        throw new HoltError("failed", `the node has ended with status ${this.#status} before it was ready:\n${this.output()}`);
+      }
+      this.url = /dashboard at (http:\S+)\/dashboard/.exec(this.output())?.[1] ?? "";
+      const problem = this.url ? await askReady(this.url, Math.max(TICK, deadline - now())) : "its script has not called holt.node";
+      if (!problem) return;
+      if (now() >= deadline) throw new HoltError("timeout", `the node is not ready after ${timeout} s: ${problem}\n${this.output()}`);
+    }
+  }
+}
+
+/**
+ * @typedef {object} NodeOptions
+ * @property {string | { href: string }} [script] The path or file URL of a Lua script. Default: that of a bare member.
+ * @property {string} [program] Default: HOLT_PROGRAM, else `holt` in the PATH.
+ * @property {number} [timeout] How long the node may take to become ready. Default: 30.
+ */
+
+/**
+ * Run a node with the API at a free port, and return it when it is ready. Throws "not_found", "failed" or "timeout".
+ * @param {{ after(hook: () => Promise<void>): unknown } | null} [context] That of a test of node:test. The node ends with that test.
+ * @param {NodeOptions} [options]
+ * @returns {Promise<TestNode>}
+ */
+export async function startNode(context, options = {}) {
+  if (context != null && typeof context.after !== "function") {
+    throw new HoltError("invalid", "startNode() takes the context of a test, or null; the options come after it");
+  }
+  checkOptions(options, ["script", "program", "timeout"]);
+  const { script, program = process.env.HOLT_PROGRAM || "holt", timeout = 30 } = options;
+  if (!(timeout >= 0)) throw new HoltError("invalid", `\`timeout\` is a number of seconds, not '${timeout}'`);
+  const node = new TestNode(program, typeof script === "object" ? fileURLToPath(script.href) : script);
+  try {
+    await node._waitUntilReady(timeout);
+    context?.after(() => node.close());
+  } catch (error) {
+    await node.close();
+    throw error;
+  }
+  return node;
+}
 
 // --- src/index.mjs
 // Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.

@@ -4,6 +4,7 @@ import { execSync } from "node:child_process";
 import { once } from "node:events";
 import http from "node:http";
 import net from "node:net";
+import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../examples/languages/node/holt.mjs";
 
@@ -198,6 +199,19 @@ const ROWS = {
     const codes = await Promise.all(Array.from({ length: 5 }, () => line.put(LARGE).catch((error) => error.code))); // Each fills a batch.
     assert.ok(keys.size <= 1);
     assert.deepEqual(codes.slice(1), Array(4).fill("unreachable"));
+  },
+
+  async polls() {
+    const held = new Map();
+    const server = http.createServer(async (request, response) => {
+      held.set(response.on("close", () => held.delete(response)), (await json(request)).ids);
+      if (held.size < 2) return;
+      for (const [each, ids] of held) each.end(JSON.stringify({ results: ids.map(() => ({ state: "done" })) }));
+    }).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const waiting = connect(`http://127.0.0.1:${server.address().port}`);
+    const results = await Promise.all(Array.from({ length: 1001 }, (_, n) => waiting.queue(name).result(`j${n}`, { wait: 60 })));
+    assert.deepEqual(results, Array(1001).fill(null));
   },
 
   async copies() {

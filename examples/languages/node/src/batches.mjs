@@ -24,6 +24,12 @@ function failOverdue(calls, { at, error }) {
 export class Batches {
   /** @type {Map<string, Call[]>} */
   #waiting = new Map();
+  #isOrdered;
+
+  /** @param {{ isOrdered?: boolean }} [options] Without order, as for long polls, no request waits for an earlier one. */
+  constructor({ isOrdered = true } = {}) {
+    this.#isOrdered = isOrdered;
+  }
 
   /**
    * When a request gives up, the unsent calls that have waited for their `timeout` fail too.
@@ -44,7 +50,8 @@ export class Batches {
     for (await nextTurn(); waiting.length > 0; await nextTurn()) {
       let [count, size] = [1, waiting[0].size];
       while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
-      stall = await this.#send(waiting.splice(0, count), send, stall);
+      const sent = this.#send(waiting.splice(0, count), send, stall);
+      if (this.#isOrdered) stall = await sent;
     }
     this.#waiting.delete(key);
   }
@@ -58,7 +65,8 @@ export class Batches {
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
       if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
-        stall = await this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
+        if (this.#isOrdered) stall = await sent;
         stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);

@@ -1,4 +1,5 @@
 // What `connect` returns.
+import { Batches } from "./batches.mjs";
 import { decodeAnswer } from "./decode.mjs";
 import { encodeFields, encodeQuery } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
@@ -28,6 +29,9 @@ function durationOf(path, fields) {
 
 /** The members of one cluster. It connects when it is first used. */
 export class Client {
+  _puts = new Batches(); // All handles of a queue share these two, by the queue's path.
+  _polls = new Batches({ isOrdered: false });
+
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
     checkOptions(options, ["token", "ca", "timeout", "textKeys"]);

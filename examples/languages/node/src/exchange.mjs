@@ -1,16 +1,14 @@
 // One request at one member. Its time-out measures silence: each piece that leaves or arrives starts it again.
-import { readFileSync } from "node:fs";
 import http from "node:http";
-import https from "node:https";
 import { urlToHttpOptions } from "node:url";
-import { breakdown, HoltError, refusal } from "./errors.mjs";
+import { breakdown, refusal } from "./errors.mjs";
 import { now } from "./time.mjs";
+/** @import { Host } from "./hosts.mjs" */
 
 const PIECE_BYTES = 64 * 1024;
 const SLOW_LINK = 8 * 1024; // Bytes a second. Buffers hide the progress of a body that was written, so it gets the time of such a link.
 const LATE_WAIT = 60; // Seconds of further silence after which no late answer is expected.
 
-/** @typedef {{ url: string, root: http.RequestOptions, transport: typeof http | typeof https, agent: http.Agent }} Member */
 /** @typedef {{ leases: string[], visibility: number }} Arriving */
 /** @typedef {{ answer: any, text: string, began: number }} Reply `began` is the time of its first byte. */
 /**
@@ -23,15 +21,6 @@ const LATE_WAIT = 60; // Seconds of further silence after which no late answer i
  * @property {(arriving: Arriving) => (isWhole: boolean) => void} [onArriving] It gets the leases with which a long answer begins.
  *   What it returns is called when the transfer has ended.
  */
-
-/** @param {string} url @param {string} [ca] @returns {Member} */
-export function memberAt(url, ca) {
-  url = url.trim().replace(/\/+$/, "");
-  if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
-  const root = urlToHttpOptions(new URL(`${url}/v1`));
-  if (root.protocol === "http:") return { url, root, transport: http, agent: new http.Agent({ keepAlive: true }) };
-  return { url, root, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
-}
 
 /** @param {http.ClientRequest} request @param {Buffer} bytes @param {() => void} onProgress */
 function upload(request, bytes, onProgress) {
@@ -67,18 +56,19 @@ function readPreface(response, onArriving) {
 }
 
 /**
- * @param {Member} member
+ * @param {Host} host
+ * @param {string} address
  * @param {Outgoing} outgoing
  * @param {{ silence: number, wait: number, stall: number }} limits A member that has the request gets `wait` seconds besides `silence`.
  *   A transfer that has begun gets up to `stall` seconds besides.
  * @returns {Promise<Reply>}
  */
-export function exchange({ url, root, transport, agent }, outgoing, { silence, wait, stall }) {
+export function exchange({ url, root, header, transport, agent }, address, outgoing, { silence, wait, stall }) {
   const { method, path, headers, body = "", onLate, onArriving } = outgoing;
   return new Promise((resolve, reject) => {
-    const { hostname: host, port, auth } = root;
+    const { port, auth } = root;
     const target = /^[\w/-]*$/.test(path) ? root.path + path : urlToHttpOptions(new URL(`${url}/v1${path}`)).path;
-    const request = transport.request({ host, port, auth, path: target, method, headers, agent });
+    const request = transport.request({ host: address, port, auth, path: target, method, headers: { Host: header, ...headers }, agent });
     const size = Buffer.byteLength(body);
     let isSent = false;
     let isLate = false;
@@ -134,7 +124,7 @@ export function exchange({ url, root, transport, agent }, outgoing, { silence, w
     request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
     request.on("socket", (socket) => {
       if (request.reusedSocket || socket.bytesRead > 0) onSent();
-      else socket.once(transport === https ? "secureConnect" : "connect", onSent);
+      else socket.once(transport === http ? "connect" : "secureConnect", onSent);
     });
     if (size <= PIECE_BYTES) request.end(body);
     else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);

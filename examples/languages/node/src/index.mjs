@@ -4,5 +4,6 @@ export { Client, connect } from "./client.mjs";
 export { HoltError } from "./errors.mjs";
 export { Job } from "./job.mjs";
 export { Queue } from "./queue.mjs";
+export { startNode, TestNode } from "./testing.mjs";
 export { Worker } from "./worker.mjs";
 export { Workflow } from "./workflow.mjs";

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import threads from "node:worker_threads";
 import { BATCH_MAX, Batches } from "./batches.mjs";
 import { HoltError, isTransient } from "./errors.mjs";
-import { Members, pathOf } from "./members.mjs";
+import { Members } from "./members.mjs";
 import { failure, GIVE_BACK } from "./messages.mjs";
 import { now, POLL, SILENCE, TICK } from "./time.mjs";
 /** @import { Arriving, Reply } from "./exchange.mjs" */
@@ -17,10 +17,13 @@ const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
 
 /**
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
- *   isRenewing: boolean, hasResult?: boolean, lacksRoom?: boolean }} Lease
+ *   isRenewing: boolean, hasResult?: boolean, lacksRoom?: boolean, takesTraceback?: boolean }} Lease
  */
 
-/** The lease stands for the job's id until the job has arrived. @param {string} text @param {number} visibility @param {number} began */
+/**
+ * The lease stands for the job's id until the job has arrived.
+ * @param {string} text @param {number} visibility @param {number} began @returns {Lease}
+ */
 function newLease(text, visibility, began) {
   return { text, id: text, visibility, timeout: undefined, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
 }
@@ -96,7 +99,7 @@ class Keeper {
   }
 
   async #take() {
-    const { queue, workers, visibility, name } = this.#settings;
+    const { path, workers, visibility, name } = this.#settings;
     while (this.#cutAt === Infinity) {
       const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
       if (count <= 0) {
@@ -105,7 +108,7 @@ class Keeper {
       }
       try {
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
-        const outgoing = { method: "POST", path: `${pathOf(queue)}/reserve`, body, onLate: this.#giveBack, onArriving: this.#expect };
+        const outgoing = { method: "POST", path: `${path}/reserve`, body, onLate: this.#giveBack, onArriving: this.#expect };
         const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
         this.#isCutOff = false;
         if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
@@ -152,11 +155,12 @@ class Keeper {
   #admit({ answer, text: reserved, began }, isWanted) {
     const { jobs, visibility, keeps_results: hasResult } = answer;
     const timeout = this.#settings.timeout ?? answer.timeout;
-    for (const { lease: text, id } of jobs) {
+    for (const { lease: text, id, unique_key: uniqueKey } of jobs) {
       const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
       lease.id = id;
       lease.timeout = timeout;
       lease.hasResult = hasResult;
+      lease.takesTraceback = uniqueKey !== undefined; // A member of release 0.4 knows neither.
       this.#inTransit.delete(text);
       this.#held.set(text, lease);
       if (!isWanted) this.#end(lease, GIVE_BACK);
@@ -186,7 +190,7 @@ class Keeper {
   /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
   async #watch() {
     this.#watchAt = Infinity;
-    const path = `${pathOf(this.#settings.queue)}/watch`;
+    const path = `${this.#settings.path}/watch`;
     const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
     let pause = WATCH_PAUSE;
     try {
@@ -245,6 +249,7 @@ class Keeper {
   /** @param {Lease} lease @param {Step} outcome */
   async #report(lease, outcome) {
     this.#reporting++;
+    if (outcome.traceback && !lease.takesTraceback) outcome = { ...outcome, traceback: undefined };
     if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
@@ -258,8 +263,11 @@ class Keeper {
         lease.lacksRoom = true;
         this.#tell({ warning: `job ${lease.id} waits with its result: ${error.message}` });
       }
+      const isRefused = [400, 413].includes(error.status);
       if (isTransient(error)) this.#report(lease, outcome);
-      else if ([400, 413].includes(error.status) && outcome.result) {
+      else if (isRefused && outcome.traceback) { // The request has moved on to an older member, or is too large.
+        this.#report(lease, { ...outcome, traceback: undefined });
+      } else if (isRefused && outcome.result) {
         const refused = failure("fail", `its result was refused: ${error.message}`);
         this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
       } else this.#tell({ warning: `job ${lease.id} may run again: ${error.message}` });
@@ -273,7 +281,8 @@ class Keeper {
    * A result that waits for room gets requests of its own, so that it blocks no other outcome.
    * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
    */
-  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin }) {
+  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin, traceback }) {
+    if (traceback) fields += `,"traceback":${traceback}`;
     const suffix = needsTwin ? "_exact" : "";
     const isAlone = lacksRoom && verb === "ack";
     /** @type {GoesOn} */
@@ -283,7 +292,7 @@ class Keeper {
       const leases = items.map((item) => item.text);
       const results = items.some((item) => item.result) && `"results${suffix}":[${items.map((item) => item.result ?? "null")}]`;
       const body = `{${[`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean)}}`;
-      const outgoing = { method: "POST", path: `${pathOf(this.#settings.queue)}/${verb}`, body };
+      const outgoing = { method: "POST", path: `${this.#settings.path}/${verb}`, body };
       const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
         if (error.code !== "fenced") throw error;
         return { answer: { lost: leases } };

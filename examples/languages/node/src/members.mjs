@@ -1,19 +1,29 @@
 // The members of one cluster. A request goes from member to member until one answers.
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
 import { HoltError, isTransient } from "./errors.mjs";
-import { exchange, memberAt } from "./exchange.mjs";
+import { exchange } from "./exchange.mjs";
+import { Failures, isUnconnected } from "./failures.mjs";
+import { Host } from "./hosts.mjs";
 import { now, SILENCE, TICK } from "./time.mjs";
 /** @import { Outgoing, Reply } from "./exchange.mjs" */
 
 /** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 /** @typedef {{ urls: string[], token?: string, ca?: string, timeout: number }} Access */
 
-/** @param {string} queue */
-export const pathOf = (queue) => `/queues/${encodeURIComponent(queue)}`;
+/** A number, or an object with a text of its own, also serves as a name. @param {"queue" | "workflow"} kind @param {string} name */
+export function pathOf(kind, name) {
+  const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
+  const isMissing = name == null || Number.isNaN(name);
+  if (isMissing || hasNoText || typeof name === "function") {
+    throw new HoltError("invalid", `the name of a ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
+  }
+  return `/${kind}s/${encodeURIComponent(name)}`;
+}
 
 export class Members {
-  #members;
+  #hosts;
   #current = 0;
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
@@ -21,7 +31,7 @@ export class Members {
   /** @param {Access} access */
   constructor(access) {
     if (access.token) this.#headers.Authorization = `Bearer ${access.token.trim()}`;
-    this.#members = access.urls.map((url) => memberAt(url, access.ca));
+    this.#hosts = access.urls.map((url) => new Host(url, access.ca));
     this.access = access;
   }
 
@@ -40,40 +50,55 @@ export class Members {
   }
 
   close() {
-    for (const member of this.#members) member.agent.destroy();
+    for (const host of this.#hosts) host.agent.destroy();
   }
 
-  /** @param {Outgoing} outgoing @param {number} wait @param {number} silence @param {GoesOn} goesOn */
+  /**
+   * A round visits each host, and a visit tries each address of the host.
+   * @param {Outgoing} outgoing @param {number} wait @param {number} silence @param {GoesOn} goesOn
+   */
   async #insist(outgoing, wait, silence, goesOn) {
-    const [deadline, count] = [now() + wait + this.access.timeout, this.#members.length];
-    const stall = this.access.timeout / count;
-    /** @type {Map<number, HoltError>} */
-    const errors = new Map();
-    for (let tries = 1, mayHaveRun = false; ; tries++) {
-      const index = this.#current;
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#hosts.length];
+    const failures = new Failures();
+    const visited = new Set();
+    /** @type {Set<string>} In this visit. */
+    const tried = new Set();
+    for (let index = this.#current, visits = 0; ;) {
+      const host = this.#hosts[index];
+      let address;
       try {
         const left = Math.max(TICK, deadline - now());
-        const limits = { silence: Math.max(TICK, Math.min(silence, left, this.access.timeout)), wait: Math.min(wait, left), stall };
-        return await exchange(this.#members[index], outgoing, limits);
+        const seconds = Math.max(TICK, Math.min(silence, left, this.access.timeout));
+        address = await host.choose(tried, seconds);
+        const stall = this.access.timeout / Math.max(count, host.addresses.length);
+        return await exchange(host, address, outgoing, { silence: seconds, wait: Math.min(wait, left), stall });
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
-        errors.set(index, error);
-        mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
-        if (this.#current === index) this.#current = (index + 1) % count;
-        const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
-        const reasons = [...errors].map(([i, each]) => `${this.#members[i].url}: ${each.message}`).join("; ");
-        const answered = [error, ...errors.values()].find((each) => each.status > 0 && each.code !== "unreachable");
-        const failed = mayHaveRun
-          ? new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`)
-          : new HoltError((answered ?? error).code, `no member has taken the request (${reasons})`);
-        if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
+        failures.add(host, address, error);
+        if (address) {
+          host.leave(address);
+          tried.add(address);
+        }
+        const hasMore = address !== undefined && host.addresses.some((each) => !tried.has(each));
+        if (hasMore && isUnconnected(error)) continue; // As with the two addresses of localhost, this is part of one attempt to connect.
+        if (!hasMore) {
+          visited.add(index);
+          if (this.#current === index) this.#current = (index + 1) % count;
+        }
+        const haveAllFailed = visited.size === count;
+        if (haveAllFailed && this.#hosts.every((each) => failures.isUntrusted(each))) throw failures.summary("tls");
+        const failed = failures.summary(error.code, error);
+        if (now() >= deadline || !goesOn(failed, haveAllFailed)) throw failed;
+        if (hasMore) continue;
       }
-      if (tries % count === 0) {
+      if (++visits % count === 0) {
         silence *= 2;
-        await sleep(Math.min(1, TICK * tries) * (500 + 500 * Math.random()));
+        await sleep(Math.min(1, TICK * visits) * (500 + 500 * Math.random()));
       }
+      index = this.#current;
+      tried.clear();
     }
   }
 }

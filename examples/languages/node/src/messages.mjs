@@ -1,21 +1,26 @@
 // What a worker and the thread of its keeper tell each other.
+import { tracebackOf } from "./traceback.mjs";
 /** @import { Access } from "./members.mjs" */
 
 /**
- * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean }} Step An operation on a lease.
- *   `fields` is JSON text without its braces.
+ * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean, traceback?: string }} Step An operation on a lease.
+ *   `fields` is JSON text without its braces, and `result` and `traceback` are JSON text.
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
  *   error?: string, idempotency_key?: string, unique_key?: string }} Reserved
- * @typedef {{ access: Access, queue: string, workers: number, drain: number, visibility?: number, timeout?: number,
+ * @typedef {{ access: Access, queue: string, path: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
  *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
  * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
  */
 
-/** @param {string} verb @param {unknown} why @returns {Step} */
+/** @param {string} text @param {number} length */
+const encodeText = (text, length) => JSON.stringify(Buffer.from(text.slice(0, length).replaceAll("\0", " ")).toString());
+
+/** If `why` is an error, the step has its traceback. @param {string} verb @param {unknown} why @returns {Step} */
 export function failure(verb, why) {
-  return { verb, fields: `"error":${JSON.stringify(Buffer.from(String(why).slice(0, 4000).replaceAll("\0", " ")).toString())}` };
+  const traceback = tracebackOf(why);
+  return { verb, fields: `"error":${encodeText(String(why), 4000)}`, traceback: traceback && encodeText(traceback, 16000) };
 }
 
 /** @type {Step} */

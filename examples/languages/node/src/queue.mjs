@@ -1,7 +1,6 @@
 // Puts jobs, waits for their results, and starts workers.
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Batches } from "./batches.mjs";
 import { decodeAnswer } from "./decode.mjs";
 import { encodeFields } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
@@ -26,9 +25,6 @@ import { Worker } from "./worker.mjs";
  */
 
 export class Queue {
-  #batches = new Batches();
-  #turn = 0; // names the batch of the calls of `result` that have not been sent
-
   /** @param {Client} client @param {string} name */
   constructor(client, name) {
     this.client = client;
@@ -42,7 +38,7 @@ export class Queue {
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
     const text = encodeFields({ ...options, body });
-    return this.#batches.add("put", text, Buffer.byteLength(text), this.#put, this.client.timeout);
+    return this.client._puts.add(this.#path, text, Buffer.byteLength(text), this.#put, this.client.timeout);
   }
 
   /**
@@ -53,7 +49,7 @@ export class Queue {
     checkOptions(options, ["wait"]);
     const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
     for (const deadline = now() + wait; ;) {
-      const found = await this.#batches.add(`results ${this.#turn}`, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
+      const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
       if (found.state === "done" && found.error) throw new HoltError("not_kept", `${job} is done, but ${found.error}`);
       if (found.state === "done") return found.result ?? null;
       if (found.state === "failed") throw new HoltError("failed", `${job} has failed: ${found.error}`);
@@ -81,23 +77,27 @@ export class Queue {
     if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
-    return new Worker(handler, { access, queue: this.name, workers, drain, visibility, timeout, name, signals }, this.client._textKeys);
+    const settings = { access, queue: String(this.name), path: this.#path, workers, drain, visibility, timeout, name, signals };
+    return new Worker(handler, settings, this.client._textKeys);
+  }
+
+  get #path() {
+    return pathOf("queue", this.name);
   }
 
   /** @type {Send} */
   #put = async (jobs) => {
-    const outgoing = { method: "POST", path: `${pathOf(this.name)}/jobs`, body: `{"jobs":[${jobs}]}` };
+    const outgoing = { method: "POST", path: `${this.#path}/jobs`, body: `{"jobs":[${jobs}]}` };
     const { text, answer } = await this.client._members.send(outgoing, { once: true });
     return decodeAnswer(text, answer).ids;
   };
 
   /** @type {Send} */
   #results = async (items) => {
-    this.#turn++; // later calls do not wait behind this long poll
     const wait = Math.max(0, Math.min(POLL, ...items.map((item) => item.deadline - now())));
     const fields = { ids: items.map((item) => item.id), wait };
     /** @type {{ results: { state: string }[] }} */
-    const { results } = await this.client.request("POST", `${pathOf(this.name)}/results`, fields, { once: false });
+    const { results } = await this.client.request("POST", `${this.#path}/results`, fields, { once: false });
     if (results.length === 0) await sleep(TICK * 1000); // the member stops or reloads
     const isFull = results.some((found) => found.state !== "pending"); // then "pending" may mean that the answer had no more room
     return items.map((_, i) => (!results[i] || (isFull && results[i].state === "pending") ? { state: "again" } : results[i]));

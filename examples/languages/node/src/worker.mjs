@@ -12,10 +12,28 @@ import { stopAtSignals } from "./signals.mjs";
 import { now, TICK } from "./time.mjs";
 /** @import { FromKeeper, Reserved, Settings, Step, ToKeeper } from "./messages.mjs" */
 
-/** Also one that a compiler has rewritten for an older JavaScript. @param {any} value */
+/** Also one that a compiler has rewritten for an older JavaScript, and the `map` of an iterator. @param {any} value */
 function isGenerator(value) {
   if (typeof value?.next !== "function") return false;
+  if (value[Symbol.toStringTag] === "Iterator Helper") return true;
   return types.isGeneratorObject(value) || typeof value.throw === "function";
+}
+
+/** Whether an array has a promise, also in an array inside it. @param {unknown} value @param {Set<unknown>} [seen] @returns {boolean} */
+function holdsPromise(value, seen) {
+  if (!Array.isArray(value) || seen?.has(value)) return false;
+  const arrays = (seen ?? new Set()).add(value);
+  return value.some((item) => typeof item?.then === "function" || holdsPromise(item, arrays));
+}
+
+/**
+ * Await a value, and the promises in an array, as Promise.all does. A promise in a field of an object is not the handler's work.
+ * @param {any} pending @param {unknown[]} parents @returns {Promise<unknown>}
+ */
+async function settle(pending, parents = []) {
+  const value = await pending;
+  if (parents.includes(value) || !holdsPromise(value)) return value;
+  return Promise.all(Array.from(value, (item) => settle(item, [...parents, value])));
 }
 
 /** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
@@ -112,6 +130,7 @@ export class Worker {
     let result;
     try {
       result = await this.#handler.call(undefined, job);
+      if (holdsPromise(result)) result = await settle(result);
     } catch (error) {
       if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));

@@ -1,6 +1,7 @@
 // Starts, reads and steers runs.
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkOptions, HoltError } from "./errors.mjs";
+import { pathOf } from "./members.mjs";
 import { now, TICK, WAIT_MAX } from "./time.mjs";
 /** @import { Client } from "./client.mjs" */
 /** @import { PutOptions } from "./queue.mjs" */
@@ -177,8 +178,8 @@ export class Workflow {
    * A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full.
    * @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields
    */
-  #ask(method, verb, fields) {
-    const path = `/workflows/${encodeURIComponent(this.name)}/${verb}`;
+  async #ask(method, verb, fields) {
+    const path = `${pathOf("workflow", this.name)}/${verb}`;
     return this.client.request(method, path, fields, { once: ["runs", "signal", "rerun"].includes(verb) });
   }
 }

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
@@ -25,12 +25,46 @@ def _is_pending(result: object) -> bool:
     return inspect.isawaitable(result) or isinstance(result, Future)
 
 
+def _items_in(result: object, kinds: tuple[type[Any], ...]) -> Iterator[object]:
+    """What a collection of these kinds holds, at any depth."""
+    seen: set[int] = set()
+    unvisited: list[Any] = [result]
+    while unvisited:
+        item = unvisited.pop()
+        if not issubclass(type(item), kinds):
+            yield item
+        elif id(item) not in seen:
+            seen.add(id(item))
+            unvisited.extend(item.values() if isinstance(item, dict) else item)
+
+
+def _is_started(item: object) -> bool:
+    """Whether it is a task or a future, and the handler has not canceled it."""
+    return isinstance(item, asyncio.Future | Future) and not item.cancelled()
+
+
+def _holds_started(result: object) -> bool:
+    return isinstance(result, list | tuple) and any(map(_is_started, _items_in(result, (list, tuple))))
+
+
 def holds_unstarted(result: object) -> bool:
     """Whether a result is a collection with a coroutine that has not begun."""
-    items = list(result.values()) if isinstance(result, dict) else result
-    if not isinstance(items, list | tuple | set):
-        return False
-    return any(inspect.iscoroutine(item) and inspect.getcoroutinestate(item) == inspect.CORO_CREATED for item in list(items))
+    items = _items_in(result, (list, tuple, set, dict))
+    return any(inspect.iscoroutine(item) and inspect.getcoroutinestate(item) == inspect.CORO_CREATED for item in items)
+
+
+async def _settle(result: Any, parents: tuple[object, ...] = ()) -> Any:
+    """Await a result, and the tasks and futures in a list, as asyncio.gather does."""
+    while _is_pending(result):
+        result = await (asyncio.wrap_future(result) if isinstance(result, Future) else result)
+    if any(result is parent for parent in parents) or not _holds_started(result):
+        return result
+    items = list(result)
+    places = [i for i, item in enumerate(items) if _is_started(item) or _holds_started(item)]
+    values = await asyncio.gather(*(_settle(items[i], (*parents, result)) for i in places))
+    for i, value in zip(places, values, strict=True):
+        items[i] = value
+    return items
 
 
 def describe(error: BaseException) -> str:
@@ -99,7 +133,9 @@ class Runner:
             result = self._handler(job)
         except BaseException as error:  # This includes sys.exit(), which would end only this thread.
             return partial(done, None, error)
-        return partial(self._hand_over, job, result, done) if _is_pending(result) else partial(done, result, None)
+        if _is_pending(result) or _holds_started(result):
+            return partial(self._hand_over, job, result, done)
+        return partial(done, result, None)
 
     def _hand_over(self, job: Job, pending: Any, done: Done) -> None:
         try:
@@ -116,8 +152,7 @@ class Runner:
 
     async def _await(self, job: Job, result: Any) -> tuple[Any, BaseException | None]:
         try:
-            while _is_pending(result):
-                result = await (asyncio.wrap_future(result) if isinstance(result, Future) else result)
+            result = await _settle(result)
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError) and self._has_host_ended():
                 raise

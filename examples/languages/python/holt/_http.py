@@ -6,6 +6,7 @@ import socket
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
+from typing import Any, NamedTuple
 from weakref import WeakSet
 
 from ._io import PIECE_BYTES, Io, T
@@ -14,6 +15,15 @@ Preview = Callable[[bytearray], bool]
 
 _HEAD_BYTES_MAX = 64 * 1024
 _sockets: WeakSet[socket.socket] = WeakSet()
+
+
+class Address(NamedTuple):
+    family: int
+    place: tuple[Any, ...]  # As `socket.connect` takes it.
+
+    @property
+    def ip(self) -> str:
+        return str(self.place[0])
 
 
 class Connection:
@@ -138,22 +148,15 @@ def _number(pattern: bytes, text: bytes, base: int = 10) -> int:
     raise OSError("the answer is not HTTP")
 
 
-async def dial(io: Io, host: str, port: int, context: ssl.SSLContext | None, seconds: float) -> Connection:
-    """Try the addresses of a host in turn."""
-    failure = OSError(f"{host} has no address")
-    for family, *_, address in await io.resolve(host, port):
-        connection = None
-        try:
-            connection = Connection(io, family)
-            await connection.open(address, host, context, seconds)
-            return connection
-        except BaseException as error:
-            if connection:
-                connection.close()
-            if isinstance(error, ssl.SSLError) or not isinstance(error, OSError):
-                raise
-            failure = error
-    raise failure
+async def dial(io: Io, address: Address, host: str, context: ssl.SSLContext | None, seconds: float) -> Connection:
+    """`host` is the name that a certificate must have."""
+    connection = Connection(io, address.family)
+    try:
+        await connection.open(address.place, host, context, seconds)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
 
 
 def _close_inherited() -> None:

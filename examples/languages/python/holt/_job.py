@@ -1,23 +1,47 @@
 """A job, and the outcomes that it can have."""
 
 import threading
+import traceback
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ._errors import HoltError
 from ._values import encode
 
+_TRACEBACK_MAX = 16000  # Bytes that a member keeps.
+_PART_MAX = 2000  # Characters of one frame or message.
+
 
 class Step(NamedTuple):
-    """An operation on a lease. `fields` is JSON text without its braces, and `result` is JSON text."""
+    """An operation on a lease. `fields` is JSON text without its braces, and `result` and `traceback` are JSON text."""
 
     verb: str
     fields: str = ""
     result: str = "null"
     result_field: str = "results"
+    traceback: str = ""
 
 
-def failure(verb: str, why: object) -> Step:
-    return Step(verb, '"error":' + encode(str(why)[:4000].replace("\0", " ").encode(errors="replace").decode()))
+def _encode_text(text: str) -> str:
+    return encode(text.replace("\0", " ").encode(errors="replace").decode())
+
+
+def _traceback_of(error: BaseException) -> str:
+    """A text that is too long loses its middle: it begins with the first cause, and ends with the error itself."""
+    parts = [part if len(part) <= _PART_MAX else part[:_PART_MAX] + "...\n" for part in traceback.format_exception(error)]
+    whole, half = "".join(parts).encode(errors="replace"), _TRACEBACK_MAX // 2 - 10
+    if len(whole) > _TRACEBACK_MAX:
+        whole = whole[:half] + b"\n...\n" + whole[-half:]
+    return whole.decode(errors="ignore").rstrip()
+
+
+def failure(verb: str, why: object, error: object = None) -> Step:
+    """If `error` is an exception, the step has its traceback."""
+    step = Step(verb, '"error":' + _encode_text(str(why)[:4000]))
+    if isinstance(error, BaseException):
+        with suppress(Exception):  # An attribute of the exception has raised.
+            return step._replace(traceback=_encode_text(_traceback_of(error)))
+    return step
 
 
 GIVE_BACK = Step("snooze", '"seconds":0')
@@ -47,4 +71,4 @@ class Job:
 
     def fail(self, why: object) -> None:
         """When the handler has ended, the job becomes a dead letter, whatever attempts it has left."""
-        self._outcome = failure("fail", why)
+        self._outcome = failure("fail", why, why)

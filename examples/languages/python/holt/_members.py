@@ -7,17 +7,18 @@ import random
 import ssl
 import string
 import uuid
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
-from urllib.parse import SplitResult, parse_qsl, quote, urlencode, urlsplit
+from urllib.parse import parse_qsl, quote, urlencode
 
 from ._batches import Batches
 from ._errors import HoltError, is_transient, refusal
-from ._http import Connection, Preview, dial
+from ._failures import Failures, is_unconnected
+from ._hosts import Host, reason
+from ._http import Address, Preview
 from ._io import BLOCKING, TICK, Io, now, run
-from ._values import encode, pack, unpack
+from ._values import RefusedValue, encode, pack, unpack
 
 SILENCE = 2.0  # A member that is silent for so long is left. The time doubles with each round through the members.
 _WAIT_MAX = 20.0  # The API's limit for a long poll, and for the time-out of a call.
@@ -36,11 +37,11 @@ class _Request(NamedTuple):
     preview: Preview | None = None
 
 
-def _member(url: str) -> SplitResult:
-    member = urlsplit(url.strip().rstrip("/"))
-    if member.scheme not in ("http", "https") or not member.hostname:
-        raise HoltError("invalid", f"'{url}' is not the URL of a member; write it as http://127.0.0.1:8080")
-    return member
+def path_of(kind: str, name: str) -> str:
+    """The path of a "queue" or a "workflow"."""
+    if not isinstance(name, str | bytes):
+        raise RefusedValue("invalid", f"the name of a {kind} is a text, not {name!r}")
+    return f"/{kind}s/{quote(name, safe='')}"
 
 
 def _duration(path: str, fields: Fields) -> float:
@@ -53,10 +54,6 @@ def _duration(path: str, fields: Fields) -> float:
         with suppress(KeyError, TypeError, ValueError):  # The member reports a wrong field.
             return min(_WAIT_MAX, max(0, float(given[name])))
     return _WAIT_MAX if path.startswith("/calls/") or given.get("holders") or given.get("majority") else 0
-
-
-def _reason(error: OSError) -> str:
-    return str(error) or "timed out"
 
 
 class Members:
@@ -80,12 +77,11 @@ class Members:
             raise HoltError("invalid", "the token has a control character; give the secret alone, on one line")
         self.timeout = timeout
         self._text_keys = text_keys
-        self._members = [_member(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
+        self._hosts = [Host(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         self._current = 0
         self._headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token.strip()}"} if token else {})
-        has_tls = any(member.scheme == "https" for member in self._members)
+        has_tls = any(host.url.scheme == "https" for host in self._hosts)
         self._tls = ssl.create_default_context(cafile=ca or os.getenv("HOLT_CA")) if has_tls else None
-        self._idle: dict[tuple[Io, SplitResult], deque[Connection]] = {}
         self._batches = Batches()
 
     def _prepare(self, method: str, path: str, fields: Fields, once: bool) -> _Request:
@@ -132,86 +128,72 @@ class Members:
 
     async def _close(self) -> None:
         """Close the idle connections."""
-        for idle in list(self._idle.values()):
-            self._discard(idle)
+        for host in self._hosts:
+            host.close_idle()
 
     async def _insist(self, io: Io, prepare: Callable[[], _Request], silence: float, goes_on: GoesOn | None) -> Any:
-        request, count = prepare(), len(self._members)
+        """A round visits each host, and a visit tries each address of the host."""
+        request, count = prepare(), len(self._hosts)
         deadline = now() + self.timeout
         latest = deadline + request.wait
-        errors: dict[int, HoltError] = {}
-        index, tries, may_have_run = self._current, 0, False
+        failures = Failures()
+        visited: set[int] = set()
+        tried: set[Address] = set()  # In this visit.
+        index, visits = self._current, 0
         while True:
-            began = now()
+            host, address, began = self._hosts[index], None, now()
             try:
-                return await self._exchange(io, request, self._members[index], max(TICK, min(silence, deadline - began)))
+                address = await host.choose(io, tried)
+                return await self._exchange(io, request, host, address, max(TICK, min(silence, deadline - began)))
             except HoltError as error:
                 if error.code != "tls" and not is_transient(error):
                     raise
                 is_final = error.code == "timeout" or error.may_have_run  # A repeat would get the same answer.
                 if is_final and request.path.startswith("/calls/"):
                     raise
-                errors[index], may_have_run = error, may_have_run or error.code == "unknown" or error.status in (500, 502, 504)
+                last = error
+            failures.add(host, address, last)
             deadline = min(latest, deadline + now() - began)  # The time that the operation may take does not count.
-            if self._current == index:
-                self._current = (index + 1) % count
-            is_untrusted = sum(each.code == "tls" for each in errors.values()) == count
-            reasons = "; ".join(f"{self._members[i].geturl()}: {each}" for i, each in errors.items())
-            if may_have_run:
-                failure = HoltError("unknown", f"no member has confirmed the request, which may have been done ({reasons})")
-            else:
-                refusals = (each for each in (errors[index], *errors.values()) if each.status and each.code != "unreachable")
-                failure = HoltError(next(refusals, errors[index]).code, f"no member has taken the request ({reasons})")
-            if is_untrusted or now() >= deadline or (goes_on and not goes_on(failure, len(errors) == count)):
+            if address:
+                host.leave(address)
+                tried.add(address)
+            has_more = not tried.issuperset(host.addresses)
+            if has_more and is_unconnected(last):  # As with the two addresses of localhost, this is part of one attempt to connect.
+                continue
+            if not has_more:
+                visited.add(index)
+                if self._current == index:
+                    self._current = (index + 1) % count
+            have_all_failed = len(visited) == count
+            if have_all_failed and all(map(failures.is_untrusted, self._hosts)):
+                raise failures.distrust()
+            failure = failures.summary(last)
+            if now() >= deadline or (goes_on and not goes_on(failure, have_all_failed)):
                 raise failure
-            index, tries = self._current, tries + 1
-            if tries % count == 0:
-                silence *= 2
-                await io.sleep(min(1, TICK * tries) * random.uniform(0.5, 1))
+            if not has_more:
+                index, visits, tried = self._current, visits + 1, set()
+                if visits % count == 0:
+                    silence *= 2
+                    await io.sleep(min(1, TICK * visits) * random.uniform(0.5, 1))
             request = prepare()
 
-    async def _exchange(self, io: Io, request: _Request, member: SplitResult, silence: float) -> Any:
-        target = quote(f"{member.path}/v1{request.path}", safe=string.punctuation)
-        host = member.netloc if member.netloc.isascii() else member.netloc.encode("idna").decode()
-        lines = [f"{quote(request.method)} {target} HTTP/1.1", f"Host: {host}", "Accept-Encoding: identity"]
+    async def _exchange(self, io: Io, request: _Request, host: Host, address: Address, silence: float) -> Any:
+        target = quote(f"{host.url.path}/v1{request.path}", safe=string.punctuation)
+        name = host.url.netloc if host.url.netloc.isascii() else host.url.netloc.encode("idna").decode()
+        lines = [f"{quote(request.method)} {target} HTTP/1.1", f"Host: {name}", "Accept-Encoding: identity"]
         lines += [f"{name}: {value}" for name, value in request.headers.items()]
         head = "\r\n".join([*lines, "", ""]).encode()
-        idle = self._idle.setdefault((io, member), deque())
-        connection = self._reuse(idle) or await self._dial(io, member, silence)
+        connection = await host.take(io, address, self._tls, silence)
         try:
             status, text = await connection.exchange(head + request.body, request.wait + silence, request.preview)
         except BaseException as error:  # After a cancel, closing ends the long poll at the member too.
             connection.close()
             if not isinstance(error, OSError):
                 raise
-            self._discard(idle)
-            raise HoltError("unknown", _reason(error)) from None
-        idle.append(connection)
+            host.close_idle(address)
+            raise HoltError("unknown", reason(error)) from None
+        host.release(io, address, connection)
         if status == 200:
             with suppress(ValueError):
                 return json.loads(text)
         raise refusal(status, text)
-
-    async def _dial(self, io: Io, member: SplitResult, seconds: float) -> Connection:
-        assert member.hostname
-        context, port = (self._tls, 443) if member.scheme == "https" else (None, 80)
-        try:
-            return await dial(io, member.hostname, member.port or port, context, seconds)
-        except ssl.SSLCertVerificationError as error:
-            raise HoltError("tls", f"{error.verify_message}; give connect() the authority's file as `ca`, or set HOLT_CA") from None
-        except OSError as error:
-            raise HoltError("unreachable", f"{_reason(error)}; check the URL, and that the member runs with --http and --api") from None
-
-    @staticmethod
-    def _reuse(idle: deque[Connection]) -> Connection | None:
-        with suppress(IndexError):
-            while not (connection := idle.pop()).is_reusable():
-                connection.close()
-            return connection
-        return None
-
-    @staticmethod
-    def _discard(idle: deque[Connection]) -> None:
-        with suppress(IndexError):
-            while True:
-                idle.pop().close()

@@ -2,12 +2,11 @@
 
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
-from urllib.parse import quote
 
 from ._errors import HoltError
 from ._handlers import Handler
 from ._io import TICK, blocking, now
-from ._members import GoesOn, Members
+from ._members import GoesOn, Members, path_of
 from ._values import encode, pack
 from ._worker import AsyncWorker, Options, Worker
 
@@ -20,7 +19,7 @@ _Client = TypeVar("_Client", bound=Members)
 class _Queue(Generic[_Client]):
     def __init__(self, client: _Client, name: str) -> None:
         self.client, self.name = client, name
-        self._path = "/queues/" + quote(name, safe="")
+        self._path = path_of("queue", name)
 
     def _put(self, jobs: list[str], goes_on: GoesOn) -> list[Any]:
         return list(self.client._post(self._path + "/jobs", '{"jobs":[' + ",".join(jobs) + "]}", once=True, goes_on=goes_on)["ids"])

@@ -14,7 +14,6 @@ from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
-from urllib.parse import quote
 
 from . import _signals
 from ._batches import BATCH_MAX, Batches
@@ -22,7 +21,7 @@ from ._errors import HoltError, is_transient
 from ._handlers import Abandoned, Handler, Runner, describe, holds_unstarted
 from ._io import ASYNCIO, BLOCKING, TICK, Io, now, run
 from ._job import GIVE_BACK, Job, Step, failure
-from ._members import SILENCE, Members
+from ._members import SILENCE, Members, path_of
 from ._threads import start
 from ._values import encode, pack_field, unpack
 
@@ -73,7 +72,7 @@ class Worker:
             raise HoltError("invalid", f"the handler is a function of a job, not {handler!r}")
         if not isinstance(options.workers, int) or options.workers < 1:
             raise HoltError("invalid", f"`workers` is a whole number above 0, not {options.workers!r}")
-        self._client, self._name, self._path = client, queue, "/queues/" + quote(queue, safe="")
+        self._client, self._name, self._path = client, queue, path_of("queue", queue)
         self._workers, self._drain, self._timeout = options.workers, options.drain, options.timeout
         self._pid = os.getpid()
         name = options.name or f"{socket.gethostname()[:48]}:{self._pid}"
@@ -208,11 +207,13 @@ class Worker:
         if error is not None:
             if not job.signal.is_set():
                 self._warn(f"job {job.id} has failed", error)
-            return job._outcome or failure("nack", describe(error))
+            return job._outcome or failure("nack", describe(error), error)
         if job._outcome:
             return job._outcome
         if isinstance(result, Generator | AsyncGenerator):
             return self._fail(job, "the handler has returned a generator, whose code has not run; use `return` in place of `yield`")
+        if isinstance(result, map):
+            return self._fail(job, "the handler has returned a `map`, whose function has not run; use a list")
         try:
             field, form = pack_field("results", result, self._client._text_keys)
             return Step("ack", result=encode(form), result_field=field)  # The queue may have got `keep` meanwhile.
@@ -320,6 +321,8 @@ class Worker:
                 self._report(lease, outcome)
 
     def _report(self, lease: _Lease, outcome: Step) -> None:
+        if lease.job.unique_key is None:  # The job comes from a member of release 0.4, which takes no traceback.
+            outcome = outcome._replace(traceback="")
         self._reporting.add(lease)
         self._submit(lease, outcome).add_done_callback(partial(self._reported, lease, outcome))
 
@@ -332,6 +335,8 @@ class Worker:
                     lease.lacks_room = True
                     self._warn(f"job {lease.job.id} waits with its result: {error}")
                 self._report(lease, outcome)
+            elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.traceback:
+                self._report(lease, outcome._replace(traceback=""))  # The request has moved on to an older member, or is too large.
             elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
                 refused = failure("fail", f"its result was refused: {error}")
                 self._report(lease, refused if lease.has_result else Step("ack", result="null"))
@@ -352,6 +357,8 @@ class Worker:
         def send(items: list[tuple[str, str]], _goes_on: object) -> list[bool]:
             leases, results = [text for text, _ in items], [result for _, result in items]
             fields = ['"leases":' + encode(leases), step.fields]
+            if step.traceback:
+                fields.append('"traceback":' + step.traceback)
             if any(result != "null" for result in results):
                 fields.append(f'"{step.result_field}":[' + ",".join(results) + "]")
             path, body = f"{self._path}/{step.verb}", "{" + ",".join(filter(None, fields)) + "}"
@@ -364,7 +371,7 @@ class Worker:
                 lost = set(leases)
             return [text not in lost for text in leases]
 
-        key = lease.text if is_alone else step.verb + step.fields + step.result_field
+        key = lease.text if is_alone else step.verb + step.fields + step.result_field + step.traceback
         return self._batches.add(key, (lease.text, step.result), len(step.result), send, Future())
 
 

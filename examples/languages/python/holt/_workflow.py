@@ -1,11 +1,10 @@
 """Starts, steers and lists the runs of a workflow."""
 
 from typing import TYPE_CHECKING, Any, Generic, Literal, NotRequired, TypedDict, TypeVar, cast
-from urllib.parse import quote
 
 from ._errors import HoltError
 from ._io import TICK, blocking, now
-from ._members import Members
+from ._members import Members, path_of
 
 if TYPE_CHECKING:
     from ._client import AsyncClient, Client  # noqa: F401
@@ -94,7 +93,7 @@ _Client = TypeVar("_Client", bound=Members)
 class _Workflow(Generic[_Client]):
     def __init__(self, client: _Client, name: str) -> None:
         self.client, self.name = client, name
-        self._path = "/workflows/" + quote(name, safe="")
+        self._path = path_of("workflow", name)
 
     async def _steer(self, verb: str, **fields: Any) -> int:
         count, after = 0, None

@@ -1,4 +1,8 @@
 // The rows about values, callables and slowness: calls.mjs ROW ARGUMENT. calls.py does the same.
+import dns from "node:dns";
+import { once } from "node:events";
+import { readdirSync } from "node:fs";
+import net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { connect, HoltError } from "holt";
@@ -51,7 +55,24 @@ const service = { factor: 2, handle(job) { return multiply(this.factor, job); } 
 function* generator(job) { yield job.body; }
 async function* asyncGenerator(job) { yield job.body; }
 
+async function declines() {
+  await sleep(10);
+  throw new Error("declined", { cause: new AggregateError([new Error("the bank is down")]) });
+}
+
+function rambles() {
+  throw new Error("é".repeat(100000), { cause: new Error("the bank is down") });
+}
+
 const HANDLERS = {
+  list: (job) => [multiply(2, job), 1, [multiply(2, job)]],
+  failing_list: (job) => [multiply(2, job), declines()],
+  failing_nested: () => [[declines()]],
+  lazy: (job) => [job].values().map?.(HANDLERS.plain) ?? generator(job), // Iterators have `map` from Node 22 on.
+  declines,
+  older: declines,
+  gives_up: (job) => declines().catch((error) => job.fail(error)),
+  rambles,
   plain: (job) => job.body * 2,
   async: async (job) => await multiply(2, job),
   wrapped: (job) => multiply(2, job),
@@ -77,7 +98,65 @@ async function callables(kinds) {
   return report;
 }
 
+function serve(kinds) {
+  return Promise.all(kinds.map((kind) => client.queue(kind).work(HANDLERS[kind]).wait()));
+}
+
+async function handles(count) {
+  await Promise.all(Array.from({ length: count }, (_, n) => client.queue("edits").put(n, { key: "page" })));
+  return (await client.request("GET", "/queues/edits/jobs", { count })).jobs.map((job) => job.body);
+}
+
+async function polls(count) {
+  const flow = client.workflow("awaited");
+  await flow.start("run", 1);
+  const before = readdirSync("/proc/self/fd").length;
+  const pending = Promise.all(Array.from({ length: count }, () => flow.result("run", { wait })));
+  await client.request("POST", "/calls/polled", { value: count, timeout: 20 });
+  await flow.signal("run", "go");
+  const results = (await pending).filter((result) => result === "go").length;
+  await flow.get("run"); // Meanwhile the last of the other connections closes.
+  return { results, idle: readdirSync("/proc/self/fd").length - before + 1 };
+}
+
+/** The name has each list of addresses in turn, and then keeps the last. At the first address a server never answers. */
+async function addresses(answers) {
+  const { port } = new URL(process.env.HOLT_URL);
+  let frozen = 0;
+  await once(net.createServer(() => frozen++).listen(port, answers[0][0]), "listening");
+  dns.lookup = (_name, _options, done) => {
+    const found = answers.length > 1 ? answers.shift() : answers[0];
+    setImmediate(done, null, found.map((address) => ({ address, family: 4 })));
+  };
+  const queue = connect(`http://localhost:${port}`, { timeout: wait }).queue("named");
+  return { ids: [await attempt(queue.put(1, { id: "a" })), await attempt(queue.put(1, { id: "b" }))], frozen };
+}
+
+async function nameless() {
+  const [queue, flow] = [client.queue(undefined), client.workflow(null)]; // A handle that is never used does no harm.
+  const calls = {
+    put: () => queue.put(1),
+    result: () => queue.result("a"),
+    work: () => queue.work(HANDLERS.plain),
+    start: () => flow.start("a"),
+    object: () => client.queue({}).put(1),
+    url: () => connect([undefined]),
+    job: () => client.queue("named").result(undefined),
+    run: () => client.workflow("awaited").start(undefined),
+    signal: () => client.workflow("awaited").signal("a", undefined),
+  };
+  const report = {};
+  for (const name in calls) report[name] = await attempt(Promise.resolve().then(calls[name]));
+  return report;
+}
+
 const ROWS = {
+  serve,
+  handles,
+  polls,
+  addresses,
+  nameless,
+  append: (fields) => attempt(client.request("POST", "/journals/sales/entries", fields)),
   values,
   callables,
   download: (name) => work(name, (job) => job.body.length),

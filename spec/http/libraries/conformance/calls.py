@@ -1,5 +1,8 @@
 """The rows about values, callables and slowness: calls.py ROW ARGUMENT, with the client class in CLIENT. calls.mjs does the same."""
-import asyncio, functools, inspect, json, os, sys
+import asyncio, functools, inspect, json, os, socket, sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from urllib.parse import urlsplit
 
 import holt
 
@@ -114,7 +117,36 @@ class Awaitable:
         return coroutine(self.job).__await__()
 
 
+async def tasks(job):
+    return [asyncio.create_task(coroutine(job)), 1, [asyncio.create_task(coroutine(job))]]
+
+
+async def failing_tasks(job):
+    return [asyncio.create_task(coroutine(job)), asyncio.create_task(declines(job))]
+
+
+async def declines(job):
+    await asyncio.sleep(0.01)
+    try:
+        raise ConnectionError("the bank is down")
+    except ConnectionError as cause:
+        raise ValueError("declined") from cause
+
+
+async def gives_up(job):
+    try:
+        await declines(job)
+    except ValueError as error:
+        job.fail(error)
+
+
+def rambles(job):
+    raise ValueError("é" * 100000) from ConnectionError("the bank is down")
+
+
 HANDLERS = {
+    "list": tasks, "failing_list": failing_tasks, "declines": declines, "older": declines, "gives_up": gives_up, "rambles": rambles,
+    "failing_nested": lambda job: [[ThreadPoolExecutor().submit(asyncio.run, declines(job))]], "lazy": lambda job: map(plain, [job]),
     "plain": plain, "async": coroutine, "wrapped": lambda job: coroutine(job), "partial": functools.partial(coroutine, factor=2),
     "method": Service().__call__, "object": Service(), "awaitable": Awaitable, "nested": nested, "rejects": lambda job: rejects(job),
     "aborts": aborts, "generator": lambda job: generator(job), "async_generator": lambda job: async_generator(job),
@@ -130,7 +162,62 @@ async def callables(kinds):
     return {kind: await work(kind, HANDLERS[kind]) for kind in kinds}
 
 
+async def serve(kinds):
+    for kind in kinds:
+        client.queue(kind).work(HANDLERS[kind])
+    await asyncio.Future()
+
+
+async def handles(count):
+    await asyncio.gather(*(client.queue("edits").put(n, key="page") for n in range(count)))
+    return [job["body"] for job in (await client.request("GET", "/queues/edits/jobs", {"count": count}))["jobs"]]
+
+
+async def polls(count):
+    flow = client.workflow("awaited")
+    await flow.start("run", 1)
+    before = len(os.listdir("/proc/self/fd"))
+    results = asyncio.gather(*(flow.result("run", wait=WAIT) for _ in range(count)))
+    await client.request("POST", "/calls/polled", {"value": count, "timeout": 20})
+    await flow.signal("run", "go")
+    return {"results": (await results).count("go"), "idle": len(os.listdir("/proc/self/fd")) - before + 1}
+
+
+async def addresses(answers):
+    """The name has each list of addresses in turn, and then keeps the last. At the first address a server never answers."""
+    port, lookup = urlsplit(os.environ["HOLT_URL"]).port, socket.getaddrinfo
+    frozen = socket.create_server((answers[0][0], port))
+
+    def resolve(*_, flags=0, **__):
+        if flags & socket.AI_NUMERICHOST:
+            raise socket.gaierror
+        return [lookup(each, port, type=socket.SOCK_STREAM)[0] for each in (answers.pop(0) if len(answers) > 1 else answers[0])]
+
+    socket.getaddrinfo = resolve
+    queue = type(client)(f"http://localhost:{port}", timeout=WAIT).queue("named")
+    ids = [await attempt(queue.put, 1, id=id) for id in ("a", "b")]
+    frozen.setblocking(False)
+    connections = 0
+    with suppress(BlockingIOError):
+        while frozen.accept():
+            connections += 1
+    return {"ids": ids, "frozen": connections}
+
+
+async def nameless(_):
+    calls = {
+        "put": lambda: client.queue(None).put(1), "result": lambda: client.queue(None).result("a"),
+        "work": lambda: client.queue(None).work(plain), "start": lambda: client.workflow(None).start("a"),
+        "object": lambda: client.queue({}).put(1), "url": lambda: holt.connect([None]),
+        "job": lambda: client.queue("named").result(None), "run": lambda: client.workflow("awaited").start(None),
+        "signal": lambda: client.workflow("awaited").signal("a", None),
+    }
+    return {name: await attempt(call) for name, call in calls.items()}
+
+
 ROWS = {
+    "serve": serve, "handles": handles, "polls": polls, "addresses": addresses, "nameless": nameless,
+    "append": lambda fields: attempt(client.request, "POST", "/journals/sales/entries", fields),
     "values": values, "callables": callables,
     "download": lambda name: work(name, lambda job: len(job.body)),
     "answer": lambda name: work(name, lambda job: "x" * job.body),

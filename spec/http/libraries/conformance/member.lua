@@ -1,5 +1,5 @@
 -- The member of the conformance spec. It offers each value in every way, and notes what arrives.
--- luacheck: globals node web polls calls offer_values arrived
+-- luacheck: globals node web polls calls offer_values arrived open_journal appends
 local holt = require("holt")
 local values = dofile(arg[1])
 
@@ -10,7 +10,30 @@ polls, calls = {}, 0
 
 web:before(function(request)
   polls[request.path] = (polls[request.path] or 0) + 1
+  if request.path == "/v1/queues/older/nack" and request.body:find('"traceback"', 1, true) then -- As a member of release 0.4 answers.
+    return 400, { code = "invalid", error = "there is no field 'traceback'" }
+  end
 end)
+
+node:workflow("awaited", function(w) return (w:wait("go")) end)
+
+node:serve("polled", function(count)
+  while (polls["/v1/workflows/awaited/result"] or 0) < count do
+    holt.sleep(0.01)
+  end
+  return true
+end)
+
+function open_journal()
+  local log = assert(node:journal("sales", { codec = "json" }))
+  local emit = log.emit
+  appends = {}
+  function log.emit(self, name, payload, options)
+    local hash, err = emit(self, name, payload, options)
+    table.insert(appends, { hash = hash, majority = options.majority })
+    return hash, err
+  end
+end
 
 node:serve("slow", function()
   calls = calls + 1

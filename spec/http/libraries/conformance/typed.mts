@@ -1,5 +1,6 @@
 // tsc --strict accepts this program, and finds each marked mistake.
-import { connect, HoltError, type Job } from "holt";
+import { test } from "node:test";
+import { connect, HoltError, type Job, startNode } from "holt";
 
 const client = connect(["http://127.0.0.1:8080"], { timeout: 5 });
 const queue = client.queue("mail");
@@ -8,6 +9,10 @@ const isNew: boolean = await client.workflow("order").start(id);
 const worker = queue.work(async (job: Job) => job.signal.aborted || job.attempts + 1, { workers: 2, signals: isNew });
 await queue.result(id, { wait: 1 }).catch((error) => error instanceof HoltError && error.code.length);
 await worker.close();
+test("a node", async (t) => {
+  const node = await startNode(t, { script: new URL("member.lua", import.meta.url) });
+  await node.client.queue("mail").put(node.url + node.output());
+});
 
 // @ts-expect-error The option is misspelled.
 await queue.put(1, { tennant: "acme" });
