@@ -19,6 +19,7 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field key? string Names the request in the whole cluster, if it may be repeated.
 ---@field key_ttl? integer Seconds for which `key` is remembered.
 ---@field fingerprint? string A digest of the request; it goes with `key`.
+---@field run_max? number Seconds after which the request is canceled.
 ---@field wait_max? number
 ---@field watch? fun(leave: function, caller: any): table Calls `leave` when the caller has gone, until the result is closed.
 

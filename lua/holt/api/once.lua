@@ -202,6 +202,13 @@ function M.amend(call, answer)
   end)
 end
 
+---Seconds for which a claim stays if it gets no answer. It outlasts the request, so that no repeat runs beside it.
+---@param caller holt.api.Caller
+---@return number
+local function claim_ttl(caller)
+  return math.min(REMEMBER, (caller.key_ttl or REMEMBER) + (caller.run_max or REMEMBER))
+end
+
 ---Claim the key of a request. If this raises or is canceled, a claim that arrives later is withdrawn.
 ---@param call holt.api.Call
 ---@return (fun(): boolean|nil)|false withdraw False: the key has a record.
@@ -211,7 +218,7 @@ local function claim(call)
     return records_of(call):remove_if(key, own)
   end
   local records = records_of(call)
-  local claiming = core.go_quiet(records.insert, records, key, own)
+  local claiming = core.go_quiet(records.insert, records, key, own, { ttl = claim_ttl(call.caller) })
   local unbegun <close> = defer(core.go_quiet, function()
     local _, is_new, err = claiming:join()
     while is_new == nil and errors.is(err) and err.outcome and call.node:is_open() do

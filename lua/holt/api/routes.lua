@@ -177,7 +177,7 @@ end
 local function caller_of(door, request, connection)
   local token, secret = admit(door, request)
   local caller = { door = door, connection = connection, token = token, secret = secret, watch = watch,
-    wait_max = door.settings.handler_timeout * 2 / 3 }
+    run_max = door.settings.handler_timeout, wait_max = door.settings.handler_timeout * 2 / 3 }
   if token then
     function caller.may(right, name)
       return tokens.allows(token, right, name)
