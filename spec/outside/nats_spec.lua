@@ -3,6 +3,7 @@ local core = require("holt.core")
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local nats = require("spec.helper.nats")
+local saved = require("spec.helper.saved")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
@@ -379,6 +380,39 @@ describe("a NATS client's login", function()
     local signed = holt.process.run({ "openssl", "pkeyutl", "-sign", "-rawin", "-keyform", "DER", "-inkey", key, "-in",
       test.write("nonce", "challenge") })
     assert.same({ "the.jwt", signed.stdout }, { login.jwt, (holt.base64.decode(login.sig)) })
+  end)
+
+  describe("with a credentials file", function()
+    local SEED = "SUAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAEQ" -- of 32 zero bytes
+    local JWT_BLOCK = "-----BEGIN NATS USER JWT-----\nthe.jwt\n------END NATS USER JWT------\n\n*** IMPORTANT ***\n\n"
+    local SEED_BLOCK = "-----BEGIN USER NKEY SEED-----\n" .. SEED .. "\n------END USER NKEY SEED------\n"
+
+    it("sends the JWT, however an editor has saved the file", function()
+      for name, save in pairs(saved) do
+        local listener = assert(core.listen("127.0.0.1:0"))
+        local client = connect("nats://" .. listener:address(), { credentials = test.write(name, save(JWT_BLOCK .. SEED_BLOCK)) })
+        holt.go(client.flush, client)
+        local stream = assert(listener:accept(PATIENCE))
+        stream:write('INFO {"nonce":"challenge","proto":1,"auth_required":true,"max_payload":100}\r\n')
+        assert.equal("the.jwt", holt.json.decode(assert(stream:read_line(PATIENCE)):match("{.*}")).jwt, name)
+        stream:close()
+        listener:close()
+      end
+    end)
+
+    it("logs in at a server that asks for nothing", function()
+      assert(connect(nats.start().url, { credentials = test.write("user.creds", JWT_BLOCK .. SEED_BLOCK) }):flush())
+    end)
+
+    it("names a file that lacks a part, and does not quote it", function()
+      local url = nats.start().url
+      for _, text in ipairs({ JWT_BLOCK, SEED_BLOCK, SEED, "" }) do
+        local code, message = code_of(connect(url, { credentials = test.write("half.creds", text) }):flush())
+        assert.equal("permission", code)
+        assert.matches("half.creds", message, 1, true)
+        assert.not_matches(SEED, message)
+      end
+    end)
   end)
 
   it("checks the server's certificate and name, shows its own, and reconnects over TLS", function()

@@ -15,6 +15,7 @@ local json = require("holt.json")
 local link_tls = require("holt.link.tls")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
+local pem = require("holt.util.pem")
 local syntax = require("holt.http.syntax")
 local tables = require("holt.util.tables")
 local tls = require("holt.connector.tls")
@@ -302,10 +303,12 @@ local function settings_of(url, method, body, body_type, opts)
     SUPPRESS_CONNECT_HEADERS = 1,
     TCP_KEEPALIVE = 1,
     PROXY = opts.proxy,
+    CAINFO_BLOB = pem.mended(opts.authority),
     CAINFO = opts.authority or tls.system_authorities(),
     PROXY_CAINFO = tls.system_authorities(),
     CA_CACHE_TIMEOUT = opts.authority and math.floor(link_tls.interval) or SYSTEM_CACHED,
     CAPATH = false, -- with a folder, libcurl reads all authorities again for each connection
+    SSLCERT_BLOB = pem.mended(opts.keys),
     SSLCERT = opts.keys,
   }
 end
@@ -317,6 +320,7 @@ end
 local function set_tls(settings, given)
   local terms = assert(tls.terms(WHAT, given, "localhost")) -- libcurl judges the host
   settings.CAINFO, settings.SSLCERT = terms.trusted, terms.keys
+  settings.CAINFO_BLOB, settings.SSLCERT_BLOB = pem.mended(terms.authority), pem.mended(terms.keys)
   settings.CA_CACHE_TIMEOUT = terms.authority and math.floor(link_tls.interval) or SYSTEM_CACHED
   if not terms.verifies then
     settings.SSL_VERIFYPEER, settings.SSL_VERIFYHOST = 0, 0

@@ -7,6 +7,7 @@ local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
 local revocations = require("holt.link.revocations")
+local tidy = require("holt.util.pem").tidy
 local tls_secret = require("holt.util.tls_secret")
 
 local M = {}
@@ -39,7 +40,7 @@ end
 ---@param bytes string
 ---@return string
 local function as_text(bytes)
-  return ((decode(bytes, "") or bytes):gsub("\r\n?", "\n"))
+  return tidy(decode(bytes, "") or bytes)
 end
 
 ---The text of a file or folder of keys, with the revocation list.

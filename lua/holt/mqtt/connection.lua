@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local native = require("holt.util.native")
+local pem = require("holt.util.pem")
 local settings = require("holt.connector.settings")
 local tables = require("holt.util.tables")
 
@@ -55,6 +56,13 @@ end
 ---@return holt.Error|nil
 function Connection:failure()
   local code, text = self.handle:failure()
+  local tls = self.settings.terms
+  if code == "invalid" and tls and text:find("^TLS: ") then -- OpenSSL does not say which file it cannot use.
+    local files = {}
+    files[#files + 1] = tls.trusted
+    files[#files + 1] = tls.keys
+    text = ("%s, in %s"):format(text, table.concat(files, " or "))
+  end
   return code and self:error(code, ("%s (client id %s)"):format(text, self.id))
 end
 
@@ -125,10 +133,11 @@ function Connection:log_in(host, is_wanted)
     end
   end
   local deadline = core.now() + given.timeout
+  local copies <close> = pem.copies()
   self.handle:open(setmetatable({
     host = host, port = given.port, id = self.id, version = given.version == "3.1.1" and 4 or 5, keepalive = given.keepalive,
-    user = given.user, password = password, tls_name = tls.name, authority = tls.authority,
-    keys = tls.keys, verify = tls.verifies, bundle = tls.trusted,
+    user = given.user, password = password, tls_name = tls.name, authority = copies:path_of(tls.authority),
+    keys = copies:path_of(tls.keys), verify = tls.verifies, bundle = tls.trusted,
   }, { __index = self.own }))
   while is_wanted() do
     self.handle:write()

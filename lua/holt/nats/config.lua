@@ -1,8 +1,10 @@
 --- The options of a NATS client: checked once, and turned into the settings of each session. And the words of libnats as our errors.
 -- @module holt.nats.config
 local arguments = require("holt.util.arguments")
+local credentials = require("holt.nats.credentials")
 local defaults = require("holt.util.defaults")
 local lists = require("holt.util.lists")
+local pem = require("holt.util.pem")
 local settings = require("holt.connector.settings")
 local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
@@ -139,12 +141,20 @@ function M.session(config, server, address, inbox)
   if err then
     return nil, err
   end
+  local signer
+  if config.credentials then
+    signer, err = credentials.read(config.credentials)
+    if not signer then
+      return nil, err
+    end
+  end
   local user, terms = config.user or server.user, server.tls or { name = server.host ~= address and server.host or nil }
   return {
     url = "nats://" .. url.address(address, server.port), address = address, port = tostring(server.port), inbox = inbox,
-    name = escape(config.name), credentials = config.credentials,
+    name = escape(config.name), jwt = signer and signer.jwt, seed = signer and signer.seed,
     user = secret and escape(user), password = user and escape(secret), token = not (user and secret) and escape(user or secret),
     is_tls = server.tls ~= nil, server_name = terms.name, authority = terms.trusted, keys = terms.keys,
+    authority_pem = pem.mended(terms.authority), keys_pem = pem.mended(terms.keys),
     is_unverified = terms.verifies == false, has_echo = config.echo, timeout_ms = math.ceil(config.timeout * 1000),
   }
 end

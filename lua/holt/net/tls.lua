@@ -7,6 +7,7 @@ local client_tls = require("holt.connector.tls")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
+local pem = require("holt.util.pem")
 local read_text = require("holt.util.text").read
 
 local M = {}
@@ -77,7 +78,7 @@ function M.read_all(paths)
     if not text then
       return nil, err
     end
-    texts[i] = text
+    texts[i] = pem.tidy(text)
   end
   return texts[1] and table.concat(texts, "\n")
 end

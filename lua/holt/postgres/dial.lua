@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
+local pem = require("holt.util.pem")
 local settings = require("holt.connector.settings")
 
 local M = {}
@@ -67,6 +68,10 @@ local function log_in(target, host, address)
   local keywords, values = {}, {}
   local own = { host = address ~= "" and target.tls_name or host.host, hostaddr = address:match(".+"), port = host.port,
     password = password, target_session_attrs = connections.ROLES[host.wanted] and "any" or host.wanted }
+  local copies <close> = pem.copies()
+  for _, keyword in ipairs({ "sslrootcert", "sslcert", "sslkey", "sslcrl" }) do
+    own[keyword] = copies:path_of(target.keywords[keyword])
+  end
   for _, source in ipairs({ target.keywords, own }) do
     for keyword, value in pairs(source) do
       if source == own or not (own[keyword] or keyword == "hostaddr") then

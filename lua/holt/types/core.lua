@@ -694,6 +694,12 @@ function core.keys_folder(path) end
 ---@return boolean is_shared Other users of this machine may use the file or folder.
 function core.path_is_shared(path) end
 
+---A file that is only in memory.
+---@param bytes string
+---@return any file An open file of Lua, or nil.
+---@return string path Valid in this process while the file is open. Or the problem.
+function core.memory_file(bytes) end
+
 -- Journals ----------------------------------------------------------------------------------------------------------
 
 ---@param node holt.Node

@@ -4,6 +4,7 @@ local core = require("holt.core")
 local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
+local pem = require("holt.util.pem")
 
 local M = {}
 
@@ -43,7 +44,7 @@ local function read_file(folder, file)
   elseif not text:find(file.label .. "-----", 1, true) then
     return errors.fail("invalid", ("%s must hold %s, as PEM text (-----BEGIN …)"):format(path, file.holds))
   end
-  text = text:gsub("\r\n?", "\n")
+  text = pem.tidy(text)
   local _, damage = core.keys_read(text)
   if damage then
     return errors.fail(damage.code, ("%s: %s"):format(path, damage.message))

@@ -4,6 +4,7 @@
  * What C has made stays in a box that Lua collects, so that an error of Lua (out of memory) leaks nothing. */
 #include "access/authority.h"
 #include "access/certificate.h"
+#include "base/memory_file.h"
 #include "binding/binding.h"
 #include "env/file.h"
 #include "env/shared.h"
@@ -239,16 +240,32 @@ static int l_is_shared(lua_State *L) {
   return 1;
 }
 
+static int l_close_stream(lua_State *L) {
+  luaL_Stream *stream = luaL_checkudata(L, 1, LUA_FILEHANDLE);
+  return luaL_fileresult(L, fclose(stream->f) == 0, NULL);
+}
+
+/* memory_file(bytes) -> file, path | nil, problem */
+static int l_memory_file(lua_State *L) {
+  struct holt_buf bytes = check_buf(L, 1);
+  luaL_Stream *stream = lua_newuserdatauv(L, sizeof *stream, 0);
+  *stream = (luaL_Stream){0};
+  luaL_setmetatable(L, LUA_FILEHANDLE);
+  char path[HOLT_MEMORY_FILE_PATH_BYTES];
+  stream->f = holt_memory_file(bytes, path);
+  if (stream->f == NULL) return luaL_fileresult(L, 0, NULL);
+  stream->closef = l_close_stream;
+  lua_pushstring(L, path);
+  return 2;
+}
+
 void holt_binding_keys(lua_State *L) {
   static const luaL_Reg methods[] = {
       {"write", l_folder_write}, {"remove", l_folder_remove}, {"close", l_folder_close}, {NULL, NULL}};
-  static const luaL_Reg functions[] = {{"keys_authority", l_authority},
-                                       {"keys_issue", l_issue},
-                                       {"keys_revoke", l_revoke},
-                                       {"keys_read", l_read},
-                                       {"keys_folder", l_folder},
-                                       {"path_is_shared", l_is_shared},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"keys_authority", l_authority}, {"keys_issue", l_issue},
+                                       {"keys_revoke", l_revoke},       {"keys_read", l_read},
+                                       {"keys_folder", l_folder},       {"path_is_shared", l_is_shared},
+                                       {"memory_file", l_memory_file},  {NULL, NULL}};
   luaL_newmetatable(L, BOX);
   holt_lua_set_finalizer(L, l_box_gc);
   luaL_newmetatable(L, FOLDER);

@@ -2,6 +2,7 @@
 #include "nats/library.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/err.h"
 #include "nats/compat.h"
@@ -20,6 +21,20 @@ struct subscription {
 /* --- Settings --------------------------------------------------------------------------------------------
  */
 
+/* libnats frees the copy. */
+static natsStatus give_jwt(char **out, char **problem, void *jwt) {
+  (void)problem;
+  *out = strdup(jwt);
+  return *out != NULL ? NATS_OK : NATS_NO_MEMORY;
+}
+
+/* A server without authentication sends no nonce and ignores the signature, but nats_Sign() needs a text. */
+static natsStatus sign_nonce(char **problem, unsigned char **signature, int *len, const char *nonce,
+                             void *seed) {
+  (void)problem;
+  return nats_Sign(seed, nonce != NULL && nonce[0] != '\0' ? nonce : "-", signature, len);
+}
+
 /* Without reconnects and pings of its own, libnats touches the socket only from the session's thread. */
 natsStatus holt__nats_configure(natsOptions *options, const struct holt_nats_settings *settings) {
   const char *const *texts = settings->texts;
@@ -34,8 +49,9 @@ natsStatus holt__nats_configure(natsOptions *options, const struct holt_nats_set
   if (status == NATS_OK)
     status = natsOptions_SetUserInfo(options, texts[HOLT_NATS_USER], texts[HOLT_NATS_PASSWORD]);
   if (status == NATS_OK) status = natsOptions_SetToken(options, texts[HOLT_NATS_TOKEN]);
-  if (status == NATS_OK && texts[HOLT_NATS_CREDENTIALS] != NULL)
-    status = natsOptions_SetUserCredentialsFromFiles(options, texts[HOLT_NATS_CREDENTIALS], NULL);
+  if (status == NATS_OK && texts[HOLT_NATS_JWT] != NULL)
+    status = natsOptions_SetUserCredentialsCallbacks(options, give_jwt, (void *)texts[HOLT_NATS_JWT],
+                                                     sign_nonce, (void *)texts[HOLT_NATS_SEED]);
   if (status == NATS_OK && (settings->is_tls || texts[HOLT_NATS_SERVER_NAME] != NULL))
     status = holt__nats_configure_tls(options, settings);
   return status;

@@ -9,6 +9,7 @@ local assert = require("luassert")
 local certificates = require("spec.helper.certificates")
 local holt = require("holt")
 local names = require("spec.helper.names")
+local saved = require("spec.helper.saved")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
@@ -84,6 +85,13 @@ end
 
 local function password(text)
   return { file = test.write("password of " .. #clients, text) }
+end
+
+-- A file that only its owner can read, as libpq demands of a key.
+local function private(name, text)
+  local path = test.write(name, text)
+  assert(assert(holt.process.run({ "chmod", "600", path })).ok)
+  return path
 end
 
 local function assert_works(result, err)
@@ -176,6 +184,29 @@ M.ROWS = {
     local result, err = column.use(M.client(column, server, { tls = { authority = files.authority }, timeout = waiting.scaled(1) }))
     assert.is_nil(result)
     assert(err.message:find("certificate") or err.message:find("tls.keys", 1, true), err.message)
+  end },
+
+  { "pem_forms", "reads files of PEM as editors save them", function(column)
+    local files = certificates.get()
+    local server = column.start({ tls = files, wants_certificate = true })
+    for name, save in pairs(saved) do
+      local tls = { authority = private(name .. ".crt", save(holt.file.read(files.other_authority) .. holt.file.read(files.authority))),
+        keys = private(name .. ".pem", save(holt.file.read(files.client_keys))) }
+      local result, err = column.use(M.client(column, server, { tls = tls }))
+      assert(result, ("%s: %s"):format(name, err))
+    end
+  end },
+
+  { "pem_damage", "names a file of PEM that it cannot use", function(column)
+    local files = certificates.get()
+    local server = column.start({ tls = files, wants_certificate = true })
+    for _, option in ipairs({ "authority", "keys" }) do
+      local tls = { authority = files.authority, keys = files.client_keys }
+      tls[option] = private("damaged.pem", "-----BEGIN CERTIFICATE-----\r\r?\r-----END CERTIFICATE-----\r")
+      local result, err = column.use(M.client(column, server, { tls = tls, timeout = waiting.scaled(1) }))
+      assert.is_nil(result)
+      assert.matches(tls[option], err.message, 1, true)
+    end
   end },
 
   { "optional_tls", "uses TLS, or none, as it is told, where the server allows both", function(column)
