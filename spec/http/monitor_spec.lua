@@ -94,6 +94,15 @@ describe("/metrics", function()
     assert.same({ 401, 401, 200, 200, 200, 503 }, { status("/dashboard/state"), status("/metrics", "-u", "a:wrong"),
       status("/dashboard/state", "-u", "a:sesame"), status("/metrics", "--oauth2-bearer", "sesame"), status("/health"), status("/ready") })
     assert.equal('{"ok":false}', webs.curl(web.url .. "/ready"))
+    assert.equal('{"ok":true}', webs.curl(web.url .. "/live"))
+  end)
+
+  it("leaves /live to any route or filter of the script that answers it", function()
+    local function own() return "scores" end
+    for _, path in ipairs({ "/live", "/:page", "/*rest" }) do
+      assert.equal("scores", webs.request(webs.serve({}):get(path, own).url .. "/live").body, path)
+    end
+    assert.equal("scores", webs.request(webs.serve({}):before(own).url .. "/live").body)
   end)
 end)
 

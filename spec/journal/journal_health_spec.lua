@@ -25,7 +25,7 @@ describe("a node with a journal", function()
   end
 
   local function assert_stopped(code, words)
-    assert.same({ 503, 503 }, { get("/health").status, get("/ready").status })
+    assert.same({ 503, 503, 200 }, { get("/health").status, get("/ready").status, get("/live").status })
     assert.matches("Journal 'shop' takes no entries: .*" .. words, holt.json.decode(get("/health").body).reason)
     assert.matches('\nholt_journal_writable{journal="shop"} 0\n', get("/metrics").body, 1, true)
     assert.equal(code, holt.json.decode(get("/dashboard/state").body).alerts[1].code)
@@ -62,6 +62,17 @@ describe("a node with a journal", function()
     assert_recovers()
     a:wait_for("log:read { filter = 'Bought' }() ~= nil")
     assert.equal(2, a:eval("local count = 0 for _ in log:read { filter = 'Sold' } do count = count + 1 end return count"))
+  end)
+
+  it("asks for a restart after a failure of its disk", function()
+    a:eval([[
+      local stats = log:stats()
+      stats.writable, stats.problem, stats.problem_code = false, "the disk has failed", "io"
+      node.journals_open.failed = { stats = function() return stats end }]])
+    local answer = get("/live")
+    a:eval("node.journals_open.failed = nil")
+    assert.equal(503, answer.status)
+    assert.matches("the disk has failed", answer:json().reason)
   end)
 
   it("is unhealthy until a full disk has room, although it tries emits again", function()

@@ -51,7 +51,7 @@ describe("a stop", function()
     assert.same({ 200, 200 }, { status("/ready"), status("/") })
     a.process:kill("TERM")
     a:wait_for("require('holt.script.drain').is_draining(node)")
-    assert.same({ 503, 503, 200 }, { status("/ready"), status("/"), status("/health") })
+    assert.same({ 503, 503, 200, 200 }, { status("/ready"), status("/"), status("/health"), status("/live") })
     pcall(release, a, "job") -- the process may end before it answers
     assert.equal(0, (a:wait()))
     assert.equal("job 1, job done, newer hook 7, older hook stop true, lock lost", printed(a))

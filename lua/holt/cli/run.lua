@@ -73,7 +73,7 @@ local verb = {
     { "handler-warning", value = "SECONDS", help = "warn when a handler holds the loop this long; 0: never (0.1)", kind = "seconds" },
     { "drain-timeout", value = "SECONDS", help = "how long a stop waits for jobs, handlers and peers (5)", kind = "seconds" },
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },
-    { "http", value = "ADDRESS", help = "serve the dashboard, /metrics, /health, /ready and /status there; includes --trace" },
+    { "http", value = "ADDRESS", help = "serve the dashboard, /metrics, /health, /live, /ready and /status there; includes --trace" },
     { "http-reuse-port", help = "share that port with other nodes of this machine" },
     { "http-links", help = "with --keys: take links at /holt of that port, for nodes that dial wss://" },
     { "trusted-proxies", value = "NETWORK", is_repeatable = true,

@@ -124,9 +124,11 @@ local function read_more(self, is_body)
   return bytes
 end
 
--- A supervisor restarts a node whose /health fails. So that request needs no place, if it arrives in one piece.
+-- A supervisor restarts a node whose /live or /health fails. So these requests need no place, if they arrive in one piece.
 local function is_liveness_probe(self)
-  return self.bytes:find("^GET /health[ ?]", self.at) ~= nil and self.server.has_built_in_health()
+  local path = self.bytes:match("^GET (/%l+)[ ?]", self.at)
+  local is_probe = path == "/live" or path == "/health"
+  return is_probe and self.server.has_built_in(path)
 end
 
 -- The next request, and whether another may follow; nil: the connection is over.

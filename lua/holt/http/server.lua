@@ -51,7 +51,7 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
 ---@field has_keys_in fun(method: string, path: string): boolean Set by its routes: the path has names of data, not of files.
----@field has_built_in_health fun(): boolean Set by its routes: holt answers /health, not the script.
+---@field has_built_in fun(path: string): boolean Set by its routes: holt answers a GET of this path, not the script.
 local Server = {}
 Server.__index = Server
 

@@ -54,6 +54,7 @@ local TLS_RULES = { certificate = { "string" }, key = { "string" } }
 local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }
 local WEBSOCKET_RULES = { protocols = { "list" } }
 local LINKS_PATH = "/holt"
+local UNRESERVED = { ["/"] = true, ["/live"] = true } -- Paths of the monitor that any route of the script takes, a wildcard too.
 local NO_LINKS = "this port takes no links; start that node with --http-links, or give node:http the option links = true"
 local LAST_ANSWERS = 0.2 -- seconds for the answers to requests that a drain has canceled
 local BUSY = { reading = true, handling = true, sending = true }
@@ -225,12 +226,23 @@ local function route_of(self, method, path)
   return route, params
 end
 
+local function is_built_in(self, route, path)
+  return route ~= nil and route == self.built_in:find("GET", path)
+end
+
+local function is_served_in_drain(self, route, path)
+  if path == "/live" then
+    return is_built_in(self, route, path)
+  end
+  return route ~= nil and self.reserved[path]
+end
+
 local function answer(self, request, path, connection)
   local route, params = route_of(self, request.method, path)
   if self.link_route and path == self.settings.links and is_link(request) then -- A page may have the same path.
     route, params = self.link_route, {}
   end
-  if self.server.is_closed and connection.since_request > self.server.drained_at and not (route and self.reserved[path]) then
+  if self.server.is_closed and connection.since_request > self.server.drained_at and not is_served_in_drain(self, route, path) then
     return self.server:refusal(503, "the server is closing", responses.RETRY_SOON, "closed")
   end
   connection.web, connection.route = self, route
@@ -356,9 +368,9 @@ ROUTES = scope.kind({
       local route = route_of(self, method, path)
       return route ~= nil and self.is_api[route.handler]
     end
-    server.has_built_in_health = function()
-      local route = route_of(self, "GET", "/health")
-      return route ~= nil and route == self.built_in:find("GET", "/health")
+    server.has_built_in = function(path)
+      local route = route_of(self, "GET", path)
+      return is_built_in(self, route, path)
     end
     server:start()
     server.on_links(server, self.settings.links ~= nil)
@@ -425,7 +437,7 @@ function M.new(node, given, hooks)
   end)
   for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings) or {}) do
     self.built_in:add("GET", path, handler)
-    self.reserved[path] = path ~= "/"
+    self.reserved[path] = not UNRESERVED[path]
   end
   if links then
     self.link_route = { label = "GET " .. settings.links, names = {}, handler = links.route(node, server) }

@@ -1,4 +1,4 @@
---- The routes that show a node: /metrics, /health, /ready, /status and the dashboard. All of them only read.
+--- The routes that show a node: /metrics, /health, /live, /ready, /status and the dashboard. All of them only read.
 --
 -- - The node's token (HOLT_HTTP_TOKEN), or without one the request's origin, decides who is answered.
 -- - A port that has only the tokens of the API shows each request what its token may read. Its dashboard needs one of them.
@@ -49,13 +49,23 @@ function M.unready(node)
   return err and err.message
 end
 
--- Why the node needs a person; nil: it does not.
-local function unhealthy(node)
+-- Why the member has stopped for good; nil: it has not, or the node is no member.
+local function member_failure(node)
   local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
   if cluster and cluster.role ~= "client" and cluster.health == "failed" then
     return cluster.problem or health.describe(cluster)
   end
-  return journals.problem(node)
+  return nil
+end
+
+-- Why the node needs a person; nil: it does not.
+local function unhealthy(node)
+  return member_failure(node) or journals.problem(node)
+end
+
+-- Why the node needs a restart; nil: it does not. A restart does nothing for a disk that is full or hangs.
+local function needs_restart(node)
+  return member_failure(node) or journals.failure(node)
 end
 
 -- A bearer token, or the password that a browser asks for.
@@ -111,7 +121,7 @@ function M.routes(node, settings)
       return handler(request, rules)
     end
   end
-  for path, check in pairs({ ["/health"] = unhealthy, ["/ready"] = M.unready }) do
+  for path, check in pairs({ ["/health"] = unhealthy, ["/live"] = needs_restart, ["/ready"] = M.unready }) do
     routes[path] = function(request) -- load balancers have no token, and get no reason
       local reason, rules = check(node), admit(request)
       return reason and 503 or 200, { ok = not reason, reason = rules and privacy.error_text(rules, reason) }

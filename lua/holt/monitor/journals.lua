@@ -1,4 +1,4 @@
---- The open journals of a node for its status, metrics, alerts and /health.
+--- The open journals of a node for its status, metrics, alerts and probes.
 -- @module holt.monitor.journals
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
@@ -67,6 +67,18 @@ end
 function M.problem(node)
   for _, journal in ipairs(M.of(node)) do
     if not journal.writable then
+      return problem_text(journal)
+    end
+  end
+  return nil
+end
+
+---Why one of the journals cannot write until the node is restarted; nil if none has failed in that way.
+---@param node holt.Node
+---@return string|nil
+function M.failure(node)
+  for _, journal in ipairs(M.of(node)) do
+    if journal.problem_code == "io" or journal.problem_code == "corrupt" then
       return problem_text(journal)
     end
   end

@@ -91,7 +91,7 @@ function Response:close() end
 ---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes take effect within 10 s.
 ---@field reuse_port? boolean Share the port with other nodes of this machine that set it too: docs/use/computing.md.
 ---@field insecure? boolean May listen outside this machine without TLS, and show the node's state without a token.
----@field monitor? boolean Serve /metrics, /health, /ready and /status. Default: true on this machine, false outside.
+---@field monitor? boolean Serve /metrics, /health, /live, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve the paths of `monitor`, and /dashboard, which shows the contents of shared objects.
 ---@field api? boolean Serve the API for other languages under /v1.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
