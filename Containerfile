@@ -13,7 +13,8 @@ RUN useradd --uid 10001 --home-dir /var/lib/holt --create-home holt \
   && apt-get update \
   && apt-get install -y --no-install-recommends /tmp/holt_*.deb \
   && rm -rf /tmp/holt_*.deb /var/lib/apt/lists/*
-USER holt
+# Kubernetes can check `runAsNonRoot` only against a number.
+USER 10001
 WORKDIR /var/lib/holt
 ENTRYPOINT ["holt"]
 CMD ["--help"]

@@ -24,8 +24,15 @@ spec:
       labels: { app: fleet-member }
     spec:
       enableServiceLinks: false
+      automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
-      securityContext: { runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -36,6 +43,10 @@ spec:
         - name: holt
           image: holt
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           args:
             - run
             - /fleet/member.lua
@@ -55,13 +66,15 @@ spec:
             - { name: links, containerPort: 7001 }
             - { name: https, containerPort: 8080 }
           startupProbe: # A member reads its data before it answers.
-            httpGet: { scheme: HTTPS, port: https, path: /health }
+            httpGet: { scheme: HTTPS, port: https, path: /live }
             periodSeconds: 2
             failureThreshold: 300
-          livenessProbe:
-            httpGet: { scheme: HTTPS, port: https, path: /health }
-            timeoutSeconds: 5
-            failureThreshold: 6
+          livenessProbe: # Lua that computes answers no probe. It may do so for ten minutes.
+            httpGet: { scheme: HTTPS, port: https, path: /live }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 63
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: { scheme: HTTPS, port: https, path: /ready }
             periodSeconds: 2
@@ -71,12 +84,15 @@ spec:
           volumeMounts:
             - { name: scripts, mountPath: /fleet, readOnly: true }
             - { name: keys, mountPath: /keys, readOnly: true }
+            - { name: tmp, mountPath: /tmp } # For the control socket.
             - { name: data, mountPath: /var/lib/holt }
       volumes:
         - name: scripts
           configMap: { name: fleet-scripts }
         - name: keys
           secret: { secretName: fleet-member, defaultMode: 0440 }
+        - name: tmp
+          emptyDir: {}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -99,6 +115,7 @@ kind: Deployment
 metadata: { name: worker }
 spec:
   replicas: 2
+  progressDeadlineSeconds: 1800 # A new worker may begin with a long job.
   selector:
     matchLabels: { app: fleet-worker }
   template:
@@ -106,18 +123,29 @@ spec:
       labels: { app: fleet-worker }
     spec:
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
-      securityContext: { runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001 }
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 630 # Longer than --drain-timeout.
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: holt
           image: holt
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           args:
             - run
             - /fleet/worker.lua
             - --name=worker#$(POD_NAME)
             - --connect=fleet:7001
             - --keys=/keys
+            - --drain-timeout=600
             - --http=0.0.0.0:8080
           env:
             - name: POD_NAME
@@ -126,21 +154,28 @@ spec:
               valueFrom: { secretKeyRef: { name: fleet-http, key: token } }
           ports:
             - { name: https, containerPort: 8080 }
-          livenessProbe:
-            httpGet: { scheme: HTTPS, port: https, path: /health }
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
+          livenessProbe: # Lua that computes answers no probe. It may do so for ten minutes.
+            httpGet: { scheme: HTTPS, port: https, path: /live }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 63
+            terminationGracePeriodSeconds: 30
+          readinessProbe: # Only rollouts wait for it, so a worker stays ready during a long job.
             httpGet: { scheme: HTTPS, port: https, path: /ready }
-            periodSeconds: 2
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 63
           resources:
             requests: { cpu: 100m, memory: 128Mi }
             limits: { memory: 128Mi }
           volumeMounts:
             - { name: scripts, mountPath: /fleet, readOnly: true }
             - { name: keys, mountPath: /keys, readOnly: true }
+            - { name: tmp, mountPath: /tmp } # For the control socket.
       volumes:
         - name: scripts
           configMap: { name: fleet-scripts }
         - name: keys
           secret: { secretName: fleet-worker, defaultMode: 0440 }
+        - name: tmp
+          emptyDir: {}

@@ -41,6 +41,8 @@ local function folder_of(pod, mount)
   local found = lists.find_by(pod.owner.spec.template.spec.volumes, "name", mount.name)
   if found and found.secret then
     return path_of("secret", found.secret.secretName)
+  elseif found and found.emptyDir then
+    return path_of(pod.machine.ip)
   elseif found then
     return path_of("configmap", found.configMap.name)
   end
