@@ -45,17 +45,28 @@ local verb = {
 
 local MISSING = 71 -- exit code of the process when it lacks a module; busted ends with 0 or 1
 
--- Runs in lua5.4. Modules of this program's build come first; holt.core brings the others.
+-- Runs in lua5.4. Modules of this program's build come first; holt.core brings the others. The busted of the archive is used only
+-- where Lua finds none, so that the libraries of two installations never mix.
 local RUN = [[
+local MISSING = %d
 local function need(name, hint)
   local ok, problem = pcall(require, name)
   if not ok then
     io.stderr:write("holt: ", hint, "\n", os.getenv("HOLT_LOG_LEVEL") == "debug" and problem .. "\n" or "")
-    os.exit(%d)
+    os.exit(MISSING)
   end
   return package.loaded[name]
 end
 package.cpath = %q .. package.cpath
+local bundled = %q
+if bundled and not package.searchpath("busted.runner", package.path) then
+  if bundled:find("[;?]") then
+    io.stderr:write("holt: Lua cannot load busted from ", bundled, ": move holt to a path without ; and ?\n")
+    os.exit(MISSING)
+  end
+  package.path = bundled .. "?.lua;" .. bundled .. "?/init.lua;" .. package.path
+  package.cpath = bundled .. "?.so;" .. package.cpath
+end
 local run = need("busted.runner", "busted is missing, which runs the specs. Install it: apt-get install lua-busted, or "
   .. "luarocks --lua-version 5.4 install busted")
 local core = need("holt.core", "the Lua module of holt is missing: holt/core.so is not in LUA_CPATH. Install the whole package of holt")
@@ -83,9 +94,16 @@ local function module_path()
   return ""
 end
 
--- The program that runs Lua 5.4 here.
-local function find_lua()
-  for _, name in ipairs({ "lua5.4", "lua", "lua54" }) do
+-- The folder in which the archive has Lua and busted; nil in other installations.
+---@return string|nil
+local function bundled_folder()
+  local folder = core.real_path(core.executable():match("^(.*/)") .. "../lib/holt/busted")
+  return folder and folder .. "/"
+end
+
+-- The program that runs Lua 5.4 here: the user's, or else that of the archive.
+local function find_lua(bundled)
+  for _, name in ipairs({ "lua5.4", "lua", "lua54", bundled and bundled .. "lua5.4" }) do
     local process = core.spawn({ name, "-e", "os.exit(_VERSION == 'Lua 5.4')" })
     local code, signal
     if process then
@@ -98,9 +116,9 @@ local function find_lua()
   return term.stop(2, "lua5.4 is missing, which runs the specs. Install it: apt-get install lua5.4 lua-busted")
 end
 
-local function command_of(lua, values, paths, rest)
+local function command_of(lua, bundled, values, paths, rest)
   -- busted's own switch to another Lua goes through a shell, which would split and expand the arguments
-  local command = { lua, "-e", RUN:format(MISSING, module_path()), "/dev/null", "--ignore-lua" }
+  local command = { lua, "-e", RUN:format(MISSING, module_path(), bundled), "/dev/null", "--ignore-lua" }
   for _, flag in ipairs(PASSED) do
     local given = values[flag[1]:gsub("-", "_")]
     for _, value in ipairs(type(given) == "table" and given or { given }) do
@@ -145,8 +163,9 @@ function verb.run(values, paths, rest)
   if #paths == 0 and not exists("spec") and not exists(".busted") then
     term.stop(2, "there is no folder spec here; give the path of your specs, or begin with: holt new NAME")
   end
-  local lua = find_lua()
-  local command = command_of(lua, values, paths, rest)
+  local bundled = bundled_folder()
+  local lua = find_lua(bundled)
+  local command = command_of(lua, bundled, values, paths, rest)
   command.die_with_parent = true
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }

@@ -7,6 +7,7 @@ end
 
 local arguments = require("holt.util.arguments")
 local callable = require("holt.util.callable")
+local core = require("holt.core")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
@@ -68,7 +69,8 @@ end
 function M.lua(code)
   -- LD_PRELOAD is the sanitizer that the module was built with. holt.core brings the other modules of holt.
   local env = { LUA_PATH = package.path, LUA_CPATH = package.cpath, LD_PRELOAD = os.getenv("LD_PRELOAD") }
-  return M.program({ "lua5.4", "-e", "pcall(require, 'holt.core')", "-e", code, env = env })
+  local own_lua = (core.executable() or ""):match("^.*/lua[%d.]*$") -- The Lua that runs the specs need not be in PATH.
+  return M.program({ own_lua or "lua5.4", "-e", "pcall(require, 'holt.core')", "-e", code, env = env })
 end
 
 ---End all programs and nodes that the kit has started, and remove the folder.
