@@ -1,4 +1,4 @@
---- What only the archive has to show; scripts/packaging/try runs it with the archive's program.
+--- What only the archive has to show; scripts/packaging/try and scripts/packaging/sysroot run it with the archive's program.
 -- holt run check.lua -- TOP OLD_DATA: the archive's folder, and a data folder of format 2 (spec/formats).
 local holt = require("holt")
 
@@ -23,6 +23,6 @@ end
 print("ok    only glibc comes from the system")
 
 local child = assert(holt.process.run({ "sh", "-c", "env -u PATH -u LUA_PATH -u LUA_CPATH; cat /proc/self/maps" }))
-assert(child.stdout:find("libc.so", 1, true) and not child.stdout:find(top, 1, true), child.stdout)
+assert(child.stdout:find("[stack]", 1, true) and not child.stdout:find(top, 1, true), child.stdout)
 print("ok    a child program inherits no library")
 node:close()
