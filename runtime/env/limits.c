@@ -63,7 +63,6 @@ void holt_limits_return(void) {
   (void)setrlimit(RLIMIT_NOFILE, &since); /* up to the hard limit, which was not touched: allowed */
 }
 
-void holt_limits_set_of(int pid) {
-  if (is_raised)
-    (void)prlimit(pid, RLIMIT_NOFILE, &before, NULL); /* a child of another user keeps the raised limit */
+void holt_limits_restore(void) {
+  if (is_raised) (void)setrlimit(RLIMIT_NOFILE, &before);
 }

@@ -19,8 +19,7 @@ void holt_limits_tell(void);
  * for the original one. Then do not call holt_limits_return. */
 bool holt_limits_lend(void);
 void holt_limits_return(void);
-/* For a child that was started with the raised limit: set the original one from outside, just after its
- * start. */
-void holt_limits_set_of(int pid);
+/* Set the original limit for good. A child calls this between fork and exec. */
+void holt_limits_restore(void);
 
 #endif /* HOLT_ENV_LIMITS_H */

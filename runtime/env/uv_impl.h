@@ -50,6 +50,8 @@ struct holt_uv {
   struct holt_uv_names *names; /* NULL until the first name is looked up */
   uv_async_t names_wake;       /* of `names` */
   struct holt_list routes;     /* uv_route.c; zeroed until the first route */
+  struct holt_list children;   /* uv_process.c; zeroed until the first child */
+  uv_signal_t child_signal;    /* of `children` */
   struct holt_env_uv_open open;
   bool is_closing;
   uint64_t turns;

@@ -153,6 +153,31 @@ describe("child processes", function()
     assert.matches("no%-such%-program", err.message)
   end)
 
+  it("are searched in the PATH of their own environment, and do not start in a missing directory", function()
+    assert.same("not_found", select(2, core.spawn { "sh", env = { PATH = "/nowhere" } }).code)
+    assert.same("not_found", select(2, core.spawn { "sh", directory = "/nowhere" }).code)
+    assert.same("permission", select(2, core.spawn { "/etc/passwd" }).code)
+  end)
+
+  it("begin with no blocked signal, and with the default action of SIGPIPE", function()
+    local child = assert(core.spawn { "grep", "-E", "^Sig(Blk|Ign)", "/proc/self/status", stdout = "pipe" })
+    assert.matches("^SigBlk:%s+0+$", child.stdout:read_line())
+    assert.same(0, tonumber(child.stdout:read_line():match("%x+$"), 16) & 0x7fffffff)
+    child.stdout:close()
+    child:wait()
+  end)
+
+  it("that end together each report their own exit code", function()
+    local children = {}
+    for code = 1, 20 do
+      children[code] = assert(core.spawn { "sh", "-c", "exit " .. code })
+    end
+    assert.same(21, select(3, os.execute("exit 21")))
+    for code, child in ipairs(children) do
+      assert.same(code, (child:wait(PATIENCE)))
+    end
+  end)
+
   it("can be waited for with a limit", function()
     local child = assert(core.spawn { "sleep", "100", die_with_parent = true })
     assert.same("timeout", select(2, child:wait(0.02)).code)

@@ -21,6 +21,20 @@ describe("holt.process", function()
     assert.error_matches(function() process.run({ "ls", timeout = 1 }) end, "second table")
   end)
 
+  it("ends a child with its parent where no handler of fork runs #slow", function()
+    local library = nodes.folder() .. "/bare_fork.so"
+    local source = nodes.write("bare_fork.c", "int _Fork(void); int fork(void) { return _Fork(); }")
+    assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, source)))
+    local env = { LD_PRELOAD = library, ASAN_OPTIONS = "verify_asan_link_order=0" }
+    local parent = nodes.start({ name = "parent", script = "require('holt').node {}", env = env })
+    local pid = parent:eval("child = require('holt.core').spawn { 'sleep', '100', die_with_parent = true }; return child:pid()")
+    parent:kill()
+    nodes.wait_until("the child has ended", function()
+      local status = process.run({ "cat", ("/proc/%d/status"):format(pid) })
+      return not status.stdout:find("State:%s+[RSD]")
+    end)
+  end)
+
   it("passes more than a pipe holds, also to a program that does not read", function()
     local input = ("x"):rep(10000000)
     assert.equal(#input, #process.run({ "cat" }, { input = input }).stdout)
