@@ -16,6 +16,7 @@ set(HOLT_OLD_JOURNALS AUTO CACHE STRING "The reader of journals in LMDB: AUTO, O
 
 include(scripts/cmake/compiler.cmake)
 include(scripts/cmake/libraries.cmake)
+include(scripts/cmake/abi.cmake)
 include(GNUInstallDirs)
 
 # --- The house: one static library a folder, from the ground up --------------------------------------------------

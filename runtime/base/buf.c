@@ -12,7 +12,7 @@ void holt_writer_free(struct holt_writer *w) {
 uint8_t *holt_writer_grow(struct holt_writer *w, size_t len) {
   if (w->cap - w->len < len) {
     size_t cap = w->cap < 64 ? 64 : w->cap;
-    while (cap - w->len < len) cap *= 2;
+    while (cap - w->len < len && cap < SIZE_MAX) cap = cap <= SIZE_MAX / 2 ? 2 * cap : SIZE_MAX;
     w->data = holt_realloc(w->data, cap);
     w->cap = cap;
   }

@@ -14,6 +14,8 @@
 
 #define MIB             (UINT64_C(1) << 20)
 #define SIMULATED_BYTES (4096 * MIB)
+/* A 32-bit kernel may keep half of the addresses for itself. */
+#define ADDRESSABLE_BYTES ((uint64_t)SIZE_MAX / 2 + 1)
 
 static uint64_t least(uint64_t a, uint64_t b) {
   return a < b ? a : b;
@@ -68,6 +70,7 @@ uint64_t holt__process_memory_bytes(void) {
   uint64_t bytes = holt_cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
   long pages = sysconf(_SC_PHYS_PAGES), page_bytes = sysconf(_SC_PAGESIZE);
   if (pages > 0 && page_bytes > 0) bytes = least(bytes, (uint64_t)pages * (uint64_t)page_bytes);
+  bytes = least(bytes, ADDRESSABLE_BYTES);
   struct rlimit limit;
   if (getrlimit(RLIMIT_DATA, &limit) == 0 && limit.rlim_cur > 0) bytes = least(bytes, limit.rlim_cur);
   if (getrlimit(RLIMIT_AS, &limit) == 0) bytes = least(bytes, limit.rlim_cur);

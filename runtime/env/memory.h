@@ -4,8 +4,9 @@
 
 #include "env/env.h"
 
-/* The smallest of the machine's memory, the limits of the process's cgroups and its resource limits, in whole
- * MiB. It reads a few small files of the kernel, and blocks for that. A simulated host has 4 GiB. */
+/* The smallest of the machine's memory, the limits of the process's cgroups, its resource limits and its
+ * address space, in whole MiB. It reads a few small files of the kernel, and blocks for that. A simulated
+ * host has 4 GiB. */
 uint64_t holt_env_memory_bytes(struct holt_env *env);
 
 /* The smallest memory limit of the cgroups (versions 1 and 2) that the file `listing` names, as

@@ -184,8 +184,8 @@ static int allocate(int file, size_t len) {
   if (error != EOPNOTSUPP && error != ENOSYS) return error;
   struct stat info;
   if (fstat(file, &info) != 0) return errno;
-  for (size_t at = (size_t)info.st_size; at < len;) {
-    size_t part = len - at < sizeof zeros ? len - at : sizeof zeros;
+  for (uint64_t at = (uint64_t)info.st_size; at < len;) {
+    size_t part = len - at < sizeof zeros ? (size_t)(len - at) : sizeof zeros;
     error = write_all(file, zeros, part, at);
     if (error != 0) return error;
     at += part;

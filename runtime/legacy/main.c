@@ -144,6 +144,19 @@ static void copy_table(const char *table) {
   walk(table, MDB_PREV, 0);
 }
 
+/* LMDB's pages hold words of the machine that wrote them, so a file of another width would look like damage.
+ * The magic number follows a page number of one word and 8 bytes. */
+static bool has_other_width(void) {
+  enum { MAGIC_AT = sizeof(size_t) + 8, OTHER_MAGIC_AT = (sizeof(size_t) == 8 ? 4 : 8) + 8 };
+  const uint32_t magic = 0xBEEFC0DE;
+  uint8_t head[20];
+  FILE *file = fopen("data.mdb", "rb");
+  if (file == NULL) return false;
+  bool is_read = fread(head, sizeof head, 1, file) == 1;
+  fclose(file);
+  return is_read && holt_get_u32(head + MAGIC_AT) != magic && holt_get_u32(head + OTHER_MAGIC_AT) == magic;
+}
+
 int main(int argc, char **argv) {
   struct stat file;
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -153,7 +166,11 @@ int main(int argc, char **argv) {
   }
   prctl(PR_SET_DUMPABLE, 0); /* no core files of children */
   signal(SIGCHLD, SIG_DFL);
-  int error = chdir(argv[1]) != 0 ? errno : holt_redo_restore();
+  if (chdir(argv[1]) != 0) end(strerror(errno));
+  if (has_other_width())
+    end(sizeof(size_t) == 8 ? "a 32-bit machine wrote it; start holt on it there once, then copy it"
+                            : "a 64-bit machine wrote it; start holt on it there once, then copy it");
+  int error = holt_redo_restore();
   if (error != 0 && error != EILSEQ) end(strerror(error));
   file_bytes = stat("data.mdb", &file) == 0 ? file.st_size : 0;
   if (error != 0 || file_bytes == 0) lost();

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/size.h"
 
 /* The first bytes of MessagePack values. */
 enum { FIXMAP = 0x80, FIXARRAY = 0x90, FIXSTR = 0xa0, NIL = 0xc0, MAP16 = 0xde, NEGATIVE = 0xe0 };
@@ -43,7 +44,7 @@ static uint64_t skip_token(struct holt_reader *in) {
   const struct form *form = &FORMS[first - NIL];
   uint64_t length = 0;
   for (int i = 0; i < form->length_bytes; i++) length = length << 8 | holt_read_u8(in);
-  if (form->values_each == 0) holt_read_bytes(in, length + form->fixed_bytes);
+  if (form->values_each == 0) holt_read_bytes(in, holt_size(length + form->fixed_bytes));
   return length * form->values_each;
 }
 

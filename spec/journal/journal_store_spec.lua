@@ -146,6 +146,14 @@ describe("the journal of an older release that was killed", function()
     end
   end)
 
+  it("stays as it is if a machine with words of another width wrote it", function()
+    local old = unpack()
+    local narrow = files.read(old):sub(5) -- The page number at the start of the file shrinks to 4 bytes.
+    files.write(old, narrow)
+    assert.matches("a 32%-bit machine wrote it", verify().stderr)
+    assert.is_true(files.read(old) == narrow)
+  end)
+
   it("stays as it is where there is no room", function()
     local old = unpack()
     local result = verify("unshare", "-rm", "sh", "-c", [[

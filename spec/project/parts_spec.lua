@@ -84,7 +84,7 @@ describe("a build without the optional libraries", function()
 end)
 
 describe("an installed program", function()
-  for _, lib in ipairs({ "lib64", "lib/x86_64-linux-gnu", "lib/aarch64-linux-gnu" }) do
+  for _, lib in ipairs({ "lib64", "lib/x86_64-linux-gnu", "lib/aarch64-linux-gnu", "lib/arm-linux-gnueabihf" }) do
     it("finds its modules in " .. lib, function()
       local result = shell([[
         mkdir -p "$1/bin" "$1/$2/lua/5.4/holt" && cp "$3" "$1/bin" && cp -r "${3%/*}/lib/holt/http" "$1/$2/lua/5.4/holt"

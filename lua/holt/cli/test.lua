@@ -82,7 +82,14 @@ run({ standalone = false })
 ]]
 
 -- Where the Lua module of this program may lie: beside it in a build, or in the folder that holt was installed to.
-local PLACES = { "lib/", "../lib/lua/5.4/", "../lib64/lua/5.4/", "../lib/x86_64-linux-gnu/lua/5.4/", "../lib/aarch64-linux-gnu/lua/5.4/" }
+local PLACES = {
+  "lib/",
+  "../lib/lua/5.4/",
+  "../lib64/lua/5.4/",
+  "../lib/x86_64-linux-gnu/lua/5.4/",
+  "../lib/aarch64-linux-gnu/lua/5.4/",
+  "../lib/arm-linux-gnueabihf/lua/5.4/",
+}
 
 local function module_path()
   local folder = core.executable():match("^(.*/)")

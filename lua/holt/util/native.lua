@@ -12,6 +12,7 @@ local FOLDERS = {
   "../lib64/lua/5.4",
   "../lib/x86_64-linux-gnu/lua/5.4",
   "../lib/aarch64-linux-gnu/lua/5.4",
+  "../lib/arm-linux-gnueabihf/lua/5.4",
 }
 
 -- The path of the module, beside the program or where Lua finds C modules; or nil and the reason.

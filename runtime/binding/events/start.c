@@ -1,4 +1,5 @@
 /* start.c - the time in which events wait for the handlers of a script that starts: see events/start.c. */
+#include "base/size.h"
 #include "binding/events/events.h"
 
 /* begin_start(node, timeout, max_bytes, has_top_level) */
@@ -8,7 +9,7 @@ static int l_begin_start(lua_State *L) {
   lua_Integer bytes_max = luaL_checkinteger(L, 3);
   luaL_argcheck(L, bytes_max > 0, 3, "the bound must be positive");
   if (node->node == NULL) return 0;
-  holt_events_begin_start(holt_node_events(node->node), timeout_ms, (size_t)bytes_max);
+  holt_events_begin_start(holt_node_events(node->node), timeout_ms, holt_size((uint64_t)bytes_max));
   if (!lua_toboolean(L, 4)) holt_events_keep_unserved_only(holt_node_events(node->node));
   return 0;
 }

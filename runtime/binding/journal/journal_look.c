@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/size.h"
 #include "binding/base/pending.h"
 #include "binding/journal/journal_impl.h"
 
@@ -244,7 +245,7 @@ static int l_journal_verify(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
   uint64_t position = (uint64_t)luaL_checkinteger(L, 2);
-  size_t max = (size_t)luaL_checkinteger(L, 3);
+  size_t max = holt_size((uint64_t)luaL_checkinteger(L, 3));
   struct holt_err err = {0};
   int rc = holt_journal_verify(journal->journal, &position, max, &err);
   lua_pushinteger(L, (lua_Integer)position);

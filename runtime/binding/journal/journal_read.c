@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/size.h"
 #include "binding/base/pending.h"
 #include "binding/journal/journal_impl.h"
 
@@ -143,7 +144,7 @@ static struct holt_journal_query check_query(lua_State *L, const struct lua_jour
   if (limit >= 0 && (uint64_t)limit < end) end = (uint64_t)limit;
   return (struct holt_journal_query){.from = (uint64_t)from,
                                      .to = end,
-                                     .count_max = max > 0 ? (size_t)max : 0,
+                                     .count_max = max > 0 ? holt_size((uint64_t)max) : 0,
                                      .key = holt_buf(key, key_len)};
 }
 

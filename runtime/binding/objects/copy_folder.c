@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/size.h"
 #include "binding/base/types.h"
 #include "binding/objects/copy.h"
 #include "env/file.h"
@@ -79,7 +80,7 @@ static int l_run(lua_State *L) {
   const char *name = op.type != HOLT_FILE_SYNC_DIR ? check_name(L, 3) : "";
   const char *to = op.type == HOLT_FILE_RENAME ? check_name(L, 4) : "";
   const char *bytes = op.type == HOLT_FILE_WRITE ? luaL_checklstring(L, 5, &op.len) : NULL;
-  if (op.type == HOLT_FILE_READ) op.len = (size_t)luaL_checkinteger(L, 5);
+  if (op.type == HOLT_FILE_READ) op.len = holt_size((uint64_t)luaL_checkinteger(L, 5));
   if (op.len > 0) op.offset = (uint64_t)luaL_checkinteger(L, 4);
   if (op.len > READ_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
   if (folder->dir == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);

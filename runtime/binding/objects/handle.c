@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/size.h"
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "binding/objects/copy.h"
@@ -100,7 +101,7 @@ static int l_object_watch(lua_State *L) {
   luaL_checktype(L, 3, LUA_TFUNCTION);
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
   if (object->watch_ref != LUA_NOREF || cluster == NULL || object->is_closed) return 0;
-  object->changes_max = (size_t)most;
+  object->changes_max = holt_size((uint64_t)most);
   object->topic = (enum object_topic)topic;
   object->missed = 0;
   object->watch_ref = luaL_ref(L, LUA_REGISTRYINDEX);

@@ -671,7 +671,7 @@ static int read_page(lua_State *L,
   luaL_argcheck(L, most > 0, 2, "a number above 0");
   lua_newtable(L);
   size_t bytes = 0;
-  for (enum holt_view_step step; bytes < (size_t)most; bytes += STEP_BYTES) {
+  for (enum holt_view_step step; bytes < (uint64_t)most; bytes += STEP_BYTES) {
     if (*view == NULL || (step = next(L, *view, &bytes)) == HOLT_VIEW_END) break;
     if (step == HOLT_VIEW_FOUND) lua_rawseti(L, -2, ++count);
   }

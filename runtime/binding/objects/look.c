@@ -389,7 +389,7 @@ static int l_object_page(lua_State *L) {
   struct holt_writer *out = &view->object->node->scratch.parts[1];
   const struct holt_item *item = NULL;
   out->len = 0;
-  while (out->len < (size_t)most && (item = next_item(view)) != NULL) {
+  while (out->len < (uint64_t)most && (item = next_item(view)) != NULL) {
     holt_write_u32(out, (uint32_t)item->key_len);
     if (item->key_len > 0) holt_write_bytes(out, holt_item_key(item).data, item->key_len);
     holt_write_u32(out, (uint32_t)item->value_len);

@@ -1,5 +1,6 @@
 /* records.c - the bytes that collections/ defines, as values of Lua: results of operations, keys, and the
  * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
+#include "base/size.h"
 #include "binding/objects/lease_text.h"
 #include "binding/objects/object_impl.h"
 #include "clients/clients.h"
@@ -15,7 +16,7 @@ static struct holt_reader check_reader_at(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   lua_Integer at = luaL_checkinteger(L, 2);
   luaL_argcheck(L, at > 0, 2, "a position above 0");
-  holt_read_bytes(&in, (size_t)at - 1);
+  holt_read_bytes(&in, holt_size((uint64_t)at - 1));
   return in;
 }
 

@@ -64,7 +64,7 @@ static int l_view_read(lua_State *L) {
   while (view->at <= INITIAL && out->len == 0) {
     const struct holt_item *item = NULL;
     tree = view->at;
-    while (out->len < (size_t)most && (item = holt_cursor_next(&view->cursor)) != NULL)
+    while (out->len < (uint64_t)most && (item = holt_cursor_next(&view->cursor)) != NULL)
       write_item(view, item, out);
     if (item != NULL) break;
     if (++view->at == INITIAL) begin_tree(view);

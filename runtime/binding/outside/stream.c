@@ -191,7 +191,7 @@ static int go_read(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   size_t left = s->in.len - s->start;
   if (left > 0 && s->end != HOLT_ECLOSED) {
     lua_Integer most = luaL_optinteger(L, 2, 1 << 20);
-    holt__stream_take(L, s, left < (size_t)most ? left : (size_t)most, 0);
+    holt__stream_take(L, s, left < (uint64_t)most ? left : (size_t)most, 0);
     return 1;
   }
   if (status != 0 || s->end != 0 || s->stream == NULL) return holt__stream_fail(L, s, status);

@@ -2,6 +2,7 @@
  *
  * - A read takes its bytes when all of them are there; one that fails takes nothing.
  * - The stream keeps the process alive only while a read waits. */
+#include "base/size.h"
 #include "binding/outside/stream_impl.h"
 
 static size_t unread(const struct holt__lua_stream *s) {
@@ -11,7 +12,7 @@ static size_t unread(const struct holt__lua_stream *s) {
 static size_t check_size(lua_State *L, int index) {
   lua_Integer size = luaL_checkinteger(L, index);
   luaL_argcheck(L, size >= 0, index, "a number of bytes was expected");
-  return (size_t)size;
+  return holt_size((uint64_t)size);
 }
 
 static void settle_ref(void *arg) {

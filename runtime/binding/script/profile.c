@@ -1,7 +1,7 @@
 /* profile.c - what `holt profile` needs of C: the sampler, and the marks of a walk over the heap.
  *
  * A mark is one bit for 16 bytes of addresses. So marks take under 1 % of the heap, and keep no object alive.
- * The sizes are those of Lua 5.4 on a 64-bit machine. */
+ * The sizes are those of Lua 5.4. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -10,12 +10,13 @@
 
 enum { GRAIN_BYTES = 16, BITMAP_BITS = 4096 };
 enum {
-  STRING_BYTES = 25,
-  TABLE_BYTES = 56,
-  CLOSURE_BYTES = 32,
-  UPVALUE_BYTES = 40,
-  USERDATA_BYTES = 40,
-  THREAD_BYTES = 928
+  WORD = sizeof(void *),
+  STRING_BYTES = 9 + 2 * WORD,
+  TABLE_BYTES = 8 + 6 * WORD,
+  CLOSURE_BYTES = 4 * WORD,
+  UPVALUE_BYTES = 24 + 2 * WORD,
+  USERDATA_BYTES = 8 + 4 * WORD,
+  THREAD_BYTES = 720 + 26 * WORD
 };
 
 /* Returns whether the address had no mark. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/size.h"
 #include "cluster/core/machine.h"
 #include "cluster/quota.h"
 #include "jobs/unique_key.h"
@@ -436,7 +437,7 @@ int holt__thaw_feed(struct holt__thaw *thaw, struct holt_buf piece) {
   if (!thaw->has_head) {
     holt_write_bytes(&thaw->head, piece.data, piece.len);
     if (thaw->head.len < 4) return 0;
-    size_t whole = 4 + (size_t)holt_get_u32(thaw->head.data);
+    size_t whole = holt_size(4 + (uint64_t)holt_get_u32(thaw->head.data));
     if (thaw->head.len < whole) return 0;
     thaw->has_head = true;
     if (read_head(thaw, holt_buf(thaw->head.data + 4, whole - 4)) != 0) return HOLT_EPROTOCOL;

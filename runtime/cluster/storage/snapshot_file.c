@@ -17,6 +17,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "base/size.h"
 #include "cluster/storage/storage_impl.h"
 
 enum { MAGIC = 0x4e534c48, VERSION = 1 };
@@ -202,7 +203,7 @@ void holt__snapshot_file_begin(struct holt_cluster *c, const struct holt_raft_sn
   if (files->previous) f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_UNLINK, .name = f->old};
   f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_CREATE, .name = ASIDE};
   f->ops[count++] =
-      (struct holt_file_op){.type = HOLT_FILE_ALLOCATE, .name = ASIDE, .len = (size_t)meta->size_bytes};
+      (struct holt_file_op){.type = HOLT_FILE_ALLOCATE, .name = ASIDE, .len = holt_size(meta->size_bytes)};
   submit_edge(f, count);
 }
 

@@ -11,6 +11,7 @@
 #include <curl/curl.h>
 #include <fcntl.h>
 #include <lauxlib.h>
+#include <limits.h>
 #include <lua.h>
 #include <netdb.h>
 #include <stdlib.h>
@@ -346,7 +347,9 @@ static CURLcode set_option(lua_State *L, struct transfer *t) {
   if (option->type == CURLOT_OFF_T)
     return curl_easy_setopt(t->handle, option->id, (curl_off_t)lua_tointeger(L, -1));
   if (option->type != CURLOT_LONG) return CURLE_UNKNOWN_OPTION;
-  return curl_easy_setopt(t->handle, option->id, (long)lua_tointeger(L, -1));
+  lua_Integer number =
+      lua_tointeger(L, -1); /* A long may have 32 bits, which hold 24 days in milliseconds. */
+  return curl_easy_setopt(t->handle, option->id, number < LONG_MAX ? (long)number : LONG_MAX);
 }
 
 /* multi:start(number, { URL = "…", … }, is_exclusive) -> transfer. Options have libcurl's names; false is

@@ -5,6 +5,7 @@
 #include <llhttp.h>
 
 #include "base/buf.h"
+#include "base/size.h"
 #include "http/http.h"
 
 #define PARSER "holt.http.parser"
@@ -96,7 +97,8 @@ static void check_lines(struct parser *p, const char *at, size_t len) {
 /* Parse up to the end of the present part. Returns how many bytes that took. */
 static size_t parse(struct parser *p, const char *at, size_t len) {
   enum part part = p->part;
-  size_t most = part == HEAD ? p->head_max : p->head_max + 8 * p->body_max; /* chunks may be of one byte */
+  uint64_t framed_max = p->head_max + 8 * (uint64_t)p->body_max; /* chunks may be of one byte */
+  size_t most = part == HEAD ? p->head_max : holt_size(framed_max);
   size_t taken = len < most - p->part_bytes ? len : most - p->part_bytes;
   llhttp_errno_t code = llhttp_execute(&p->http, at, taken);
   if (code == HPE_PAUSED) {
@@ -195,7 +197,8 @@ static int l_close(lua_State *L) {
 
 /* parser(max_header_bytes, max_body_bytes) */
 static int l_parser(lua_State *L) {
-  size_t head_max = (size_t)luaL_checkinteger(L, 1), body_max = (size_t)luaL_checkinteger(L, 2);
+  size_t head_max = holt_size((uint64_t)luaL_checkinteger(L, 1));
+  size_t body_max = holt_size((uint64_t)luaL_checkinteger(L, 2));
   struct parser *p = lua_newuserdatauv(L, sizeof *p, 0);
   *p = (struct parser){.head_max = head_max, .body_max = body_max};
   llhttp_init(&p->http, HTTP_REQUEST, &settings);

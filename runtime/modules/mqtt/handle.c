@@ -25,6 +25,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/size.h"
 #include "mqtt/tls.h"
 
 #define HANDLE "holt.mqtt.handle"
@@ -332,7 +333,7 @@ static int l_ping(lua_State *L) {
 /* handle:read(most): read until about so many pieces of news wait, or the login has succeeded */
 static int l_read(lua_State *L) {
   struct handle *h = check_handle(L);
-  size_t most = (size_t)luaL_checkinteger(L, 2);
+  size_t most = holt_size((uint64_t)luaL_checkinteger(L, 2));
   bool was_accepted = h->is_accepted;
   bool is_dry = false;
   if (h->is_silent && is_open(h) && is_ready(h, POLLIN)) h->is_silent = false; /* a part of a packet counts */

@@ -106,6 +106,16 @@ static void load_from_snapshot(void) {
   holt__machine_stand(&machine, &meta);
 }
 
+static void a_snapshot_with_the_longest_head_waits_for_the_rest(void **state) {
+  (void)state;
+  const uint8_t start[64] = {0xff, 0xff, 0xff, 0xff};
+  struct holt__thaw thaw;
+  holt__thaw_init(&thaw);
+  assert_int_equal(holt__thaw_feed(&thaw, holt_buf(start, sizeof start)), 0);
+  assert_false(thaw.has_head);
+  holt_collections_free(holt__thaw_close(&thaw));
+}
+
 static void a_mark_vouches_up_to_the_end_of_its_term(void **state) {
   (void)state;
   holt_collections_set_version(machine.collections, HOLT__MARKS_VERSION);
@@ -152,6 +162,7 @@ int main(void) {
       cmocka_unit_test_setup_teardown(a_member_opens_its_client, set_up, tear_down),
       cmocka_unit_test_setup_teardown(a_request_of_an_earlier_start_opens_nothing, set_up, tear_down),
       cmocka_unit_test_setup_teardown(a_request_of_a_member_that_is_gone_opens_nothing, set_up, tear_down),
+      cmocka_unit_test(a_snapshot_with_the_longest_head_waits_for_the_rest),
       cmocka_unit_test_setup_teardown(a_mark_vouches_up_to_the_end_of_its_term, set_up, tear_down),
       cmocka_unit_test_setup_teardown(only_the_latest_marks_are_kept, set_up, tear_down),
       cmocka_unit_test_setup_teardown(an_earlier_version_keeps_no_mark, set_up, tear_down),

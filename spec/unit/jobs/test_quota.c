@@ -65,7 +65,9 @@ static void the_count_follows_what_the_allocator_gives(void **state) {
     if (real == 0) skip(); /* a sanitizer has replaced the allocator */
     print_message("%s: %.0f bytes each, counted %.0f\n", SHAPES[i].name, real / SHAPES[i].count,
                   counted / SHAPES[i].count);
-    assert_true(counted > 0.85 * real && counted < 1.3 * real);
+    /* All members count the same, so one with 32-bit pointers needs less than it counts. */
+    double excess_max = sizeof(void *) == 8 ? 1.3 : 2.0;
+    assert_true(counted > 0.85 * real && counted < excess_max * real);
   }
 }
 

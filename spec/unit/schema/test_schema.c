@@ -75,7 +75,7 @@ static void test_arena_gives_room_of_any_size(void **state) {
   for (size_t size = 1; size < 100000; size = size * 3 + 1) {
     char *room = holt_arena_alloc(&arena, size);
     assert_non_null(room);
-    assert_int_equal((uintptr_t)room % 16, 0);
+    assert_int_equal((uintptr_t)room % _Alignof(max_align_t), 0);
     memset(room, 1, size);
   }
   assert_string_equal(holt_arena_text(&arena, "abcdef", 3), "abc");
