@@ -53,3 +53,4 @@ if(HOLT_FUZZ)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzz)
   endforeach()
 endif()
+add_library(late_clock MODULE EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/spec/cross/late_clock.c) # for scripts/packaging/cross

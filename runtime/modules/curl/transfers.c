@@ -347,8 +347,8 @@ static CURLcode set_option(lua_State *L, struct transfer *t) {
   if (option->type == CURLOT_OFF_T)
     return curl_easy_setopt(t->handle, option->id, (curl_off_t)lua_tointeger(L, -1));
   if (option->type != CURLOT_LONG) return CURLE_UNKNOWN_OPTION;
-  lua_Integer number =
-      lua_tointeger(L, -1); /* A long may have 32 bits, which hold 24 days in milliseconds. */
+  /* A long may have 32 bits, which hold 24 days in milliseconds. */
+  lua_Integer number = lua_tointeger(L, -1);
   return curl_easy_setopt(t->handle, option->id, number < LONG_MAX ? (long)number : LONG_MAX);
 }
 
