@@ -1,6 +1,6 @@
 --- Tells the holder of a job at once that a cancel, clear, import or destroy has ended its lease.
 --
--- - A handle that holds jobs has one task, whatever the number of its workers. The task ends when it finds no job.
+-- - A handle that holds jobs has one task, whatever the number of its workers. The task ends when it finds no job, or when the workers end.
 -- - Once a job has run for `PAUSE`, the task waits at a member. Only a revoked lease of that queue wakes it; an acknowledgement does not.
 -- - The log confirms each end, since the holder's own acknowledgement may be under way.
 -- - A job is detached, or the outcome of its report is unknown: the end of its lease may be no cancel, and is left to the next renewal.
@@ -130,9 +130,6 @@ end
 ---@param queue holt.Queue
 ---@param fence_before integer Fences rise, so a lease with at most this fence was held before the last pause.
 local function watch(queue, fence_before)
-  local _ <close> = defer(function()
-    queue.lease_watch = false
-  end)
   repeat
     core.sleep(PAUSE)
     local leases, lowest, highest = {}, math.maxinteger, 0
@@ -149,12 +146,37 @@ local function watch(queue, fence_before)
   until not leases[1] or not core.node_is_open(queue.node)
 end
 
+---@param queue holt.Queue
+---@param fence_before integer
+local function start_task(queue, fence_before)
+  local task ---@type holt.Task|nil
+  task = core.go_uncounted(function()
+    local _ <close> = defer(function()
+      if queue.lease_watch == task then -- A canceled task may have a successor.
+        queue.lease_watch = false
+      end
+    end)
+    watch(queue, fence_before)
+  end)
+  queue.lease_watch = task
+end
+
+---End the task if the handle has no job. It might otherwise wait for a job that was acknowledged long ago.
+---@param queue holt.Queue
+function M.stop_if_idle(queue)
+  local task = queue.lease_watch
+  if task and next(queue.leases) == nil then
+    queue.lease_watch = false
+    task:cancel()
+  end
+end
+
 ---A handle without a `lease_watch` has got this job.
 ---@param job table
 function M.start(job)
   local queue = job.queue
   if core.node_is_open(queue.node) then
-    queue.lease_watch = core.go_uncounted(watch, queue, job.fence)
+    start_task(queue, job.fence)
   end
 end
 
@@ -164,7 +186,7 @@ function M.on_close(queue)
   closed_handles[queue] = true
   local is_needed = next(queue.leases) ~= nil and core.node_is_open(queue.node)
   if is_needed and not queue.lease_watch then
-    queue.lease_watch = core.go_uncounted(watch, queue, math.maxinteger)
+    start_task(queue, math.maxinteger)
   elseif queue.lease_watch and not is_needed then
     queue.lease_watch:cancel()
   end

@@ -435,6 +435,7 @@ local function leave(self)
     scope.remove(self)
     self.lost:open()
     self.limit_changed:open()
+    lease_watch.stop_if_idle(self.queue)
   end
 end
 
