@@ -76,6 +76,14 @@ describe("a build without the optional libraries", function()
     assert.matches("built without " .. needs .. ": install a newer version", result.stderr, 1, true)
   end)
 
+  it("can have build itself as its folder", function()
+    local result = shell([[
+      mkdir "$1" && ln -s "$PWD"/* "$1" && cd "$1" && rm -f build
+      cmake -G Ninja -B build -DHOLT_DEVELOP=OFF -DHOLT_SCHEMAS=OFF
+      test ! -L build/rocks]], nodes.folder() .. "/tree")
+    assert.is_true(result.ok, result.stderr)
+  end)
+
   it("stops if a part is asked for", function()
     local _, result = configure("-DHOLT_SCHEMAS=OFF", "-DHOLT_OLD_JOURNALS=ON")
     assert.is_false(result.ok)
