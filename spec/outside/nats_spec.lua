@@ -388,9 +388,17 @@ describe("a NATS client's login", function()
     local SEED_BLOCK = "-----BEGIN USER NKEY SEED-----\n" .. SEED .. "\n------END USER NKEY SEED------\n"
 
     it("sends the JWT, however an editor has saved the file", function()
+      local texts = {
+        ["a bare seed"] = JWT_BLOCK .. SEED,
+        ["a rule before the JWT"] = "--------\nThe user of the shop.\nKeep it\n" .. JWT_BLOCK .. SEED_BLOCK,
+        ["a rule before the seed"] = JWT_BLOCK .. "--------\nKeep it\nsecret\n" .. SEED_BLOCK,
+      }
       for name, save in pairs(saved) do
+        texts[name] = save(JWT_BLOCK .. SEED_BLOCK)
+      end
+      for name, text in pairs(texts) do
         local listener = assert(core.listen("127.0.0.1:0"))
-        local client = connect("nats://" .. listener:address(), { credentials = test.write(name, save(JWT_BLOCK .. SEED_BLOCK)) })
+        local client = connect("nats://" .. listener:address(), { credentials = test.write(name, text) })
         holt.go(client.flush, client)
         local stream = assert(listener:accept(PATIENCE))
         stream:write('INFO {"nonce":"challenge","proto":1,"auth_required":true,"max_payload":100}\r\n')
@@ -406,7 +414,7 @@ describe("a NATS client's login", function()
 
     it("names a file that lacks a part, and does not quote it", function()
       local url = nats.start().url
-      for _, text in ipairs({ JWT_BLOCK, SEED_BLOCK, SEED, "" }) do
+      for _, text in ipairs({ JWT_BLOCK, SEED_BLOCK, SEED, "", "-----BEGIN NATS USER JWT-----\nthe.jwt\n" .. SEED }) do
         local code, message = code_of(connect(url, { credentials = test.write("half.creds", text) }):flush())
         assert.equal("permission", code)
         assert.matches("half.creds", message, 1, true)

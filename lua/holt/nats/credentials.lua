@@ -6,28 +6,25 @@ local text_files = require("holt.util.text")
 
 local M = {}
 
-local SEED = "^S" .. ("[A-Z2-7]"):rep(57) .. "$"
+local SEED = "S" .. ("[A-Z2-7]"):rep(57)
+local JWT = "^[%w_=-]+%.[%w_=.-]+$"
 
 ---@class holt.NatsCredentials
 ---@field jwt string
 ---@field seed string
 
----The content of each block without its spaces and line ends.
+---The text after each line of dashes, without its line ends. Lines of dashes need not come in pairs, because a comment may have one.
 ---@param text string
 ---@return string[]
 local function blocks_of(text)
-  local blocks, open = {}, nil ---@type string[], string|nil
-  for line in text:gsub("\xEF\xBB\xBF", ""):gmatch("[^\r\n]+") do
-    local is_border = line:find("^%s*%-%-%-.*%-%-%-%s*$")
-    if is_border and open then
-      blocks[#blocks + 1], open = open, nil
-    elseif is_border then
-      open = ""
-    elseif open then
-      open = open .. line:gsub("%s", "")
+  local blocks = {}
+  for line in text:gmatch("[^\r\n]+") do
+    if line:find("^%s*%-%-%-.*%-%-%-%s*$") then
+      blocks[#blocks + 1] = ""
+    elseif blocks[1] then
+      blocks[#blocks] = blocks[#blocks] .. line:match("^%s*(.-)%s*$")
     end
   end
-  blocks[#blocks + 1] = open
   return blocks
 end
 
@@ -40,14 +37,16 @@ function M.read(path)
   if not text then
     return errors.fail("permission", "cannot read the credentials: " .. assert(err).message)
   end
+  text = text:gsub("\xEF\xBB\xBF", "")
   local found = {}
   for _, block in ipairs(blocks_of(text)) do
-    if block:find(SEED) then
-      found.seed = found.seed or block
-    elseif block:find("^[%w_=-]+%.[%w_=.-]+$") then
+    if block:find(SEED) then -- Such a block is never sent to the server.
+      found.seed = found.seed or block:match("^" .. SEED .. "$")
+    elseif block:find(JWT) then
       found.jwt = found.jwt or block
     end
   end
+  found.seed = found.seed or text:match("%f[%S]" .. SEED .. "%f[%s\0]") -- A seed needs no lines of dashes.
   if not (found.jwt and found.seed) then
     local advice = "the credentials file %s has no %s between lines of dashes; `nsc generate creds` writes such a file"
     return errors.fail("permission", advice:format(path, found.jwt and "seed" or "JWT"))
