@@ -201,6 +201,21 @@ for _, library in ipairs { ASYNCIO, NODE } do
       assert.equal(32, report.idle)
     end)
 
+    it("waits for many results of a queue on one connection, and gives each wait its own outcome", function()
+      local doubles = {}
+      for i = 1, 50 do
+        doubles[i] = 2 * (i - 1)
+      end
+      member:eval("assert(node:queue('renders'):configure { keep = 600 })")
+      local report = report_of(start_row(library, "results", #doubles))
+      assert.same({ doubles, "timeout", { 2, "invalid", "not_found" } }, { report.values, report.short, report.mixed })
+      assert.is_true(report.opened <= 2, report.opened)
+    end)
+
+    it("asks a name service that is down once after a failure, and not before each request", function()
+      assert.equal(2, report_of(start_row(library, "outage", 0)))
+    end)
+
     it("refuses a name that is missing", function()
       assert.same(each("put result work start object url job run signal", "invalid"), report_of(start_row(library, "nameless", 0)))
     end)

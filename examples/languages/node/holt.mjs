@@ -638,7 +638,7 @@ class Host {
   /** @type {string[]} Requests go to the first. One that fails becomes the last. */
   addresses = [];
   #name;
-  #hasFailed = false; // An address has failed since the name was resolved.
+  #hasFailed = false; // An address has failed since the last lookup.
   /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
   #lookup;
 
@@ -689,6 +689,7 @@ class Host {
 
   /** After a long computation the timer is due, but the answer may be there: the loop reads first. @param {number} seconds */
   #resolveWithin(seconds) {
+    this.#hasFailed = false; // If the name service is down, later requests use their idle connections without asking it.
     const lookup = (this.#lookup ??= this.#resolve().finally(() => (this.#lookup = undefined)));
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => setImmediate(() => reject(new Error(`the lookup of ${this.#name} has timed out`))), seconds * 1000);
@@ -704,7 +705,6 @@ class Host {
     const found = answers.map((answer) => answer.address);
     if (found.length === 0) throw new Error(`${this.#name} has no address`);
     this.addresses = [...new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
-    this.#hasFailed = false;
   }
 }
 
@@ -1133,7 +1133,7 @@ const IDLE_MAX = 32; // Idle connections to one address. Those in use have no li
 class Host {
   addresses = [];
   #name;
-  #hasFailed = false; // An address has failed since the name was resolved.
+  #hasFailed = false; // An address has failed since the last lookup.
   #lookup;
   constructor(url, ca) {
     this.url = String(url).trim().replace(/\\/+$/, "");
@@ -1168,6 +1168,7 @@ class Host {
     return Object.values(this.agent.freeSockets).some((sockets) => sockets?.[0]?.remoteAddress === this.addresses[0]);
   }
   #resolveWithin(seconds) {
+    this.#hasFailed = false; // If the name service is down, later requests use their idle connections without asking it.
     const lookup = (this.#lookup ??= this.#resolve().finally(() => (this.#lookup = undefined)));
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => setImmediate(() => reject(new Error(\`the lookup of \${this.#name} has timed out\`))), seconds * 1000);
@@ -1181,7 +1182,6 @@ class Host {
     const found = answers.map((answer) => answer.address);
     if (found.length === 0) throw new Error(\`\${this.#name} has no address\`);
     this.addresses = [...new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
-    this.#hasFailed = false;
   }
 }
 function pathOf(kind, name) {

@@ -11,9 +11,10 @@ local term = require("holt.cli.lib.term")
 -- The files of the example booking, by their paths in a project.
 local BOOKING = { "README.md", "booking.lua", "services.lua", "mock.lua", "render.py", "topology.lua", "spec/booking_spec.lua",
   "spec/booking_sim_spec.lua",
-  "holt/__init__.py", "holt/_batches.py", "holt/_client.py", "holt/_errors.py", "holt/_handlers.py", "holt/_http.py", "holt/_io.py",
-  "holt/_job.py", "holt/_members.py", "holt/_queue.py", "holt/_signals.py", "holt/_threads.py", "holt/_values.py", "holt/_worker.py",
-  "holt/_workflow.py", "holt/py.typed" }
+  "holt/__init__.py", "holt/_batches.py", "holt/_client.py", "holt/_errors.py", "holt/_failures.py", "holt/_handlers.py", "holt/_hosts.py",
+  "holt/_http.py", "holt/_io.py", "holt/_job.py", "holt/_members.py", "holt/_polls.py", "holt/_queue.py", "holt/_signals.py",
+  "holt/_threads.py", "holt/_values.py", "holt/_worker.py", "holt/_workflow.py", "holt/py.typed", "holt/pytest_plugin.py",
+  "holt/testing.py" }
 
 local verb = {
   name = "new",

@@ -13,7 +13,7 @@ export class Host {
   /** @type {string[]} Requests go to the first. One that fails becomes the last. */
   addresses = [];
   #name;
-  #hasFailed = false; // An address has failed since the name was resolved.
+  #hasFailed = false; // An address has failed since the last lookup.
   /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
   #lookup;
 
@@ -64,6 +64,7 @@ export class Host {
 
   /** After a long computation the timer is due, but the answer may be there: the loop reads first. @param {number} seconds */
   #resolveWithin(seconds) {
+    this.#hasFailed = false; // If the name service is down, later requests use their idle connections without asking it.
     const lookup = (this.#lookup ??= this.#resolve().finally(() => (this.#lookup = undefined)));
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => setImmediate(() => reject(new Error(`the lookup of ${this.#name} has timed out`))), seconds * 1000);
@@ -79,6 +80,5 @@ export class Host {
     const found = answers.map((answer) => answer.address);
     if (found.length === 0) throw new Error(`${this.#name} has no address`);
     this.addresses = [...new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
-    this.#hasFailed = false;
   }
 }

@@ -30,7 +30,7 @@ class Host:
             raise HoltError("invalid", f"'{url}' is not the URL of a member; write it as http://127.0.0.1:8080")
         self._name = self.url.hostname
         self.addresses: list[Address] = []  # Requests go to the first. One that fails becomes the last.
-        self._has_failed = False  # An address has failed since the name was resolved.
+        self._has_failed = False  # An address has failed since the last lookup.
         self._idle: dict[tuple[Io, Address], deque[Connection]] = {}
 
     async def choose(self, io: Io, tried: set[Address]) -> Address:
@@ -51,6 +51,7 @@ class Host:
 
     async def _resolve(self, io: Io) -> None:
         port = self.url.port or (443 if self.url.scheme == "https" else 80)
+        self._has_failed = False  # If the name service is down, later requests use their idle connections without asking it.
         try:
             found = list(dict.fromkeys(Address(family, place) for family, *_, place in await io.resolve(self._name, port)))
             if not found:
@@ -61,7 +62,6 @@ class Host:
             raise _unreachable(error) from None
         known = self.addresses
         self.addresses = [each for each in known if each in found] + [each for each in found if each not in known]
-        self._has_failed = False
         for key in list(self._idle):
             if key[1] not in found:
                 _trim(self._idle.pop(key, deque()), 0)

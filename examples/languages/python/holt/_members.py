@@ -18,6 +18,7 @@ from ._failures import Failures, is_unconnected
 from ._hosts import Host, reason
 from ._http import Address, Preview
 from ._io import BLOCKING, TICK, Io, now, run
+from ._polls import Polls
 from ._values import RefusedValue, encode, pack, unpack
 
 SILENCE = 2.0  # A member that is silent for so long is left. The time doubles with each round through the members.
@@ -83,6 +84,7 @@ class Members:
         has_tls = any(host.url.scheme == "https" for host in self._hosts)
         self._tls = ssl.create_default_context(cafile=ca or os.getenv("HOLT_CA")) if has_tls else None
         self._batches = Batches()
+        self._polls = Polls()
 
     def _prepare(self, method: str, path: str, fields: Fields, once: bool) -> _Request:
         headers, body, wait = dict(self._headers), b"", _duration(path, fields)

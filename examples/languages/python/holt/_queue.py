@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._errors import HoltError
 from ._handlers import Handler
-from ._io import TICK, blocking, now
+from ._io import ASYNCIO, TICK, blocking, now
 from ._members import GoesOn, Members, path_of
 from ._values import encode, pack
 from ._worker import AsyncWorker, Options, Worker
@@ -23,6 +23,20 @@ class _Queue(Generic[_Client]):
 
     def _put(self, jobs: list[str], goes_on: GoesOn) -> list[Any]:
         return list(self.client._post(self._path + "/jobs", '{"jobs":[' + ",".join(jobs) + "]}", once=True, goes_on=goes_on)["ids"])
+
+    async def _results(self, ids: list[str], deadline: float) -> list[Any]:
+        return list((await self.client._poll("POST", self._path + "/results", {"ids": ids}, deadline))["results"])
+
+    async def _outcomes(self, id: str, deadline: float) -> tuple[list[Any], int]:
+        """The answer of a long poll, and the place of this job in it."""
+        if self.client._io is ASYNCIO and isinstance(id, str):
+            try:
+                return await self.client._polls.join(self._path, id, deadline, self._results)
+            except HoltError as error:
+                is_of_one_job = error.status in (400, 413) or error.code in ("invalid", "codec")
+                if not is_of_one_job:  # Otherwise it may be the error of another job, so this one asks alone.
+                    raise
+        return await self._results([id], deadline), 0
 
 
 class AsyncQueue(_Queue["AsyncClient"]):
@@ -50,11 +64,11 @@ class AsyncQueue(_Queue["AsyncClient"]):
         """What the job's handler has returned. Raises "failed" for a job that has failed, "timeout" after `wait`, or "not_found"."""
         deadline = now() + wait
         while True:
-            results = (await self.client._poll("POST", self._path + "/results", {"ids": [id]}, deadline))["results"]
+            results, place = await self._outcomes(id, deadline)
             if not results:  # the member stops or reloads
                 await self.client._io.sleep(TICK)
                 continue
-            found, job = results[0], f"job '{id}' of queue '{self.name}'"
+            found, job = results[place], f"job '{id}' of queue '{self.name}'"
             if found["state"] == "done" and "error" in found:
                 raise HoltError("not_kept", f"{job} is done, but {found['error']}")
             if found["state"] == "done":
@@ -66,7 +80,8 @@ class AsyncQueue(_Queue["AsyncClient"]):
                 if keep := found.get("keep"):
                     why = f"none with this id has ended in the last {keep:.10g} s"
                 raise HoltError("not_found", f"there is no {job}, and {why}")
-            if now() >= deadline:
+            # Once another job has ended, "pending" may mean that the answer had no more room.
+            if now() >= deadline and all(each["state"] == "pending" for each in results):
                 raise HoltError("timeout", f"{job} has not ended within {wait:g} s; give a longer `wait`, and check that a worker runs")
 
     def work(

@@ -132,6 +132,33 @@ async function addresses(answers) {
   return { ids: [await attempt(queue.put(1, { id: "a" })), await attempt(queue.put(1, { id: "b" }))], frozen };
 }
 
+/** The jobs end after the connections are counted. Beside their waits, one is short, and one is refused. */
+async function results(count) {
+  const queue = client.queue("renders");
+  const ids = await Promise.all(Array.from({ length: count }, (_, n) => queue.put(n)));
+  const before = readdirSync("/proc/self/fd").length;
+  const pending = Promise.all(ids.map((id) => queue.result(id, { wait })));
+  const short = await attempt(queue.result(ids[0]));
+  await client.request("GET", "/queues/renders/options");
+  const opened = readdirSync("/proc/self/fd").length - before;
+  const worker = queue.work(HANDLERS.plain, { workers: count });
+  const values = await pending;
+  const mixed = await Promise.all([ids[1], "x".repeat(2000), "absent"].map((id) => attempt(queue.result(id))));
+  await worker.close();
+  return { values, short, mixed, opened };
+}
+
+/** The name service answers once. Then the member refuses one request, which is repeated. */
+async function outage() {
+  let lookups = 0;
+  dns.lookup = (_name, _options, done) => {
+    setImmediate(done, ++lookups > 1 ? new Error("the name service is down") : null, [{ address: "127.0.0.1", family: 4 }]);
+  };
+  const named = connect(`http://localhost:${new URL(process.env.HOLT_URL).port}`, { timeout: wait });
+  for (let i = 0; i < 5; i++) await named.request("GET", "/counters/refused_once");
+  return lookups;
+}
+
 async function nameless() {
   const [queue, flow] = [client.queue(undefined), client.workflow(null)]; // A handle that is never used does no harm.
   const calls = {
@@ -156,6 +183,8 @@ const ROWS = {
   polls,
   addresses,
   nameless,
+  results,
+  outage,
   append: (fields) => attempt(client.request("POST", "/journals/sales/entries", fields)),
   values,
   callables,

@@ -204,6 +204,42 @@ async def addresses(answers):
     return {"ids": ids, "frozen": connections}
 
 
+async def results(count):
+    """The jobs end after the connections are counted. Beside their waits, one is canceled, one is short, and one is refused."""
+    queue = client.queue("renders")
+    ids = await asyncio.gather(*(queue.put(n) for n in range(count)))
+    before = len(os.listdir("/proc/self/fd"))
+    canceled = asyncio.create_task(queue.result(ids[0], wait=WAIT))
+    pending = asyncio.gather(*(queue.result(id, wait=WAIT) for id in ids))
+    short = await asyncio.create_task(attempt(queue.result, ids[0]))
+    canceled.cancel()
+    await client.request("GET", "/queues/renders/options")
+    opened = len(os.listdir("/proc/self/fd")) - before
+    worker = queue.work(plain, workers=count)
+    values = await pending
+    mixed = await asyncio.gather(*(attempt(queue.result, id) for id in (ids[1], "x" * 2000, "absent")))
+    await worker.close()
+    return {"values": values, "short": short, "mixed": mixed, "opened": opened}
+
+
+async def outage(_):
+    """The name service answers once. Then the member refuses one request, which is repeated."""
+    port, lookup, lookups = urlsplit(os.environ["HOLT_URL"]).port, socket.getaddrinfo, []
+
+    def resolve(*_, flags=0, **__):
+        if not flags & socket.AI_NUMERICHOST:
+            lookups.append(port)
+            if len(lookups) == 1:
+                return lookup("127.0.0.1", port, type=socket.SOCK_STREAM)
+        raise socket.gaierror
+
+    socket.getaddrinfo = resolve
+    named = type(client)(f"http://localhost:{port}", timeout=WAIT)
+    for _ in range(5):
+        await named.request("GET", "/counters/refused_once")
+    return len(lookups)
+
+
 async def nameless(_):
     calls = {
         "put": lambda: client.queue(None).put(1), "result": lambda: client.queue(None).result("a"),
@@ -217,6 +253,7 @@ async def nameless(_):
 
 ROWS = {
     "serve": serve, "handles": handles, "polls": polls, "addresses": addresses, "nameless": nameless,
+    "results": results, "outage": outage,
     "append": lambda fields: attempt(client.request, "POST", "/journals/sales/entries", fields),
     "values": values, "callables": callables,
     "download": lambda name: work(name, lambda job: len(job.body)),

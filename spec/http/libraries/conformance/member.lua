@@ -10,6 +10,9 @@ polls, calls = {}, 0
 
 web:before(function(request)
   polls[request.path] = (polls[request.path] or 0) + 1
+  if request.path == "/v1/counters/refused_once" and polls[request.path] == 1 then
+    return 503, { code = "busy", error = "try again" }
+  end
   if request.path == "/v1/queues/older/nack" and request.body:find('"traceback"', 1, true) then -- As a member of release 0.4 answers.
     return 400, { code = "invalid", error = "there is no field 'traceback'" }
   end
