@@ -44,8 +44,6 @@ else()
 endif()
 
 # Where the system has no lua-cjson or busted for Lua 5.4, scripts/setup puts them into build/rocks. The program looks beside itself.
-file(REAL_PATH ${CMAKE_SOURCE_DIR}/build top_build)
-file(REAL_PATH ${CMAKE_BINARY_DIR} this_build)
-if(NOT this_build STREQUAL top_build) # After `cmake -B build`, they are beside it already.
+if(NOT CMAKE_BINARY_DIR STREQUAL "${CMAKE_SOURCE_DIR}/build") # After `cmake -B build`, they are beside it already.
   file(CREATE_LINK ${CMAKE_SOURCE_DIR}/build/rocks ${CMAKE_BINARY_DIR}/rocks SYMBOLIC)
 endif()
