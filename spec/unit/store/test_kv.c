@@ -378,6 +378,13 @@ static void test_a_dying_host_has_done_its_transaction_or_not(void **state) {
   assert_true(lost > 5);
 }
 
+/* A small write would fit into the room that the store has allocated ahead. */
+static int put_beyond_reserve(void *arg, struct holt_kv_txn *txn) {
+  static const uint8_t value[256 << 10];
+  const struct machine *m = arg;
+  return holt_kv_put(txn, m->table, holt_buf_text("b"), holt_buf(value, sizeof value));
+}
+
 static void test_a_simulated_disk_fails_when_told(void **state) {
   static struct script script;
   struct machine m;
@@ -387,7 +394,7 @@ static void test_a_simulated_disk_fails_when_told(void **state) {
   open_kv(&m);
   assert_int_equal(change(&m, "a=1"), 0);
   holt_sim_disk_limit(disk, 1);
-  assert_int_equal(change(&m, "b=1 c=2"), HOLT_ENOSPC);
+  assert_int_equal(holt_kv_run(m.kv, put_beyond_reserve, &m, &m.err), HOLT_ENOSPC);
   assert_string_equal(words(&m, ""), "a=1");
   holt_sim_disk_limit(disk, 0);
   assert_int_equal(change(&m, "b=1 c=2"), 0);
