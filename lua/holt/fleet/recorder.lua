@@ -96,7 +96,8 @@ end
 ---@param round holt.FleetRound
 ---@return holt.FleetRecord|nil record What it should have.
 local function revised(self, name, value, round)
-  local member, visit, record = self.node.name, self.visits[name], records.read(value)
+  local member, record = self.node.name, records.read(value)
+  local visit = self.visits[name] ---@type holt.FleetVisit|nil
   if visit and not visit.is_served then
     visit = nil
   end
@@ -333,7 +334,8 @@ local function try_round(self)
   if not cluster or not cluster.quorum or room.is_full(cluster) then
     return false
   end
-  local is_done, err = pcall(do_round, self, cluster)
+  local is_done, raised = pcall(do_round, self, cluster)
+  local err = raised --[[@as holt.Error]]
   if is_done then
     self.problem = nil
     return true
@@ -401,7 +403,7 @@ function Recorder:survey_soon()
   wake_by(self, self.survey_due)
 end
 
----@param peer holt.Peer
+---@param peer holt.FleetPeer
 function Recorder:linked(peer)
   local status = core.node_peer_status(self.node, peer.number)
   if status then
@@ -412,7 +414,7 @@ function Recorder:linked(peer)
   end
 end
 
----@param peer holt.Peer
+---@param peer holt.FleetPeer
 ---@param told { number: integer } The milliseconds for which the client had been silent.
 function Recorder:unlinked(peer, told)
   local visit = self.visits[peer.name]
@@ -423,7 +425,7 @@ function Recorder:unlinked(peer, told)
   revise_soon(self, peer.name)
 end
 
----@param peer holt.Peer
+---@param peer holt.FleetPeer
 ---@param told { err: holt.Error } Its message is the address of the refused connection.
 function Recorder:refused_namesake(peer, told)
   local visit = self.visits[peer.name]

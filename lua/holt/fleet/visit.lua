@@ -16,6 +16,10 @@ local OVERLAP = 60
 local ONE_OFF = 60 -- A client without a data directory gets a record once it has run for so many seconds.
 local NAMESAKE_GONE = 300 -- Seconds without a sign of a refused namesake. A client dials at least once in `backoff_max`.
 
+---@class holt.FleetPeer: holt.Peer A peer with the private fields that the fleet reads.
+---@field number integer
+---@field place? string The address that it came from.
+
 ---@class holt.FleetVisit
 ---@field peer integer The number of its link.
 ---@field boot string
@@ -43,12 +47,15 @@ end
 ---@param address? string
 function Visit:note_namesake(address)
   local now, namesake = core.now(), self.namesake
-  local is_recent = namesake and now < namesake.last + NAMESAKE_GONE
-  self.namesake = { first = is_recent and namesake.first or now, last = now, address = host_of(address) }
+  local first = now
+  if namesake and now < namesake.last + NAMESAKE_GONE then
+    first = namesake.first
+  end
+  self.namesake = { first = first, last = now, address = host_of(address) }
 end
 
 ---The client has a new link.
----@param peer holt.Peer
+---@param peer holt.FleetPeer
 ---@param boot string
 ---@param time integer
 function Visit:link(peer, boot, time)

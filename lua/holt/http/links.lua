@@ -47,7 +47,7 @@ function M.dial(dial, address, settings, proxy)
   local wire, missing = M.wire()
   local problem = link_urls.problem(address) -- The address may come from another node.
   if not wire or problem then
-    return missing or errors.new("bad_address", problem)
+    return missing or errors.new("bad_address", assert(problem))
   end
   local url = assert(websocket_url.parse(address))
   local authority = settings.https_authority
@@ -125,7 +125,7 @@ function M.problem(settings, node, node_settings)
       return ("option 'trusted_proxies' lists IP addresses or networks such as 10.0.0.0/8, got %q"):format(tostring(network))
     end
   end
-  if not settings.links:find("^/[%w_.~/-]*$") then
+  if not tostring(settings.links):find("^/[%w_.~/-]*$") then
     return ("option 'links' is true, or a path such as \"/holt\", got %q"):format(settings.links)
   elseif node.backend.has_one_link then
     return "a client takes no links: leave out 'links' (--http-links), or make the node a member"
@@ -157,7 +157,7 @@ function M.route(node, server)
     elseif status == 426 then
       return responses.refusal(426, "the proxy has dropped the upgrade; it must use HTTP/1.1, and pass the headers Upgrade and Connection")
     elseif status then
-      return responses.refusal(status, problem)
+      return responses.refusal(status, assert(problem))
     end
     local forwarded = headers["x-forwarded-for"]
     local origin = M.origin(request.peer, forwarded, server.settings.trusted_proxies or {})

@@ -25,7 +25,20 @@ local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
 local LINGER = 0.1 -- seconds that a side which has broken a rule has to read the reason
 local FAREWELL = 1 -- seconds that the other side has to confirm a close
 
----@class holt.WebSocket
+---@class holt.OpenWebSocket The private side of a holt.WebSocket.
+---@field connection holt.HttpConnection
+---@field framer any
+---@field protocol? string
+---@field is_client? boolean
+---@field code? integer The close code.
+---@field reader? holt.Task
+---@field turns any A semaphore, so that messages are sent one by one.
+---@field inbox any[] The messages from `at` to `last`, which cost `held` bytes.
+---@field at integer
+---@field last integer
+---@field held integer
+---@field arrived holt.Gate
+---@field taken any A wait queue: the reader waits there while the inbox is full.
 local Socket = {}
 Socket.__index = Socket
 Socket.__name = "holt.websocket"
@@ -213,8 +226,9 @@ end
 ---@param is_client? boolean
 ---@return holt.WebSocket
 function M.new(connection, framer, protocol, is_client)
-  return setmetatable({ connection = connection, framer = framer, protocol = protocol, is_client = is_client, turns = semaphore.new(1),
-    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = wait_queue.new() }, Socket)
+  local self = { connection = connection, framer = framer, protocol = protocol, is_client = is_client, turns = semaphore.new(1),
+    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = wait_queue.new() }
+  return setmetatable(self, Socket) --[[@as holt.WebSocket]]
 end
 
 ---Begin to read. The task ends with the connection.

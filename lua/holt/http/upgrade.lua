@@ -81,7 +81,9 @@ local function read_head(stream, who, deadline)
       return errors.fail("protocol", ("the answer of %s has no status line"):format(who))
     end
     return { status = status, headers = syntax.decode_headers(head) }
-  elseif err.code == "timeout" then
+  end
+  ---@cast err holt.Error
+  if err.code == "timeout" then
     return errors.fail("timeout", ("%s has not answered in time"):format(who))
   elseif err.code == "too_large" then
     return errors.fail("protocol", ("the headers of %s have more than %d bytes"):format(who, HEAD_BYTES))
@@ -237,6 +239,7 @@ function M.open(plan)
   local first = proxy or url
   local stream, err = core.connect(urls.address(first.host, first.port), plan.timeout)
   if not stream then
+    ---@cast err holt.Error
     local reason = err.message:gsub("^cannot connect to %S+ ", "")
     return errors.fail(err.code, proxy and ("%s: %s"):format(name_of(proxy), reason) or reason)
   end
@@ -255,7 +258,7 @@ function M.open(plan)
   end
   local headers, why = M.request(stream, plan, deadline)
   if not headers then
-    return nil, why
+    return nil, assert(why)
   end
   closing:dismiss()
   return stream, headers

@@ -48,7 +48,7 @@ local SOCKETS = scope.kind({
 
 local function check_headers(headers)
   local lines, given = syntax.encode_headers(headers)
-  arguments.refuse_if(WHAT, not lines and given)
+  arguments.refuse_if(WHAT, not lines and tostring(given))
   for name in pairs(given) do
     if name == "upgrade" or name == "connection" or name:find("^sec%-websocket%-") then
       arguments.refuse(WHAT, "the header '%s' belongs to the handshake; subprotocols go into the option 'protocols'", name)
@@ -60,7 +60,8 @@ end
 local function start(wire, stream, protocol, opts)
   -- A connection takes its timeouts from its server, and needs nothing else of it for writing.
   local settings = { idle_timeout = opts.idle_timeout or defaults.websocket.idle_timeout, write_timeout = defaults.web.write_timeout }
-  local connection = Connection.new({ settings = settings } --[[@as holt.HttpServer]], stream)
+  local server = { settings = settings } ---@type any
+  local connection = Connection.new(server, stream)
   local socket = sockets.new(connection, wire.framer(opts.max_bytes or defaults.websocket.max_bytes, true), protocol, true)
   sockets.start(socket)
   local run = scope.current()

@@ -120,7 +120,7 @@ local function await(log, author, sequence, deadline)
       break
     end
     local _, next_position = core.journal_bounds(log[1])
-    core.journal_wait(log[1], next_position, math.max(0, deadline - core.now()))
+    core.journal_wait(log[1], next_position --[[@as integer]], math.max(0, deadline - core.now()))
   end
   return false
 end
@@ -154,7 +154,9 @@ end
 ---@return holt.JournalsSnapshot|nil journals Nil if the node has none.
 function M.begin(node, copy_objects)
   if not has_journals(node) then
-    must(copy_objects, errors.new("not_found", ("node '%s' is no member, and has no journals"):format(node.name)))
+    if not copy_objects then
+      error(errors.new("not_found", ("node '%s' is no member, and has no journals"):format(node.name)), 0)
+    end
     return copy_objects(), nil
   end
   local backup, objects, is_done = must(core.journals_backup(node)), nil, false

@@ -51,6 +51,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field objects_open table<string, table<table, holt.OpenHandle>> The handles of shared objects, by kind and name.
 ---@field journals_open table<string, holt.Log> By name.
 ---@field emitter_id? integer
+---@field locks? table<table, any> The leases of the locks that it holds.
 ---@field own_rules? holt.Rules Those of its certificate.
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
 local Node = {}

@@ -40,7 +40,7 @@ local function get(call, request)
     return found((must(copied:get(request.key, call:reading(request)))))
   elseif copied then
     local list = {}
-    for key, value in copied:pairs(call:reading(request)) do
+    for key, value in copied:pairs(call:reading(request) --[[@as holt.RangeOptions]]) do
       list[#list + 1] = { key, value }
     end
     return found(list)
@@ -107,7 +107,10 @@ end
 local function keys(call, request)
   if request.name then
     local handle = offline_handle(call, request) or call:find(request, { kinds = { "map", "record", "emitter" } })
-    return handle.kind == "emitter" and handle.subscriptions:events() or collect(handle:pairs(call:reading(request)))
+    if handle.kind == "emitter" then
+      return handle.subscriptions:events()
+    end
+    return collect(handle:pairs(call:reading(request) --[[@as holt.RangeOptions]]))
   elseif not request.stale then
     must(call:cluster():barrier(call.timeout))
   end
@@ -126,7 +129,7 @@ local function key_range(call, request)
   local is_valid, iterator, state, first = pcall(map.keys, map, { prefix = request.prefix, after = request.after,
     limit = request.limit or math.maxinteger, linearizable = not request.stale, timeout = call.timeout })
   if not is_valid then
-    error(errors.is(iterator) and iterator or errors.new("invalid", (iterator:gsub("^.-map:keys: ", ""))), 0)
+    error(errors.is(iterator) and iterator or errors.new("invalid", (tostring(iterator):gsub("^.-map:keys: ", ""))), 0)
   end
   return collect(iterator, state, first)
 end
