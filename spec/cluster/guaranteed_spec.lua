@@ -309,7 +309,7 @@ describe("an emitter", function()
   scenario("writes no event to the log", function(s)
     local COMMIT = "assert(node:status().cluster.commit)"
     s:eval("n2", "count = 0 assert(node:emitter('e'):subscribe('x', function() count = count + 1 end))")
-    s:run(1)
+    s:run(10) -- The members record the new clients meanwhile.
     local before = s:eval("n1", COMMIT)
     s:eval("n3", "node:emitter('e'):notify('x') node:emitter('e'):publish('x')")
     s:run(1)
