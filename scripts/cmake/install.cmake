@@ -11,7 +11,9 @@ set_property(SOURCE runtime/base/part.c PROPERTY COMPILE_DEFINITIONS HOLT_LIBRAR
              HOLT_LIBRARY_FROM_MODULE="${from_module}/" HOLT_LIBRARY_FROM_PROGRAM="${from_program}/")
 install(TARGETS holt RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS holt_core LIBRARY DESTINATION ${LUA_CMOD}/holt)
-install(FILES build/rocks/lib/lua/5.4/cjson.so DESTINATION lib/lua/5.4 OPTIONAL) # The program looks in this folder of its prefix.
+if(EXISTS ${CMAKE_SOURCE_DIR}/build/rocks/lib/lua/5.4/cjson.so) # With OPTIONAL, a missing file would leave an empty folder.
+  install(FILES build/rocks/lib/lua/5.4/cjson.so DESTINATION lib/lua/5.4) # The program looks in this folder of its prefix.
+endif()
 install(DIRECTORY lua/holt DESTINATION ${LUA_LMOD})
 if(LUA_LMOD MATCHES "^(.*/lua)/5\\.4$") # Debian's busted runs Lua 5.1; with this link, `require "holt"` tells its user to take 5.4
   file(CREATE_LINK ../5.4/holt ${CMAKE_BINARY_DIR}/lua51-link SYMBOLIC)
