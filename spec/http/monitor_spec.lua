@@ -46,7 +46,8 @@ describe("/metrics", function()
     a:eval("assert(node:workflow('booking'):start('b-17'))")
     text = webs.curl(a.url .. "/metrics")
     for name in rules:gmatch("holt_[%l_]+") do
-      assert.is_truthy(name:find("certificate") or text:find("\n" .. name .. "[ {]"), name)
+      local needs_keys = name:find("certificate") or name:find("key_files")
+      assert.is_truthy(needs_keys or text:find("\n" .. name .. "[ {]"), name)
     end
   end)
 
