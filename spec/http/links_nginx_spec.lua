@@ -38,7 +38,7 @@ describe("the chain of shops behind nginx", function()
 
   local function await_total(office, count)
     office:wait_for(("(node:map('totals'):get('shop1') or 0) >= %d"):format(count * PRICE), 20)
-    assert.equal(count * PRICE, office:eval("node:map('totals'):get('shop1', { linearizable = true })"))
+    assert.equal(count * PRICE, office:wait_for("node:map('totals'):get('shop1', { linearizable = true })"))
   end
 
   local function connects()
