@@ -155,12 +155,16 @@ for _, library in ipairs { ASYNCIO, NODE } do
   describe(library.name .. ": the dead letter", function()
     lazy_setup(function()
       prepare()
-      serve(library, { "failing_list", "failing_nested", "lazy", "declines", "gives_up", "rambles", "older" })
+      serve(library, { "failing_list", "failing_nested", "outlasting", "lazy", "declines", "gives_up", "rambles", "older" })
     end)
 
     it("of work that a handler returns in a list has the error of that work", function()
       assert.equal(declined, letter_of("failing_list").error)
       assert.equal(declined, letter_of("failing_nested").error)
+    end)
+
+    it("comes only when all the work in the list has ended", function()
+      assert.equal(declined, letter_of("outlasting").error)
     end)
 
     it("comes for work that nothing runs", function()

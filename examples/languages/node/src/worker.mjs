@@ -28,12 +28,15 @@ function holdsPromise(value, seen) {
 
 /**
  * Await a value, and the promises in an array, as Promise.all does. A promise in a field of an object is not the handler's work.
+ * A failure waits for the other promises, so that the next attempt does not overlap them.
  * @param {any} pending @param {unknown[]} parents @returns {Promise<unknown>}
  */
 async function settle(pending, parents = []) {
   const value = await pending;
   if (parents.includes(value) || !holdsPromise(value)) return value;
-  return Promise.all(Array.from(value, (item) => settle(item, [...parents, value])));
+  const parts = Array.from(value, (item) => settle(item, [...parents, value]));
+  await Promise.allSettled(parts);
+  return Promise.all(parts);
 }
 
 /** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */

@@ -54,15 +54,17 @@ def holds_unstarted(result: object) -> bool:
 
 
 async def _settle(result: Any, parents: tuple[object, ...] = ()) -> Any:
-    """Await a result, and the tasks and futures in a list, as asyncio.gather does."""
+    """Await a result, and the tasks and futures in a list. A failure waits for the others, so that no attempt overlaps them."""
     while _is_pending(result):
         result = await (asyncio.wrap_future(result) if isinstance(result, Future) else result)
     if any(result is parent for parent in parents) or not _holds_started(result):
         return result
     items = list(result)
     places = [i for i, item in enumerate(items) if _is_started(item) or _holds_started(item)]
-    values = await asyncio.gather(*(_settle(items[i], (*parents, result)) for i in places))
+    values = await asyncio.gather(*(_settle(items[i], (*parents, result)) for i in places), return_exceptions=True)
     for i, value in zip(places, values, strict=True):
+        if isinstance(value, BaseException):
+            raise value
         items[i] = value
     return items
 

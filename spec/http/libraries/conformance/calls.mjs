@@ -67,6 +67,7 @@ function rambles() {
 const HANDLERS = {
   list: (job) => [multiply(2, job), 1, [multiply(2, job)]],
   failing_list: (job) => [multiply(2, job), declines()],
+  outlasting: () => [sleep(200).then(declines), Promise.reject(new Error("early"))],
   failing_nested: () => [[declines()]],
   lazy: (job) => [job].values().map?.(HANDLERS.plain) ?? generator(job), // Iterators have `map` from Node 22 on.
   declines,

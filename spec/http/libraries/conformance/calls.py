@@ -140,11 +140,23 @@ async def gives_up(job):
         job.fail(error)
 
 
+async def outlasting(job):
+    async def late():
+        await asyncio.sleep(0.2)
+        await declines(job)
+
+    async def early():
+        raise ValueError("early")
+
+    return [asyncio.create_task(late()), asyncio.create_task(early())]
+
+
 def rambles(job):
     raise ValueError("é" * 100000) from ConnectionError("the bank is down")
 
 
 HANDLERS = {
+    "outlasting": outlasting,
     "list": tasks, "failing_list": failing_tasks, "declines": declines, "older": declines, "gives_up": gives_up, "rambles": rambles,
     "failing_nested": lambda job: [[ThreadPoolExecutor().submit(asyncio.run, declines(job))]], "lazy": lambda job: map(plain, [job]),
     "plain": plain, "async": coroutine, "wrapped": lambda job: coroutine(job), "partial": functools.partial(coroutine, factor=2),
