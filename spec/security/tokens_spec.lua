@@ -70,6 +70,29 @@ describe("the rules of a token", function()
     end)
   end)
 
+  it("stay revoked at an idle node when a faulty text follows #slow", function()
+    local path, port = test.write("idle", line("old", "")), test.free_port()
+    local node = test.start { name = "m", flags = { "--http", "127.0.0.1:" .. port, "--api-tokens", path }, script = [[
+      local paths, reads = require "holt.util.paths", {}
+      local read = paths.read
+      function paths.read(name)
+        local text, why, number = read(name)
+        reads[text or ""] = (reads[text or ""] or 0) + 1
+        return text, why, number
+      end
+      function reads_of(text) return reads[text] or 0 end
+      node = require("holt").node { cluster = { members = 1 } }]] }
+    test.write("idle", line("new", ""))
+    node:wait_for(("reads_of(%q) >= 2"):format(line("new", "")))
+    test.write("idle", "a typo")
+    node:wait_output("the earlier tokens stay valid")
+    local function status_for(name)
+      local headers = { Authorization = "Bearer " .. secret_of(name) }
+      return assert(holt.http.request(("http://127.0.0.1:%d/v1/counters/visits"):format(port), { headers = headers, proxy = "" })).status
+    end
+    assert.same({ 401, 200 }, { status_for("old"), status_for("new") })
+  end)
+
   it("have changed for a request as soon as the node has read the new file once", function()
     local path = test.write("revoked", line("a", ""))
     local find = assert(tokens.open(path))

@@ -1,6 +1,6 @@
 --- The file of bearer tokens: a line `NAME TOKEN RULES` for each, with rules as certificates have them.
 --
--- - The file is read again when a request comes, at most once a second.
+-- - The file is read again when a request comes, at most once a second, and every few seconds without requests.
 -- - A new text counts once two reads in a row agree: a file that is rewritten in place may be read half written, without a token or
 --   without its rules. A request whose token the new text changes waits for the second read.
 -- - It cannot be read any more, or has a faulty line: the log says so, and the tokens of the last good text stay.
@@ -12,6 +12,7 @@ local paths = require("holt.util.paths")
 local M = {}
 
 local INTERVAL, SLACK = 1, 0.01 -- seconds; timers round to milliseconds
+local IDLE_INTERVAL = 3 -- seconds
 local TOKEN_MIN = 16 -- characters
 local FAULTY_RULE = "a rule is allow or deny, then emit, hear, call, read, write, produce, lock, fetch, append or share, "
   .. "then a pattern; ; stands "
@@ -95,6 +96,29 @@ local function refresh(file)
   return problem and ("the tokens of the API, %s: %s"):format(file.path, problem)
 end
 
+---@param file holt.api.TokenFile
+---@param seconds number Since the last read.
+local function refresh_after(file, seconds)
+  if core.now() < file.read_at + seconds then
+    return
+  end
+  local problem = refresh(file)
+  if problem and problem ~= file.problem then
+    core.log("error", problem .. "; the earlier tokens stay valid")
+  end
+  file.problem = problem
+end
+
+---A server calls this periodically. Otherwise an idle node would miss a revocation that a faulty text follows.
+---@param path string
+function M.look(path)
+  local file = files[path]
+  if file then
+    local awaits_second_read = file.next ~= file.tokens
+    refresh_after(file, awaits_second_read and INTERVAL or IDLE_INTERVAL)
+  end
+end
+
 ---`find` gives the same table for a token until its line changes.
 ---@param path string
 ---@return (fun(secret: string, may_wait?: boolean): holt.api.Token|nil)|nil find
@@ -107,13 +131,7 @@ function M.open(path)
   end
   file.tokens, files[path] = files[path] and file.tokens or file.next, file
   local function find(secret, may_wait)
-    if core.now() >= file.read_at + INTERVAL then
-      problem = refresh(file)
-      if problem and problem ~= file.problem then
-        core.log("error", problem .. "; the earlier tokens stay valid")
-      end
-      file.problem = problem
-    end
+    refresh_after(file, INTERVAL)
     local digest = crypto.sha256(secret)
     if may_wait and file.next[digest] ~= file.tokens[digest] then
       core.sleep(math.max(0, file.read_at + INTERVAL - core.now()) + SLACK)

@@ -51,6 +51,7 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
 ---@field has_keys_in fun(method: string, path: string): boolean Set by its routes: the path has names of data, not of files.
+---@field look_at_tokens fun(path: string) Set by its routes: notice changes of the file of tokens.
 ---@field has_built_in fun(path: string): boolean Set by its routes: holt answers a GET of this path, not the script.
 local Server = {}
 Server.__index = Server
@@ -208,6 +209,9 @@ local function watch_connections(self)
   while true do
     local period = math.min(1, self.settings.handler_timeout / 4)
     core.doze(period, next(self.connections) and period or math.huge)
+    if self.settings.api_tokens then
+      self.look_at_tokens(self.settings.api_tokens)
+    end
     local due = core.now() - self.settings.handler_timeout
     for connection in pairs(self.connections) do
       if connection.state == "handling" and connection.since < due then

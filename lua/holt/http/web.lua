@@ -408,6 +408,7 @@ ROUTES = scope.kind({
 ---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node) A handler has raised an error.
 ---@field on_links fun(server: holt.HttpServer, takes_links: boolean)
 ---@field settings_of fun(node: holt.Node): table
+---@field look_at_tokens fun(path: string)
 ---@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions): table<string, function>
 ---@field api_routes fun(node: holt.Node, settings: holt.WebOptions): { method: string, path: string, handler: function }[]
 
@@ -429,6 +430,7 @@ function M.new(node, given, hooks)
   local server = inherit(node, settings, key_files, run)
     or assert(Server.new(node, settings, key_files, native("holt.http.wire", "node:http", 2)))
   servers[node][server], server.run, server.on_error, server.on_links = true, run, hooks.on_error, hooks.on_links
+  server.look_at_tokens = hooks.look_at_tokens
   local self = setmetatable({ node = node, server = server, settings = settings, key_files = key_files, address = server.address,
     built_in = router(), reserved = {}, is_api = {},
     url = (key_files[1] and "https://" or "http://") .. server.address }, Web)

@@ -92,6 +92,9 @@ local WEB_HOOKS = {
   api_routes = function(...)
     return require("holt.api.routes")(...)
   end,
+  look_at_tokens = function(path)
+    require("holt.api.tokens").look(path)
+  end,
   monitor_routes = function(...)
     return require("holt.monitor").routes(...)
   end,
