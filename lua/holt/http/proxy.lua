@@ -63,7 +63,8 @@ end
 ---@return holt.ServiceUrl|nil proxy Nil without a problem: connect directly.
 ---@return string? problem
 function M.choose(url, given, getenv)
-  local text = given or first_set(url.has_tls and SECURE or PLAIN, getenv)
+  local variables = url.has_tls and SECURE or PLAIN
+  local text = given or first_set(variables, getenv)
   if text == "" or is_exempt(url.host, first_set(EXEMPT, getenv)) then
     return nil
   end

@@ -241,7 +241,9 @@ local function use_keys(self, pem)
   end
   self.pem, self.expires, self.expiry_told = pem, nil, nil
   for _, certificate in ipairs((core.keys_read(pem) or {}).certificates or {}) do
-    self.expires = self.expires or certificate.has_key and certificate.chain_expires or nil
+    if certificate.has_key and not self.expires then
+      self.expires = certificate.chain_expires
+    end
   end
 end
 

@@ -128,7 +128,8 @@ local function refusal(stream, answer, who, deadline)
   if location and status // 100 == 3 then
     cause = ("it redirects to %s; the URL may be wrong, or %s"):format(quote(urls.hide(location)), PORTAL)
   end
-  local code = CODES[status] or (status >= 500 and "unreachable" or "protocol")
+  local usual_code = status >= 500 and "unreachable" or "protocol"
+  local code = CODES[status] or usual_code
   return errors.fail(code, ("%s answered %d: %s"):format(who, status, cause or "it refuses the request"), { status = status })
 end
 

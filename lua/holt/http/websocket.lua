@@ -49,7 +49,8 @@ local function serve(connection, request, handler, protocol)
   end)
   local ok = connection:protect(handler, socket, request)
   watcher:cancel()
-  socket:close(server.is_closed and GOING_AWAY or ok and NORMAL or FAILED)
+  local outcome = ok and NORMAL or FAILED
+  socket:close(server.is_closed and GOING_AWAY or outcome)
   sockets.finish(socket)
 end
 

@@ -348,7 +348,10 @@ local function idle_alone(self)
       .. "this client; open the journal at every member"):format(log.node.name, log.name, self.handler.group, member))
   end
   local first, following = core.journal_bounds(log[1])
-  return (first == following or has_read_all(self)) and seconds or nil
+  if first == following or has_read_all(self) then
+    return seconds
+  end
+  return nil
 end
 
 -- Wait without the lock for an entry, or for a restored cluster, whose place may be older.

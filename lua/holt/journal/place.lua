@@ -153,7 +153,8 @@ function Place:load()
   local mark = must(map:entry(self.prefix, LINEARIZABLE))
   self.missed = self:read({ key }, 1)[key] or {}
   local history, revision = M.history_of(self.log), mark and mark.revision
-  local was_dropped = self.is_marked and (not mark or revision ~= (self.mark or revision))
+  local has_other_mark = self.mark ~= nil and revision ~= self.mark
+  local was_dropped = self.is_marked and (not mark or has_other_mark)
   local has_gone_back = history ~= self.history or was_dropped or self:has_gone_back()
   if has_gone_back or self.scan == "due" then -- A scan that was interrupted begins again.
     self:reset()

@@ -26,7 +26,8 @@ M.methods = Node
 -- Keys are looked after while the node listens or has peers, so that this keeps no program alive.
 function M.watch_keys(node)
   local is_listening = #node[fields.ADDRESSES] > 0 or next(node[fields.LINK_PORTS])
-  local is_wanted = node[fields.KEYS] and node:is_open() and (is_listening or #core.node_peers(node) > 0)
+  local has_keys = node[fields.KEYS] and node:is_open()
+  local is_wanted = has_keys and (is_listening or #core.node_peers(node) > 0)
   if is_wanted and not node[fields.KEYS_WATCH] then
     local settings = node[fields.SETTINGS]
     node[fields.KEYS_WATCH] = tls.watch(node, settings.keys, node[fields.KEYS], settings.data)

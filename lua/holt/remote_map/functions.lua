@@ -154,7 +154,8 @@ local function read_steps(text, own_id)
   while place <= #text do
     list[#list + 1], place = string.unpack("<s4", text, place)
   end
-  local packed = list[1] and list[1]:sub(1, 1) == NONCES and table.remove(list, 1) or ""
+  local has_nonces = list[1] and list[1]:sub(1, 1) == NONCES
+  local packed = has_nonces and table.remove(list, 1) or ""
   for from = 2, #packed, 16 do
     local step, nonce = string.unpack("<i8i8", packed, from)
     steps.nonces[step] = nonce
