@@ -24,10 +24,15 @@ static int64_t write_until_cut(struct machine *m, struct holt_sim_disk *disk, st
   }
 }
 
+/* A cut that keeps an unconfirmed write is rare, so ten seeds may not show both outcomes. */
+static bool needs_more_seeds(uint64_t seed, unsigned kept, unsigned lost) {
+  return seeds_or(100) >= 10 && seed <= 100 && (kept == 0 || lost == 0);
+}
+
 static void test_what_was_told_outlives_the_power(void **state) {
   unsigned kept = 0, lost = 0;
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds_or(100); seed++) {
+  for (uint64_t seed = 1; seed <= seeds_or(100) || needs_more_seeds(seed, kept, lost); seed++) {
     struct machine m;
     struct holt_rand rand;
     struct holt_sim_disk *disk = begin_seeded(&m, &rand, seed);
