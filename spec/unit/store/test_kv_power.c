@@ -24,7 +24,7 @@ static int64_t write_until_cut(struct machine *m, struct holt_sim_disk *disk, st
   }
 }
 
-/* A cut that keeps an unconfirmed write is rare, so ten seeds may not show both outcomes. */
+/* Ten seeds may not show both outcomes of a cut: an unconfirmed write that is kept, and one that is lost. */
 static bool needs_more_seeds(uint64_t seed, unsigned kept, unsigned lost) {
   return seeds_or(100) >= 10 && seed <= 100 && (kept == 0 || lost == 0);
 }
