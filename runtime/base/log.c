@@ -151,7 +151,10 @@ static void write_json(enum holt_log_level level, const char *time, const char *
   char line[HOLT_LOG_ESCAPED * HOLT_LOG_BYTES + FIELDS_BYTES + 128];
   size_t at = (size_t)sprintf(line, "{");
   if (*time != '\0') at += (size_t)sprintf(line + at, "\"time\":\"%s\",", time);
-  at += (size_t)sprintf(line + at, "\"level\":\"%s\",\"message\":\"", words[level]);
+  if (level == HOLT_LOG_AUDIT) /* Parsers of the log know only the usual levels. */
+    at += (size_t)sprintf(line + at, "\"level\":\"info\",\"audit\":true,\"message\":\"");
+  else
+    at += (size_t)sprintf(line + at, "\"level\":\"%s\",\"message\":\"", words[level]);
   at += holt_log_escape(line + at, text, len);
   at += (size_t)sprintf(line + at, "\"%s}\n", fields);
   fwrite(line, 1, at, stderr);

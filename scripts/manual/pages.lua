@@ -40,7 +40,7 @@ local OPTIONS = "holt.NodeOptions" -- on the page of settings
 
 -- Variables that are no options. What only holt itself sets, or needs for its own tests, is false.
 local VARIABLES = {
-  HOLT_AUDIT = "`off`: the process writes no audit lines. The test kit sets this for the nodes that it starts.",
+  HOLT_AUDIT = "`on`: audit lines are written at the log level `error` too. `off`: they are never written, as at the test kit's nodes.",
   HOLT_CONTROL = "The path of the control socket, or `none`, for `holt run` and for verbs that ask a node.",
   HOLT_HTTP_TOKEN = "The bearer token or password for /metrics, /status and the dashboard.",
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",

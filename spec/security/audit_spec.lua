@@ -43,7 +43,7 @@ describe("the audit log", function()
     node = test.start { name = "m", control = "holt/m", file = test.write("audited.lua", SCRIPT),
       env = given.env or { HOLT_AUDIT = "" },
       flags = { "--http", address, "--api-tokens", test.write("tokens", TOKENS), "--log-format", given.format or "json",
-        "--log-level", given.level or "error", table.unpack(given.flags or {}) } }
+        "--log-level", given.level or "warn", table.unpack(given.flags or {}) } }
     url, seen = "http://" .. address, 0
     node:eval(START)
   end
@@ -70,11 +70,11 @@ describe("the audit log", function()
 
   -- The lines since the last call, without those of the kit's own `eval`.
   local function lines(keeps_eval)
-    local all = lists.matches(log(), '{[^\n]-"level":"audit"[^\n]*')
+    local all = lists.matches(log(), '{[^\n]-"level":"info","audit":true[^\n]*')
     local list = {}
     for i = seen + 1, #all - 1 do
       local line = json.decode(all[i])
-      line.time, line.level, line.message, line.node = nil, nil, nil, nil
+      line.time, line.level, line.audit, line.message, line.node = nil, nil, nil, nil, nil
       if keeps_eval or line.operation ~= "eval" then
         list[#list + 1] = line
       end
@@ -260,8 +260,14 @@ describe("the audit log", function()
     assert.equal(("ab"):rep(16), lines()[1].trace_id)
   end)
 
-  it("is empty at the level silent, and at the nodes of a spec that does not ask for it", function()
-    for _, given in ipairs({ { level = "silent" }, { env = {} } }) do
+  it("is written at the level error on request", function()
+    start { level = "error", env = { HOLT_AUDIT = "on" } }
+    send("ops", "/workflows/bill/pause", {})
+    assert.equal("workflow_pause", lines()[1].operation)
+  end)
+
+  it("is empty at the levels error and silent, and at the nodes of a spec that does not ask for it", function()
+    for _, given in ipairs({ { level = "error" }, { level = "silent", env = { HOLT_AUDIT = "on" } }, { env = {} } }) do
       start(given)
       assert.equal(200, (send("ops", "/workflows/bill/cancel", { run = "a" })))
       assert.is_nil(log():find("audit"))

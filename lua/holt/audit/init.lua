@@ -15,7 +15,9 @@ M.ANONYMOUS = "anonymous"
 ---The optional fields of an entry, in the order of the line.
 M.FIELDS = { "object", "item", "tenant", "state", "signal", "force", "count", "code" }
 
-M.is_on = os.getenv("HOLT_AUDIT") ~= "off"
+---With "on", the lines are written at the log level `error` too. With "off", they are never written.
+---@type string|nil
+M.setting = os.getenv("HOLT_AUDIT")
 
 local TEXT_MAX = 128 -- bytes; with this limit all fields of a request fit into a line, also if each byte needs an escape
 local PERIOD = 60 -- seconds
@@ -97,13 +99,21 @@ function M.set_error(entry, err)
   end
 end
 
+---@return boolean
+local function is_on()
+  if M.setting == "off" then
+    return false
+  end
+  return M.setting == "on" or core.log_enabled("warn")
+end
+
 ---@param node holt.Node|nil Nil if the script has made none.
 ---@param origin holt.audit.Origin
 ---@param entry holt.audit.Entry
 function M.write(node, origin, entry)
   if origin.report then
     return origin.report(entry)
-  elseif not M.is_on then
+  elseif not is_on() then
     return
   end
   local fields = {}
@@ -137,7 +147,7 @@ function M.limit(most, what)
       count, ends = 0, core.now() + PERIOD
     end
     count = count + 1
-    if count == most + 1 and M.is_on then
+    if count == most + 1 and is_on() then
       core.log("audit", ("more than %d %s in a minute; the rest of that minute is not logged"):format(most, what))
     end
     return count <= most

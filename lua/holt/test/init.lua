@@ -22,7 +22,9 @@ local start = require("holt.test.start")
 local traces = require("holt.test.traces")
 local waiting = require("holt.test.waiting")
 
-require("holt.audit").is_on = os.getenv("HOLT_AUDIT") == "on" -- Nodes in the spec's own process are as quiet as those that it starts.
+if os.getenv("HOLT_AUDIT") ~= "on" then -- Nodes in the spec's own process are as quiet as those that it starts.
+  require("holt.audit").setting = "off"
+end
 
 ---@class holt.test
 local M = {
