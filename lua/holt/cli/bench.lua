@@ -66,7 +66,7 @@ local WARM_UP = report.WARM_UP
 
 local function new_node(values, name)
   local holt = require("holt")
-  return holt.node {
+  local node = holt.node {
     name = name or "bench-" .. values.role,
     channel = "holt-bench",
     listen = values.role ~= "source" and "127.0.0.1:0" or nil,
@@ -76,6 +76,8 @@ local function new_node(values, name)
     max_subscriptions = 200000,
     subjects = { ["flow.raw.>"] = "raw", [PATTERN_OF_RAW] = "raw" },
   }
+  holt.started() -- A command has no top level that ends the start, and a starting node examines each event for later handlers.
+  return node
 end
 
 -- Counts what comes; the clock starts with the first event after the warm-up and stops with the last.
