@@ -18,6 +18,127 @@ local function result_of(task)
   return select(2, assert(task:join()))
 end
 
+describe("channels in holt.race", function()
+  local a, b
+  before_each(function()
+    a, b = holt.channel(2), holt.channel(2)
+  end)
+
+  local function receiver(channel)
+    return function() return channel:receive() end
+  end
+
+  local function sender(channel, value)
+    return function() return channel:send(value) end
+  end
+
+  local function drain(channel)
+    local list = {}
+    while #channel > 0 do
+      list[#list + 1] = assert(channel:receive({ timeout = 5 }))
+    end
+    return list
+  end
+
+  -- Start a race, and let its functions run up to their waits.
+  local function racing(functions, options)
+    local task = waiting(holt.race, functions, options)
+    holt.go(function() end):join()
+    return task
+  end
+
+  it("keep the loser's values in order if both hold some", function()
+    assert(a:send("a1") and b:send("b1") and b:send("b2"))
+    assert.same({ 1, "a1" }, { holt.race({ receiver(a), receiver(b) }) })
+    assert.same({ "b1", "b2" }, drain(b))
+  end)
+
+  it("keep the loser's value if both get one in the same turn", function()
+    local race = racing({ receiver(a), receiver(b) })
+    assert(b:send("b1") and a:send("a1"))
+    assert.same({ true, 2, "b1" }, { race:join() })
+    assert.same({ "a1" }, drain(a))
+  end)
+
+  it("pass every value of waiting senders to a loop of races, in order", function()
+    for _, channel in ipairs({ a, b }) do
+      holt.go(function()
+        for number = 1, 5 do
+          assert(channel:send(number))
+        end
+      end)
+    end
+    local received = { {}, {} }
+    for _ = 1, 10 do
+      local index, number = assert(holt.race({ receiver(a), receiver(b) }, { timeout = 5 }))
+      table.insert(received[index], number)
+    end
+    assert.same({ { 1, 2, 3, 4, 5 }, { 1, 2, 3, 4, 5 } }, received)
+  end)
+
+  it("keep a value that comes in the turn in which a sleep wins", function()
+    local function sleeper()
+      holt.sleep(0)
+      assert(a:send("a1"))
+    end
+    assert.equal(2, holt.race({ receiver(a), sleeper }))
+    assert.same({ "a1" }, drain(a))
+  end)
+
+  it("keep their values if the first function raises an error", function()
+    assert(a:send("a1"))
+    assert.equal("script_error", code_of(holt.race({ function() error("stumbled") end, receiver(a) })))
+    assert.same({ "a1" }, drain(a))
+  end)
+
+  it("take only the winner's value in a race of sends", function()
+    assert.same({ 1, true }, { holt.race({ sender(a, "a1"), sender(b, "b1") }) })
+    assert.same({ { "a1" }, {} }, { drain(a), drain(b) })
+  end)
+
+  it("keep their values from a call within a loser", function()
+    local function nested()
+      return holt.all({ receiver(a) })
+    end
+    local race = racing({ nested, receiver(b) })
+    assert(b:send("b1") and a:send("a1"))
+    assert.same({ true, 2, "b1" }, { race:join() })
+    assert.same({ "a1" }, drain(a))
+  end)
+
+  it("give the winner's value to a caller that is canceled in the same turn", function()
+    local race = racing({ receiver(a) })
+    assert(a:send("a1"))
+    race:cancel()
+    assert.same({ true, 1, "a1" }, { race:join() })
+  end)
+
+  for _, name in ipairs({ "race", "all" }) do
+    it("lose no value in the turn in which holt." .. name .. " times out", function()
+      assert(a:send("a1"))
+      local function late()
+        local due = holt.now() + 0.01
+        repeat until holt.now() > due
+        coroutine.yield() -- The timeout is due, and this task runs just before the caller.
+        return a:receive()
+      end
+      local has_returned = holt[name]({ late }, { timeout = 0.005 })
+      assert.same(has_returned and {} or { "a1" }, drain(a))
+    end)
+  end
+
+  it("serve the cleanup of a loser, which is canceled only once", function()
+    assert(a:send("a1"))
+    local function loser()
+      local _, err = pcall(a.receive, a)
+      holt.sleep(0)
+      holt.all({ sender(b, err.code) })
+    end
+    assert.equal(1, holt.race({ function() end, loser }))
+    assert.equal("canceled", b:receive({ timeout = 5 }))
+  end)
+end)
+
 describe("a channel", function()
   local channel
   before_each(function()

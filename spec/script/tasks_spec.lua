@@ -425,6 +425,17 @@ describe("holt.race", function()
     nodes.wait_until("the cancellation", function() return was_canceled end)
   end)
 
+  it("runs every function into its first wait, even if the first ends at once", function()
+    local steps = {}
+    local function late()
+      steps[#steps + 1] = pcall(core.raise_if_canceled) and "not canceled at its start"
+      steps[#steps + 1] = select(2, pcall(holt.sleep, 60)).code
+    end
+    assert.equal(1, holt.race({ function() end, late }))
+    nodes.wait_until("the cancellation", function() return #steps == 2 end)
+    assert.same({ "not canceled at its start", "canceled" }, steps)
+  end)
+
   it("is lost when the first to end raised", function()
     local winner, err = holt.race({
       function()

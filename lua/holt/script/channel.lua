@@ -2,10 +2,12 @@
 --
 -- A sender needs a permit of `room`, and a receiver one of `stock`. A value moves only while its own task runs, and after that task
 -- was checked for a cancel. So a call that times out or is canceled has moved nothing, and its permit passes to the next task.
+-- A function that has lost a `holt.race` counts as canceled.
 --
 -- A reload closes the channels of the former script that the new one cannot reach, so that no old handler waits in them for ever.
 -- @module holt.script.channel
 local arguments = require("holt.util.arguments")
+local branches = require("holt.script.branches")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
@@ -39,6 +41,7 @@ local function acquire(permits, timeout)
   elseif not permits:acquire(timeout and core.now() + timeout) then
     return false
   end
+  branches.cancel_if_unwanted()
   local is_wanted, err = pcall(core.raise_if_canceled)
   if not is_wanted then
     permits:release()

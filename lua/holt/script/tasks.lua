@@ -1,6 +1,7 @@
 --- Time and tasks: after, every, all, race, on top of the scheduler's go and gate.
 -- @module holt.script.tasks
 local arguments = require("holt.util.arguments")
+local branches = require("holt.script.branches")
 local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -181,32 +182,37 @@ local function check_functions(what, functions)
   return #functions
 end
 
-local function run_branch(call, record, log_fields, f)
+local function run_branch(branch, call, record, log_fields, f)
+  local _ <close> = branches.enter(branch)
   local _ <close> = log_fields and log_context.provide(table.unpack, log_fields)
   return call(record, f)
 end
 
--- Start all; `on_end(i, ok, ...)` runs as each ends. Closing the result cancels them.
-local function start_all(what, call, functions, on_end)
-  local running = {}
+-- Start each function as a branch of `group`. `on_end(branch, ok, ...)` runs after its task has ended, up to a turn later.
+local function start_all(what, group, call, functions, on_end)
   core.task_room(what, 2 * #functions) -- none begins when there is no room for all
   local context = scope.context()
   local log_fields = log_context.capture()
-  for i, given in ipairs(functions) do
+  for _, given in ipairs(functions) do
     local f = callable.to_function(given)
     local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
     local body = trace.is_on and trace.bind(f) or f
-    local inner = core.name_task(core.go_quiet(scope.within, context, run_branch, call, record, log_fields, body), "task", f)
-    running[#running + 1] = inner
-    running[#running + 1] = go(function()
-      on_end(i, inner:join())
+    local branch = branches.add(group)
+    local task = core.name_task(core.go_quiet(scope.within, context, run_branch, branch, call, record, log_fields, body), "task", f)
+    branch.task = task
+    branch.watcher = go(function()
+      on_end(branch, task:join())
     end)
   end
-  return defer(function()
-    for _, task in ipairs(running) do
-      task:cancel()
+end
+
+-- Call `on_end` for the branches that have returned, but whose watchers have not run yet.
+local function catch_up(group, on_end)
+  for _, branch in ipairs(group.list) do
+    if branch.task:status() == "done" and branch.watcher:status() ~= "done" then
+      on_end(branch, branch.task:join())
     end
-  end)
+  end
 end
 
 ---Run functions side by side and wait for all of them. The first that raises makes all others be canceled.
@@ -221,23 +227,36 @@ function M.all(functions, opts)
   if left == 0 then
     return results
   end
-  local _ <close> = start_all("holt.all", invoke.call, functions, function(i, ok, value)
+  local function on_end(branch, ok, value)
     left = left - 1
     if ok then
-      results[i] = value
+      results[branch.index] = value
     elseif not failure then
       failure = value
     end
     if failure or left == 0 then
       gate:open()
     end
-  end)
-  if not gate:wait(timeout) then
+  end
+  local group <close> = branches.group()
+  start_all("holt.all", group, invoke.call, functions, on_end)
+  local is_in_time = gate:wait(timeout)
+  if not is_in_time then
+    catch_up(group, on_end)
+  end
+  if not is_in_time and left > 0 then
     return errors.fail("timeout", ("holt.all: %d of %d functions have not ended within %g s"):format(left, results.n, timeout))
   elseif failure then
     return nil, failure
   end
   return results
+end
+
+local function race_results(index, ok, ...)
+  if not ok then
+    return nil, ...
+  end
+  return index, ...
 end
 
 ---Run functions side by side; the first to end wins, the others are canceled.
@@ -250,18 +269,20 @@ function M.race(functions, opts)
   if check_functions("holt.race", functions) == 0 then
     error("holt.race: needs at least one function", 2)
   end
-  local gate, outcome = core.gate(), nil
-  local _ <close> = start_all("holt.race", invoke.ask, functions, function(i, ok, ...)
-    if not outcome then
-      outcome = ok and table.pack(i, ...) or table.pack(nil, ...)
+  local gate, winner = core.gate(), nil
+  local function decide(branch)
+    if not branch.group.is_decided then
+      winner, branch.group.is_decided = branch, true
       gate:open()
     end
-  end)
+  end
+  local group <close> = branches.group(decide)
+  start_all("holt.race", group, invoke.ask, functions, decide) -- A task that is canceled before it starts closes no branch.
   gate:wait(timeout)
-  if not outcome then
+  if not winner then
     return errors.fail("timeout", ("holt.race: no function has ended within %g s"):format(timeout))
   end
-  return table.unpack(outcome, 1, outcome.n)
+  return race_results(winner.index, winner.task:join())
 end
 
 options.check_self(Timer, "timer", "cancel is_active")
