@@ -34,7 +34,7 @@ test.sim("a command reaches one shop, or expires while that shop is away", {
   s:cut("shop1")
   s:go("office2", "outcome = { tell('shop1', 'Closing at five') }")
   s:run(65)
-  assert.same({ false, "it expired before it could begin" }, s:eval("office2", "outcome"))
+  assert.same({ false, "it expired before it could begin", "expired" }, s:eval("office2", "outcome"))
 
   s:go("office2", "outcome = { tell('shop1', 'Open on Sunday') }")
   s:heal()

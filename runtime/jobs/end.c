@@ -8,6 +8,7 @@
 
 enum { ANY_STATE = HOLT__WAITING | HOLT__DELAYED | HOLT__READY | HOLT__LEASED };
 
+/* Results store this text, and lua/holt/jobs/results.lua derives their `reason` from it. */
 static const char EXPIRED[] = "it expired before it could begin";
 
 static const struct ending {
@@ -50,6 +51,12 @@ static void remove_job(struct holt__run *run, struct holt_object *queue, const s
   holt__job_unblock_next(run, queue, job->key);
 }
 
+/* A worker may pass on the error of another job. Its own job must not seem to have expired. */
+static struct holt_buf worker_error(struct holt_buf error) {
+  bool is_reserved = error.len == strlen(EXPIRED) && memcmp(error.data, EXPIRED, error.len) == 0;
+  return is_reserved ? holt_buf_text("its worker reported an expiry") : error;
+}
+
 /* The order of the steps is part of the log's meaning: near the quota it decides whether a result fits. */
 void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                    struct holt__end end) {
@@ -66,6 +73,7 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
   bool is_revoked = ending->is_forced || end.how == HOLT__END_PURGE;
   if (has_outcome) holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result, is_revoked);
   if (!queue) return;
+  if (end.how == HOLT__END_FAIL && run->c->version >= 6) result.error = worker_error(result.error);
   if (has_outcome && run->c->version >= ending->result_version) holt__result_keep(run, queue, job, result);
   if (ending->outcome == HOLT_JOB_DONE) holt__flow_finished(run->c, queue);
   if (!ending->moves_on) {

@@ -16,7 +16,8 @@ describe("a queue", function()
   end)
 
   local function assert_expired(id)
-    assert.same({ false, EXPIRED }, { queue:result(id, { wait = PATIENCE }) })
+    assert.same({ false, EXPIRED, "expired" }, { queue:result(id, { wait = PATIENCE }) })
+    assert.equal("expired", queue:results({ id })[1].reason)
   end
 
   local function bodies_of(jobs)
@@ -26,6 +27,12 @@ describe("a queue", function()
     end
     return bodies
   end
+
+  it("does not count a job as expired whose worker passes on the error of an expired job", function()
+    assert(queue:put("code", { id = "outer" }))
+    assert(queue:reserve():fail(EXPIRED))
+    assert.same({ false, "its worker reported an expiry" }, { queue:result("outer") })
+  end)
 
   it("ends a job that expires while it is paused, delayed or behind its key, and tells why", function()
     local replies = node:queue("replies")

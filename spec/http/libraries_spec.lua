@@ -270,7 +270,9 @@ for language, driver in pairs(DRIVERS) do
       start("work", "unique")
       assert.equal(key, result("unique", "timely").value)
       for _, id in ipairs({ "late", "past" }) do
-        assert.matches("has failed: it expired before it could begin", result("unique", id).message)
+        local found = result("unique", id)
+        assert.same({ "failed", "expired" }, { found.code, found.reason })
+        assert.matches("has failed: it expired before it could begin", found.message)
       end
     end)
 

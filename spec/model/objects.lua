@@ -544,7 +544,7 @@ define("queue", "write", {
   put_expired = function(world, queue, step) -- The step waits until the job has ended.
     local outcome = put_all(world, queue, step)
     if not outcome.jobs[1].is_duplicate then
-      finish(world, queue.jobs[#queue.jobs], { state = "failed", why = "it expired before it could begin" })
+      finish(world, queue.jobs[#queue.jobs], { state = "failed", why = "it expired before it could begin", reason = "expired" })
     end
     return outcome
   end,

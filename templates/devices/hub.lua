@@ -19,12 +19,12 @@ end, { group = "summary", batch = 500 })
 node:serve("command", function(request)
   local commands, id = node:queue("commands." .. request.device, { keep = 3600, attempts = 3 }), holt.uuid.v4()
   assert(commands:put(request.command, { id = id, expires = 30 }))
-  local is_done, result = commands:result(id, { wait = 60 })
+  local is_done, result, reason = commands:result(id, { wait = 60 })
   if is_done then
     return "done", result
   elseif is_done == nil then
     return "unknown", result.message
-  elseif result == "it expired before it could begin" then
+  elseif reason == "expired" then
     return "expired"
   end
   return "failed", result

@@ -19,6 +19,8 @@ export class HoltError extends Error {
     status: number;
     /** True if a member has said that the handler of a call has run, or can still run. */
     mayHaveRun: boolean;
+    /** @type {"expired" | undefined} Set if a job has failed because it expired. */
+    reason: "expired" | undefined;
 }
 /**
  * What a handler gets.

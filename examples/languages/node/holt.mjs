@@ -33,6 +33,8 @@ export class HoltError extends Error {
     this.status = status;
     /** True if a member has said that the handler of a call has run, or can still run. */
     this.mayHaveRun = false;
+    /** @type {"expired" | undefined} Set if a job has failed because it expired. */
+    this.reason = undefined;
   }
 }
 
@@ -1175,6 +1177,7 @@ class HoltError extends Error {
     this.code = code;
     this.status = status;
     this.mayHaveRun = false;
+    this.reason = undefined;
   }
 }
 function checkOptions(options, names) {
@@ -2201,7 +2204,9 @@ export class Queue {
       const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
       if (found.state === "done" && found.error) throw new HoltError("not_kept", `${job} is done, but ${found.error}`);
       if (found.state === "done") return found.result ?? null;
-      if (found.state === "failed") throw new HoltError("failed", `${job} has failed: ${found.error}`);
+      if (found.state === "failed") {
+        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error}`), { reason: found.reason });
+      }
       if (found.state === "unknown") {
         const why = found.keep
           ? `none with this id has ended in the last ${found.keep} s`

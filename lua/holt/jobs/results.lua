@@ -17,6 +17,7 @@ local M = {}
 
 local ANSWER_BYTES = 1 << 20 -- of the results in one answer; the result that passes it is the last
 local ALIAS = "^holt%.job%." -- Such an id can change while its job waits.
+local EXPIRED = "it expired before it could begin" -- runtime/jobs/end.c stores this error only for a job that has expired.
 local IDS_MAX = 1000
 local RULES = { wait = { "seconds" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local UNKNOWN, PENDING = { state = "unknown" }, { state = "pending" }
@@ -218,6 +219,9 @@ local function read(queue, method, ids, opts)
   local results = {}
   for i, found in ipairs(list) do
     results[i] = { id = ids[i], state = found.state, error = found.error }
+    if found.state == "failed" and found.error == EXPIRED then
+      results[i].reason = "expired"
+    end
     if found.bytes then
       local is_decoded, value = core.msgpack_decode(found.bytes)
       if not is_decoded then
@@ -258,7 +262,7 @@ function M.extend(Queue)
   ---@param opts? holt.ResultOptions
   ---@return boolean|nil is_done
   ---@return any value
-  ---@return string? lost
+  ---@return string? detail
   function Queue:result(id, opts)
     lookup.check_id("queue:result", id)
     opts = options.check("queue:result", opts, RULES)
@@ -272,6 +276,8 @@ function M.extend(Queue)
     elseif found.state == "unknown" then
       local stored = self:options({ timeout = opts.timeout })
       return object.fail(self, "not_found", "there is no job '%s'%s", id, M.why_unknown(stored and (stored.keep or 0)))
+    elseif found.reason then
+      return false, found.error, found.reason
     elseif found.state == "failed" then
       return false, found.error or "no reason was given"
     elseif found.error then

@@ -124,9 +124,10 @@ function Job:detach() end
 ---How a job has ended, from `queue:results`.
 ---@class holt.JobResult
 ---@field id string|integer As it was asked for.
----@field state "done"|"failed"|"pending"|"unknown" "failed": dead or canceled. "unknown": there is neither the job nor its result.
+---@field state "done"|"failed"|"pending"|"unknown" "failed": dead, canceled or expired. "unknown": there is neither job nor result.
 ---@field result any
 ---@field error string|nil Why it has failed; or why a job that is done has lost its result.
+---@field reason "expired"|nil Set if the job has failed because it expired.
 
 ---What `queue:counts` gives. For one tenant it has the states, `failing`, `is_paused`, `resumes_in` and `is_queue_paused`.
 ---@class holt.JobCounts

@@ -239,13 +239,14 @@ function Queue:counts(options) end
 ---@class holt.ResultOptions: holt.ReadOptions
 ---@field wait? number Seconds to wait for the end of a job. Default 0.
 
----Returns true and the result of a job, or false and why the job is dead or canceled. The queue needs `keep`. A third result says why a
----result was not kept. Fails with `timeout` if the job has not ended, and with `not_found` if neither job nor result exists.
+---Returns true and the result of a job, or false and why the job is dead, canceled or expired. The queue needs `keep`. A third result is
+---"expired" for an expired job, or says why the result of a job that is done was not kept.
+---Fails with `timeout` if the job has not ended, and with `not_found` if neither job nor result exists.
 ---@param id string|integer
 ---@param options? holt.ResultOptions
 ---@return boolean|nil is_done
 ---@return any result Or the error: timeout, not_found, no_quorum, closed, wrong_version
----@return string? lost
+---@return string? detail
 function Queue:result(id, options) end
 
 ---The outcomes of up to 1,000 jobs. The wait ends when any job has ended. Results beyond 1 MiB count as pending.

@@ -29,7 +29,7 @@ async function handle(job) {
 
 const attempt = (promise) => promise.then((value) => ({ value }), (error) => {
   if (!(error instanceof HoltError)) throw error;
-  return { code: error.code, message: error.message };
+  return { code: error.code, message: error.message, reason: error.reason };
 });
 
 if (command === "work") {

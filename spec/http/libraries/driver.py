@@ -40,7 +40,8 @@ def attempt(call, *args, **more):
     try:
         return {"value": call(*args, **more)}
     except holt.HoltError as error:
-        return {"code": error.code, "message": str(error)}
+        reason = {"reason": error.reason} if error.reason else {}
+        return {"code": error.code, "message": str(error), **reason}
 
 
 if command == "work":

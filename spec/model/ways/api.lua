@@ -153,7 +153,8 @@ end
 form("job", "job_get", function(s) return { "GET", ("/queues/%s/job"):format(s.name), { job = s.id, stale = s.is_local } } end, steered,
   { needs_object = true, fits = function(s) return type(s.id) == "string" end })
 form("result", "job_results", function(s) return post("queues", "results", s, { ids = { s.id } }) end, function(o, s)
-  return ok({ results = { with({ id = s.id, state = o.state, result = o.result, error = o.why }, "result error") } })
+  local found = { id = s.id, state = o.state, result = o.result, error = o.why, reason = o.reason }
+  return ok({ results = { with(found, "result error reason") } })
 end)
 form("jobs", "job_list", function(s)
   return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }

@@ -140,7 +140,7 @@ end, finished)
 form("progress", function(s) return ("node:txn(function(t) t:progress(held[%d]) end)"):format(s.lease.slot) end, finished)
 form("fail", function(s) return ("held[%d]:fail(%q)"):format(s.lease.slot, s.error) end, finished)
 form("result", function(s) return call(s, "result", s.id, read(s)) end, function(o)
-  return o.state == "done" and { true, o.result } or o.state == "failed" and { false, o.why }
+  return o.state == "done" and { true, o.result } or o.state == "failed" and { false, o.why, o.reason }
     or M.failure(o.state == "pending" and "timeout" or "not_found")
 end)
 form("extend", function(s) return ("held[%d]:extend(%d)"):format(s.lease.slot, HOUR) end, finished)

@@ -76,7 +76,7 @@ form("page", "queue_jobs", function(s) return { state = s.state, tenant = s.tena
   function(o) return { with({ jobs = list(o.jobs, info), has_more = o.has_more, cursor = o.cursor }) } end)
 form("job", "queue_get", named, steered)
 form("result", "queue_result", named,
-  function(o) return { with({ state = o.state, result = o.result, error = o.why }, "result error") } end)
+  function(o) return { with({ state = o.state, result = o.result, error = o.why, reason = o.reason }, "result error reason") } end)
 form("cancel", "queue_cancel", named, steered)
 form("promote", "queue_promote", named, steered)
 form("retry", "queue_retry", plain, count, function(s) return s.id == nil end)

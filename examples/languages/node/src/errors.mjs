@@ -14,6 +14,8 @@ export class HoltError extends Error {
     this.status = status;
     /** True if a member has said that the handler of a call has run, or can still run. */
     this.mayHaveRun = false;
+    /** @type {"expired" | undefined} Set if a job has failed because it expired. */
+    this.reason = undefined;
   }
 }
 

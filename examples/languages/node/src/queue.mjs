@@ -65,7 +65,9 @@ export class Queue {
       const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
       if (found.state === "done" && found.error) throw new HoltError("not_kept", `${job} is done, but ${found.error}`);
       if (found.state === "done") return found.result ?? null;
-      if (found.state === "failed") throw new HoltError("failed", `${job} has failed: ${found.error}`);
+      if (found.state === "failed") {
+        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error}`), { reason: found.reason });
+      }
       if (found.state === "unknown") {
         const why = found.keep
           ? `none with this id has ended in the last ${found.keep} s`

@@ -7,10 +7,12 @@ class HoltError(Exception):
     """`code` is one of holt's error codes, or "failed" for a job or run; `status` is that of HTTP, or 0 if no member has refused it.
 
     `may_have_run` is true if a member has said that the handler of a call has run, or can still run.
+    `reason` is "expired" if a job has failed because it expired.
     """
 
     __module__ = "holt"
     may_have_run = False
+    reason: str | None = None
 
     def __init__(self, code: str, message: str, status: int = 0) -> None:
         super().__init__(code, message, status)

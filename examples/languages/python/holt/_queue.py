@@ -108,7 +108,9 @@ class AsyncQueue(_Queue["AsyncClient"]):
             if found["state"] == "done":
                 return found.get("result")
             if found["state"] == "failed":
-                raise HoltError("failed", f"{job} has failed: {found.get('error')}")
+                error = HoltError("failed", f"{job} has failed: {found.get('error')}")
+                error.reason = found.get("reason")
+                raise error
             if found["state"] == "unknown":
                 why = "the queue keeps no results: it has no option `keep`"
                 if keep := found.get("keep"):

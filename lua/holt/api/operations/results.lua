@@ -9,9 +9,10 @@ local ID = tables.merged(schema.bytes("Its id; for a job without one, its number
 local RESULT = schema.object({
   id = ID,
   state = { type = "string", enum = { "done", "failed", "pending", "unknown" },
-    description = "failed: dead or canceled. unknown: the queue has neither the job nor, by its option `keep`, a result." },
+    description = "failed: dead, canceled or expired. unknown: the queue has neither the job nor, by its option `keep`, a result." },
   result = { description = "What its worker gave." },
   error = schema.bytes("Why it has failed; or why a job that is done has lost its result."),
+  reason = { type = "string", enum = { "expired" }, description = "Set if the job has failed because it expired." },
   keep = { type = "number", description = "With `unknown`: the queue's option `keep`; 0: it keeps no results." },
 }, "id", "state")
 
