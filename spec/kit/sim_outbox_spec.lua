@@ -75,6 +75,21 @@ describe("the outbox of a stand-in", function()
     assert.matches("1 signal%(s%) were relayed up to 2%d s after they were written[^\n]*approval/a%-1", s:output("n1"))
   end)
 
+  scenario("logs ten warnings about a backlog of delayed signals, and counts the others", {}, function(s)
+    local db = s:stand_in("postgres://db")
+    db:commit(function(outbox) outbox:start("approval", "a-1", "answer: ") end)
+    s:run(5)
+    s:eval("n1", "outbox:close()")
+    for _ = 1, 25 do
+      db:commit(function(outbox) outbox:signal("approval", "a-1", "verdict", "yes") end)
+    end
+    s:run(20)
+    s:eval("n1", "outbox = node:outbox(db, { batch = 1 })")
+    s:run(70)
+    assert.equal(10, (select(2, s:output("n1"):gsub("1 signal%(s%) were relayed", ""))))
+    assert.matches("outbox 'main': 15 more warnings about delayed signals were left out", s:output("n1"), 1, true)
+  end)
+
   scenario("takes the calls of a script with their transaction, and leaves other SQL to the spec", {}, function(s)
     local db
     db = s:stand_in("postgres://db", function(_, _, on_commit)

@@ -54,7 +54,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field taken integer How many reserves have got jobs.
 ---@field has_read_results? boolean So all members support results.
 ---@field lease_watch? holt.Task|false
----@field failure_period? holt.FailurePeriod
+---@field failure_limit? holt.LogLimit
 local Queue = object.class()
 
 -- The time that is left for a write, which comes after the initial items.

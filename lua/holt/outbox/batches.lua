@@ -231,7 +231,7 @@ local function note(relay, draft)
   relay.state = draft.state
   relay.outbox.relayed = relay.outbox.relayed + draft.relayed
   for _, text in ipairs(draft.warnings) do
-    relay:log("warn", "%s", text)
+    relay:warn("dropped signals", "%s", text)
   end
   for _, id in ipairs(draft.overtaken) do
     relay.receipts[id] = nil
@@ -244,7 +244,7 @@ local function note(relay, draft)
     lanes:set(aside)
     relay.marks[aside.number] = aside.error
     if aside.state == "failed" then
-      relay:log("warn", "row %d has %s; see the column `error` of holt.outbox", aside.number, aside.error)
+      relay:warn("failed rows", "row %d has %s; see the column `error` of holt.outbox", aside.number, aside.error)
     end
   end
   for _, row in ipairs(draft.started) do

@@ -68,6 +68,7 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field oldest? number The `core.now()` from which rows may not be relayed yet. Nil while the relay is idle.
 ---@field problem? holt.Error
 ---@field logged_code? string Of the last problem in the log.
+---@field log_limits table<string, holt.LogLimit> By the kind of row.
 ---@field is_closed? boolean
 local Outbox = {}
 Outbox.__index = Outbox
@@ -281,7 +282,7 @@ function M.new(node, db, opts)
   end
   local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),
     poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
-    ttl = opts.ttl or defaults.outbox.ttl, feeds = feeds, marks_changed = wait_queue.new(), tasks = {} }, Outbox)
+    ttl = opts.ttl or defaults.outbox.ttl, feeds = feeds, marks_changed = wait_queue.new(), tasks = {}, log_limits = {} }, Outbox)
   scope.add(OUTBOX, self, node)
   return self --[[@as holt.Outbox]]
 end

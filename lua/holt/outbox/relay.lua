@@ -20,6 +20,7 @@ local hold = require("holt.workflow.store.outbox_hold")
 local json = require("holt.json")
 local lanes = require("holt.outbox.lanes")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local must = require("holt.util.must")
 local overtaking = require("holt.outbox.overtaking")
 local quota = require("holt.cluster.quota")
@@ -76,6 +77,20 @@ Relay.__index = Relay
 ---@param ... any
 function Relay:log(level, format, ...)
   core.log(level, ("%s: outbox '%s': %s"):format(self.node.name, self.name, format:format(...)))
+end
+
+---Warn of rows, within a rate limit. Each kind has its own, so that a backlog of one kind hides no other.
+---@param kind "delayed signals"|"dropped signals"|"failed rows"|"deleted rows"
+---@param format string
+---@param ... any
+function Relay:warn(kind, format, ...)
+  local limits, text = self.outbox.log_limits, format:format(...)
+  if not limits[kind] then
+    limits[kind] = log_limit.new(self.node, ("%s: outbox '%s'"):format(self.node.name, self.name), "warnings about " .. kind)
+  end
+  if limits[kind]:admits(text) then
+    self:log("warn", "%s", text)
+  end
 end
 
 ---Change fields of the state. False removes a field.
@@ -233,7 +248,7 @@ function Relay:retry(only_signals)
   batches.commit(self, rows, self.state.position)
   for _, row in ipairs(rows) do
     if row.is_gone and not self.lanes.by_number[row.number] then
-      self:log("warn", "row %d was deleted from the database, and is not relayed", row.number)
+      self:warn("deleted rows", "row %d was deleted from the database, and is not relayed", row.number)
     end
   end
 end
@@ -283,7 +298,7 @@ function Relay:report_delays(rows)
     names[i] = ("%s/%s"):format(delayed[i].target, delayed[i].run)
   end
   if delayed[1] then
-    self:log("warn", DELAYED, #delayed, longest, delayed[1].number, delayed[#delayed].number, table.concat(names, ", "))
+    self:warn("delayed signals", DELAYED, #delayed, longest, delayed[1].number, delayed[#delayed].number, table.concat(names, ", "))
   end
 end
 

@@ -1,0 +1,82 @@
+--- A rate limit for one kind of warning, so that a repeated failure or a backlog does not fill the log.
+--
+-- - Within a minute each subject gets one line, and at most ten subjects do.
+-- - One more line counts the others: after that minute, when the node closes, or when the process ends.
+-- @module holt.script.log_limit
+local core = require("holt.core")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local PERIOD = 60 -- seconds
+local SUBJECTS_MAX = 10
+
+---@class holt.LogPeriod
+---@field label string
+---@field what string
+---@field ends number
+---@field subjects table<string, true>
+---@field count integer Of subjects.
+---@field left_out integer
+---@field over holt.Gate
+local Period = {}
+
+---@param period holt.LogPeriod
+local function finish(period)
+  if period.left_out > 0 then
+    core.log("warn", ("%s: %d more %s were left out of this log"):format(period.label, period.left_out, period.what))
+  end
+  period.left_out, period.ends = 0, 0
+  period.over:open()
+end
+
+Period.__gc = finish
+
+local PERIOD_KIND = scope.kind({ name = "worker", close = finish })
+
+---@param period holt.LogPeriod
+local function finish_later(period)
+  period.over:wait(math.max(0, period.ends - core.now()))
+  scope.remove(period)
+  finish(period)
+end
+
+---@class holt.LogLimit
+---@field package node holt.Node
+---@field package label string
+---@field package what string
+---@field package period? holt.LogPeriod
+local Limit = {}
+Limit.__index = Limit
+
+---@param node holt.Node
+---@param label string It begins the line with the count.
+---@param what string What that line counts, in the plural.
+---@return holt.LogLimit
+function M.new(node, label, what)
+  return setmetatable({ node = node, label = label, what = what }, Limit)
+end
+
+---Whether the log gets a line about this subject. If not, the line is counted.
+---@param subject string
+---@return boolean
+function Limit:admits(subject)
+  local now, period = core.now(), self.period
+  if not period or now >= period.ends then
+    period = setmetatable({ label = self.label, what = self.what, ends = now + PERIOD, subjects = {}, count = 0, left_out = 0,
+      over = core.gate() }, Period)
+    self.period = period
+  end
+  if not period.subjects[subject] and period.count < SUBJECTS_MAX then
+    period.subjects[subject], period.count = true, period.count + 1
+    return true
+  end
+  period.left_out = period.left_out + 1
+  if period.left_out == 1 then
+    scope.add_to(scope.process, PERIOD_KIND, period, self.node)
+    core.go_quiet(finish_later, period)
+  end
+  return false
+end
+
+return M
