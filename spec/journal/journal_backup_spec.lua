@@ -34,6 +34,7 @@ local SCRIPT = [[
 ]]
 local FAST = "election_timeout = 0.3, heartbeat = 0.03"
 local ALONE, NONE = ("{ members = 1, %s }"):format(FAST), "nil"
+local IMPATIENT = "require('holt.journal.backup').catch_up_timeout = 0.05"
 
 local function path(name)
   return test.folder() .. "/" .. name
@@ -108,6 +109,7 @@ describe("a backup with journals", function()
     local n1 = start("n1", "n1", pair, { is_early = true })
     local n2 = start("n2", "n2", pair, { connect = { n1 } })
     n2:eval("log:close() log = assert(node:journal('sales', { codec = 'json', fetch = false }))")
+    n2:eval(IMPATIENT)
     n1:eval("count() sell(1, 5)")
     n1:wait_for("by_group:size() == 5")
     local code, _, said = on(n2, "backup", path("behind"), "--journals")
@@ -117,6 +119,26 @@ describe("a backup with journals", function()
     n2:eval("log:close()")
     assert.matches("the journal 'sales' was not open at n2", (select(2, must(on(n2, "backup", path("closed"), "--journals")))))
     assert.not_matches("warning", (select(2, must(on(n1, "backup", path("all"), "--journals")))))
+  end)
+
+  it("succeeds again after a restore without journals once the loss is accepted, and fails at the next loss", function()
+    local node = start("n1", "n0", ALONE)
+    for round = 1, 2 do
+      node:eval(("count() sell(%d, %d)"):format(round, round))
+      node:wait_for(("by_group:size() == %d"):format(round))
+      node:eval("log:off('Sale')")
+      node:wait_for("#node:holders('holt.group.sales/totals/Sale') == 0") -- A restored lock would delay the next round.
+      must(on(node, "backup", path("objects")))
+      node:stop()
+      must(holt("restore", path("objects"), path("n" .. round)))
+      node = start("n1", "n" .. round, ALONE)
+      node:eval(IMPATIENT)
+      local code, _, said = on(node, "backup", path("all"), "--journals")
+      assert.equal(1, code)
+      assert.matches("run holt backup once with --accept-lost", said, 1, true)
+      assert.matches("'sales' are recorded as lost", (select(2, must(on(node, "backup", path("all"), "--journals", "--accept-lost")))))
+      assert.not_matches("warning", (select(2, must(on(node, "backup", path("all"), "--journals")))))
+    end
   end)
 
   it("is suggested by a plain backup of a node that has journals", function()

@@ -120,6 +120,16 @@ describe("the audit log", function()
     assert.equal("token ops", webs.request(url .. "/v1/workflows/bill/run?run=b", { headers = headers }):json().canceled_by)
   end)
 
+  it("names the job that a command has put, and an accepted loss", function()
+    start()
+    assert.equal(0, (run("queue", "put", "mail", "private", "--id=m3", "--node=m")))
+    assert.equal(0, (run("backup", test.folder() .. "/backup", "--accept-lost", "--node=m")))
+    assert.same({
+      { operation = "job_put", outcome = "done", actor = user(), via = "socket", object = "mail", item = "m3" },
+      { operation = "accept_lost", outcome = "done", actor = user(), via = "socket" },
+    }, lines())
+  end)
+
   it("counts no run for a second cancel of a run that is still open", function()
     start()
     node:eval("assert(node:workflow('idle'):start('r'))")

@@ -123,6 +123,13 @@ end
 local AUDITED_FIELDS = { name = "object", client = "object", outbox = "object", run = "item", job = "item", tenant = "tenant",
   state = "state", signal = "signal", force = "force", is_forced = "force" }
 
+---@param jobs any
+---@return any id Nil unless this is a list of one job.
+local function id_of_only(jobs)
+  local only = type(jobs) == "table" and #jobs == 1 and jobs[1]
+  return type(only) == "table" and only.id or nil
+end
+
 ---What the audit line says about a request; nil if it gets none.
 ---@param operation holt.api.Operation
 ---@param request table It need not be valid.
@@ -142,6 +149,9 @@ function M.audit_entry(operation, request, is_manual)
     if properties[field] then
       entry[name] = request[field]
     end
+  end
+  if properties.jobs then
+    entry.item = id_of_only(request.jobs)
   end
   return entry
 end

@@ -220,6 +220,11 @@ function actions.copy_all(node, request)
   return answer
 end
 
+---Accept the loss of the handled entries that this member lacks: { names64 }, the journals that had some.
+function actions.accept_lost(node, request)
+  return { names64 = pack_names(require("holt.journal.backup").accept_lost(node, request.timeout)) }
+end
+
 ---The next piece of either snapshot, { bytes, beside }; at the end bytes is "", and the snapshot is closed.
 function actions.read(_, request)
   if open[request.pin] then

@@ -49,8 +49,8 @@ local function unpack_names(names64)
   return lists.matches(transfer.must(core.from_base64(names64)), "[^\n]+")
 end
 
-local function copy_all(carrier)
-  local ok, result = pcall(carrier.ask, carrier, "copy_all", {})
+local function ask_of_journals(carrier, action)
+  local ok, result = pcall(carrier.ask, carrier, action, {})
   if ok then
     return result
   elseif type(result) == "table" and result.code == "invalid" then -- A node of 0.4.0 says so to an operator, or if it has no cluster.
@@ -59,9 +59,18 @@ local function copy_all(carrier)
   error(result, 0)
 end
 
-local function run_with_journals(carrier, path)
+local function accept_lost(carrier)
+  for _, name in ipairs(unpack_names(ask_of_journals(carrier, "accept_lost").names64)) do
+    term.say("backup: the missing entries of the journal '%s' are recorded as lost; later backups do not report them", name)
+  end
+end
+
+local function run_with_journals(carrier, path, accepts_lost)
   local file <close> = transfer.must(aside.new(path))
-  local copies = copy_all(carrier)
+  if accepts_lost then
+    accept_lost(carrier)
+  end
+  local copies = ask_of_journals(carrier, "copy_all")
   local objects, journals = copies.objects, copies.journals
   local head = { node = copies.node, time = math.floor(core.wall()), has_objects = objects ~= nil }
   head.journals = journals and unpack_names(journals.names64)
@@ -92,14 +101,18 @@ return {
   },
   flags = asking.operator_flags(
     { "local", help = "back up this node's local state; works without a quorum" },
-    { "journals", help = "include the node's journals; for a node that is not a member, back up only its journals" }
+    { "journals", help = "include the node's journals; for a node that is not a member, back up only its journals" },
+    { "accept-lost", help = "implies --journals; record the handled entries that this member lacks as lost, so that later backups succeed" }
   ),
   arguments = { min = 1, max = 2, names = "FILE" },
   run = function(values, arguments)
     asking.name_node(values, arguments[2] and arguments[1])
     asking.check_operator(values)
     return transfer.run("backup", values, function(carrier)
-      return (values.journals and run_with_journals or run)(carrier, arguments[#arguments])
+      if values.journals or values.accept_lost then
+        return run_with_journals(carrier, arguments[#arguments], values.accept_lost)
+      end
+      return run(carrier, arguments[#arguments])
     end)
   end,
 }

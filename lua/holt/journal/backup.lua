@@ -4,6 +4,9 @@
 -- 2. A member takes the snapshot of the objects.
 -- 3. It waits for the entries that groups have handled at other members, and that it still lacks.
 -- 4. The snapshot of the journals is taken, and they go on as before.
+--
+-- Entries that no node has any more would fail every backup, so an operator can accept their loss. The place of the group then
+-- records them under `ID%~AUTHOR`, like the absent entries that holt.journal.gaps has reported.
 -- @module holt.journal.backup
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -12,12 +15,21 @@ local files = require("holt.file")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local pending = require("holt.journal.pending")
+local quota = require("holt.cluster.quota")
 local registry = require("holt.objects.registry")
 
 local M = {}
 
 local PLACES = "holt.places"
-local CATCH_UP = 5 -- seconds
+local WRITE_KEYS = 256 -- in one command
+
+M.catch_up_timeout = 5 -- seconds
+
+---@class holt.LackingEntry
+---@field log table
+---@field author string
+---@field sequence integer
+---@field absent_key string
 
 ---@class holt.JournalsSnapshot A source of pieces for holt.api.transfer.
 ---@field names string[]
@@ -80,24 +92,28 @@ local function journal_of(node, key, author)
   end
 end
 
--- The entries that the offsets of groups name, and that this node lacks.
+-- The entries that the offsets of groups name, that this node lacks, and whose loss is not accepted.
 ---@param node table
----@return { log: table, author: string, sequence: integer }[]
+---@return holt.LackingEntry[]
 ---@return string[] closed The journals in which it cannot look.
 local function find_lacking(node)
   local lacking, closed, count = {}, {}, 0
   if not registry.find(node, PLACES, true) then
     return lacking, {}
   end
-  for key, record in node:map(PLACES):pairs() do
-    local author = key:match("#(%x+)$")
+  local places = node:map(PLACES)
+  for key, record in places:pairs() do
+    local id, author = key:match("^(.-)%%?#(%x+)$")
     local log, name
     if author then
       log, name = journal_of(node, key, author)
     end
     local sequence = type(record) == "table" and record[1] or record
     if log and not holds(log, author, sequence) then
-      lacking[#lacking + 1] = { log = log, author = author, sequence = sequence }
+      local absent_key = id .. "%~" .. author
+      if sequence > (places:get(absent_key) or 0) then
+        lacking[#lacking + 1] = { log = log, author = author, sequence = sequence, absent_key = absent_key }
+      end
     elseif name and not log then
       closed[name] = true
     end
@@ -125,16 +141,37 @@ local function await(log, author, sequence, deadline)
   return false
 end
 
----@param lacking { log: table, author: string, sequence: integer }[]
+---@param lacking holt.LackingEntry[]
 ---@return string[] names The journals that have not caught up.
+---@return table<string, integer> absent By `absent_key`: the highest sequence that has not come.
 local function catch_up(lacking)
-  local behind, deadline = {}, core.now() + CATCH_UP
+  local behind, absent, deadline = {}, {}, core.now() + M.catch_up_timeout
   for _, entry in ipairs(lacking) do
     if not await(entry.log, entry.author, entry.sequence, deadline) then
       behind[entry.log.name] = true
+      absent[entry.absent_key] = math.max(absent[entry.absent_key] or 0, entry.sequence)
     end
   end
-  return lists.keys(behind)
+  return lists.keys(behind), absent
+end
+
+---Record that the handled entries which do not reach this member are lost. No later backup waits for them. Raises an error table.
+---@param node holt.Node
+---@param timeout? number For each step in the cluster.
+---@return string[] names The journals that have lost entries.
+function M.accept_lost(node, timeout)
+  must(node:barrier(timeout))
+  local names, absent = catch_up((find_lacking(node)))
+  local keys = lists.keys(absent)
+  local _ <close> = quota.use_reserve()
+  for first = 1, #keys, WRITE_KEYS do
+    local records = {}
+    for i = first, math.min(first + WRITE_KEYS - 1, #keys) do
+      records[keys[i]] = absent[keys[i]]
+    end
+    must(node:map(PLACES):set_all(records, { timeout = timeout }))
+  end
+  return names
 end
 
 ---@param node table

@@ -17,14 +17,15 @@ local function member_for(call, what)
 end
 
 local AT_ANY_NODE = { copy_all = true, read = true } -- A node without a cluster has journals too.
+local AT_MEMBERS = { copy = "a backup", accept_lost = "holt backup --accept-lost" }
 
 ---The node, if it can do this action of holt.api.transfer.
 ---@param call holt.api.Call
 ---@param action string
 ---@return holt.Node
 local function node_for(call, action)
-  if action == "copy" then
-    return member_for(call, "a backup")
+  if AT_MEMBERS[action] then
+    return member_for(call, AT_MEMBERS[action])
   end
   return AT_ANY_NODE[action] and call.node or call:cluster()
 end
@@ -46,8 +47,17 @@ end
 
 ---@param request table
 ---@return holt.audit.Entry|nil
-local function import_entry(request)
-  return request.action == "write" and { operation = "import", object = request.name } or nil
+local function backup_entry(request)
+  return request.action == "accept_lost" and { operation = "accept_lost" } or nil
+end
+
+---@param request table
+---@return holt.audit.Entry|nil
+local function transfer_entry(request)
+  if request.action == "write" then
+    return { operation = "import", object = request.name }
+  end
+  return backup_entry(request)
 end
 
 ---@type table<string, table>
@@ -102,14 +112,15 @@ return {
   },
   cluster_backup = {
     is_remote = true, rights = {}, errors = { "not_found" },
-    audit = "never",
-    summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`.",
+    audit = backup_entry,
+    summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`. "
+      .. "`accept_lost` records that the handled journal entries which the member lacks are lost.",
     request = schema.object({ action = schema.text(""), view = schema.integer("", 1), pin = schema.integer("", 1),
       is_local = { type = "boolean" } }),
     answer = {},
     run = function(call, request)
-      if request.action ~= "copy" and not AT_ANY_NODE[request.action] then
-        fail("invalid", "the action of a backup is copy, copy_all or read")
+      if not AT_MEMBERS[request.action] and not AT_ANY_NODE[request.action] then
+        fail("invalid", "the action of a backup is copy, copy_all, read or accept_lost")
       end
       return require("holt.api.transfer").answer(node_for(call, request.action), {
         action = request.action, view = request.view, pin = request.pin,
@@ -119,7 +130,7 @@ return {
   },
   object_transfer = {
     method = "transfer", rights = {}, errors = { "not_found" },
-    audit = import_entry,
+    audit = transfer_entry,
     summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
     request = schema.object({}), answer = {},
     run = function(call, request)
