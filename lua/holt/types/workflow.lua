@@ -233,7 +233,7 @@ function Workflow:result(id, options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:get(id, options) end
 
----Iterate over runs, by state and tenant; over ended runs also by the prefix of their ids and by time.
+---Iterate over runs, by state, tenant and the prefix of their ids; over ended runs also by time.
 ---@param options? holt.RunListOptions
 ---@return fun(): holt.RunSummary|nil
 function Workflow:runs(options) end
