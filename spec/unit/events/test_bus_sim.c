@@ -177,13 +177,32 @@ static void slow_two_hundred_nodes_with_flapping_links_converge(void **state) {
   }
 }
 
+/* Where the search for a seeded bug begins. Few seeds show these bugs, so it begins at one that is known to.
+ * If a change of the bus gives that seed another run, the search goes on and prints the next one. */
+static unsigned first_seed_for(int bug) {
+  switch (bug) {
+  case HOLT_BUS_BUG_IGNORE_OLD_NODES:
+    return 74;
+  case HOLT_BUS_BUG_CLOSE_EARLY:
+    return 547;
+  case HOLT_BUS_BUG_NO_DOUBT:
+    return 12;
+  case HOLT_BUS_BUG_NO_INHERITANCE:
+    return 128;
+  default:
+    return 1;
+  }
+}
+
+enum { SEARCH_SEEDS = 1000 };
+
 static void slow_every_seeded_bug_of_interest_is_noticed(void **state) {
   (void)state;
   for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
-    unsigned seed = 0;
+    unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
     holt_bus_bug = bug;
-    while (result.is_ok && seed < 1000) {
+    while (result.is_ok && seed < last) {
       struct holt_bus_sim_config config = holt_bus_sim_draw(++seed);
       holt_bus_sim_run(&config, &result);
     }
@@ -197,12 +216,12 @@ static void slow_every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
   (void)state;
   for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
-    unsigned seed = 0;
+    unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
     holt_bus_bug = bug;
     enum kind kind = bug == HOLT_BUS_BUG_NO_ORPHANS ? DEATH : bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
     if (bug >= HOLT_BUS_BUG_KEEP_NOTHING) kind = SLOW_STARTS;
-    while (result.is_ok && seed < 999) run_fleet(++seed, kind, &result);
+    while (result.is_ok && seed < last) run_fleet(++seed, kind, &result);
     holt_bus_bug = 0;
     if (result.is_ok) fail_msg("bug %d is not noticed", bug);
     printf("bug %d, seed %u: %s\n", bug, seed, result.what);
