@@ -176,7 +176,9 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
   if (was_tried && job->attempts == 1) holt__growth_note_first_failure(run->c);
   bool was_last = was_tried && job->attempts_max > 0 && job->attempts >= job->attempts_max;
   if (was_last && holt__letter_send(run, queue, job)) return;
-  job->due_ms = holt__job_after(run, delay_ms);
+  /* holt__job_after is never 0, which would be a delay in the first millisecond of a cluster. */
+  bool is_due = delay_ms == 0 && job->at_ms == 0 && run->c->version >= 6;
+  job->due_ms = is_due ? run->c->now_ms : holt__job_after(run, delay_ms);
   job->holder = 0;
   if (run->c->version < 3) job->fence = 0; /* else it stays the newest fence of this job: fence.c */
   holt__job_move(run, queue, job, was_tried ? HOLT__MOVE_FAIL : HOLT__MOVE_GIVE_BACK);

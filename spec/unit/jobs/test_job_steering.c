@@ -150,11 +150,31 @@ static void a_time_of_day_comes_by_its_entry_alone_and_in_pieces(void **state) {
   replica_free(&r);
 }
 
+static uint64_t ready_after_nack_at_time_0(uint8_t version) {
+  struct replica r = replica_new(version);
+  r.now_ms = 0;
+  op(&r, "jobs", HOLT_OP_PUT, (struct holt_op_args){0});
+  struct holt_result job = op(&r, "jobs", HOLT_OP_RESERVE, (struct holt_op_args){.numbers = {900}});
+  struct holt_op_args nack = {.numbers = {result_number(job, 0), result_number(job, 1)}};
+  assert_true(op(&r, "jobs", HOLT_OP_NACK, nack).is_done);
+  replica_check(&r);
+  uint64_t count = holt_collections_find(r.c, "jobs")->tree.count;
+  replica_free(&r);
+  return count;
+}
+
+static void a_job_without_a_delay_is_ready_in_the_first_millisecond_of_a_cluster(void **state) {
+  (void)state;
+  assert_int_equal(ready_after_nack_at_time_0(6), 1);
+  assert_int_equal(ready_after_nack_at_time_0(5), 0); /* as at a member of 0.4 */
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(figures_agree_with_the_jobs_and_a_restored_member_with_the_others),
       cmocka_unit_test(a_job_and_an_id_come_back_with_all_their_fields),
       cmocka_unit_test(a_time_of_day_comes_by_its_entry_alone_and_in_pieces),
+      cmocka_unit_test(a_job_without_a_delay_is_ready_in_the_first_millisecond_of_a_cluster),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
