@@ -317,6 +317,18 @@ size_t holt_command_bare_len(struct holt_buf command);
 /* Remove the contexts in place, and return that length. */
 size_t holt_command_drop_contexts(uint8_t *command, size_t len);
 
+/* A command that pops ends with the cluster's time of day, so that it takes no job which has expired. The
+ * member that proposes it adds that time, after any contexts. */
+enum { HOLT_COMMAND_TIME_VERSION = 6, HOLT_COMMAND_TIME_BYTES = 8 };
+/* Whether it has a pop. `each` may be NULL; it gets the name of the queue of each pop. */
+bool holt_command_pops(const struct holt_data_model *model, struct holt_buf command,
+                       void (*each)(void *arg, struct holt_buf queue), void *arg);
+bool holt_command_has_time(struct holt_buf command);
+/* In milliseconds since 1970; 0: it has none. */
+uint64_t holt_command_time_ms(struct holt_buf command);
+/* `len` includes the HOLT_COMMAND_TIME_BYTES at the end, which this overwrites. */
+void holt_command_set_time(uint8_t *command, size_t len, uint64_t wall_ms);
+
 /* The kind of the first object that a command names; 0: it is no command. */
 uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf command);
 /* The version of the shared objects that a command needs, its contexts aside; 0: it is no command. */

@@ -6,13 +6,13 @@
  * u64 each, texts u16 + bytes each}. Fields that a type does not use are left out. Numbers are little-endian.
  *
  * With the flag CONTEXTS (version 6), these follow: each context {number of its operation u32, u16 + bytes},
- * and the length of them all u32. */
+ * and the length of them all u32. With the flag TIMED (version 6), a time of day u64 comes last. */
 #include <string.h>
 
 #include "base/assert.h"
 #include "collections/model.h"
 
-enum { VERSION = 1, SILENT = 1, RESERVE = 2, CONTEXTS = 4, AT_FLAGS = 1 };
+enum { VERSION = 1, SILENT = 1, RESERVE = 2, CONTEXTS = 4, TIMED = 8, AT_FLAGS = 1 };
 enum { HEAD_BYTES = 2, CONTEXT_HEAD_BYTES = 6, CONTEXTS_END_BYTES = 4 };
 
 enum { HAS_KEY = 1, HAS_VALUE = 2, HAS_REVISION = 4 };
@@ -206,6 +206,23 @@ static void take_context(struct holt__command_view *view, struct holt__op *op) {
   if (is_context(context)) op->context = context;
 }
 
+/* --- The time of day ----------------------------------------------------------------------------------- */
+
+uint64_t holt_command_time_ms(struct holt_buf command) {
+  if (!holt_command_has_time(command)) return 0;
+  return holt_get_u64(command.data + command.len - HOLT_COMMAND_TIME_BYTES);
+}
+
+bool holt_command_has_time(struct holt_buf command) {
+  return command.len >= HEAD_BYTES + HOLT_COMMAND_TIME_BYTES && (command.data[AT_FLAGS] & TIMED);
+}
+
+void holt_command_set_time(uint8_t *command, size_t len, uint64_t wall_ms) {
+  HOLT_ASSERT(len >= HEAD_BYTES + HOLT_COMMAND_TIME_BYTES);
+  command[AT_FLAGS] |= TIMED;
+  holt_put_u64(command + len - HOLT_COMMAND_TIME_BYTES, wall_ms);
+}
+
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
 static struct holt_buf read_long(struct holt_reader *in) {
@@ -271,6 +288,8 @@ static void read_objects(struct holt__command_view *view) {
 
 int holt__command_view(struct holt__command_view *view, const struct holt_data_model *model,
                        struct holt_buf bytes) {
+  bool has_time = holt_command_has_time(bytes);
+  if (has_time) bytes.len -= HOLT_COMMAND_TIME_BYTES;
   view->model = model;
   view->rest = holt_reader(bytes);
   struct holt_reader *in = &view->rest;
@@ -278,6 +297,10 @@ int holt__command_view(struct holt__command_view *view, const struct holt_data_m
   view->is_silent = flags & SILENT;
   view->may_use_reserve = flags & RESERVE;
   view->version = view->may_use_reserve ? 3 : 1;
+  if (has_time) {
+    view->version = HOLT_COMMAND_TIME_VERSION;
+    flags &= (uint8_t)~TIMED;
+  }
   if (version != VERSION || flags & ~(SILENT | RESERVE | CONTEXTS)) return HOLT_EINVAL;
   view->contexts.len = 0;
   if ((flags & CONTEXTS) && !split_contexts(view, bytes)) return HOLT_EINVAL;
@@ -362,6 +385,37 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
     if (holt__kind(model, view.objects[op.object].kind)->records_work[op.op]) return true;
   }
   return false;
+}
+
+/* Most commands name no queue, and are not read beyond their objects. */
+static bool names_queue(const struct holt_data_model *model, struct holt_buf command) {
+  struct holt__command_view view;
+  view.model = model;
+  view.rest = holt_reader(command);
+  view.version = 1;
+  holt_read_u16(&view.rest); /* version and flags */
+  read_objects(&view);
+  for (uint32_t i = 0; !view.rest.failed && i < view.object_count; i++)
+    if (view.objects[i].kind == HOLT_KIND_QUEUE) return true;
+  return false;
+}
+
+bool holt_command_pops(const struct holt_data_model *model, struct holt_buf command,
+                       void (*each)(void *arg, struct holt_buf queue), void *arg) {
+  struct holt__command_view view;
+  struct holt__condition condition;
+  bool has_pop = false;
+  if (!names_queue(model, command) || holt__command_view(&view, model, command) != 0) return false;
+  for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
+  holt__ops_begin(&view);
+  for (uint32_t i = 0; i < view.op_count; i++) {
+    struct holt__op op;
+    holt__op_next(&view, &op);
+    if (op.op != HOLT_OP_POP) continue;
+    has_pop = true;
+    if (each) each(arg, view.objects[op.object].name);
+  }
+  return has_pop;
 }
 
 bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command) {

@@ -74,6 +74,17 @@ uint64_t holt_collections_alarm_ms(const struct holt_collections *c) {
   return wakes_ms < expires_ms ? wakes_ms : expires_ms;
 }
 
+uint64_t holt__alarm_first_expiry_ms(const struct holt_object *queue, uint64_t *number) {
+  const struct holt_item *first = first_job(queue, HOLT__BY_EXPIRY);
+  if (!first) return UINT64_MAX;
+  *number = holt__position_of(first->bytes + 9);
+  return holt__position_of(first->bytes + 1);
+}
+
+bool holt_queue_has_expiries(const struct holt_object *queue) {
+  return first_job(queue, HOLT__BY_EXPIRY) != NULL;
+}
+
 uint64_t holt_collections_limit_ms(const struct holt_collections *c) {
   return first_ms(&holt__queues(c)->limits);
 }

@@ -65,17 +65,20 @@ static bool ring(struct holt__run *run, uint8_t order, uint64_t now_ms) {
   return true;
 }
 
-/* End the first job whose time is over. False: there is none. */
-static bool expire(struct holt__run *run, uint64_t wall_ms) {
-  uint64_t number;
-  struct holt_object *queue = holt__alarm_next(run->c, HOLT__BY_EXPIRY, wall_ms, &number);
-  if (!queue) return false;
+static void end_expired(struct holt__run *run, struct holt_object *queue, uint64_t number) {
   struct holt__job job;
   bool is_there = holt__job_load_any(queue, number, &job);
   HOLT_ASSERT(is_there);
   holt__job_expire(run, queue, &job);
   holt__job_close(&job);
-  return true;
+}
+
+/* End the first job whose time is over. False: there is none. */
+static bool expire(struct holt__run *run, uint64_t wall_ms) {
+  uint64_t number;
+  struct holt_object *queue = holt__alarm_next(run->c, HOLT__BY_EXPIRY, wall_ms, &number);
+  if (queue) end_expired(run, queue, number);
+  return queue != NULL;
 }
 
 uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms) {
@@ -85,5 +88,58 @@ uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, ui
   while (count < PIECE && ring(&run, HOLT__BY_TIME, wall_ms)) count++;
   while (count < PIECE && ring(&run, HOLT__BY_LIMIT, c->now_ms)) count++;
   if (c->deferred.count > 0) c->model->check_deferred(&run); /* No snapshot has these checks. */
+  return count;
+}
+
+/* --- Pops and peeks ------------------------------------------------------------------------------------ */
+
+struct sweep {
+  struct holt__run run;
+  uint64_t wall_ms;
+  uint32_t count;
+  bool has_more;
+};
+
+static void sweep_queue(void *arg, struct holt_buf name) {
+  struct sweep *sweep = arg;
+  char text[256];
+  memcpy(text, name.data, name.len);
+  text[name.len] = 0;
+  struct holt_object *queue = holt_collections_find(sweep->run.c, text);
+  if (!queue || queue->kind != HOLT_KIND_QUEUE) return;
+  uint64_t number = 0;
+  while (holt_queue_has_expiries(queue) && holt__alarm_first_expiry_ms(queue, &number) <= sweep->wall_ms) {
+    if (sweep->count == PIECE) {
+      sweep->has_more = true;
+      return;
+    }
+    end_expired(&sweep->run, queue, number);
+    sweep->count++;
+  }
+}
+
+bool holt_queues_expire_before(struct holt_collections *c, uint64_t revision, struct holt_buf command,
+                               uint32_t *count) {
+  if (!holt_command_has_time(command) || holt__queues(c)->expiries.count == 0) return true;
+  struct sweep sweep = {.run = {.c = c, .revision = revision}, .wall_ms = holt_command_time_ms(command)};
+  holt_command_pops(c->model, command, sweep_queue, &sweep);
+  if (c->deferred.count > 0) c->model->check_deferred(&sweep.run);
+  *count += sweep.count;
+  return !sweep.has_more;
+}
+
+static bool has_expired(const struct holt_object *queue, const struct holt_item *ready, uint64_t wall_ms) {
+  struct holt__job job;
+  if (!holt__job_read_ready(&queue->sides[HOLT__JOBS], ready, &job)) return false;
+  return holt__job_can_expire(&job) && job.expires_ms <= wall_ms;
+}
+
+uint64_t holt_queue_skip_expired(const struct holt_object *queue, uint64_t wall_ms, uint64_t most,
+                                 const struct holt_item **next) {
+  struct holt_cursor cursor;
+  uint64_t count = 0;
+  holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));
+  while ((*next = holt_cursor_next(&cursor)) != NULL && count < most && has_expired(queue, *next, wall_ms))
+    count++;
   return count;
 }

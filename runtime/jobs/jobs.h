@@ -297,5 +297,16 @@ uint64_t holt_collections_limit_ms(const struct holt_collections *c);
  * expire by then ends, and those that wait for it, or have reached their limit, become ready. Returns how
  * many. */
 uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms);
+/* Before a command with a time of day is applied: end a batch of the jobs that expire by then in the queues
+ * that it pops, and add their number to `*count`. False: some are left, so the command must not be applied.
+ */
+bool holt_queues_expire_before(struct holt_collections *c, uint64_t revision, struct holt_buf command,
+                               uint32_t *count);
+/* Whether any job of the queue can expire. */
+bool holt_queue_has_expiries(const struct holt_object *queue);
+/* The number of expired jobs that the ready ones begin with, up to `most`. `*next` is the item after them
+ * (borrowed), or NULL. */
+uint64_t holt_queue_skip_expired(const struct holt_object *queue, uint64_t wall_ms, uint64_t most,
+                                 const struct holt_item **next);
 
 #endif /* HOLT_JOBS_JOBS_H */

@@ -314,6 +314,8 @@ void holt__alarm_count_expiry(struct holt_collections *c, struct holt_object *qu
  */
 struct holt_object *holt__alarm_next(struct holt_collections *c, uint8_t order, uint64_t now_ms,
                                      uint64_t *number);
+/* When the first job of the queue expires, and its number; UINT64_MAX: none can. */
+uint64_t holt__alarm_first_expiry_ms(const struct holt_object *queue, uint64_t *number);
 /* All jobs of the queue are about to be removed. */
 void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue);
 

@@ -44,6 +44,64 @@ describe("a job that expires", function()
     assert.equal(EXPIRED, s:eval("n1", "return (select(2, codes:result('late', { wait = 30 })))"))
   end)
 
+  -- The leader ends expired jobs at its next tick, and only a batch of them. So it cannot have ended these when they are taken.
+  local TAKE = [[
+    local function behind_expired(count, take)
+      assert(node:txn(function(t)
+        for i = 1, count do
+          t:put(codes, "late", { expires_at = 1, id = i == 1 and "late" .. count or nil })
+        end
+        t:push(codes, "fresh")
+      end))
+      local found = take()
+      assert(codes:clear())
+      return found
+    end
+    local function in_txn(body)
+      return select(2, assert(node:txn(body)))
+    end
+    local seen = {}
+    return {
+      pop = behind_expired(1, function() return { codes:pop(), (select(2, codes:result("late1"))) } end),
+      many = behind_expired(2100, function() return codes:pop() end),
+      wait = behind_expired(2, function() return codes:pop { wait = 5 } end),
+      peek = behind_expired(3, function() return codes:peek() end),
+      t_peek = behind_expired(4, function() return in_txn(function(t) return { t:peek(codes), t:size(codes) } end) end),
+      t_pop = behind_expired(5, function()
+        in_txn(function(t) seen[t:pop(codes)] = true end)
+        return { seen, codes:size() }
+      end),
+      t_second = behind_expired(6, function()
+        assert(codes:put("first", { priority = 1 }))
+        return in_txn(function(t) return { t:pop(codes), t:pop(codes) } end)
+      end),
+    }]]
+
+  for taker, name in pairs({ member = "n1", client = "c" }) do
+    test.sim("is not popped or peeked at a " .. taker, { script = test.write("one.lua", SCRIPT:format(1)), nodes = 1, seeds = 1 },
+      function(s)
+        s:ready()
+        if taker == "client" then
+          s:add({ name = name, args = { "client" }, listen = false })
+          s:ready()
+        end
+        assert.same({ pop = { "fresh", EXPIRED }, many = "fresh", wait = "fresh", peek = "fresh", t_peek = { "fresh", 1 },
+          t_pop = { { fresh = true }, 0 }, t_second = { "first", "fresh" } }, s:eval(name, TAKE))
+      end)
+  end
+
+  sim("is not given to a pop that was called before an outage had ended", function(s)
+    s:eval("n1", "assert(codes:put('late', { expires = 10 }) and codes:push('fresh'))")
+    s:crash("n2")
+    s:crash("n3")
+    s:run(5)
+    s:go("n1", "popped = codes:pop()")
+    s:run(10)
+    s:restart("n2")
+    s:run(10)
+    assert.equal("fresh", s:eval("n1", "return popped"))
+  end)
+
   sim("finishes the attempt in progress, and gets no further one", function(s)
     s:eval("n1", "for _, id in ipairs { 'good', 'bad', 'dead' } do assert(codes:put(id, { id = id, expires = 5 })) end")
     s:eval("n2", "jobs = assert(codes:reserve_many(3))")

@@ -74,6 +74,8 @@ if tonumber(arg[1]) >= 7 then
   assert(node:queue("traced"):import({ kind = "queue", items = { "x" }, jobs = { { body = "x", state = "ready", traceparent = traceparent,
     tracestate = "rojo=1" } } }))
   assert(codes:configure({ concurrency = 3 }))
+  local stale = node:queue("stale")
+  assert(stale:put("expired", { expires_at = 1 }) and stale:push("fresh") and stale:pop() == "fresh")
   assert(node:queue("codes-copy"):import(codes:export()))
 end
 local log = assert(node:journal("orders", { codec = "json" }))

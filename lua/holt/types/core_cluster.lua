@@ -355,7 +355,13 @@ function core.object_peek(box) end
 ---@return integer|holt.Error revision 0: the object does not exist yet.
 ---@return integer|nil beside The number of further items of the object: for a queue, jobs that are not ready, and ids.
 ---@return integer|nil available Of a queue: its ready jobs, less those that the limits of their tenants hold back.
+---@return boolean|nil has_expired Of a queue: its first ready job has expired. A member of 0.4 does not say.
 function core.object_size(box, is_now) end
+
+---@param box holt.Box
+---@return integer|nil count Of the expired jobs that the ready ones of a queue begin with.
+---@return holt.Error? err
+function core.object_expired(box) end
 
 ---@param box holt.Box
 ---@return integer|nil head

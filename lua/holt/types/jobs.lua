@@ -80,13 +80,13 @@ local Queue = {}
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large
 function Queue:push(...) end
 
----Remove and return the first item; nil if there is none within `wait` seconds.
+---Remove and return the first item that has not expired; nil if there is none within `wait` seconds.
 ---@param options? { wait?: number, timeout?: number, fence?: integer }
 ---@return any item
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
 function Queue:pop(options) end
 
----The first item, without taking it.
+---The first item that has not expired, without taking it.
 ---@param options? holt.ReadOptions
 ---@return any item
 ---@return holt.Error? err no_quorum, timeout, closed

@@ -9,6 +9,7 @@
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 #include "collections/range_read.h"
+#include "jobs/jobs.h"
 
 static int find_item(lua_State *L, struct lua_object *object, struct holt_item **out, struct holt_err *err) {
   struct holt_object *there;
@@ -87,18 +88,41 @@ static int l_cluster_knows(lua_State *L) {
   return 1;
 }
 
-/* object_peek(box) -> revision, value | nil | nil, err: the first item */
+/* holt_queue_skip_expired at the cluster's time of day, for any object. `there` may be NULL. */
+static uint64_t skip_expired(const struct lua_object *object, const struct holt_object *there, uint64_t most,
+                             const struct holt_item **next) {
+  *next = there != NULL ? holt_object_peek(there) : NULL;
+  if (*next == NULL || there->kind != HOLT_KIND_QUEUE || !holt_queue_has_expiries(there)) return 0;
+  double now_s = holt_day_clock_read(holt_cluster_day_clock(holt__open_cluster(object->node, NULL))).now_s;
+  return holt_queue_skip_expired(there, now_s > 0 ? (uint64_t)(now_s * 1000) : 0, most, next);
+}
+
+/* object_expired(box) -> the number of expired jobs that the ready ones begin with | nil, err */
+static int l_object_expired(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  struct holt_object *there;
+  const struct holt_item *next;
+  struct holt_err err;
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_expired, "object_expired", 1);
+  lua_pushinteger(L, (lua_Integer)skip_expired(object, there, UINT64_MAX, &next));
+  return 1;
+}
+
+/* object_peek(box) -> revision, value | nil | nil, err: the first item that has not expired */
 static int l_object_peek(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_object *there;
   struct holt_err err;
   if (holt__object_find(object, &there, &err) != 0)
     return fail_or_wait(L, object, &err, l_object_peek, "object_peek", 1);
-  return push_item(L, object, there != NULL ? holt_object_peek(there) : NULL);
+  const struct holt_item *first;
+  skip_expired(object, there, UINT64_MAX, &first);
+  return push_item(L, object, first);
 }
 
 /* object_size(box, is_now) -> entries, revision (0: the object does not exist yet), items in its side trees,
- * jobs that are available | nil, err; is_now: never waits */
+ * jobs that are available, whether the first ready job has expired | nil, err; is_now: never waits */
 static int l_object_size(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   bool is_now = lua_toboolean(L, 2);
@@ -116,7 +140,9 @@ static int l_object_size(lua_State *L) {
   lua_pushinteger(L, beside);
   if (object->kind != HOLT_KIND_QUEUE) return 3;
   lua_pushinteger(L, there != NULL ? (lua_Integer)holt_queue_available(there) : 0);
-  return 4;
+  const struct holt_item *next;
+  lua_pushboolean(L, skip_expired(object, there, 1, &next) > 0);
+  return 5;
 }
 
 /* object_number(box, place) -> the number that the kind stores at that place, 0 at first | nil, err */
@@ -518,6 +544,7 @@ void holt__binding_look(lua_State *L) {
                                        {"lock_has_waiter", l_lock_has_waiter},
                                        {"cluster_knows", l_cluster_knows},
                                        {"object_peek", l_object_peek},
+                                       {"object_expired", l_object_expired},
                                        {"object_size", l_object_size},
                                        {"object_ends", l_object_ends},
                                        {"object_pairs", l_object_pairs},

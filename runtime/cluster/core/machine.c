@@ -284,7 +284,7 @@ void holt__machine_stand(struct holt__machine *machine, const struct holt_raft_s
 
 void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_entry *entry,
                          struct holt__applied *applied) {
-  applied->is_operation = false;
+  applied->is_operation = applied->is_postponed = false;
   applied->code = 0;
   applied->answer = holt_buf(NULL, 0);
   if (entry->term != machine->applied_term) holt__marks_end_term(&machine->marks, machine->applied);
@@ -294,7 +294,12 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   applied->deadlines = holt_collections_advance(machine->collections, entry->index, entry->stamp_ms);
   if (entry->type == HOLT_RAFT_CONF) change_conf(machine, entry);
   if (entry->type != HOLT_RAFT_COMMAND) return;
-  struct holt_reader in = holt_reader(holt_buf(entry->data, entry->len));
+  struct holt_buf bytes = holt_buf(entry->data, entry->len), command = holt__entry_command(bytes);
+  if (!holt_queues_expire_before(machine->collections, entry->index, command, &applied->deadlines)) {
+    applied->is_operation = applied->is_postponed = true;
+    return;
+  }
+  struct holt_reader in = holt_reader(bytes);
   uint8_t what = holt_read_u8(&in);
   if (what == HOLT__ENTRY_OPEN)
     open_client(machine, &in);

@@ -59,6 +59,7 @@ struct holt__machine {
 /* What applying one entry came to. */
 struct holt__applied {
   bool is_operation;
+  bool is_postponed;       /* Expired jobs are in the way of its pop: it must be proposed again. */
   uint32_t deadlines;      /* that the entry let expire */
   int code;                /* 0 or why the session refused it */
   struct holt_buf answer;  /* borrowed until the next entry */

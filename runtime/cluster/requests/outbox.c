@@ -13,7 +13,9 @@
  *   it. So the answers that are expected have a window, too.
  * - Refused: nothing is proposed for a pause, which doubles while the refusals go on.
  * - Overdue: no answer has come, although the link holds nothing more, or although later proposals were
- *   answered. The time allowed for that doubles as well. */
+ *   answered. The time allowed for that doubles as well.
+ * - A pop gets the cluster's time of day each time that it goes, and waits here while that is unknown. One
+ *   that meets more expired jobs than an entry can end goes again. */
 #include "cluster/requests/requests_impl.h"
 
 enum {
@@ -43,6 +45,15 @@ void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op) {
   }
   holt__outbox_bring_back(c, op);
   holt_list_remove(&op->queue);
+}
+
+void holt__outbox_postpone(struct holt_cluster *c, struct holt__op *op) {
+  if (op->tries_open == 0) return; /* It waits here already, or has been declined. */
+  op->tries_open--;
+  op->is_claimed = false;
+  holt__outbox_remove(c, op);
+  holt_list_push(&c->requests->unsent, &op->queue);
+  holt_cluster_stir(c);
 }
 
 /* Those that were brought back take their places in `unsent`. */
@@ -95,6 +106,24 @@ static size_t expect_answer(struct holt_cluster *c, const struct holt__op *op) {
   return holt_command_item_bytes(c->machine.collections, holt__entry_command(holt_buf(op->command, op->len)));
 }
 
+/* Give a command that pops the present time of day. False: that is unknown, so it cannot go yet. */
+static bool set_time(struct holt_cluster *c, struct holt__op *op) {
+  struct holt_buf command = holt__entry_command(holt_buf(op->command, op->len));
+  if (holt_collections_version(c->machine.collections) < HOLT_COMMAND_TIME_VERSION) return true;
+  if (!holt_command_pops(HOLT_CLUSTER_MODEL, command, NULL, NULL)) return true;
+  struct holt_time_of_day time = holt_day_clock_read(holt_cluster_day_clock(c));
+  if (time.state == HOLT_TIME_UNKNOWN) return false;
+  size_t head_len = op->len - command.len;
+  if (!holt_command_has_time(command)) {
+    op->len += HOLT_COMMAND_TIME_BYTES;
+    op->command = holt_realloc(op->command, op->len);
+    if (!op->is_relayed) c->requests->own_bytes += HOLT_COMMAND_TIME_BYTES;
+  }
+  uint64_t wall_ms = time.now_s > 0 ? (uint64_t)(time.now_s * 1000) : 0;
+  holt_command_set_time(op->command + head_len, op->len - head_len, wall_ms);
+  return true;
+}
+
 static void note_sent(struct holt_cluster *c, struct holt__op *op, uint64_t now) {
   HOLT_ASSERT(op->place == OP_HERE);
   HOLT_ASSERT(!op->is_answered);
@@ -116,7 +145,7 @@ bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lo
   const struct holt__outbox *outbox = &c->requests->outbox;
   if (outbox->term != c->term || outbox->bytes >= WINDOW_BYTES || outbox->paused_ms != 0) return false;
   if (!has_room_for_answers(c->requests)) return false;
-  if (op->seq >= lowest + WINDOW_OPS || !may_overtake(c, op)) return false;
+  if (op->seq >= lowest + WINDOW_OPS || !may_overtake(c, op) || !set_time(c, op)) return false;
   note_sent(c, op, holt__cluster_now(c));
   return true;
 }
@@ -132,6 +161,7 @@ static bool propose_run(struct holt_cluster *c) {
     if (count == 0) first = op->seq;
     if (op->seq != first + count || op->seq >= low + WINDOW_OPS) break;
     if (count > 0 && (op->is_apart || bytes + op->len > BATCH_BYTES)) break;
+    if (!set_time(c, op)) break;
     note_sent(c, op, now);
     entries[count++] = (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND,
                                                 .client = r->client,

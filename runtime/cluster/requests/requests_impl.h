@@ -95,6 +95,8 @@ void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op);
 bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done);
 /* It is OP_HERE again; holt_cluster_line_up puts those back into `unsent`. */
 void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op);
+/* One of its proposals was in the log without effect: it goes again. */
+void holt__outbox_postpone(struct holt_cluster *c, struct holt__op *op);
 /* Any proposal may be lost: all go again, in their order. */
 void holt__outbox_restart(struct holt_cluster *c);
 /* The number of the oldest operation that may still be asked about. */

@@ -60,6 +60,10 @@ void holt__requests_applied(struct holt_cluster *c, const struct holt_raft_entry
   }
   struct holt__op *op = holt_map_get(&r->op_by_seq, entry->seq);
   if (!op || op->is_answered) return;
+  if (applied->is_postponed) {
+    holt__outbox_postpone(c, op);
+    return;
+  }
   bool is_lost =
       applied->code == HOLT_ETOOLARGE && !op->is_relayed; /* done; its answer was too long to keep */
   holt__op_end(c, op, is_lost ? HOLT_EUNKNOWN : applied->code, applied->answer);

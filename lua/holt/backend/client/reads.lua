@@ -107,7 +107,8 @@ function M.object_past(box, since, prefix)
   return read(target, "object_past", since, target.has_prefixes and prefix or nil)
 end
 
-for _, reader in ipairs({ "object_size", "object_number", "object_ends", "object_marks", "object_old_keys", "object_jobs" }) do
+for name in ("size expired number ends marks old_keys jobs"):gmatch("%S+") do
+  local reader = "object_" .. name
   M[reader] = function(box, ...)
     return read(targets.of(box), reader, ...)
   end

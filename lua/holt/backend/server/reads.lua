@@ -33,7 +33,7 @@ local READERS = {
     return core.object_jobs(target.box, math.min(count or 0, JOBS_MAX), omits_letters)
   end,
 }
-for name in ("item peek size number ttl ends marks old_keys"):gmatch("%S+") do
+for name in ("item peek size expired number ttl ends marks old_keys"):gmatch("%S+") do
   local reader = core["object_" .. name]
   READERS["object_" .. name] = function(_, _, target, argument)
     return reader(target.box, argument)

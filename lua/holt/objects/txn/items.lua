@@ -9,6 +9,7 @@ local Txn = {}
 local M = { methods = Txn }
 
 local OP = object.ops("queue")
+local NO_REVISION = math.maxinteger -- No object has it.
 
 ---@class holt.TxnQueue
 ---@field handle table
@@ -61,6 +62,16 @@ end
 
 ---@param t holt.TxnRun
 ---@param queue holt.TxnQueue
+---@return integer count Of the expired jobs that the body passes over.
+local function expired_in(t, queue)
+  if queue.is_cleared or not t.expired then
+    return 0
+  end
+  return t.expired[queue.place] or 0
+end
+
+---@param t holt.TxnRun
+---@param queue holt.TxnQueue
 ---@param is_first_enough? boolean The items after the first may stay unread.
 ---@return any[]
 local function items_of(t, queue, is_first_enough)
@@ -68,6 +79,9 @@ local function items_of(t, queue, is_first_enough)
     objects.read_all(t, queue.place, queue.handle)
     local next_item, _, _, view = must(core.object_pairs(queue.handle[1], true))
     queue.items, queue.next_item, queue.view = {}, next_item, view
+    for _ = 1, expired_in(t, queue) do
+      next_item()
+    end
   end
   while queue.next_item and (not is_first_enough or queue.items[queue.first] == nil) do
     read_next(queue)
@@ -108,6 +122,9 @@ function Txn.pop(t, handle)
   if item ~= nil then
     queue.first, queue.growth = queue.first + 1, queue.growth - 1
     t.draft:operate(queue.place, OP.pop)
+    if expired_in(t, queue) > 0 then -- The commit only ends those jobs, and the body runs again. So it cannot pop one of them instead.
+      t.draft:depend_on(queue.place, object.IF.unchanged, nil, NO_REVISION)
+    end
   end
   return item
 end

@@ -24,6 +24,7 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field unready? any A handle whose option `initial` must take effect first.
 ---@field wanted? integer The highest cluster version that it uses and could do without.
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.
+---@field expired? table<integer, integer> By place, the number of expired jobs at the front of a queue. The body does not see them.
 ---@field ranges? table<string, true> The ranges that have a condition.
 ---@field copies? table<integer, table|false> By place, a client's copies of maps.
 ---@field counters? table<integer, holt.TxnCounter> By place.
@@ -129,11 +130,16 @@ end
 ---@param t holt.TxnRun
 ---@param place integer
 ---@param handle table
----@return integer size As it is stored.
+---@return integer size As it is stored, less the expired jobs at the front of a queue.
 function M.read_all(t, place, handle)
   t.sizes = t.sizes or {}
   if not t.sizes[place] then
-    local size, revision = must(core.object_size(handle[1]))
+    local size, revision, _, _, has_expired = must(core.object_size(handle[1]))
+    if has_expired then
+      t.expired = t.expired or {}
+      t.expired[place] = must(core.object_expired(handle[1]))
+      size = size - t.expired[place]
+    end
     t.sizes[place] = size
     t.draft:depend_on(place, object.IF.unchanged, nil, revision)
   end
