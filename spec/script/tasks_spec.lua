@@ -367,6 +367,22 @@ describe("holt.all", function()
     assert.same({ "first", nil, "third", n = 3 }, results)
   end)
 
+  it("does not write to a list that it has returned in the turn of its timeout", function()
+    local function late()
+      local due = holt.now() + 0.01
+      repeat until holt.now() > due
+      coroutine.yield() -- The timeout is due, and this task runs just before the caller.
+      return "result"
+    end
+    local caller = holt.go(function()
+      local results = holt.all({ late }, { timeout = 0.005 }) or {}
+      results[1] = "changed"
+      holt.sleep(0)
+      return results[1]
+    end)
+    assert.same({ true, "changed" }, { caller:join() })
+  end)
+
   it("gives the first failure and cancels the others", function()
     local was_canceled = false
     local results, err = holt.all({

@@ -228,6 +228,9 @@ function M.all(functions, opts)
     return results
   end
   local function on_end(branch, ok, value)
+    if branch.group.is_decided then -- A watcher that was woken runs in spite of its cancel, and the caller may own `results` by then.
+      return
+    end
     left = left - 1
     if ok then
       results[branch.index] = value
