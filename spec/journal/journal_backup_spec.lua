@@ -141,6 +141,12 @@ describe("a backup with journals", function()
     end
   end)
 
+  it("accepts no loss at a node without a cluster, and says why", function()
+    local code, _, said = on(start("n1", "n1", NONE), "backup", path("all"), "--accept-lost")
+    assert.equal(1, code)
+    assert.matches("--accept-lost needs a member, and 'n1' is in no cluster", said, 1, true)
+  end)
+
   it("is suggested by a plain backup of a node that has journals", function()
     local node = start("n1", "n1", ALONE)
     assert.matches("not the node's journals (--journals", (select(2, must(on(node, "backup", path("objects"))))), 1, true)

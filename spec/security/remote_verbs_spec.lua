@@ -108,6 +108,19 @@ describe("remote verbs", function()
     assert.equal(0, (holt("restore", path)))
   end)
 
+  it("accept lost entries at a member, for an operator only #slow", function()
+    local path = test.folder() .. "/backup"
+    local script = MEMBER:gsub("members = 1", "name = 'shop', members = 1")
+    local shop = start("shop", office, { script = script, env = { HOLT_AUDIT = "on" } })
+    shop:eval("assert(node:ready(60))")
+    start_edge("till", office, "--client")
+    issue("guest")
+    assert_fails("[denied]", as("guest", "backup", "shop", path, "--accept-lost"))
+    assert_fails("--accept-lost needs a member", as("ops", "backup", "till", path, "--accept-lost"))
+    assert.equal(0, (as("ops", "backup", "shop", path, "--accept-lost")))
+    shop:wait_output('operation=accept_lost outcome=done actor="certificate ops"')
+  end)
+
   it("back up the journals of a client #slow", function()
     local till = start("till", office, { listen = false, rules = { "--allow", "use >" },
       flags = { "--admin=ops", "--client", "--data=" .. test.folder() .. "/till" } })
