@@ -2,11 +2,13 @@
 --
 -- A race is decided when its first function ends, but the caller cancels the others only when it runs again. Until then they go on, and
 -- those that have not started do start. They must not move a value through a channel in that time, because the race would drop it. So a
--- channel first calls `cancel_if_unwanted`, which brings their cancellation forward.
+-- channel first calls `before_transfer`, which brings their cancellation forward.
 -- @module holt.script.branches
 local core = require("holt.core")
 
 local M = {}
+
+local WEAK_KEYS = { __mode = "k" }
 
 ---The branches of one call. Closing it cancels them.
 ---@class holt.BranchGroup
@@ -23,6 +25,7 @@ local Group = {}
 ---@field watcher? holt.Task The task that joins `task`.
 ---@field key? any Its key in `running`.
 ---@field is_canceled? boolean
+---@field balances? table<any, integer> By channel, the values that it has sent, less those that it has received.
 local Branch = {}
 
 local running = {} ---@type table<any, holt.Branch> By `core.current()`.
@@ -81,16 +84,36 @@ function M.enter(branch)
   return branch
 end
 
----Cancel the running task if it is a branch of a call that is decided, or of a call within such a branch.
-function M.cancel_if_unwanted()
-  local own = running[core.current()]
+---Whether it is a branch of a call that is decided, or of a call within such a branch.
+---@param own holt.Branch
+---@return boolean
+local function is_unwanted(own)
   local branch = own ---@type holt.Branch|nil
   while branch do
     if branch.group.is_decided then
-      return cancel_once(own)
+      return true
     end
     branch = branch.group.parent
   end
+  return false
+end
+
+---Cancel the running task if it is an unwanted branch. It may still undo a transfer of its own, as when it gives back a semaphore's token.
+---@param channel any
+---@param change integer 1 for a send, -1 for a receive.
+function M.before_transfer(channel, change)
+  local own = running[core.current()]
+  if not own then
+    return
+  end
+  own.balances = own.balances or setmetatable({}, WEAK_KEYS)
+  local balance = own.balances[channel] or 0
+  local is_undo = balance * change < 0
+  if not is_undo and is_unwanted(own) then
+    return cancel_once(own)
+  end
+  balance = balance + change
+  own.balances[channel] = balance ~= 0 and balance or nil
 end
 
 return M

@@ -32,16 +32,17 @@ local M = {}
 local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
 
----@param permits holt.LocalSemaphore
+---@param self holt.ChannelState
+---@param permits holt.LocalSemaphore Its `room` or its `stock`.
 ---@param timeout? number
 ---@return boolean has_permit
-local function acquire(permits, timeout)
+local function acquire(self, permits, timeout)
   if timeout == 0 and not permits:is_free() then
     return false
   elseif not permits:acquire(timeout and core.now() + timeout) then
     return false
   end
-  branches.cancel_if_unwanted()
+  branches.before_transfer(self, permits == self.room and 1 or -1)
   local is_wanted, err = pcall(core.raise_if_canceled)
   if not is_wanted then
     permits:release()
@@ -85,7 +86,7 @@ function Channel:send(value, opts)
     arguments.refuse("channel:send", "the value is nil; to send an empty value, pass holt.null")
   end
   note_user(self)
-  local has_room = not self.is_closed and acquire(self.room, timeout)
+  local has_room = not self.is_closed and acquire(self, self.room, timeout)
   if self.is_closed then
     return fail_closed(self, "channel:send")
   elseif not has_room then
@@ -104,7 +105,7 @@ end
 ---@return holt.Error? err
 local function receive(self, what, timeout)
   note_user(self)
-  local has_value = not is_finished(self) and acquire(self.stock, timeout)
+  local has_value = not is_finished(self) and acquire(self, self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
   elseif not has_value then
