@@ -164,7 +164,7 @@ static void on_client(void *arg, struct holt_stream *stream) {
   client->control = control;
   client->stream = stream;
   client->id = ++control->next_id;
-  client->uid = holt_stream_peer_uid(stream);
+  client->uid = holt_stream_peer_process(stream).uid;
   holt_post_init(&client->work, client_work, client);
   holt_list_init(&client->node);
   holt_list_push(&control->clients, &client->node);

@@ -217,8 +217,9 @@ void holt_stream_tune(struct holt_stream *stream, int keepalive_s) {
   if (stream->ops->tune != NULL) stream->ops->tune(stream, keepalive_s);
 }
 
-int64_t holt_stream_peer_uid(const struct holt_stream *stream) {
-  return stream->ops->peer_uid != NULL ? stream->ops->peer_uid(stream) : -1;
+struct holt_peer_process holt_stream_peer_process(const struct holt_stream *stream) {
+  if (stream->ops->peer_process == NULL) return (struct holt_peer_process){.pid = -1, .uid = -1};
+  return stream->ops->peer_process(stream);
 }
 
 void holt_stream_close(struct holt_stream *stream, bool abort) {

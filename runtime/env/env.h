@@ -162,6 +162,10 @@ void holt_env_tick(struct holt_env *env, uint64_t interval_ms, holt_tick_cb cb, 
 struct holt_stream;
 struct holt_identity; /* access/identity.h */
 
+struct holt_peer_process {
+  int64_t pid, uid;
+};
+
 struct holt_stream_ops {
   /* See holt_stream_write and holt_stream_close. */
   int (*write)(struct holt_stream *stream, const void *data, size_t len);
@@ -177,8 +181,8 @@ struct holt_stream_ops {
   int (*shutdown)(struct holt_stream *stream);
   void (*ref)(struct holt_stream *stream, bool is_referenced);
   void (*tune)(struct holt_stream *stream, int keepalive_s);
-  /* See holt_stream_peer_uid; NULL: it is never known. */
-  int64_t (*peer_uid)(const struct holt_stream *stream);
+  /* See holt_stream_peer_process; NULL: it is never known. */
+  struct holt_peer_process (*peer_process)(const struct holt_stream *stream);
 };
 
 struct holt_stream {
@@ -224,8 +228,8 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced);
  * - A polite close discards what arrives until the other side has all that was written, or for five seconds.
  * - When a write fails, what the system has received is delivered before the end, also while it is held. */
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s);
-/* The user id of the process at the other end of a Unix socket, as the system tells it; else -1. */
-int64_t holt_stream_peer_uid(const struct holt_stream *stream);
+/* The process at the other end of a Unix socket, as the system tells it; else both ids are -1. */
+struct holt_peer_process holt_stream_peer_process(const struct holt_stream *stream);
 
 #define HOLT_HOST_BYTES    254 /* a host name (253 at most, RFC 1035) and its zero */
 #define HOLT_ADDRESS_BYTES 272 /* "host:port" with the longest of them */

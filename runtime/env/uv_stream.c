@@ -213,13 +213,15 @@ static uint16_t stream_near_port(const struct holt_stream *stream) {
   return ntohs(near.any.sa_family == AF_INET6 ? near.v6.sin6_port : near.v4.sin_port);
 }
 
-static int64_t stream_peer_uid(const struct holt_stream *stream) {
+static struct holt_peer_process stream_peer_process(const struct holt_stream *stream) {
+  const struct holt_peer_process unknown = {.pid = -1, .uid = -1};
   const struct holt_uv_stream *s = (const struct holt_uv_stream *)stream;
   uv_os_fd_t fd;
   struct ucred peer;
   socklen_t len = sizeof peer;
-  if (s->h.handle.type != UV_NAMED_PIPE || uv_fileno(&s->h.handle, &fd) != 0) return -1;
-  return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 ? (int64_t)peer.uid : -1;
+  if (s->h.handle.type != UV_NAMED_PIPE || uv_fileno(&s->h.handle, &fd) != 0) return unknown;
+  if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0) return unknown;
+  return (struct holt_peer_process){.pid = peer.pid, .uid = peer.uid};
 }
 
 static void stream_ref(struct holt_stream *stream, bool is_referenced) {
@@ -264,7 +266,7 @@ static const struct holt_stream_ops stream_ops = {.write = stream_write,
                                                   .shutdown = stream_shutdown,
                                                   .ref = stream_ref,
                                                   .tune = stream_tune,
-                                                  .peer_uid = stream_peer_uid};
+                                                  .peer_process = stream_peer_process};
 
 struct holt_uv_stream *holt__uv_stream_new(struct holt_uv *uv) {
   struct holt_uv_stream *s = holt_alloc(sizeof *s);

@@ -47,7 +47,7 @@ slow=(
   'spec/compat/workflow_(backlog|branches_upgrade|loops)_spec.lua'
   'spec/(compat|workflow)/workflow_misfits_spec.lua' 'spec/cli/workflow_check_spec.lua' 'spec/security/workflow_rights_spec.lua'
   'spec/workflow/workflow_(operations|orphans|overdraft|generated|ledger|planted|races)_spec.lua'
-  'spec/kit/(addresses|waits_and_cuts)_spec.lua' 'spec/kit/sim_outbox_spec.lua'
+  'spec/kit/(addresses|dialers|waits_and_cuts)_spec.lua' 'spec/kit/sim_outbox_spec.lua'
   'spec/cluster/lock_waiters_spec.lua' 'spec/compat/locks_upgrade_spec.lua'
   'spec/journal/batch_spec.lua' 'spec/compat/groups_upgrade_spec.lua'
   'spec/journal/(journal_fork|journal_keep|settings)_spec.lua' 'spec/cluster/state_spec.lua' 'spec/http/api_operations_spec.lua'

@@ -77,7 +77,7 @@ end
 
 ---The node is about to start: connections wait for it.
 function Door:expect()
-  M.ask("aim", self.name, "expected")
+  M.ask("expect", self.name)
 end
 
 ---Say which process the node is, for links that are encrypted.

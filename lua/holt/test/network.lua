@@ -30,6 +30,8 @@ local SEGMENT = 0.005 -- seconds that one read takes on a link with limited band
 ---@field package held holt.WaitQueue The tasks that wait behind a cut.
 ---@field private doors table<string, table> By the name of the node.
 ---@field private pids table<integer, string> Names of nodes by process.
+---@field private unnamed table<string, true> Names of the nodes that are starting, and whose process is not known yet.
+---@field private named holt.WaitQueue The tasks that wait until all processes are known.
 ---@field private dialers table<string, true> Names of the nodes that have dialled.
 local Network = {}
 Network.__index = Network
@@ -37,7 +39,8 @@ Network.__index = Network
 ---@return holt.test.Network
 function M.new()
   return setmetatable({ cuts = {}, delays = {}, rates = {}, uplinks = {}, free_at = {}, counts = {}, doors = {}, pids = {}, pairs = {},
-    held = wait_queue.new(), connections = 0, resets = 0, allowances = {}, dialers = {} }, Network)
+    held = wait_queue.new(), connections = 0, resets = 0, allowances = {}, dialers = {}, unnamed = {},
+    named = wait_queue.new() }, Network)
 end
 
 -- --- Rules for pairs of nodes -----------------------------------------------------------------------------------
@@ -64,33 +67,54 @@ end
 
 -- --- Who dials --------------------------------------------------------------------------------------------------
 
--- The process that has the other end of a connection from `address`, among those that are known.
-local function process_behind(self, address)
-  local port = ("%04X"):format(tonumber(address:match(":(%d+)$")))
-  local inode
+-- A port as /proc/net/tcp writes it.
+local function hex_port(address)
+  return ("%04X"):format(tonumber(address:match(":(%d+)$")))
+end
+
+-- The TCP socket that is connected from one address to another. Connections to different addresses can come from the same port.
+local function find_inode(from, to)
+  local row = ("^%%s*%%d+: %%x+:%s %%x+:%s %%x+ %%S+ %%S+ %%S+ +%%d+ +%%d+ ([1-9]%%d*)"):format(hex_port(from), hex_port(to))
   local sockets <close> = assert(io.open("/proc/net/tcp"))
   for line in sockets:lines() do
-    local from, found = line:match("^%s*%d+: %x+:(%x+) %x+:%x+ %x+ %S+ %S+ %S+ +%d+ +%d+ (%d+)")
-    if from == port and found ~= "0" then
-      inode = found
+    local inode = line:match(row)
+    if inode then
+      return inode
     end
   end
+end
+
+-- The name of the known process that has the other end of a connection.
+local function find_dialer(self, near, door)
+  if door.address:find("^unix:") then
+    return self.pids[near:peer_pid()]
+  end
+  local inode = find_inode(near:peer(), door.address)
   for pid, name in pairs(inode and self.pids or {}) do
     local pipe <close> = assert(io.popen(("ls -l /proc/%d/fd 2>/dev/null"):format(pid)))
     if pipe:read("a"):find("socket:[" .. inode .. "]", 1, true) then
       return name
     end
   end
-  return "?"
+end
+
+-- A process can dial before `know` has named it.
+local function process_behind(self, near, door)
+  local name = find_dialer(self, near, door)
+  if not name and next(self.unnamed) then
+    self.named:wait_until(function() return next(self.unnamed) == nil end, core.now() + waiting.timeout)
+    name = find_dialer(self, near, door)
+  end
+  return name or "?"
 end
 
 -- The first bytes of a connection, and the name of who dials; nil when it ends before.
-local function greet(self, near)
+local function greet(self, near, door)
   local first = ""
   while true do
     local at = first:find(MAGIC, 1, true)
     if first:sub(1, #TLS) == TLS then
-      return first, process_behind(self, near:peer())
+      return first, process_behind(self, near, door)
     elseif at and #first >= at + NAME_AT and #first > at + NAME_AT + first:byte(at + NAME_AT) then
       return first, (string.unpack("<s1", first, at + NAME_AT))
     end
@@ -210,7 +234,7 @@ end
 
 local function serve(self, near, door)
   self.connections = self.connections + 1
-  local first, dialer = greet(self, near)
+  local first, dialer = greet(self, near, door)
   if dialer then
     self.dialers[dialer] = true
   end
@@ -241,7 +265,8 @@ end
 ---@return string address
 function Network:door(name, address, target)
   local listener = assert(core.listen(address or "127.0.0.1:0"))
-  local door = { name = name, target = target, is_expected = not target, changed = core.gate(), listener = listener }
+  local door = { name = name, target = target, is_expected = not target, changed = core.gate(), listener = listener,
+    address = listener:address() }
   if self.doors[name] then -- of a node that is gone
     self.doors[name].listener:close()
   end
@@ -251,7 +276,7 @@ function Network:door(name, address, target)
       core.go(serve, self, near, door)
     end
   end)
-  return listener:address()
+  return door.address
 end
 
 ---Where a door leads. Without a target it refuses connections; with "expected" they wait for the next target.
@@ -268,11 +293,20 @@ function Network:aim(name, target)
   end
 end
 
+---The process of a node is about to start. Connections to its door wait for `aim`, and encrypted ones to any door for `know`.
+---@param name string
+function Network:expect(name)
+  self:aim(name, "expected")
+  self.unnamed[name] = true
+end
+
 ---Say which process a node is.
 ---@param name string
 ---@param pid integer
 function Network:know(name, pid)
   self.pids[pid] = name
+  self.unnamed[name] = nil
+  self.named:wake_all()
 end
 
 ---Whether a node of this name has a door, or has dialled one.

@@ -529,6 +529,9 @@ function Stream:close(abort) end
 ---@return string
 function Stream:peer() end
 
+---@return integer|nil pid Of the process at the other end of a Unix socket.
+function Stream:peer_pid() end
+
 ---Wait for `least` bytes, and take up to `most`.
 ---@param least integer
 ---@param most integer

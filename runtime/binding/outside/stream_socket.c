@@ -140,6 +140,15 @@ static int l_tune(lua_State *L) {
   return 0;
 }
 
+/* stream:peer_pid() -> the process at the other end of a Unix socket | nil */
+static int l_peer_pid(lua_State *L) {
+  struct holt__lua_stream *s = holt__stream_check(L);
+  int64_t pid = s->stream != NULL ? holt_stream_peer_process(s->stream).pid : -1;
+  if (pid < 0) return 0;
+  lua_pushinteger(L, pid);
+  return 1;
+}
+
 /* stream:shun(): see holt_stream_shun */
 static int l_shun(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
@@ -165,6 +174,7 @@ void holt__binding_stream_socket(lua_State *L) {
                                      {"flush", l_flush},
                                      {"shutdown", l_shutdown},
                                      {"near", l_near},
+                                     {"peer_pid", l_peer_pid},
                                      {"shun", l_shun},
                                      {"tune", l_tune},
                                      {NULL, NULL}};

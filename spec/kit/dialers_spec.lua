@@ -1,0 +1,86 @@
+-- A cut holds for an encrypted link only if the kit's network finds out which node has dialed it.
+local core = require("holt.core")
+local holt = require("holt")
+local keys = require("spec.helper.keys")
+local networks = require("holt.test.network")
+local shape = require("holt.topology")
+local test = require("holt.test")
+
+local SCRIPT = [[
+  node = require("holt").node {}
+  function linked()
+    local names = {}
+    for _, peer in ipairs(node:peers()) do
+      if peer:status().up then names[#names + 1] = peer.name end
+    end
+    table.sort(names)
+    return table.concat(names, " ")
+  end
+]]
+
+-- Connects to a door from a given port, begins as TLS does, and stays.
+local DIALER = [[
+import socket, sys, time
+link = socket.socket()
+link.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+link.bind(("127.0.0.1", int(sys.argv[1])))
+link.connect(("127.0.0.1", int(sys.argv[2])))
+time.sleep(0.3)  # The other dialer connects meanwhile.
+link.sendall(b"\x16\x03\x01")
+time.sleep(600)
+]]
+
+describe("the dialer of an encrypted link", function()
+  local network, dialers
+
+  local function dial(from_port, door)
+    local process = assert(core.spawn { "python3", "-c", DIALER, tostring(from_port), door:match("%d+$") })
+    dialers[#dialers + 1] = process
+    return process:pid()
+  end
+
+  before_each(function()
+    network, dialers = networks.new(), {}
+  end)
+
+  after_each(function()
+    for _, process in ipairs(dialers) do
+      process:kill("KILL")
+      process:wait()
+    end
+    network:close()
+    test.stop_all()
+  end)
+
+  it("is told from another process that dials from the same port", function()
+    local port = test.free_port()
+    for _, name in ipairs({ "a", "b" }) do
+      network:know(name, dial(port, network:door("door of " .. name)))
+    end
+    test.wait_until("both names", function() return network:knows("a") and network:knows("b") end)
+    assert.same({ a = true, b = true }, network.dialers)
+  end)
+
+  it("is named although it dials before its process is known", function()
+    network:door("starter")
+    network:expect("starter")
+    local pid = dial(0, network:door("hub"))
+    test.wait_until("the connection", function() return network.connections == 1 end)
+    holt.sleep(0.5) -- Its first bytes arrive.
+    network:know("starter", pid)
+    test.wait_until("a name", function() return next(network.dialers) end)
+    assert.same({ starter = true }, network.dialers)
+  end)
+
+  it("is known on a Unix socket, so that it can be cut", function()
+    local authority, rows = keys.authority(), {}
+    for i, name in ipairs({ "a", "b", "c" }) do
+      rows[i] = { name = name, listen = ("%s/%s.sock"):format(test.folder(), name), options = { keys = authority:issue(name) } }
+    end
+    local nodes = test.up { script = test.write("node.lua", SCRIPT), options = { transport = "unix" }, nodes = shape.mesh(rows) }
+    nodes.a:cut(nodes.b)
+    nodes.a:wait_for "linked() == 'c'"
+    nodes.b:wait_for "linked() == 'c'"
+    assert.equal("a b", nodes.c:eval "linked()")
+  end)
+end)
