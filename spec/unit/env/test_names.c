@@ -11,6 +11,11 @@
 #include "env/uv.h"
 #include "unit.h"
 
+/* The two addresses of a name. Neither is 127.0.0.1: the port that a test gets at one address must be free at
+ * the other, and at 127.0.0.1 any connection of another process may have it. */
+#define FIRST  "127.53.0.1"
+#define SECOND "127.53.0.2"
+
 static struct holt_env *env;
 
 /* --- The resolver --------------------------------------------------------------------------------- */
@@ -73,8 +78,8 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
   if (strncmp(name, "lost", 4) == 0) return EAI_AGAIN;
   if (strncmp(name, "none", 4) == 0) return EAI_NONAME;
   if (name[0] == 'b' && strcmp(name, "xn--bcher-kva.test") != 0) return EAI_NONAME;
-  *found = entry("127.0.0.1");
-  (*found)->ai_next = entry("127.0.0.2");
+  *found = entry(FIRST);
+  (*found)->ai_next = entry(SECOND);
   return 0;
 }
 
@@ -122,10 +127,10 @@ static struct outcome dial(const char *address) {
   return outcome;
 }
 
-/* Listens at 127.0.0.2 only; `named` is the same port at `host`. */
+/* Listens at the second address only; `named` is the same port at `host`. */
 static struct holt_listener *listen_at_second(const char *host, char named[128], char actual[128]) {
   struct holt_listener *listener;
-  assert_int_equal(holt_env_listen(env, "127.0.0.2:0", on_accept, NULL, &listener, actual, NULL), 0);
+  assert_int_equal(holt_env_listen(env, SECOND ":0", on_accept, NULL, &listener, actual, NULL), 0);
   snprintf(named, 128, "%s%s", host, strrchr(actual, ':'));
   return listener;
 }
@@ -163,10 +168,11 @@ static void an_address_that_is_silent_is_overtaken_by_the_next(void **state) {
   (void)state;
   char named[128], actual[128];
   struct holt_listener *listener = listen_at_second("two.test", named, actual);
-  struct sockaddr_in there = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  struct sockaddr_in there = {.sin_family = AF_INET, .sin_addr = {inet_addr(FIRST)}};
   there.sin_port = htons((uint16_t)atoi(strrchr(actual, ':') + 1));
   int fds[4]; /* nobody accepts, and its queue is full: the system does not answer who comes now */
   for (int i = 0; i < 4; i++) fds[i] = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+  assert_int_equal(setsockopt(fds[0], SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
   assert_int_equal(bind(fds[0], (struct sockaddr *)&there, sizeof there), 0);
   assert_int_equal(listen(fds[0], 0), 0);
   for (int i = 1; i < 4; i++) (void)connect(fds[i], (struct sockaddr *)&there, sizeof there);
@@ -179,7 +185,7 @@ static void an_answer_of_no_use_makes_the_next_dial_begin_elsewhere(void **state
   (void)state;
   char named[128], second[128], first[128];
   struct holt_listener *listener = listen_at_second("two.test", named, second), *useless;
-  snprintf(first, sizeof first, "127.0.0.1%s", strrchr(second, ':'));
+  snprintf(first, sizeof first, FIRST "%s", strrchr(second, ':'));
   assert_int_equal(holt_env_listen(env, first, on_accept, NULL, &useless, NULL, NULL), 0);
   struct outcome outcome = {0};
   holt_env_dial(env, named, on_dialled, &outcome);
@@ -289,7 +295,7 @@ static void a_name_listens_on_all_its_addresses_with_one_port(void **state) {
   struct holt_listener *listener;
   char actual[128], second[128];
   assert_int_equal(holt_env_listen(env, "two.test:0", on_accept, NULL, &listener, actual, NULL), 0);
-  snprintf(second, sizeof second, "127.0.0.2%s", strrchr(actual, ':'));
+  snprintf(second, sizeof second, SECOND "%s", strrchr(actual, ':'));
   assert_string_equal(dial(actual).peer, actual);
   assert_string_equal(dial(second).peer, second);
   holt_listener_close(listener);
