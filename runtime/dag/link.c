@@ -242,12 +242,19 @@ static bool is_of(const struct told *t, const uint8_t *author) {
   return memcmp(t->ref.author, author, HOLT_DAG_KEY) == 0;
 }
 
-static bool is_unsettled(const struct holt_dag_link *link, uint32_t author) {
-  const uint8_t *key = link->dag->authors[author].key;
+static bool has_told_of(const struct holt_dag_link *link, const uint8_t *key) {
   if (link->told_count == 0) return false;
   for (struct told *t = told_of(link, key); t; t = t->next)
     if (is_of(t, key)) return true;
   return false;
+}
+
+static bool is_unsettled(const struct holt_dag_link *link, uint32_t author) {
+  return has_told_of(link, link->dag->authors[author].key);
+}
+
+bool holt_dag_link_may_offer(const struct holt_dag_link *link, const uint8_t author[HOLT_DAG_KEY]) {
+  return link->is_receiving || has_told_of(link, author);
 }
 
 /* Notes it; one that did not fork has one tip, which the newer one replaces. */

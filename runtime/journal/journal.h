@@ -291,6 +291,9 @@ struct holt_journal_tip {
 };
 /* False: the author is unknown. */
 bool holt_journal_tip(struct holt_journal *journal, const uint8_t key[32], struct holt_journal_tip *out);
+/* The name of a linked holder that may have entries of this author which are not here; NULL if there is none.
+ * Borrowed until the loop turns. A one-way journal does not keep track of that. */
+const char *holt_journal_holder_ahead(const struct holt_journal *journal, const uint8_t key[32]);
 /* Fill `out` with the authors whose revision is above `since`, the lowest first. Returns how many. */
 size_t holt_journal_tips(struct holt_journal *journal, uint64_t since, struct holt_journal_tip *out,
                          size_t max);

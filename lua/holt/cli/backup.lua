@@ -102,7 +102,7 @@ return {
   flags = asking.operator_flags(
     { "local", help = "back up this node's local state; works without a quorum" },
     { "journals", help = "include the node's journals; for a node that is not a member, back up only its journals" },
-    { "accept-lost", help = "implies --journals; record the handled entries that this member lacks as lost, so that later backups succeed" }
+    { "accept-lost", help = "implies --journals; record the handled entries that no member has as lost, so that later backups succeed" }
   ),
   arguments = { min = 1, max = 2, names = "FILE" },
   run = function(values, arguments)

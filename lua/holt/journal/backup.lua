@@ -142,36 +142,88 @@ local function await(log, author, sequence, deadline)
 end
 
 ---@param lacking holt.LackingEntry[]
----@return string[] names The journals that have not caught up.
----@return table<string, integer> absent By `absent_key`: the highest sequence that has not come.
+---@return holt.LackingEntry[] absent Those that have not come in time.
 local function catch_up(lacking)
-  local behind, absent, deadline = {}, {}, core.now() + M.catch_up_timeout
+  local absent, deadline = {}, core.now() + M.catch_up_timeout
   for _, entry in ipairs(lacking) do
     if not await(entry.log, entry.author, entry.sequence, deadline) then
-      behind[entry.log.name] = true
-      absent[entry.absent_key] = math.max(absent[entry.absent_key] or 0, entry.sequence)
+      table.insert(absent, entry)
     end
   end
-  return lists.keys(behind), absent
+  return absent
 end
 
----Record that the handled entries which do not reach this member are lost. No later backup waits for them. Raises an error table.
+---@param entries holt.LackingEntry[]
+---@return string[]
+local function journal_names(entries)
+  local is_named = {}
+  for _, entry in ipairs(entries) do
+    is_named[entry.log.name] = true
+  end
+  return lists.keys(is_named)
+end
+
+---@param node holt.Node
+---@return string|nil name
+local function unlinked_member(node)
+  for _, member in ipairs(node:members() or {}) do
+    if not member.self and not member.linked then
+      return member.name or member.id
+    end
+  end
+end
+
+---@param code string
+---@param text string
+---@param ... string
+local function refuse(code, text, ...)
+  error(errors.new(code, text:format(...) .. "; no loss was recorded"), 0)
+end
+
+-- Raise an error table unless this member can tell that no other has one of these entries.
+---@param node holt.Node
+---@param absent holt.LackingEntry[]
+local function check_lost(node, absent)
+  local away = absent[1] and unlinked_member(node)
+  if away then
+    refuse("again", "the member '%s' is not connected, and may have the missing entries; start it, or remove it", away)
+  end
+  for i, entry in ipairs(absent) do
+    local log = entry.log
+    if log.closed then
+      refuse("closed", "the journal '%s' was closed", log.name)
+    elseif log.settings.fetch == false then
+      refuse("unsupported", "the journal '%s' has fetch = false at '%s'; use a member that fetches entries", log.name, node.name)
+    end
+    local holder = core.journal_holder_ahead(log[1], entry.author)
+    if holder then
+      refuse("again", "'%s' has entries of the journal '%s' that '%s' lacks; wait for them, or back up there", holder, log.name, node.name)
+    end
+    pending.pace(i)
+  end
+end
+
+---Record that the handled entries which no member has are lost. No later backup waits for them. Raises an error table.
 ---@param node holt.Node
 ---@param timeout? number For each step in the cluster.
 ---@return string[] names The journals that have lost entries.
 function M.accept_lost(node, timeout)
   must(node:barrier(timeout))
-  local names, absent = catch_up((find_lacking(node)))
-  local keys = lists.keys(absent)
+  local absent, lost = catch_up((find_lacking(node))), {}
+  check_lost(node, absent)
+  for _, entry in ipairs(absent) do
+    lost[entry.absent_key] = math.max(lost[entry.absent_key] or 0, entry.sequence)
+  end
+  local keys = lists.keys(lost)
   local _ <close> = quota.use_reserve()
   for first = 1, #keys, WRITE_KEYS do
     local records = {}
     for i = first, math.min(first + WRITE_KEYS - 1, #keys) do
-      records[keys[i]] = absent[keys[i]]
+      records[keys[i]] = lost[keys[i]]
     end
     must(node:map(PLACES):set_all(records, { timeout = timeout }))
   end
-  return names
+  return journal_names(absent)
 end
 
 ---@param node table
@@ -210,7 +262,7 @@ function M.begin(node, copy_objects)
   if objects then
     lacking, closed = find_lacking(node)
   end
-  local behind = catch_up(lacking)
+  local behind = journal_names(catch_up(lacking))
   local snapshot = setmetatable({ backup = backup, rest = must(backup:read()), behind = behind, closed = closed, size = 0 }, Snapshot)
   snapshot.names = must(core.journal_names(node))
   local _, log = next((node --[[@as table]]).journals_open)

@@ -876,6 +876,11 @@ function core.journal_tips(box, revision) end
 function core.journal_node_of(box, author) end
 
 ---@param box userdata
+---@param author string
+---@return string|nil name Of a linked holder that may have entries of the author which are not here.
+function core.journal_holder_ahead(box, author) end
+
+---@param box userdata
 ---@return boolean|nil
 ---@return holt.Error? err
 function core.journal_is_writable(box) end

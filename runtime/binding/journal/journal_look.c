@@ -156,13 +156,17 @@ static void push_tip(lua_State *L, const struct holt_journal_tip *tip) {
   set_bool(L, "forked", tip->is_forked);
 }
 
+/* The author at 2. False: it is no key. */
+static bool read_author(lua_State *L, uint8_t key[32]) {
+  size_t len;
+  const char *text = luaL_checklstring(L, 2, &len);
+  return len == 64 && holt__read_hex(key, text, len);
+}
+
 /* The author at 2. False: it is unknown. */
 static bool find_tip(lua_State *L, struct lua_journal *journal, struct holt_journal_tip *out) {
   uint8_t key[32];
-  size_t len;
-  const char *text = luaL_checklstring(L, 2, &len);
-  return len == 2 * sizeof key && holt__read_hex(key, text, len) &&
-         holt_journal_tip(journal->journal, key, out);
+  return read_author(L, key) && holt_journal_tip(journal->journal, key, out);
 }
 
 /* journal_tip(box, author) -> table | nil */
@@ -199,6 +203,16 @@ static int l_journal_node_of(lua_State *L) {
   struct holt_journal_author author;
   if (!find_tip(L, journal, &tip) || !holt_journal_author(journal->journal, tip.index, &author)) return 0;
   lua_pushstring(L, author.node);
+  return 1;
+}
+
+/* journal_holder_ahead(box, author) -> name | nil */
+static int l_journal_holder_ahead(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  uint8_t key[32];
+  if (!read_author(L, key)) return 0;
+  lua_pushstring(L, holt_journal_holder_ahead(journal->journal, key));
   return 1;
 }
 
@@ -306,6 +320,7 @@ const luaL_Reg holt__journal_looking[] = {{"journal_cursor", l_journal_cursor},
                                           {"journal_verify", l_journal_verify},
                                           {"journal_compact", l_journal_compact},
                                           {"journal_tip", l_journal_tip},
+                                          {"journal_holder_ahead", l_journal_holder_ahead},
                                           {"journal_tips", l_journal_tips},
                                           {"journal_node_of", l_journal_node_of},
                                           {"journal_is_writable", l_journal_is_writable},

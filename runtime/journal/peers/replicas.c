@@ -156,6 +156,14 @@ bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint
   return false;
 }
 
+const char *holt_journal_holder_ahead(const struct holt_journal *j, const uint8_t key[32]) {
+  HOLT_LIST_EACH(&j->replicas->list, at, next) {
+    const struct holt__replica *r = replica_at(at);
+    if (holt_dag_link_may_offer(r->link, key)) return r->peer->name;
+  }
+  return NULL;
+}
+
 /* A replica that is ahead confirms nothing until its tip is here. A paused journal cannot fetch that tip, and
  * on a full disk it would wait for ever. */
 bool holt__replica_confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,

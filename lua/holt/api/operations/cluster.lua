@@ -116,7 +116,7 @@ return {
     is_remote = true, rights = {}, errors = { "not_found" },
     audit = backup_entry,
     summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`. "
-      .. "`accept_lost` records that the handled journal entries which the member lacks are lost.",
+      .. "`accept_lost` records that the handled journal entries which no member has are lost.",
     request = schema.object({ action = schema.text(""), view = schema.integer("", 1), pin = schema.integer("", 1),
       is_local = { type = "boolean" } }),
     answer = {},
