@@ -69,6 +69,10 @@ shortened() {
   grep -vE '/(crypto|failover|journal_kill)_spec' | xargs -r grep -lE 'HOLT_SEEDS|seeds_or|\.sim\b|\bsim\(|#slow|helper\.releases'
 }
 
+# A simulation runs its first seed twice, to show that it is deterministic. In the slow tier only these files pay for that.
+# shellcheck disable=SC2034 # for the caller
+REPEATED='^(examples|spec/kit|spec/model)/|/workflow_generated_spec'
+
 all_tests() {
   echo scripts/check-includes
   echo scripts/checks/raft-bugs

@@ -46,6 +46,8 @@ local VARIABLES = {
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
   HOLT_COVERAGE = "Set by `holt test --coverage`: the folder in which each process counts the lines that it runs.",
   HOLT_PROGRAM = "The program `holt` that the test kit starts.",
+  HOLT_SIM_REPEAT = "With `off`, a simulation does not run its first seed twice. A seed that fails is still repeated, and so is every seed "
+    .. "with `--strict`.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",
   HOLT_TEST_DATA = "Set by the test kit: a data folder that a script or a topology names is replaced by a folder with this prefix.",
   HOLT_SIM_STRICT = "The value 1 is the same as `holt test --strict`.",

@@ -380,6 +380,26 @@ describe("from the shell", function()
     assert.matches(story, again:output(), 1, true)
   end)
 
+  it("HOLT_SIM_REPEAT=off runs the first seed once, unless it fails or the run is strict", function()
+    local script = test.write("node.lua", PLAIN)
+    local spec = test.write("count_spec.lua", ([[
+      local function seeds(options, bad_seed)
+        local played = {}
+        options.script, options.seeds = %q, 2
+        require("holt.test").sim.run(options, function(s)
+          table.insert(played, s.seed)
+          assert(s.seed ~= bad_seed)
+        end)
+        return table.concat(played)
+      end
+      it("counts", function() print("played", seeds({}), seeds({ strict = true }), seeds({}, 1)) end)]]):format(script))
+    for value, expected in pairs({ on = "112\t1122\t11", off = "12\t1122\t11" }) do
+      local program = test.holt({ "test", spec, env = { HOLT_SIM_REPEAT = value } })
+      assert.equal(0, (program:wait()))
+      assert.matches("played\t" .. expected .. "\n", program:output())
+    end
+  end)
+
   it("the bug of docs/use/simulation.md is told as it stands there, and its fix passes", function()
     local wrong, spec, story, fixed = table.unpack(require("spec.helper.pages").blocks("docs/use/simulation.md"))
     local path = test.write(spec.file, (spec.text:gsub('"printer.lua"', ("%q"):format(test.write(wrong.file, wrong.text)))))

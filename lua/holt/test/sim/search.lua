@@ -158,9 +158,11 @@ function M.run(settings, f)
   end
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}
   local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
+  local repeats_first = os.getenv("HOLT_SIM_REPEAT") ~= "off"
   for seed = first, first + count - 1 do
     local run = once(settings, f, seed, nil, is_compared)
-    local parted = is_compared and (settings.strict or seed == first or run.failure) and divergence(quietly, f, seed, run)
+    local is_repeated = settings.strict or run.failure or (seed == first and repeats_first)
+    local parted = is_compared and is_repeated and divergence(quietly, f, seed, run)
     add_up(report, run)
     for doubt, is_disproved in pairs(run.doubts) do
       doubts[doubt] = doubts[doubt] or is_disproved
