@@ -155,6 +155,46 @@ describe("channels in holt.race", function()
     holt.sleep(0)
     assert.same({ 2, 0 }, { #tokens, #slots })
   end)
+
+  it("let a loser give back its token after a pcall", function()
+    local go, tokens, slots = holt.go(holt.sleep, 0.01), holt.channel(1), holt.channel(1)
+    assert(tokens:send("token"))
+    local function join() pcall(go.join, go) end
+    local function by_token() tokens:receive() join() tokens:send(true) end
+    local function by_slot() slots:send(true) join() slots:receive() end
+    assert.equal(1, holt.race({ join, by_token, by_slot }))
+    holt.sleep(0)
+    assert.same({ 1, 0 }, { #tokens, #slots })
+  end)
+
+  it("keep the value of another from a loser that has sent one itself", function()
+    local go, work = holt.go(holt.sleep, 0.01), holt.channel(2)
+    assert(work:send("job"))
+    local function worker()
+      work:send("follow-up")
+      go:join()
+      return work:receive()
+    end
+    assert.equal(1, holt.race({ function() go:join() end, worker }))
+    work:close()
+    assert.same({ "job", "follow-up" }, { work:receive(), (work:receive()) })
+  end)
+
+  it("move any value for the __close handler of a loser that ends in the turn of the winner", function()
+    local go, slots, ended = holt.go(holt.sleep, 0.01), holt.channel(3), holt.channel(3)
+    local function release()
+      slots:receive()
+      ended:send(true)
+    end
+    local function limited()
+      slots:send({})
+      local _ <close> = setmetatable({}, { __close = release })
+      go:join()
+    end
+    assert.equal(1, holt.race({ limited, limited, limited }))
+    holt.sleep(0)
+    assert.same({ 0, 3 }, { #slots, #ended })
+  end)
 end)
 
 describe("a channel", function()

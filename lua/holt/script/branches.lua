@@ -25,8 +25,13 @@ local Group = {}
 ---@field watcher? holt.Task The task that joins `task`.
 ---@field key? any Its key in `running`.
 ---@field is_canceled? boolean
----@field balances? table<any, integer> By channel, the values that it has sent, less those that it has received.
+---@field accounts? table<any, holt.ChannelAccount> By channel.
 local Branch = {}
+
+---What a branch has moved through one channel.
+---@class holt.ChannelAccount
+---@field balance integer The values that it has sent, less those that it has received.
+---@field last_sent? any
 
 local running = {} ---@type table<any, holt.Branch> By `core.current()`.
 
@@ -98,22 +103,51 @@ local function is_unwanted(own)
   return false
 end
 
----Cancel the running task if it is an unwanted branch. It may still undo a transfer of its own, as when it gives back a semaphore's token.
+---Whether the running task is in a `__close` handler. Lua does not tell that behind a tail call, or while an error unwinds.
+---@return boolean
+local function is_closing()
+  for level = 2, math.huge do
+    local frame = debug.getinfo(level, "n")
+    if not frame then
+      break
+    elseif frame.namewhat == "metamethod" and frame.name == "close" then
+      return true
+    end
+  end
+  return false
+end
+
+---@param account holt.ChannelAccount
+---@param change integer
+---@param value any
+---@return boolean
+local function is_undo(account, change, value)
+  if change > 0 then
+    return account.balance < 0
+  end
+  return account.balance > 0 and rawequal(value, account.last_sent)
+end
+
+---Cancel the running task if it is an unwanted branch. It may still clean up: in a `__close` handler, or by undoing a transfer of its
+---own, as when it gives back a semaphore's token.
 ---@param channel any
 ---@param change integer 1 for a send, -1 for a receive.
-function M.before_transfer(channel, change)
+---@param value any The one that is about to move.
+function M.before_transfer(channel, change, value)
   local own = running[core.current()]
   if not own then
     return
   end
-  own.balances = own.balances or setmetatable({}, WEAK_KEYS)
-  local balance = own.balances[channel] or 0
-  local is_undo = balance * change < 0
-  if not is_undo and is_unwanted(own) then
+  own.accounts = own.accounts or setmetatable({}, WEAK_KEYS)
+  local account = own.accounts[channel] or { balance = 0 }
+  if is_unwanted(own) and not is_undo(account, change, value) and not is_closing() then
     return cancel_once(own)
   end
-  balance = balance + change
-  own.balances[channel] = balance ~= 0 and balance or nil
+  account.balance = account.balance + change
+  if change > 0 then
+    account.last_sent = value
+  end
+  own.accounts[channel] = account.balance ~= 0 and account or nil
 end
 
 return M

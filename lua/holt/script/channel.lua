@@ -35,14 +35,19 @@ Channel.__index = Channel
 ---@param self holt.ChannelState
 ---@param permits holt.LocalSemaphore Its `room` or its `stock`.
 ---@param timeout? number
+---@param value? any What a sender brings.
 ---@return boolean has_permit
-local function acquire(self, permits, timeout)
+local function acquire(self, permits, timeout, value)
   if timeout == 0 and not permits:is_free() then
     return false
   elseif not permits:acquire(timeout and core.now() + timeout) then
     return false
   end
-  branches.before_transfer(self, permits == self.room and 1 or -1)
+  if permits == self.room then
+    branches.before_transfer(self, 1, value)
+  else
+    branches.before_transfer(self, -1, self.buffer[self.first])
+  end
   local is_wanted, err = pcall(core.raise_if_canceled)
   if not is_wanted then
     permits:release()
@@ -86,7 +91,7 @@ function Channel:send(value, opts)
     arguments.refuse("channel:send", "the value is nil; to send an empty value, pass holt.null")
   end
   note_user(self)
-  local has_room = not self.is_closed and acquire(self, self.room, timeout)
+  local has_room = not self.is_closed and acquire(self, self.room, timeout, value)
   if self.is_closed then
     return fail_closed(self, "channel:send")
   elseif not has_room then
