@@ -15,7 +15,7 @@ local function is_caught(number, fault)
   for first = start, start + SEEDS_MAX - 1, BATCH do
     local caught_in = math.huge
     local report = test.sim.run(scenario.options(conditions, { setup = setup, seed = first, seeds = BATCH }), function(s)
-      if s.seed <= caught_in then -- The simulation runs the first seed twice, and compares the runs.
+      if s.seed <= caught_in then -- The simulation may run the first seed twice, and compares the runs.
         complaint = scenario.play(s, conditions)[fault.breaks]
         caught_in = complaint and s.seed or math.huge
       end

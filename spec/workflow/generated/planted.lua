@@ -23,7 +23,7 @@ end)
 
 fault("ends", "a cancel misses the children of earlier rounds", function()
   wrap("workflow.engine.branches.canceling", "earlier", function(_, run) run.has_no_earlier = true end)
-end)
+end, nil, 16)
 
 fault("deploys", "a misfit waits for an operator", function()
   wrap("workflow.deploy.fit", "park", function(_, run, problem) return require("holt.workflow.engine.writes").stick(run, problem) end)
@@ -45,7 +45,7 @@ fault("transactions", "the writes of a transaction are committed before its reco
     require("holt").sleep(1)
     return real(run, is_done and tables.merged(call, { f = function() return result end }) or call)
   end)
-end, "crashes")
+end, "crashes", 25)
 
 fault("steps", "a step begins without a look at the lease", function()
   wrap("workflow.engine.actions.steps", "step", function(real, run, call)
@@ -54,13 +54,13 @@ fault("steps", "a step begins without a look at the lease", function()
     end
     return real(run, call)
   end)
-end, "freezes")
+end, "freezes", 7)
 
 fault("keys", "the key of a step is the same in each round", function()
   wrap("workflow.engine.actions.steps", "step", function(real, run, call)
     return real(run, tables.merged(call, { f = function() return call.f { key = run.id .. call.name } end }))
   end)
-end)
+end, nil, 4)
 
 fault("stops", "a worker that is told to stop begins further steps", function()
   wrap("jobs.worker", "is_draining", function() return false end)
@@ -68,7 +68,7 @@ end)
 
 fault("room", "a result that finds no room is dropped", function()
   wrap("workflow.engine.steps.unrecorded", "hold", function(_, _, _, write) return write() end)
-end, "quota")
+end, "quota", 22)
 
 fault("signals", "a wait empties the inbox", function()
   wrap("workflow.engine.writes", "change_head", function(real, run, changes, ...)
@@ -83,7 +83,7 @@ fault("deadlines", "a wait takes a late signal", function()
     end
     return real(run, call)
   end)
-end, "crashes")
+end, "crashes", 10)
 
 fault("deadlines", "a sleep ends early", function()
   wrap("workflow.engine.actions.waits", "sleep", function(real, run, call)
@@ -98,7 +98,7 @@ fault("children", "the failure of a job is dropped", function()
     end
     return real(run, name, record)
   end)
-end)
+end, nil, 8)
 
 fault("turns", "a start forgets the key", function()
   wrap("workflow.store", "put_options", function(real, ...)
@@ -106,13 +106,13 @@ fault("turns", "a start forgets the key", function()
     options.key = nil
     return options
   end)
-end)
+end, nil, 5)
 
 fault("cancels", "the record of a step does not look for a cancel", function()
   wrap("workflow.engine.writes", "insist", function(_, run, body)
     return require("holt.workflow.engine.writes").commit(run, false, function(t) body(t, true) end)
   end)
-end)
+end, nil, 10)
 
 fault("undos", "the oldest undo runs first", function()
   wrap("workflow.engine.calls.steps", "undo", function(real, w, ...)
