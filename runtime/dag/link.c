@@ -242,7 +242,7 @@ static bool is_of(const struct told *t, const uint8_t *author) {
   return memcmp(t->ref.author, author, HOLT_DAG_KEY) == 0;
 }
 
-static bool has_told_of(const struct holt_dag_link *link, const uint8_t *key) {
+bool holt_dag_link_has_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]) {
   if (link->told_count == 0) return false;
   for (struct told *t = told_of(link, key); t; t = t->next)
     if (is_of(t, key)) return true;
@@ -250,11 +250,7 @@ static bool has_told_of(const struct holt_dag_link *link, const uint8_t *key) {
 }
 
 static bool is_unsettled(const struct holt_dag_link *link, uint32_t author) {
-  return has_told_of(link, link->dag->authors[author].key);
-}
-
-bool holt_dag_link_may_offer(const struct holt_dag_link *link, const uint8_t author[HOLT_DAG_KEY]) {
-  return link->is_receiving || has_told_of(link, author);
+  return holt_dag_link_has_more_of(link, link->dag->authors[author].key);
 }
 
 /* Notes it; one that did not fork has one tip, which the newer one replaces. */

@@ -291,9 +291,10 @@ struct holt_journal_tip {
 };
 /* False: the author is unknown. */
 bool holt_journal_tip(struct holt_journal *journal, const uint8_t key[32], struct holt_journal_tip *out);
-/* The name of a linked holder that may have entries of this author which are not here; NULL if there is none.
- * Borrowed until the loop turns. A one-way journal does not keep track of that. */
-const char *holt_journal_holder_ahead(const struct holt_journal *journal, const uint8_t key[32]);
+/* Whether the node of that name has entries of this author which are not here. False: it is no linked holder,
+ * or has not told what it has. A one-way journal does not keep track of that. */
+bool holt_journal_holder_has_more(const struct holt_journal *journal, const char *node, const uint8_t key[32],
+                                  bool *has_more);
 /* Fill `out` with the authors whose revision is above `since`, the lowest first. Returns how many. */
 size_t holt_journal_tips(struct holt_journal *journal, uint64_t since, struct holt_journal_tip *out,
                          size_t max);

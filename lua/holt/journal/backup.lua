@@ -163,43 +163,42 @@ local function journal_names(entries)
   return lists.keys(is_named)
 end
 
----@param node holt.Node
----@return string|nil name
-local function unlinked_member(node)
-  for _, member in ipairs(node:members() or {}) do
-    if not member.self and not member.linked then
-      return member.name or member.id
-    end
-  end
-end
-
 ---@param code string
 ---@param text string
 ---@param ... string
 local function refuse(code, text, ...)
-  error(errors.new(code, text:format(...) .. "; no loss was recorded"), 0)
+  error(errors.new(code, "no loss was recorded: " .. text:format(...)), 0)
 end
 
--- Raise an error table unless this member can tell that no other has one of these entries.
+-- Raise an error table unless another member has told that it lacks the entry too.
+---@param member table
+---@param entry holt.LackingEntry
+local function check_member_lacks(member, entry)
+  local log, name = entry.log, member.name or member.id
+  if not member.linked then
+    refuse("again", "the member '%s' is not connected, and may have the missing entries; start it, or remove it", name)
+  elseif log.closed then
+    refuse("closed", "the journal '%s' was closed", log.name)
+  elseif log.settings.fetch == false then
+    refuse("unsupported", "the journal '%s' has fetch = false at '%s'; use a member that fetches entries", log.name, log.node.name)
+  end
+  local has_more = core.journal_holder_has_more(log[1], entry.author, name)
+  if has_more == nil then
+    refuse("again", "the member '%s' may have the missing entries; open the journal '%s' there, if need be with fetch = false",
+      name, log.name)
+  elseif has_more then
+    refuse("again", "the member '%s' has entries of the journal '%s' that '%s' lacks; back up there", name, log.name, log.node.name)
+  end
+end
+
 ---@param node holt.Node
 ---@param absent holt.LackingEntry[]
 local function check_lost(node, absent)
-  local away = absent[1] and unlinked_member(node)
-  if away then
-    refuse("again", "the member '%s' is not connected, and may have the missing entries; start it, or remove it", away)
-  end
-  for i, entry in ipairs(absent) do
-    local log = entry.log
-    if log.closed then
-      refuse("closed", "the journal '%s' was closed", log.name)
-    elseif log.settings.fetch == false then
-      refuse("unsupported", "the journal '%s' has fetch = false at '%s'; use a member that fetches entries", log.name, node.name)
+  for _, member in ipairs(must(node:members())) do
+    for i, entry in ipairs(member.self and {} or absent) do
+      check_member_lacks(member, entry)
+      pending.pace(i)
     end
-    local holder = core.journal_holder_ahead(log[1], entry.author)
-    if holder then
-      refuse("again", "'%s' has entries of the journal '%s' that '%s' lacks; wait for them, or back up there", holder, log.name, node.name)
-    end
-    pending.pace(i)
   end
 end
 

@@ -877,8 +877,9 @@ function core.journal_node_of(box, author) end
 
 ---@param box userdata
 ---@param author string
----@return string|nil name Of a linked holder that may have entries of the author which are not here.
-function core.journal_holder_ahead(box, author) end
+---@param node string
+---@return boolean|nil has_more Whether that node has entries of the author which are not here. Nil if it has not told.
+function core.journal_holder_has_more(box, author, node) end
 
 ---@param box userdata
 ---@return boolean|nil

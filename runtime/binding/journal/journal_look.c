@@ -206,13 +206,15 @@ static int l_journal_node_of(lua_State *L) {
   return 1;
 }
 
-/* journal_holder_ahead(box, author) -> name | nil */
-static int l_journal_holder_ahead(lua_State *L) {
+/* journal_holder_has_more(box, author, node) -> boolean | nil */
+static int l_journal_holder_has_more(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
+  const char *node = luaL_checkstring(L, 3);
   uint8_t key[32];
-  if (!read_author(L, key)) return 0;
-  lua_pushstring(L, holt_journal_holder_ahead(journal->journal, key));
+  bool has_more;
+  if (!read_author(L, key) || !holt_journal_holder_has_more(journal->journal, node, key, &has_more)) return 0;
+  lua_pushboolean(L, has_more);
   return 1;
 }
 
@@ -320,7 +322,7 @@ const luaL_Reg holt__journal_looking[] = {{"journal_cursor", l_journal_cursor},
                                           {"journal_verify", l_journal_verify},
                                           {"journal_compact", l_journal_compact},
                                           {"journal_tip", l_journal_tip},
-                                          {"journal_holder_ahead", l_journal_holder_ahead},
+                                          {"journal_holder_has_more", l_journal_holder_has_more},
                                           {"journal_tips", l_journal_tips},
                                           {"journal_node_of", l_journal_node_of},
                                           {"journal_is_writable", l_journal_is_writable},

@@ -156,12 +156,15 @@ bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint
   return false;
 }
 
-const char *holt_journal_holder_ahead(const struct holt_journal *j, const uint8_t key[32]) {
+bool holt_journal_holder_has_more(const struct holt_journal *j, const char *node, const uint8_t key[32],
+                                  bool *has_more) {
   HOLT_LIST_EACH(&j->replicas->list, at, next) {
     const struct holt__replica *r = replica_at(at);
-    if (holt_dag_link_may_offer(r->link, key)) return r->peer->name;
+    if (strcmp(r->peer->name, node) != 0 || !holt_dag_link_is_ready(r->link)) continue;
+    *has_more = holt_dag_link_has_more_of(r->link, key);
+    return true;
   }
-  return NULL;
+  return false;
 }
 
 /* A replica that is ahead confirms nothing until its tip is here. A paused journal cannot fetch that tip, and
