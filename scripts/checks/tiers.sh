@@ -60,6 +60,9 @@ slow=(
   'spec/trace/bus_ways_spec.lua' 'spec/compat/trace_bus_upgrade_spec.lua'
   'spec/security/(keys|producers|remote_verbs)_spec.lua' 'spec/collections/(held|job_slips)_spec.lua' 'examples/gateway/gateway_sim_spec.lua'
   'spec/trace/exporter_spec.lua'
+  'examples/(booking|offline|orders)/[a-z]+_sim_spec.lua' 'examples/fence/fence_spec.lua'
+  'spec/workflow/workflow_(backlog|deploys|keys|seams)_spec.lua' 'spec/cluster/(flow|seeds|time_of_day)_spec.lua'
+  'spec/security/(boot_clock|secret)_spec.lua' 'spec/clients/large_call_spec.lua' 'spec/http/many_queues_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
 
