@@ -138,6 +138,18 @@ local function progress(count)
   end
 end
 
+-- Whether a seed runs a second time, to show that it is deterministic.
+---@param settings holt.test.sim.Settings
+---@param run holt.test.sim.Run
+---@param is_first boolean
+---@return boolean
+local function is_repeated(settings, run, is_first)
+  if settings.strict or run.failure then
+    return true
+  end
+  return is_first and os.getenv("HOLT_SIM_REPEAT") ~= "off"
+end
+
 ---@param settings holt.test.sim.Settings
 ---@param f fun(s: holt.Scenario)
 ---@return holt.SimReport
@@ -158,11 +170,12 @@ function M.run(settings, f)
   end
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}
   local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
-  local repeats_first = os.getenv("HOLT_SIM_REPEAT") ~= "off"
   for seed = first, first + count - 1 do
     local run = once(settings, f, seed, nil, is_compared)
-    local is_repeated = settings.strict or run.failure or (seed == first and repeats_first)
-    local parted = is_compared and is_repeated and divergence(quietly, f, seed, run)
+    local parted
+    if is_compared and is_repeated(settings, run, seed == first) then
+      parted = divergence(quietly, f, seed, run)
+    end
     add_up(report, run)
     for doubt, is_disproved in pairs(run.doubts) do
       doubts[doubt] = doubts[doubt] or is_disproved
