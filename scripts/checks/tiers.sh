@@ -61,7 +61,7 @@ slow=(
   'spec/security/(keys|producers|remote_verbs)_spec.lua' 'spec/collections/(held|job_slips)_spec.lua' 'examples/gateway/gateway_sim_spec.lua'
   'spec/trace/exporter_spec.lua'
   'examples/(booking|offline|orders)/[a-z]+_sim_spec.lua' 'examples/fence/fence_spec.lua'
-  'spec/workflow/workflow_(backlog|deploys|keys|seams)_spec.lua' 'spec/cluster/(flow|seeds|time_of_day)_spec.lua'
+  'spec/workflow/workflow_(deploys|keys|seams)_spec.lua' 'spec/cluster/(flow|seeds|time_of_day)_spec.lua'
   'spec/security/(boot_clock|secret)_spec.lua' 'spec/clients/large_call_spec.lua' 'spec/http/many_queues_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
@@ -73,8 +73,13 @@ shortened() {
 }
 
 # A simulation runs its first seed twice, to show that it is deterministic. In the slow tier only these files pay for that.
+repeated=(
+  '(examples|spec/kit|spec/model)/.*' 'spec/workflow/workflow_(deploys|generated|keys|seams)_spec.lua'
+  'spec/cluster/(flow|seeds|time_of_day)_spec.lua' 'spec/security/(boot_clock|secret)_spec.lua'
+  'spec/clients/large_call_spec.lua' 'spec/http/many_queues_spec.lua'
+)
 # shellcheck disable=SC2034 # for the caller
-REPEATED='^(examples|spec/kit|spec/model)/|/workflow_generated_spec'
+REPEATED=$(IFS='|' && echo "^(${repeated[*]})$")
 
 all_tests() {
   echo scripts/check-includes
