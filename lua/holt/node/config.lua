@@ -4,6 +4,7 @@
 -- @module holt.node.config
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local safe_defaults = require("holt.util.safe_defaults")
 local secret = require("holt.util.secret")
 local under_test = require("holt.node.under_test")
 
@@ -14,6 +15,7 @@ local M = {}
 ---@type table<string, holt.OptionRule>
 M.rules = {
   name = { "string" },
+  defaults = { "string", values = safe_defaults.RELEASES },
   listen = { "string|list", example = 'listen = ":7001"' },
   connect = { "string|list", example = 'connect = ":7001"' },
   advertise = { "string|list" },

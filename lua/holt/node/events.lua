@@ -10,6 +10,7 @@ local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
 local records = require("holt.script.records")
+local safe_defaults = require("holt.util.safe_defaults")
 local startup = require("holt.script.startup")
 local tables = require("holt.util.tables")
 local watchdog = require("holt.node.watchdog")
@@ -103,6 +104,7 @@ function tells.namesake() end
 
 function tells.closed(node)
   nodes.open[node] = nil
+  safe_defaults.node_closed(node)
   links.watch_keys(node)
   watchdog.set_watch()
   cluster_events.closed(node)

@@ -24,6 +24,7 @@ local peers = require("holt.link.peers")
 local pubsub = require("holt.node.pubsub")
 local reload = require("holt.script.reload")
 local requests = require("holt.node.requests")
+local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
 local shutdown = require("holt.node.shutdown")
@@ -154,6 +155,7 @@ local function give_up(node, err)
   drain.abandon(node)
   links.watch_keys(node)
   nodes.open[node] = nil
+  safe_defaults.node_closed(node)
   watchdog.set_watch()
   error(err, 0)
 end
@@ -232,6 +234,7 @@ end
 ---@return string|nil problem What is wrong with them.
 function M.settle(given)
   local settings, origins = config.resolve(given)
+  settings.defaults = safe_defaults.inherit(settings.defaults)
   cluster_settings.merge(settings)
   under_test.decline_address(settings, origins, given)
   return settings, origins, settings_problem(settings, origins)
@@ -311,6 +314,7 @@ function M.new(given)
     core.node_use_codec(node, rule[2], rule[1])
   end
   nodes.open[node] = true
+  safe_defaults.node_opened(node, settings.defaults)
   otlp.node_name = otlp.node_name or node.name
   handlers.attach(node)
   startup.begin(node, settings.start_timeout or defaults.node.start_timeout, settings.buffer_bytes or core.node_defaults().buffer_bytes)
