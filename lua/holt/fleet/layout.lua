@@ -5,6 +5,8 @@ local core = require("holt.core")
 
 local M = { MAP = "holt.clients", CLIENT = "client/", DUPLICATE = "duplicate/" }
 
+M.VERSION = 6 -- A member whose release lacks this version of the shared objects does not record its clients.
+
 ---Whether the state of this member has the map. It does not wait.
 ---@param node holt.Node
 ---@return boolean

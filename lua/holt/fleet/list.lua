@@ -2,6 +2,7 @@
 -- @module holt.fleet.list
 local arguments = require("holt.util.arguments")
 local cluster = require("holt.cluster")
+local cluster_version = require("holt.cluster.version")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local layout = require("holt.fleet.layout")
@@ -170,7 +171,7 @@ local function warnings_of(node, map)
     table.insert(list, ("the list is at its limit of %d clients, so new ones may be missing; raise the quota"):format(room.limit(status)))
   end
   for _, member in ipairs(status.members) do
-    if member.older_version then
+    if cluster_version.member_lacks(member, layout.VERSION) then
       table.insert(list, ("member '%s' runs an older holt, so its clients are missing or shown as away"):format(member.name))
     end
   end

@@ -8,6 +8,7 @@
 -- - There is no quorum, or a write fails: the member tries again, with exponential backoff.
 -- @module holt.fleet.recorder
 local backoff = require("holt.util.backoff")
+local cluster_version = require("holt.cluster.version")
 local core = require("holt.core")
 local duplicates = require("holt.fleet.duplicates")
 local errors = require("holt.errors")
@@ -210,8 +211,8 @@ local function new_round(self, cluster)
     local member = members[name]
     if cluster.role ~= "leader" then
       return nil
-    elseif not member or member.older_version then -- An older release leaves its links in the records for ever.
-      return now
+    elseif not member or cluster_version.member_lacks(member, layout.VERSION) then
+      return now -- An older release leaves its links in the records for ever.
     elseif not member.linked then
       return now - math.floor(member.last_heard or 0)
     end

@@ -7,13 +7,20 @@
 
 enum { IDENTITY_MAGIC = 0x44494c48, WAS_MEMBER = 1, RENEWED = 2, FILE_BYTES_MAX = 65536 };
 
-/* Layout 3 has the fields of layout 2. It marks a folder with version 6 of the shared objects. */
-enum { OLDEST_WRITTEN = 2, VERSION = 3, MARKED_VERSION = 6 };
-_Static_assert((int)MARKED_VERSION == (int)HOLT_COLLECTIONS_VERSION, "a new version needs a new layout");
+/* Later layouts have the fields of layout 2. They mark a folder with a version of the shared objects. */
+enum { OLDEST_WRITTEN = 2, VERSION = 4 };
+_Static_assert(HOLT_COLLECTIONS_VERSION == 7, "a new version needs a new layout");
+
+static uint32_t layout_for(uint8_t version) {
+  if (version >= 7) return 4;
+  if (version == 6) return 3;
+  return OLDEST_WRITTEN;
+}
 
 bool holt__identity_admit(struct holt__identity *identity, uint8_t version) {
-  if (version < MARKED_VERSION || identity->layout == VERSION) return false;
-  identity->layout = VERSION;
+  uint32_t layout = layout_for(version);
+  if (layout == OLDEST_WRITTEN || layout <= identity->layout) return false;
+  identity->layout = layout;
   return true;
 }
 
