@@ -141,6 +141,46 @@ describe("holt.process", function()
     wait_for_ends(second, 2)
   end)
 
+  describe("when its node ends without a shutdown", function()
+    local ENDS = {
+      ["SIGKILL"] = function(node) node:kill() end,
+      ["holt.exit"] = function(node) node:eval("holt.after(0, holt.exit)") end,
+      ["an error at the top level"] = function(node) node:eval("is_failing = true") end,
+    }
+    local SCRIPT = [[
+      holt = require "holt"
+      node = holt.node { defaults = %q }
+      child = assert(holt.process.spawn({ "sh", "-c", %q, %q }, { stderr = "pipe" }))
+      repeat holt.sleep(0.01) until is_failing
+      error("planted")
+    ]]
+
+    -- The child starts a daemon, and waits for it.
+    local function play(defaults, finish)
+      local path = nodes.folder() .. "/pids"
+      local node = nodes.start { name = "a", script = SCRIPT:format(defaults, DAEMON .. " >/dev/null 2>&1 & wait", path) }
+      noted(path)
+      local pid = node:wait_for("child and child.pid")
+      finish(node)
+      node:wait()
+      return pid, path
+    end
+
+    for name, finish in pairs(ENDS) do
+      it("ends a child, but no daemon, with the defaults of 0.6: " .. name, function()
+        local pid, path = play("0.6", finish)
+        wait_for_ends({ pid }, 1)
+        assert_alive(path)
+      end)
+    end
+
+    it("leaves a child alone without those defaults", function()
+      local pid, path = play(nil, ENDS.SIGKILL)
+      assert.is_true(is_running(pid))
+      assert_alive(path)
+    end)
+  end)
+
   it("keeps a program in the process group that a terminal sends Ctrl-C to", function()
     local group = "%) . %d+ (%d+)"
     assert.equal(file.read("/proc/self/stat"):match(group), process.run({ "cat", "/proc/self/stat" }).stdout:match(group))

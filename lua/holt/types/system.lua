@@ -9,7 +9,9 @@ local holt = {}
 ---that holt was started with, and only the standard streams.
 ---
 ---A stop or reload ends the programs of the top level and its tasks, and their descendants: with SIGTERM, and SIGKILL a second later. A
----stop also ends a handler's programs. To let such a program outlive the node, drop its handle and its pipes.
+---stop also ends a handler's programs, unless the script has dropped the handle and its pipes.
+---
+---With `defaults = "0.6"`, a program gets SIGKILL when the node's process ends in any way. A daemon that has forked lives on.
 ---@class holt.Processes
 local process = {}
 
