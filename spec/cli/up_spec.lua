@@ -70,6 +70,37 @@ describe("holt up", function()
     assert.matches("1 of 2 nodes failed", up:output("stderr"))
   end)
 
+  it("says that a node is ready when its script has started, and not if that fails", function()
+    local file = write("'a', 'b', 'c'")
+    nodes.write("node.lua", [[
+      local holt = require "holt"
+      local node = holt.node {}
+      local status, questions = node.status, 0
+      function node.status(...)
+        questions = questions + 1
+        return status(...)
+      end
+      repeat holt.sleep(0.01) until questions >= 2
+      io.stderr:write("started\n")
+      assert(node.name ~= "b", "planted")
+      if node.name == "c" then holt.exit(0) end
+    ]])
+    local up = start(file)
+    up:wait_output("a | started.*a | ready at")
+    up:wait_output("b | ended with exit code 1")
+    up:wait_output("c | ready at.*c | ended")
+    assert.not_matches("b | ready", up:output())
+    up:stop()
+  end)
+
+  it("says that a node is ready although its top level goes on #slow", function()
+    local file = write("'a'")
+    nodes.write("node.lua", "require('holt').node { start_timeout = 600 } require('holt').sleep(600)")
+    local up = start(file)
+    up:wait_output("all 1 nodes are ready")
+    assert.equal(0, (up:stop()))
+  end)
+
   it("starts the program that an upgrade has put in its place", function()
     local program, before = nodes.folder() .. "/program", nodes.executable
     local function install()

@@ -20,7 +20,7 @@
 ---@field name string Without spaces; each node has its own.
 ---The nodes that it dials: names from this file, or addresses. A shape adds to them.
 ---By default a client dials all nodes that are not clients.
----`holt up` starts the clients when those nodes are ready, and spreads them over the members.
+---`holt up` starts the clients when those nodes are open, and spreads them over the members.
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
 ---@field allow? string[] With `authority`: all that it may do, such as "read prices". `{name}` stands for its name.

@@ -15,6 +15,7 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local READY_AFTER_MAX = 30 -- seconds until we stop looking whether a node is ready
+local START_WAIT = 2 -- seconds for which the line "ready" waits for the script's start
 local LOOK = 0.05 -- seconds between two questions to a node
 local GRACE = 10 -- seconds between SIGTERM and SIGKILL
 local LAST_LINES = 5
@@ -89,14 +90,34 @@ local function await_status(child)
   return nil
 end
 
--- Look until the script of a ready node has started. False if the node ends or falls silent before.
-local function wait_started(child)
-  local status = await_status(child)
-  while status and status.started == false do -- Release 0.4 lacks the field.
+-- Look until the script of a ready node has started, or until the deadline. False if the node ends or falls silent before.
+local function wait_started(child, status, deadline)
+  while status and status.started == false and core.now() < deadline do -- Release 0.4 lacks the field.
     core.sleep(LOOK)
     status = await_status(child)
   end
   return status ~= nil
+end
+
+local function has_ended_well(child)
+  return child.code == 0 and not child.signal
+end
+
+-- Restarts and clients wait only until the node answers. The line "ready" also waits for its script, unless that fails.
+local function follow_start(self, child)
+  local _ <close> = defer(child.announced.open, child.announced)
+  local status = await_status(child)
+  child.is_ready = status ~= nil
+  child.settled:open()
+  if not status then
+    return
+  end
+  core.go(wait_started, child, status, core.now() + START_WAIT):join(START_WAIT) -- A script that computes delays the answer.
+  local is_well = child.is_running or has_ended_well(child)
+  if is_well and not self.host.group.is_stopping then
+    self.host.on_ready(self)
+    self.has_been_ready = true
+  end
 end
 
 ---Start its process, in the place of the one before.
@@ -116,18 +137,11 @@ function Keeper:start()
   if not child then
     return nil, err
   end
-  child.settled, child.is_client = core.gate(), self.node.is_client
+  child.settled, child.announced, child.is_client = core.gate(), core.gate(), self.node.is_client
   child.control = core.control_path(child.name)
   self.child = child
   self.changed:wake_all()
-  core.go(function()
-    child.is_ready = await_status(child) ~= nil
-    if child.is_ready then
-      host.on_ready(self)
-      self.has_been_ready = true
-    end
-    child.settled:open()
-  end)
+  core.go(follow_start, self, child)
   return true
 end
 
@@ -139,7 +153,7 @@ end
 -- Tell how it ended, and when it comes back. Seconds until then, or nil.
 local function conclude(self)
   local child, host = self.child, self.host
-  local is_ok = child.code == 0 and not child.signal
+  local is_ok = has_ended_well(child)
   local delay, is_given_up = self.restarts:ended({ is_ok = is_ok, is_ready = child.is_ready, seconds = core.now() - self.began })
   local words = describe(child)
   if delay then
@@ -171,7 +185,7 @@ function Keeper:run()
   end)
   while true do
     self.child.ended:wait()
-    self.child.settled:wait()
+    self.child.announced:wait()
     if not is_over(self) and not self.is_renewing then
       local delay = conclude(self)
       if not delay and not self.host.is_watching then
@@ -215,12 +229,12 @@ function Keeper:renew(node)
   if new == old then
     return false
   end
-  new.settled:wait()
-  local has_started = not new.is_ready or wait_started(new) -- A node without a control socket cannot be asked.
+  new.announced:wait()
+  local has_started = not new.is_ready or wait_started(new, await_status(new), math.huge) -- Without a control socket it cannot be asked.
   if new.is_running then
     return has_started
   end
-  return new.code == 0 and not new.signal
+  return has_ended_well(new)
 end
 
 ---It is not wanted any more: end it.
