@@ -36,6 +36,10 @@ uint64_t holt_tracker_mark(const struct holt_tracker *tracker) {
   return tracker->is_unbroken && tracker->client->is_marked ? tracker->client->mark : 0;
 }
 
+bool holt_tracker_is_durable(const struct holt_tracker *tracker) {
+  return tracker->client != NULL && tracker->client->loyalty_ms != 0;
+}
+
 /* A process that has left its cluster and joined again has another id. */
 uint64_t holt_tracker_boot(const struct holt_tracker *tracker) {
   if (!tracker->is_unbroken) return 0;

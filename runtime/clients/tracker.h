@@ -34,4 +34,7 @@ uint64_t holt_tracker_seen(const struct holt_tracker *tracker);
 uint64_t holt_tracker_mark(const struct holt_tracker *tracker);
 uint64_t holt_tracker_boot(const struct holt_tracker *tracker);
 
+/* Whether the member that has served the client last has a data directory. */
+bool holt_tracker_is_durable(const struct holt_tracker *tracker);
+
 #endif /* HOLT_CLIENTS_TRACKER_H */

@@ -7,6 +7,7 @@ local explain = require("holt.cli.explain")
 local lists = require("holt.util.lists")
 local markdown = require("scripts.manual.markdown")
 local prose = require("scripts.manual.prose")
+local safe_defaults = require("holt.util.safe_defaults")
 local topology = require("holt.topology")
 
 local M = { FOLDER = "docs/reference", COMMAND = "scripts/reference" }
@@ -362,6 +363,21 @@ local function settings_page(index)
   return lines
 end
 
+local function safe_defaults_page()
+  local lines = begin("Safe defaults", prose.safe_defaults)
+  for _, release in ipairs(safe_defaults.RELEASES) do
+    add(lines, "## Release " .. release, "", ('| situation | without the option | with `"%s"` |'):format(release), "|---|---|---|")
+    for _, row in ipairs(safe_defaults.ROWS) do
+      if row.since == release then
+        add(lines, ("| %s | %s | %s |"):format(row.when, row.without, row.with))
+      end
+    end
+    add(lines, "")
+  end
+  add(lines, prose.safe_defaults_rules)
+  return lines
+end
+
 --- Commands -------------------------------------------------------------------------------------------------------------------
 
 -- The verbs in the order of `holt --help`, each followed by its own ones.
@@ -392,7 +408,7 @@ local SHARED_FLAGS = {
     "connect", "keys", "secret-file", "channel", "transport" },
   { title = "Flags to filter nodes", short = "filter flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
-    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version" },
+    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "defaults" },
   { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "data", "name", "schema", "codec" },
   { title = "Flags to link replicas", short = "link flags", verb = "journal",
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
@@ -675,6 +691,7 @@ function M.all()
     put(page.name, function_page(index, page))
   end
   put("settings", settings_page(index))
+  put("safe-defaults", safe_defaults_page())
   put("command-line", commands_page())
   put("errors", errors_page())
   put("control-socket", control_page())

@@ -14,6 +14,7 @@ local options = require("holt.util.options")
 local otlp = require("holt.otlp")
 local paths = require("holt.util.paths")
 local reload = require("holt.script.reload")
+local safe_defaults = require("holt.util.safe_defaults")
 local secret = require("holt.util.secret")
 local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
@@ -37,6 +38,7 @@ local verb = {
     { "name", "n", value = "NAME", help = "node name (default: a random name)" },
     { "listen", "l", value = "ADDRESS", help = "listen on host:port or :port; may be repeated", is_repeatable = true },
     { "connect", "c", value = "ADDRESS", help = "connect to host:port, :port or wss://host/holt; may be repeated", is_repeatable = true },
+    { "defaults", value = "RELEASE", values = safe_defaults.RELEASES, help = "use the safe defaults of this release, such as 0.6" },
     { "proxy", value = "URL", help = "HTTP proxy for wss:// addresses (default: from https_proxy and no_proxy)" },
     { "https-authority", value = "FILE", help = "CA certificates to trust for wss:// servers (default: the system's)" },
     { "client", help = "run as a client of the members given by --connect, regardless of the script's settings" },
@@ -152,6 +154,7 @@ function verb.layers(values)
   end
   local level = os.getenv("HOLT_LOG_LEVEL")
   problem = level and level ~= "" and options.problem("HOLT_LOG_LEVEL", level, config.rules.log_level)
+  problem = problem or safe_defaults.variable_problem()
   if problem then
     term.stop(2, "run: %s", (problem:gsub("^option '(%S+)'", "%1")))
   elseif not values.topology and not os.getenv("HOLT_PLAN") then

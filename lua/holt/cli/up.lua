@@ -38,11 +38,14 @@ local verb = {
     { "insecure", help = "allow unencrypted listening on addresses that other machines can reach" },
     { "accept-plain", help = "let nodes with keys also link without TLS, while you migrate nodes to TLS" },
     { "hold-version", help = "keep a rollback to the previous release possible, until holt member lift-hold" },
+    { "defaults", value = "RELEASE", values = config.rules.defaults.values,
+      help = "all nodes use the safe defaults of this release, such as 0.6" },
   },
   arguments = { min = 1, max = 1, names = "FILE" },
 }
 
-local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version" } -- flags that each node gets
+-- The flags that each node gets.
+local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "defaults" }
 
 ---The command that starts a node, with its `env`. What `holt ps` and `holt down` read from a node's environment is set here.
 ---@param kept { node: table, count: integer }

@@ -15,7 +15,7 @@ local M = {}
 ---@type table<string, holt.OptionRule>
 M.rules = {
   name = { "string" },
-  defaults = { "string", values = safe_defaults.RELEASES },
+  defaults = safe_defaults.RULE,
   listen = { "string|list", example = 'listen = ":7001"' },
   connect = { "string|list", example = 'connect = ":7001"' },
   advertise = { "string|list" },
@@ -96,6 +96,7 @@ function M.set_layer(name, values)
     error("holt.node.config.set_layer: a layer is 'flags' or 'file', not " .. tostring(name), 2)
   end
   layers[name] = options.check("settings from the " .. (name == "flags" and "command line" or "file"), values, M.rules)
+  safe_defaults.layers[name] = layers[name].defaults
 end
 
 ---Set the `cluster` of the node's row, if the layer "file" has it merged over the file's.
@@ -199,6 +200,8 @@ end
 ---Forget all layers, and that a node has taken them: for tests.
 function M.reset()
   layers, own_cluster, is_taken = {}, nil, false
+  safe_defaults.layers = {}
+  safe_defaults.forget_closed_nodes()
 end
 
 return M

@@ -234,7 +234,9 @@ end
 ---@return string|nil problem What is wrong with them.
 function M.settle(given)
   local settings, origins = config.resolve(given)
-  settings.defaults = safe_defaults.inherit(settings.defaults)
+  if not settings.defaults then
+    settings.defaults, origins.defaults = safe_defaults.inherited()
+  end
   cluster_settings.merge(settings)
   under_test.decline_address(settings, origins, given)
   return settings, origins, settings_problem(settings, origins)
@@ -314,7 +316,7 @@ function M.new(given)
     core.node_use_codec(node, rule[2], rule[1])
   end
   nodes.open[node] = true
-  safe_defaults.node_opened(node, settings.defaults)
+  safe_defaults.node_opened(node, settings.defaults, origins.defaults)
   otlp.node_name = otlp.node_name or node.name
   handlers.attach(node)
   startup.begin(node, settings.start_timeout or defaults.node.start_timeout, settings.buffer_bytes or core.node_defaults().buffer_bytes)

@@ -37,8 +37,9 @@ local Node = {}
 ---takes up to 18 s. Members ignore this option.
 ---@field slow_heartbeat? boolean Default false.
 ---A client keeps the entries of its [offline maps](../use/offline-maps.md#protect-the-copy-from-an-empty-cluster) when it connects to a
----cluster that is neither the one they came from, nor restored from that one. Members ignore this option.
----@field protect_offline_maps? boolean Default false.
+---cluster that is neither the one they came from, nor restored from that one. The [safe defaults](safe-defaults.md) turn it on for copies
+---from members with data directories. Members ignore this option.
+---@field protect_offline_maps? boolean
 ---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
 ---@class holt.ReadOptions

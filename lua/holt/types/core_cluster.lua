@@ -211,6 +211,7 @@ function core.object_about(box) end
 ---@field contact fun(self: holt.Tracker): boolean, number
 ---@field seen fun(self: holt.Tracker): integer
 ---@field mark fun(self: holt.Tracker): integer|nil, integer|nil
+---@field is_durable fun(self: holt.Tracker): boolean
 ---@field take fun(self: holt.Tracker): string
 ---@field close fun(self: holt.Tracker)
 

@@ -36,25 +36,23 @@ M.ROWS = {
     without = "a warning", with = "an error" },
 }
 
----@type table<string, table<string, true>> The names of the rows that each release includes.
-local included = {}
----@type table<string, true>
-local is_row = {}
+---The rule of the option.
+---@type holt.OptionRule
+M.RULE = { "string", values = M.RELEASES, example = ('defaults = "%s"'):format(M.RELEASES[#M.RELEASES]) }
 
-local so_far = {}
-for _, release in ipairs(M.RELEASES) do
-  so_far = setmetatable({}, { __index = so_far })
-  for _, row in ipairs(M.ROWS) do
-    is_row[row.name] = true
-    if row.since == release then
-      so_far[row.name] = true
-    end
-  end
-  included[release] = so_far
+local POSITION = {} ---@type table<string, integer> The position of each release in M.RELEASES.
+for position, release in ipairs(M.RELEASES) do
+  POSITION[release] = position
+end
+
+local SINCE = {} ---@type table<string, integer> For each row, the position of its release.
+for _, row in ipairs(M.ROWS) do
+  SINCE[row.name] = POSITION[row.since]
 end
 
 ---@class holt.NodeDefaults
 ---@field release? string
+---@field origin? string Where the setting comes from, as `node:settings` says it.
 ---@field serial integer The nodes of a process are numbered as they are made.
 
 local WEAK_KEYS = { __mode = "k" }
@@ -64,18 +62,62 @@ local open = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, holt.NodeDefa
 local first ---@type holt.NodeDefaults|nil
 local serial = 0
 
----The release for a new node: its own setting, or else that of the first node of the process.
----@param setting? string
+---What the command line and the topology file say. holt.node.config sets it.
+---@type { flags?: string, file?: string }
+M.layers = {}
+
+---@return string|nil release
+---@return string? problem
+local function read_variable()
+  local text = os.getenv("HOLT_DEFAULTS")
+  if text == nil or text == "" then
+    return nil
+  elseif not POSITION[text] then
+    return nil, ("HOLT_DEFAULTS cannot be %q; it may be: %s"):format(text, table.concat(M.RELEASES, ", "))
+  end
+  return text
+end
+
+---What is wrong with the variable HOLT_DEFAULTS, or nil.
 ---@return string|nil
-function M.inherit(setting)
-  return setting or (first and first.release)
+function M.variable_problem()
+  local _, problem = read_variable()
+  return problem
+end
+
+---The release that the flag, the variable or the topology file gives to the process. A wrong variable raises.
+---@return string|nil release
+---@return string? origin
+function M.from_outside()
+  local variable, problem = read_variable()
+  if problem then
+    error(problem, 0)
+  elseif M.layers.flags then
+    return M.layers.flags, "flags"
+  elseif variable then
+    return variable, "environment"
+  elseif M.layers.file then
+    return M.layers.file, "file"
+  end
+  return nil
+end
+
+---The release for a new node that sets none: that of the first node of the process.
+---@return string|nil release
+---@return string? origin
+function M.inherited()
+  if first then
+    return first.release, first.origin
+  end
+  return M.from_outside()
 end
 
 ---@param node holt.Node
 ---@param release? string
-function M.node_opened(node, release)
+---@param origin? string
+function M.node_opened(node, release, origin)
   serial = serial + 1
-  local own = { release = release, serial = serial }
+  local own = { release = release, origin = origin, serial = serial }
   of_node[node], open[node] = own, own
   first = first or own
 end
@@ -85,35 +127,42 @@ function M.node_closed(node)
   open[node] = nil
 end
 
----The release of the oldest open node, or else that of the variable.
----@return string|nil
-local function of_process()
+---@return holt.NodeDefaults|nil
+local function of_oldest_open_node()
   local oldest ---@type holt.NodeDefaults|nil
   for _, own in pairs(open) do
     if not oldest or own.serial < oldest.serial then
       oldest = own
     end
   end
-  if oldest then
-    return oldest.release
-  end
-  return os.getenv("HOLT_DEFAULTS")
+  return oldest
+end
+
+---A spec has ended. The nodes that it has closed pass nothing on to those of the next spec.
+function M.forget_closed_nodes()
+  first = of_oldest_open_node()
+end
+
+---@param value any
+---@return boolean
+function M.is_node(value)
+  return of_node[value] ~= nil
 end
 
 ---Whether the safe default of this name applies.
 ---@param name string
----@param node? holt.Node Without one, the answer is that for the process.
+---@param node? holt.Node Without one, the oldest open node decides, or else the flag, the variable or the topology file.
 ---@return boolean
 function M.is_on(name, node)
-  assert(is_row[name], "there is no such safe default")
-  local release
-  if node and of_node[node] then
-    release = of_node[node].release
+  local since = assert(SINCE[name], "there is no such safe default")
+  local own = of_node[node] or of_oldest_open_node()
+  local release ---@type string|nil
+  if own then
+    release = own.release
   else
-    release = of_process()
+    release = M.from_outside()
   end
-  local rows = included[release]
-  return rows ~= nil and rows[name] == true
+  return release ~= nil and POSITION[release] >= since
 end
 
 return M

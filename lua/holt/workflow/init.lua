@@ -37,6 +37,7 @@ local rerun = require("holt.workflow.admin.rerun")
 local reserve = require("holt.jobs.reserve")
 local scope = require("holt.script.scope")
 local spans = require("holt.workflow.spans")
+local safe_defaults = require("holt.util.safe_defaults")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local view = require("holt.workflow.admin.view")
@@ -175,6 +176,9 @@ function M.new(node, name, opts, f)
     store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
     self.is_strict = opts.strict
+    if opts.strict == nil then
+      self.is_strict = safe_defaults.is_on("strict_workflows", node)
+    end
     hire(self, opts.workers or defaults.workflow.workers)
   end
   return self --[[@as holt.Workflow]]

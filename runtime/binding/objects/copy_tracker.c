@@ -63,6 +63,12 @@ static int l_mark(lua_State *L) {
   return 2;
 }
 
+/* tracker:is_durable() -> boolean */
+static int l_is_durable(lua_State *L) {
+  lua_pushboolean(L, holt_tracker_is_durable(luaL_checkudata(L, 1, TRACKER)));
+  return 1;
+}
+
 /* tracker:take() -> the bytes of `written` since the last call */
 static int l_take(lua_State *L) {
   struct holt_tracker *tracker = luaL_checkudata(L, 1, TRACKER);
@@ -77,9 +83,9 @@ static int l_close(lua_State *L) {
 }
 
 void holt__binding_copy_tracker(lua_State *L) {
-  static const luaL_Reg methods[] = {{"arm", l_arm},   {"contact", l_contact}, {"seen", l_seen},
-                                     {"mark", l_mark}, {"take", l_take},       {"close", l_close},
-                                     {NULL, NULL}};
+  static const luaL_Reg methods[] = {
+      {"arm", l_arm},     {"contact", l_contact},       {"seen", l_seen}, {"mark", l_mark}, {"take", l_take},
+      {"close", l_close}, {"is_durable", l_is_durable}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"object_tracker", l_new}, {NULL, NULL}};
   holt__make_type(L, TRACKER, methods, l_close);
   holt__object_functions(L, functions);

@@ -16,6 +16,7 @@ local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
 local replay = require("holt.backend.client.copy.replay")
+local safe_defaults = require("holt.util.safe_defaults")
 
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
@@ -43,6 +44,7 @@ local function question(copy, is_idle, ...)
   while copy.tracker:contact() do
     if results then
       copy.member_mark, copy.member_boot = copy.tracker:mark()
+      copy.is_member_durable = copy.tracker:is_durable()
       return must(table.unpack(results, 1, results.n))
     elseif is_idle and copy:is_behind() then
       return
@@ -88,7 +90,8 @@ end
 ---@param confirmed? number
 ---@return holt.CopyState
 local function state_of(copy, cluster, revision, confirmed)
-  return { revision = revision, cluster = cluster, mark = copy.member_mark, boot = copy.member_boot, stamp = copy.age:stamp(confirmed) }
+  return { revision = revision, cluster = cluster, mark = copy.member_mark, boot = copy.member_boot,
+    is_durable = copy.is_member_durable, stamp = copy.age:stamp(confirmed) }
 end
 
 ---A watch gets only the clear of a map that is destroyed.
@@ -212,11 +215,26 @@ local function judge(copy, cluster, verdict)
   return "unknown"
 end
 
+---A cluster without data directories begins anew whenever all its members restart, so the safe defaults do not protect a copy of it.
+---@param copy holt.Copy
+---@return boolean
+local function is_protected(copy)
+  local option = copy.node.cluster_settings.protects_offline_maps
+  if option ~= nil then
+    return option
+  end
+  local is_durable = copy.is_durable
+  if is_durable == nil then -- Release 0.5 has stored the copy. The new cluster is probably set up like the former one.
+    is_durable = copy.tracker:is_durable()
+  end
+  return is_durable and safe_defaults.is_on("protect_offline_maps", copy.node)
+end
+
 ---Raise if the copy is protected, and the cluster is neither its own nor restored from its own.
 ---@param copy holt.Copy
 ---@param cluster string
 local function refuse_foreign(copy, cluster)
-  if not copy.node.cluster_settings.protects_offline_maps or not copy.cluster then
+  if not copy.cluster or not is_protected(copy) then
     return
   end
   if cluster:sub(1, ORIGIN_DIGITS) ~= copy.cluster:sub(1, ORIGIN_DIGITS) then
@@ -271,7 +289,8 @@ end
 
 ---@param copy holt.Copy
 local function store_age(copy)
-  local state = { revision = copy.revision, cluster = copy.cluster, mark = copy.mark, boot = copy.boot, stamp = copy.age:stamp() }
+  local state = { revision = copy.revision, cluster = copy.cluster, mark = copy.mark, boot = copy.boot,
+    is_durable = copy.is_durable, stamp = copy.age:stamp() }
   copy:store(state, copy.entries, no_pages)
 end
 

@@ -37,8 +37,10 @@ local open = setmetatable({}, { __mode = "k" })
 ---@field cluster? string
 ---@field mark? integer See holt.CopyState.
 ---@field boot? integer
----@field member_mark? integer The same two, as of the member's latest reply.
+---@field is_durable? boolean
+---@field member_mark? integer The same three, as of the member's latest reply.
 ---@field member_boot? integer
+---@field is_member_durable? boolean
 ---@field pinned table<thread, holt.Entries> The revision from which a task is reading several keys.
 ---@field draft? holt.CopyDraft
 ---@field files? holt.CopyFiles Nil without a data folder.
@@ -246,6 +248,7 @@ end
 function Copy:adopt(state, tree)
   self.entries, self.revision, self.problem = tree, state.revision, nil
   self.cluster, self.mark, self.boot = state.cluster, state.mark, state.boot
+  self.is_durable = state.is_durable
 end
 
 ---Show a revision that is stored.

@@ -266,7 +266,11 @@ local function refuse_passing(self, call, is_unwinding)
   local is_strict = self.run.workflow and self.run.workflow.is_strict
   local note = call.kind ~= "raised" and not call.raised and passing.step(self, not is_strict)
   if note then
-    return { kind = "stuck", is_misfit = true, passed = note.undo or note.name, error = M.passing_words(call, note) }
+    local text = M.passing_words(call, note)
+    if not passing.step(self, true) then -- An announced step may not be passed over in any workflow.
+      text = text .. "; to insert a step before it, give the workflow strict = false"
+    end
+    return { kind = "stuck", is_misfit = true, passed = note.undo or note.name, error = text }
   end
 end
 
