@@ -17,7 +17,7 @@ local UDP = os.getenv("GATEWAY_UDP") or "127.0.0.1:7650"
 local INTERVAL = tonumber(os.getenv("GATEWAY_INTERVAL")) or 10 -- seconds from one batch to the next
 
 -- A cluster of one gives it transactions and a queue on its own disk. It is linked to the centre, and no member there.
-local node = holt.node { cluster = { name = "gateway", members = 1 } }
+local node = holt.node { defaults = "0.6", cluster = { name = "gateway", members = 1 } }
 local open, newest = node:map("open"), node:map("newest") -- by sensor: the summary of this interval; the time of its last reading
 local uplink = node:queue("uplink", { backoff = { min = 1, max = 10 }, visibility = 5 }) -- after a crash, a batch under way waits so long
 local readings = holt.metric("gateway_readings", "counter", { help = "Readings by result: counted, copy or malformed." })

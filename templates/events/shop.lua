@@ -1,7 +1,7 @@
 -- shop.lua
 local holt = require "holt"
 
-local node = holt.node {}
+local node = holt.node { defaults = "0.6" }
 
 node:on("order.*", function(sku)
   print(holt.event().origin .. " sold: " .. sku)
