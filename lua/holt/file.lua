@@ -192,6 +192,7 @@ function File:read(most)
   if not most or most < 1 then
     error("file:read: expected a number of bytes above 0; holt.file.read reads a whole file", 2)
   end
+  core.before_take()
   local _ <close> = self.turns:acquire()
   if self.at > #self.buffer then
     return read_piece(self, math.min(most, PIECE_MAX))
@@ -203,6 +204,7 @@ end
 
 function File:read_line()
   check_mode(self, "read_line", true)
+  core.before_take()
   local _ <close> = self.turns:acquire()
   local parts = {}
   while #parts <= LINE_MAX // PIECE do

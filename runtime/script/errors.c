@@ -158,12 +158,28 @@ uint64_t holt_lua_opt_timeout(lua_State *L, int index, const char *what, uint64_
 
 /* --- Protected calls ------------------------------------------------------------------------------ */
 
+/* Whether the value at 1 is the `canceled` that the running task expects. A traceback searches all loaded
+ * modules for the names of functions, which would cost most of a race. */
+static bool is_expected_cancel(lua_State *L) {
+  const struct holt_script *script = holt_script_find(L);
+  if (script == NULL || script->current == NULL) return false;
+  if (!script->current->expects_cancel || !holt__is_err(L, 1)) return false;
+  lua_getfield(L, 1, "code");
+  lua_pushstring(L, holt_err_word(HOLT_ECANCELED));
+  bool is_cancel = lua_rawequal(L, -1, -2) != 0;
+  lua_pop(L, 2);
+  return is_cancel;
+}
+
 int holt__failure(lua_State *L) {
   lua_settop(L, 1);
   lua_createtable(L, 0, 2);
   lua_pushvalue(L, 1);
   lua_setfield(L, 2, "value");
-  luaL_traceback(L, L, NULL, 1);
+  if (is_expected_cancel(L))
+    lua_pushliteral(L, "");
+  else
+    luaL_traceback(L, L, NULL, 1);
   lua_setfield(L, 2, "traceback");
   return 1;
 }

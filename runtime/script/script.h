@@ -82,11 +82,12 @@ struct holt_wait {
   struct holt_task *task; /* NULL: the main thread, which turns the loop */
   /* Runs in the coroutine when it goes on: pushes the results and returns their number; may raise. */
   int (*finish)(lua_State *L, struct holt_wait *wait);
-  /* Nobody waits any more: stop what would have woken it. No Lua here. */
+  /* Nobody waits any more: stop what would have woken it. The wait may be woken already. No Lua here. */
   void (*cancel)(struct holt_wait *wait);
   /* Optional, set after holt_wait_init: takes the place of `cancel` when the task is canceled, and pushes
    * the `cause` of the error `canceled`. May raise, once it has freed the struct. */
   void (*abandon)(lua_State *L, struct holt_wait *wait);
+  bool is_take; /* Optional: any cancel ends it, even once it is answered. Its `abandon` keeps the answer. */
   bool is_parked;
   bool is_woken;
 };
@@ -102,6 +103,9 @@ void holt_wait_forbid(struct holt_script *script, bool is_forbidden);
 bool holt_wait_is_forbidden(const struct holt_script *script);
 /* Whether holt_wait_check would raise `canceled`: for calls that wait only now and then. */
 bool holt_wait_is_canceled(lua_State *L);
+/* Call this before taking something that a cancel must not lose, also if the take need not wait: raises a
+ * forced cancel. */
+void holt_wait_check_take(lua_State *L);
 void holt_wait_init(struct holt_wait *wait, lua_State *L, int (*finish)(lua_State *, struct holt_wait *),
                     void (*cancel)(struct holt_wait *));
 /* The last act of a function called by Lua: `return holt_wait_park(L, wait)`. */
@@ -109,6 +113,8 @@ int holt_wait_park(lua_State *L, struct holt_wait *wait);
 /* The answer is there. From anywhere, callbacks of the env included; again is harmless until `finish` has
  * run. */
 void holt_wait_wake(struct holt_wait *wait);
+/* The same, also for a wait that is woken already, and its task runs before any other that is ready. */
+void holt_wait_wake_first(struct holt_wait *wait);
 
 /* --- Tasks ---------------------------------------------------------------------------------------- */
 
@@ -145,8 +151,13 @@ struct holt_task *holt_task_new(struct holt_script *script, const struct holt_jo
  * in afterwards; with HOLT_TASK_PARKED, *out (may be NULL) is the task. HOLT_ENOMEM when there was no memory.
  */
 int holt_task_run(struct holt_script *script, const struct holt_job *job, void *arg, struct holt_task **out);
-/* Raise `canceled` in it where it is parked, or at its next park; before its first run it ends without
- * running. */
+/* Raise `canceled` in it where it is parked, even if that wait has been answered. A task that is in no wait
+ * runs up to its next park or take. The task must not have ended. */
+void holt_task_force_cancel(struct holt_task *task);
+/* If `canceled` ends this task, its failure has an empty traceback. */
+void holt_task_expect_cancel(struct holt_task *task);
+/* Raise `canceled` in it where it is parked; if that wait has been answered, at the next one. Before its
+ * first run it ends without running. */
 void holt_task_cancel(struct holt_task *task);
 /* The same for callers without a reference to the task: by the serial of its run. False: it has ended. */
 uint64_t holt_task_serial(const struct holt_task *task);

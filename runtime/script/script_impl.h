@@ -27,6 +27,8 @@ struct holt_task {
   struct holt__hook hook; /* its copy of the shared hook */
   enum holt_task_state state;
   bool is_cancel_pending;
+  bool is_cancel_forced; /* See holt_task_force_cancel. */
+  bool expects_cancel;   /* See holt_task_expect_cancel. */
   bool has_parked;
   bool has_failed; /* the body raised; its failure value is the result */
   bool is_kept;
@@ -78,6 +80,7 @@ struct holt_script {
   bool is_closing;
   bool is_traced;
   struct holt_list ready;     /* tasks to go on with */
+  struct holt_list first;     /* tasks that run before those of `ready` */
   uint64_t chore_due_ms;      /* 0: no chore is planned */
   struct holt_list sources;   /* sources that have work */
   struct holt_list observers; /* struct holt_task_observer */
@@ -154,6 +157,8 @@ static inline bool holt__is_mark(lua_State *co) {
 void holt__wait_block(lua_State *L, struct holt_wait *wait);
 /* Put a task where the next run finds it. */
 void holt__task_ready(struct holt_task *task);
+/* The same, ahead of all tasks that are ready. */
+void holt__task_ready_first(struct holt_task *task);
 /* Whether the coroutine at `index` runs a task, or did: only the scheduler may resume and close such a one.
  */
 bool holt__is_task_coroutine(lua_State *L, int index);

@@ -73,6 +73,7 @@ static struct holt_script *script_alloc(struct holt_env *env, bool owns_env) {
   script->owns_env = owns_env;
   script->sink_ref = LUA_NOREF;
   holt_list_init(&script->ready);
+  holt_list_init(&script->first);
   holt_list_init(&script->sources);
   holt_list_init(&script->live);
   holt_list_init(&script->observers);

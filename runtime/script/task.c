@@ -27,6 +27,8 @@ static void begin(struct holt_task *task) {
   task->serial = ++script->task_serial;
   task->began_ms = holt_env_now_ms(script->env);
   task->is_cancel_pending = false;
+  task->is_cancel_forced = false;
+  task->expects_cancel = false;
   task->deadline_ms = 0;
   task->is_overdue = false;
   task->records.last_id = 0;
@@ -265,6 +267,11 @@ void holt__task_ready(struct holt_task *task) {
   if (holt_list_is_empty(&task->ready)) holt_list_push(&task->script->ready, &task->ready);
 }
 
+void holt__task_ready_first(struct holt_task *task) {
+  holt_list_remove(&task->ready);
+  holt_list_push(&task->script->first, &task->ready);
+}
+
 struct holt_task *holt_task_new(struct holt_script *script, const struct holt_job *job, void *arg) {
   struct holt_task *task = take(script, job, arg);
   if (task != NULL) holt__task_ready(task);
@@ -299,6 +306,16 @@ void holt_task_cancel(struct holt_task *task) {
   case HOLT_TASK_ENDED:
     break;
   }
+}
+
+void holt_task_force_cancel(struct holt_task *task) {
+  HOLT_ASSERT(task->state != HOLT_TASK_ENDED);
+  task->is_cancel_forced = true;
+  if (task->state == HOLT_TASK_PARKED) holt__task_ready(task);
+}
+
+void holt_task_expect_cancel(struct holt_task *task) {
+  task->expects_cancel = true;
 }
 
 void holt_script_note_trace_id(struct holt_script *script, const uint8_t *id) {
@@ -425,7 +442,8 @@ void holt_script_run_chore(struct holt_script *script) {
 }
 
 bool holt_script_has_ready(const struct holt_script *script) {
-  return !holt_list_is_empty(&script->ready) || !holt_list_is_empty(&script->sources);
+  return !holt_list_is_empty(&script->ready) || !holt_list_is_empty(&script->sources) ||
+         !holt_list_is_empty(&script->first);
 }
 
 void holt_task_observe(struct holt_script *script, struct holt_task_observer *observer) {
@@ -447,7 +465,8 @@ void holt_script_run_ready(struct holt_script *script) {
   script->is_running = true;
   holt_list_init(&batch);
   holt_list_move(&batch, &script->ready);
-  while ((node = holt_list_shift(&batch)) != NULL) resume(HOLT_CONTAINER(node, struct holt_task, ready));
+  while ((node = holt_list_shift(&script->first)) != NULL || (node = holt_list_shift(&batch)) != NULL)
+    resume(HOLT_CONTAINER(node, struct holt_task, ready));
   holt_list_move(&batch, &script->sources);
   while ((node = holt_list_shift(&batch)) != NULL) {
     struct holt_script_source *source = HOLT_CONTAINER(node, struct holt_script_source, node);

@@ -23,6 +23,7 @@ void holt_wait_init(struct holt_wait *wait, lua_State *L, int (*finish)(lua_Stat
   wait->finish = finish;
   wait->cancel = cancel;
   wait->abandon = NULL;
+  wait->is_take = false;
   wait->is_parked = false;
   wait->is_woken = false;
 }
@@ -63,6 +64,12 @@ bool holt_wait_is_canceled(lua_State *L) {
   return script->current != NULL && script->current->is_cancel_pending && has_way(L, script);
 }
 
+/* The task gets one error, however often it was canceled. */
+static void consume_cancel(struct holt_task *task) {
+  task->is_cancel_pending = false;
+  task->is_cancel_forced = false;
+}
+
 void holt_wait_check(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
   struct holt_task *task = script->current;
@@ -72,18 +79,34 @@ void holt_wait_check(lua_State *L) {
         "a call that must wait is not possible here: Lua cannot suspend table.sort, string.gsub, a "
         "finaliser, a metamethod called by C or the body of a txn; make the call before or after it");
   if (task != NULL && task->is_cancel_pending) {
-    task->is_cancel_pending = false;
+    consume_cancel(task);
     holt_lua_raise(L, HOLT_ECANCELED, "this task was canceled");
   }
+}
+
+static bool is_forced(const struct holt_task *task) {
+  return task != NULL && task->is_cancel_forced;
+}
+
+void holt_wait_check_take(lua_State *L) {
+  struct holt_script *script = holt_script_of(L);
+  if (!is_forced(script->current) || !has_way(L, script)) return;
+  consume_cancel(script->current);
+  holt_lua_raise(L, HOLT_ECANCELED, "this task was canceled");
+}
+
+static bool drops_answer(const struct holt_wait *wait) {
+  if (wait->task == NULL) return false;
+  return wait->task->is_cancel_forced || (wait->is_take && wait->task->is_cancel_pending);
 }
 
 /* In the coroutine that parked, once somebody resumed it. */
 static int go_on(lua_State *L, int status, lua_KContext context) {
   (void)status;
   struct holt_wait *wait = (struct holt_wait *)context;
-  if (wait->is_woken) return wait->finish(L, wait);
+  if (wait->is_woken && !drops_answer(wait)) return wait->finish(L, wait);
   HOLT_ASSERT(wait->task != NULL); /* only a cancel resumes what was not woken */
-  wait->task->is_cancel_pending = false;
+  consume_cancel(wait->task);
   if (wait->abandon == NULL) {
     wait->cancel(wait);
     return holt_lua_raise(L, HOLT_ECANCELED, "this task was canceled");
@@ -133,6 +156,7 @@ int holt_wait_park(lua_State *L, struct holt_wait *wait) {
     holt__wait_block(L, wait);
     return wait->finish(L, wait);
   }
+  if (is_forced(wait->task)) return go_on(L, LUA_OK, (lua_KContext)wait);
   wait->script->parked = wait;
   lua_pushlightuserdata(L, &holt__park_mark);
   return lua_yieldk(L, 1, (lua_KContext)wait, go_on);
@@ -142,6 +166,11 @@ void holt_wait_wake(struct holt_wait *wait) {
   if (wait->is_woken) return;
   wait->is_woken = true;
   if (wait->is_parked && wait->task != NULL) holt__task_ready(wait->task);
+}
+
+void holt_wait_wake_first(struct holt_wait *wait) {
+  wait->is_woken = true;
+  if (wait->is_parked && wait->task != NULL) holt__task_ready_first(wait->task);
 }
 
 /* --- coroutine.resume, wrap, close ---------------------------------------------------------------- */

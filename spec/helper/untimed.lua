@@ -9,7 +9,7 @@ return {
     Txn = "*",
   },
   { -- Their argument is the time to wait.
-    holt = "sleep", Run = "sleep", Scenario = "run away",
+    holt = "sleep timeout", Run = "sleep", Scenario = "run away",
   },
   { -- It stands in for Lua's own function.
     holt = "require",

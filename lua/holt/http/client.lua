@@ -219,6 +219,7 @@ function Response:read(opts)
   elseif not call.transfer then
     return nil, call.err
   end
+  core.before_take()
   call.read_timeout = arguments.timeout_option("response:read", opts) or call.timeout
   call.deadline = core.now() + call.read_timeout
   local piece, err = pull(call, "take")

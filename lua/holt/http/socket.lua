@@ -127,6 +127,7 @@ end
 
 function Socket:receive(opts)
   local timeout = arguments.unwrap_timeout("socket:receive", opts)
+  core.before_take()
   while not self.inbox[self.at] do
     if self.code then
       return closed(self)

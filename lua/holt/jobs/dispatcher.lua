@@ -348,7 +348,10 @@ function M.open(node, name, is_pop)
   local self = M.find(node, name, is_pop)
   if not self then
     local box = core.object_new(node, object.number("queue"), name, "", codecs.raw.core, codecs.raw.core, 0)
-    self = setmetatable({ node = node, name = name, box = box, is_pop = is_pop, waiters = wait_queue.new(), grants = grants.new(),
+    local waiters = wait_queue.new(nil, function(covered, waiter)
+      assert(self):end_turn(waiter.rate, covered, "unused", 0)
+    end)
+    self = setmetatable({ node = node, name = name, box = box, is_pop = is_pop, waiters = waiters, grants = grants.new(),
       users = 0, idle = 0, turns = 0, covered = 0, window = math.huge, rate = 0, interval = 0, next_slot = 0 }, Dispatcher)
     dispatchers[node] = dispatchers[node] or { [true] = {}, [false] = {} }
     dispatchers[node][is_pop][name] = self

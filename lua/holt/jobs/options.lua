@@ -387,4 +387,15 @@ function M.extend(Queue)
   end
 end
 
+---The time that is left for a write, which comes after the initial items.
+---@param queue holt.Queue
+---@param timeout number
+---@return number
+function M.after_initial(queue, timeout)
+  if queue.is_beginning and queue.initial then
+    return M.await(queue, timeout)
+  end
+  return timeout
+end
+
 return M

@@ -13,6 +13,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local owners = require("holt.jobs.owners")
+local pop = require("holt.jobs.pop")
 local put = require("holt.jobs.put")
 local queue_options = require("holt.jobs.options")
 local reserve = require("holt.jobs.reserve")
@@ -36,7 +37,6 @@ local RULES = tables.merged(values.RULES, {
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
 })
-local POP_RULES = tables.merged(object.WRITE_RULES, { wait = { "seconds" } })
 local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 
 ---@class holt.Queue: holt.Object
@@ -57,10 +57,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field failure_limit? holt.LogLimit
 local Queue = object.class()
 
--- The time that is left for a write, which comes after the initial items.
-local function after_initial(self, timeout)
-  return self.is_beginning and self.initial and queue_options.await(self, timeout) or timeout
-end
+local after_initial = queue_options.after_initial
 
 local function push_list(self, list)
   return object.run(self, list, after_initial(self, core.cap_timeout(self.timeout)), nil, false, not self.splits_pushes)
@@ -120,78 +117,6 @@ function Queue:close()
 end
 
 Queue.__close = Queue.close
-
-local function popped(done, found)
-  if done == nil then
-    return object.later(found, popped)
-  end
-  return found
-end
-
--- One pop by `send`, or under a fence. Returns true and the item, false if there is none, or nil and an error.
-local function pop_once(self, send, timeout, fence)
-  if not fence then
-    return send(self[1], OP.pop, timeout)
-  end
-  return object.change(self, "pop", OP.pop, { timeout = timeout, fence = fence }, {}, function(done, bytes)
-    if not done then
-      return false
-    end
-    return core.object_decode(self[1], bytes --[[@as string]])
-  end)
-end
-
--- Pop in the turns that the dispatcher gives; the leader may decline such a pop without an entry of the log. Returns true and the item,
--- false when the wait is over, or nil and an error.
-local function pop_in_turn(self, deadline, timeout, fence)
-  local is_eager = true
-  repeat
-    local is_admitted, refusal = scope.admit(self.node)
-    if not is_admitted then
-      return nil, refusal
-    end
-    local turn <close> = self.pop_waits:wait(deadline, nil, 1, is_eager)
-    is_eager = false
-    if turn and scope.may_take(self.node) then
-      local done, found = pop_once(self, core.object_claim, timeout, fence)
-      if done then
-        turn:report("leased", 1)
-      else
-        turn:report("empty", 0)
-      end
-      if done ~= false then
-        return done, found
-      end
-    end
-  until not turn or core.now() >= deadline
-  return false
-end
-
----Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
-function Queue:pop(opts)
-  local wait, timeout, fence = 0, core.cap_timeout(self.timeout), nil
-  if opts ~= nil then
-    opts = options.check("queue:pop", opts, POP_RULES)
-    wait, timeout, fence = opts.wait or 0, opts.timeout or timeout, opts.fence
-  end
-  timeout = after_initial(self, timeout)
-  if wait > 0 then
-    local done, found = pop_in_turn(self, core.now() + wait, timeout, fence)
-    if done ~= false then
-      return popped(done, found)
-    elseif not self.closed then
-      local may_have_item, err = self.pop_waits:may_have_item(timeout)
-      if not may_have_item then
-        return nil, err
-      end
-    end
-  end
-  local is_admitted, refusal = scope.admit(self.node)
-  if not is_admitted then
-    return nil, refusal
-  end
-  return popped(pop_once(self, write, timeout, fence))
-end
 
 ---The first item, which stays.
 function Queue:peek(opts)
@@ -284,6 +209,8 @@ function Queue.internal.by_stored_options(self)
   end
   return self.twin or self
 end
+
+Queue.pop = pop.pop
 
 -- The methods for jobs.
 Queue.put = put.put

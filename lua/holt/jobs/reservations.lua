@@ -2,6 +2,7 @@
 --
 -- A scope's group has the queues. `queue.leases` has a holder for each such job, beside `true` for each worker that has a job.
 -- @module holt.jobs.reservations
+local branches = require("holt.script.branches")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
@@ -11,13 +12,13 @@ local M = {}
 
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 
--- The last holder of each task, which serves again for its next jobs. A holder is { group, task, whether that task still runs }.
+-- The last holder of each task, which serves again for its next jobs. A holder is { group, owner }.
 local holders = setmetatable({}, { __mode = "v" })
 
 local function each_held(group, visit)
   for queue in pairs(group.members) do
     for job, holder in pairs(queue.leases) do
-      if holder ~= true and holder[1] == group and visit(job, holder[2], holder[3]) then
+      if holder ~= true and holder[1] == group and visit(job, branches.present_owner(holder[2])) then
         return true
       end
     end
@@ -29,8 +30,9 @@ local JOB = scope.kind({
   name = "job",
   is_weak = true,
   work = function(group, visit)
-    return each_held(group, function(job, task, is_live)
-      return job:is_held() and is_live and is_live() and visit(task, "job %s of queue '%s'", job.id, job.queue.name)
+    return each_held(group, function(job, owner)
+      local is_running = owner.is_live and owner.is_live()
+      return is_running and job:is_held() and visit(owner.task, "job %s of queue '%s'", job.id, job.queue.name)
     end)
   end,
   close = function(group, reason)
@@ -53,8 +55,8 @@ function M.add(queue, list)
   local group = scope.group(scope.current() or scope.process, JOB, queue.node)
   local task = core.current()
   local holder, leases = holders[task], queue.leases
-  if not (holder and holder[1] == group and holder[3]()) then
-    holder = { group, task, (core.lifetime()) }
+  if not (holder and holder[1] == group and holder[2].is_live()) then
+    holder = { group, branches.owner() }
     if task then
       holders[task] = holder
     end

@@ -15,6 +15,7 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local reservations = require("holt.jobs.reservations")
+local returns = require("holt.jobs.returns")
 local scope = require("holt.script.scope")
 local spans = require("holt.jobs.spans")
 local trace = require("holt.trace")
@@ -164,14 +165,14 @@ end
 ---@param list table[] Of jobs.
 local function fill_batch(queue, request, list)
   local if_canceled <close> = defer(function()
-    core.go_quiet(jobs.give_back, list[1])
+    returns.go(queue.node, jobs.give_back, list[1])
   end)
   local repeats = count_ready(queue, request.count - 1)
   if repeats > 0 then
     local more = { repeats = repeats, visibility = list[1].visibility, timeout = request.timeout, worker = request.worker }
     local answer = send(queue, more, false)
     if answer.outcome == "failed" then
-      command.abandon(answer.err)
+      command.abandon(queue, answer.err)
     end
     table.move(answer, 1, #answer, 2, list)
   end
@@ -215,6 +216,7 @@ end
 
 ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
 function M.reserve(self, opts)
+  core.before_take()
   if opts == nil then
     return held_job(lease_now(self, NO_OPTIONS))
   end
@@ -227,10 +229,11 @@ function M.reserve_many(self, count, opts)
     error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
   end
   opts = check_options("queue:reserve_many", opts)
+  core.before_take()
   local request = { count = count, wait = opts.wait, visibility = opts.visibility, timeout = opts.timeout, worker = opts.worker }
   local leased, err = lease(self, request)
   if err then
-    command.abandon(err)
+    command.abandon(self, err)
     return nil, err
   elseif not leased then
     return {}

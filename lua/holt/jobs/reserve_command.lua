@@ -10,14 +10,13 @@ local errors = require("holt.errors")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
 local queue_options = require("holt.jobs.options")
+local returns = require("holt.jobs.returns")
 local versions = require("holt.cluster.version")
 
 local M = {}
 
 local OP = object.ops("queue")
 local RECALL_AFTER = 0.2 -- seconds for which a job may wait behind Lua that computes
-local LATE_ANSWER = 3600 -- the most seconds to wait for the answer to a reserve that has no caller
-
 local CLOCK_RETRY = 0.05 -- seconds until the next reserve, while the cluster's time is unknown
 
 local now = core.now
@@ -58,16 +57,23 @@ local function failed(err)
   return { outcome = "failed", err = err }
 end
 
----Give back the jobs of a reserve that nobody waits for, once its outcome is known.
+---@param queue holt.Queue
+---@param list holt.Job[]
+local function give_back_all(queue, list)
+  for _, job in ipairs(list) do
+    returns.go(queue.node, jobs.give_back, job)
+  end
+end
+
+---Give back the jobs of a reserve that has no caller, once its outcome is known.
+---@param queue holt.Queue
 ---@param err holt.Error It loses its `outcome`.
-function M.abandon(err)
+function M.abandon(queue, err)
   local outcome = err.outcome
   err.outcome = nil
   if outcome then
-    core.go_quiet(function()
-      for _, job in ipairs(outcome(err, LATE_ANSWER) or {}) do
-        core.go_quiet(jobs.give_back, job)
-      end
+    returns.go(queue.node, function()
+      give_back_all(queue, returns.await_outcome(queue.node, err, outcome) or {})
     end)
   end
 end
@@ -169,14 +175,15 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
   end
   local recall_after = is_claim and math.min(queue.recall_after, visibility / 3)
 
-  local asked, taken = now(), queue.taken
+  local asked, taken, task = now(), queue.taken, returns.begin_reserve(queue)
   local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, queue[1], timeout, recall_after, dead_box, request.count,
     request.repeats, visibility_ms, request.attempts or policy.attempts, policy.min, policy.max, policy.rate, text,
     ack_op, value, number, fence, problem)
+  local is_closing = returns.end_take(queue, task)
   if not has_returned then
     local raised = bytes --[[@as any]]
     if type(raised) == "table" and raised.cause then
-      M.abandon(read(queue, asked, visibility, finished, nil, raised.cause).err)
+      M.abandon(queue, read(queue, asked, visibility, finished, nil, raised.cause).err)
       raised.cause = nil
     end
     error(raised, 0)
@@ -189,12 +196,15 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
     err.message = ("queue '%s', or '%s' for its dead letters: %s"):format(queue.name, policy.dead, err.message)
   end
   local answer = read(queue, asked, visibility, finished, bytes, err, is_recalled)
-  if answer[1] then
+  if answer[1] and is_closing then
+    give_back_all(queue, answer)
+    return failed(errors.new("closed", "this script is ending, and takes nothing new"))
+  elseif answer[1] then
     queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1
   elseif answer.outcome == "recalled" and taken == queue.taken then
     queue.recall_after = 2 * recall_after -- So a process that always computes still gets jobs.
   elseif err and err.code == "closed" then
-    M.abandon(err)
+    M.abandon(queue, err)
   end
   return answer
 end

@@ -372,6 +372,7 @@ end
 function Reader:next(opts)
   local timeout = opts and arguments.timeout_option("reader:next", opts) or self.timeout
   local deadline = timeout and core.now() + timeout
+  core.before_take()
   if self.follow then
     scope.await_active()
   end

@@ -13,6 +13,7 @@
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local base64 = require("holt.base64")
+local concurrent = require("holt.script.concurrent")
 local config = require("holt.nats.config")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -20,7 +21,6 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
-local tasks = require("holt.script.tasks")
 
 local M = {}
 
@@ -122,7 +122,7 @@ local function search(self, first, last)
       results[seq] = { pcall(look_up, self, { seq = seq }) }
     end
   end
-  assert(tasks.all(requests))
+  assert(concurrent.all_own(requests))
   for seq = last, first, -1 do
     local ok, result = table.unpack(results[seq], 1, 2)
     if not ok then

@@ -309,6 +309,7 @@ function Server:accept(opts)
   if self.handler then
     error("server:accept: this server has a handler, which gets its connections", options.script_level())
   end
+  core.before_take()
   scope.await_active()
   local port = self.port
   if not self.plan and not self.is_draining then

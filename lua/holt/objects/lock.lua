@@ -9,6 +9,7 @@
 -- @module holt.objects.lock
 local arguments = require("holt.util.arguments")
 local closing = require("holt.util.closing")
+local branches = require("holt.script.branches")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
@@ -108,9 +109,7 @@ end
 ---@class holt.LockTaker
 ---@field scope holt.Scope
 ---@field role? "top"|"task"|"work"
----@field task? lightuserdata
----@field is_live? fun(): boolean
----@field cancel? fun(): boolean
+---@field owner holt.TaskOwner
 ---@field wants_cancel? boolean The option `cancel`.
 ---@field is_keeper boolean What it takes lasts as long as its scope, also without a handle.
 ---@field is_canceled? boolean
@@ -221,6 +220,12 @@ function Lock:__tostring()
   return ("holt.lock (%s, fence %d%s)"):format(self.name, self.fence, self:is_held() and "" or ", not held")
 end
 
+---@param taker holt.LockTaker
+---@return holt.TaskOwner
+local function owner_of(taker)
+  return branches.present_owner(taker.owner)
+end
+
 local function tell_lost(hold, code, why)
   local lease, taker = hold.lease, hold.taker
   local err = errors.new(code, ("lock '%s' is lost: %s"):format(lease.name, why), { is_lost = true })
@@ -228,12 +233,13 @@ local function tell_lost(hold, code, why)
     core.log("warn", lease.node.name .. ": " .. err.message)
   end
   if taker.wants_cancel then
-    taker.cancel()
+    owner_of(taker).cancel()
   end
 end
 
 local function is_running(taker)
-  return taker.is_live ~= nil and taker.is_live()
+  local is_live = owner_of(taker).is_live
+  return is_live ~= nil and is_live()
 end
 
 local HOLD
@@ -242,12 +248,12 @@ HOLD = scope.kind({
   work = function(hold, visit)
     local taker = hold.taker
     return (taker.role == "work" or taker.is_canceled) and is_running(taker)
-      and visit(taker.task, "a task that holds lock '%s'", hold.lease.name)
+      and visit(owner_of(taker).task, "a task that holds lock '%s'", hold.lease.name)
   end,
   cancel = function(hold, spared, reason)
     local taker = hold.taker
-    if (reason == "stop" or reason == "close" and taker.role == "work") and is_running(taker) and not spared[taker.task] then
-      taker.is_canceled = taker.cancel()
+    if (reason == "stop" or reason == "close" and taker.role == "work") and is_running(taker) and not spared[owner_of(taker).task] then
+      taker.is_canceled = owner_of(taker).cancel()
     end
   end,
   close = function(hold, reason)
@@ -680,7 +686,7 @@ end
 ---@return holt.LockTaker
 local function new_taker(wants_cancel)
   local context, task = scope.context() or {}, core.current()
-  return { scope = context.scope or scope.process, role = context.role, task = task, is_live = core.lifetime(), cancel = core.canceler(),
+  return { scope = context.scope or scope.process, role = context.role, owner = branches.owner(),
     wants_cancel = wants_cancel, is_keeper = not task or context.role == "top" or context.role == "task" }
 end
 
@@ -704,6 +710,7 @@ function M.acquire(node, what, name, limit, opts, level)
     taker = new_taker(opts.cancel),
     done = core.gate(),
   }
+  core.before_take()
   local inherited = inherit(node, name, given)
   if inherited then
     return inherited

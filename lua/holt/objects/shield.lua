@@ -28,6 +28,7 @@ return function(take, give_back, hurry)
     end
   end)
   local ok, err = task:join()
+  core.raise_if_canceled()
   is_told = true
   if not ok then
     error(err, 0)

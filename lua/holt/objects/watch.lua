@@ -191,6 +191,7 @@ function Watch:__call(_, control)
       own:await_formers()
     end
   end
+  core.before_take()
   scope.await_active()
   take_turn(self)
   local deadline = self.timeout and core.now() + self.timeout or math.huge

@@ -61,10 +61,12 @@ Lease.__index = Lease
 ---@param limits holt.PostgresLimits
 ---@return holt.PostgresPool
 function M.new(target, stats, limits)
-  return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
-    max_bytes = limits.max_bytes, prepare = limits.prepare, reset = limits.reset, connections = {}, count = 0, idle = {},
-    waiters = wait_queue.new(), dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0,
+  local self = setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting,
+    timeout = limits.timeout, max_bytes = limits.max_bytes, prepare = limits.prepare, reset = limits.reset, connections = {}, count = 0,
+    idle = {}, dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0,
     types_at = core.now(), returned = wait_queue.new() }, Pool)
+  self.waiters = wait_queue.new(nil, function(connection) self:take_back(connection) end)
+  return self
 end
 
 ---@param code string
@@ -138,6 +140,16 @@ local function discard(self, connection)
   self.connections[connection], self.count = nil, self.count - 1
   self.returned:wake_all()
   grow_if_needed(self)
+end
+
+---A connection was offered to a task that is canceled.
+---@param connection holt.PostgresConnection
+function Pool:take_back(connection)
+  if self.is_closed then
+    discard(self, connection)
+  else
+    offer(self, connection)
+  end
 end
 
 ---Close the connections that no task uses.

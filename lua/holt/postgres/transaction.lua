@@ -178,6 +178,7 @@ function Transaction:rows(sql, ...)
   ask(("DECLARE %s NO SCROLL CURSOR FOR %s"):format(cursor, call.sql), call.parameters)
   local is_open = true
   return function()
+    core.before_take()
     if at == #rows and is_open then
       rows, at = ask(("FETCH %d FROM %s"):format(batch, cursor)), 0
       is_open = #rows == batch

@@ -1,153 +1,188 @@
---- The branches of `holt.all` and `holt.race`: one task for each function, and whether its result is still wanted.
+--- The branches of `holt.all`, `holt.race` and `holt.timeout`: one task for each function, and the decision that ends them.
 --
--- A race is decided when its first function ends, but the caller cancels the others only when it runs again. Until then they go on, and
--- those that have not started do start. They must not move a value through a channel in that time, because the race would drop it. So a
--- channel first calls `before_transfer`, which brings their cancellation forward.
+-- No value that a branch takes is lost on its way up through nested calls, because of two rules:
+--
+-- - A decision cancels the other branches at once, at any depth, and by force: `canceled` is raised in the wait that each is in, even if
+--   that has been answered. A branch that has not begun runs up to its first wait or take. Each is canceled once, so its cleanup may wait.
+-- - After a decision the caller is the next task to run.
 -- @module holt.script.branches
 local core = require("holt.core")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local WEAK_KEYS = { __mode = "k" }
-
 ---The branches of one call. Closing it cancels them.
 ---@class holt.BranchGroup
----@field list holt.Branch[]
----@field parent? holt.Branch The branch that has made the call.
----@field is_decided boolean The call takes no further result.
----@field on_close? fun(branch: holt.Branch) Runs in the task of a branch, at the moment at which its function ends.
+---@field decider? holt.Branch The branch whose end has decided the call.
+---@field left integer The branches that have not ended.
+---@field package list holt.Branch[]
+---@field package is_decisive fun(branch: holt.Branch): boolean
+---@field package is_decided boolean
+---@field package gate holt.Gate
+---@field package caller holt.TaskOwner
+---@field package parent? holt.Branch The branch that has made the call.
 local Group = {}
+Group.__index = Group
 
 ---@class holt.Branch
----@field group holt.BranchGroup
----@field index integer The place of its function in the list.
----@field task? holt.Task
----@field watcher? holt.Task The task that joins `task`.
----@field key? any Its key in `running`.
----@field is_canceled? boolean
----@field accounts? table<any, holt.ChannelAccount> By channel.
+---@field key any The key of its function.
+---@field task holt.Task
+---@field results? table As of `table.pack`, once its function has returned.
+---@field failure? holt.Raised|string What its function has raised; a string if memory was out.
+---@field package group holt.BranchGroup
+---@field package current? lightuserdata While it runs.
+---@field package inner? holt.BranchGroup The call that it waits in.
+---@field package owner? holt.TaskOwner
+---@field package is_over? boolean It has ended, or was canceled.
 local Branch = {}
 
----What a branch has moved through one channel.
----@class holt.ChannelAccount
----@field balance integer The values that it has sent, less those that it has received.
----@field last_sent? any
+local running = {} ---@type table<lightuserdata, holt.Branch> By `core.current()`.
 
-local running = {} ---@type table<any, holt.Branch> By `core.current()`.
+--- Owners --------------------------------------------------------------------------------------------------------------
 
----A second cancel would interrupt the cleanup that follows the first.
----@param branch holt.Branch
-local function cancel_once(branch)
-  if branch.task and not branch.is_canceled then
-    branch.is_canceled = true
-    branch.task:cancel()
+---The task that holds a lock or a job. What a branch holds when it returns passes to its caller.
+---@class holt.TaskOwner
+---@field task? lightuserdata The main thread has none of these fields.
+---@field is_live? fun(): boolean
+---@field cancel? fun(): boolean
+---@field package successor? holt.TaskOwner
+
+---The running task as an owner.
+---@return holt.TaskOwner
+function M.owner()
+  local task = core.current()
+  local branch = running[task]
+  if branch and branch.owner then
+    return branch.owner
+  end
+  local owner = { task = task, is_live = core.lifetime(), cancel = core.canceler() }
+  if branch then
+    branch.owner = owner
+  end
+  return owner
+end
+
+---The owner that now holds what this one has taken.
+---@param owner holt.TaskOwner
+---@return holt.TaskOwner
+function M.present_owner(owner)
+  while owner.successor do
+    owner = owner.successor
+  end
+  return owner
+end
+
+--- Decisions -----------------------------------------------------------------------------------------------------------
+
+local observers = { wait_queue.revoke } ---@type fun(task: lightuserdata)[]
+
+---Have `observer` called with each waiting task that is canceled by force, before any other task runs. It must not wait.
+---@param observer fun(task: lightuserdata)
+function M.observe_cancels(observer)
+  table.insert(observers, observer)
+end
+
+---@param task lightuserdata
+local function tell_observers(task)
+  for _, observer in ipairs(observers) do
+    observer(task)
+  end
+end
+
+---@param group holt.BranchGroup
+local function cancel_branches(group)
+  group.is_decided = true
+  for _, branch in ipairs(group.list) do
+    if not branch.is_over then
+      branch.is_over = true
+      core.force_cancel(branch.task)
+      if branch.inner then
+        cancel_branches(branch.inner)
+      elseif branch.current then
+        tell_observers(branch.current)
+      end
+    end
+  end
+end
+
+---@param failure? holt.Raised|string
+function Branch:__close(failure)
+  local group = self.group
+  running[self.current] = nil
+  self.current, self.failure, self.is_over = nil, failure, true
+  if group.is_decided then
+    return
+  end
+  if self.owner and not failure and group.caller.task then
+    self.owner.successor = group.caller
+  end
+  group.left = group.left - 1
+  if group.is_decisive(self) then
+    group.decider = self
+  end
+  if group.decider or group.left == 0 then
+    cancel_branches(group)
+    group.gate:open()
   end
 end
 
 function Group:__close()
-  self.is_decided = true
-  for _, branch in ipairs(self.list) do
-    cancel_once(branch)
-    if branch.watcher then
-      branch.watcher:cancel()
-    end
+  if self.parent then
+    self.parent.inner = nil
   end
-end
-
-function Branch:__close()
-  running[self.key] = nil
-  if self.group.on_close then
-    self.group.on_close(self)
-  end
-end
-
----@param on_close? fun(branch: holt.Branch)
----@return holt.BranchGroup
-function M.group(on_close)
-  local group = { list = {}, is_decided = false, on_close = on_close }
-  local caller = running[core.current()]
-  if caller and not caller.is_canceled then -- A canceled branch is cleaning up, and wants the results.
-    group.parent = caller
-  end
-  return setmetatable(group, Group)
-end
-
----@param group holt.BranchGroup
----@return holt.Branch
-function M.add(group)
-  local branch = setmetatable({ group = group, index = #group.list + 1 }, Branch)
-  group.list[branch.index] = branch
-  return branch
-end
-
----The running task is this branch until the result is closed.
----@param branch holt.Branch
----@return holt.Branch
-function M.enter(branch)
-  branch.key = core.current()
-  running[branch.key] = branch
-  return branch
-end
-
----Whether it is a branch of a call that is decided, or of a call within such a branch.
----@param own holt.Branch
----@return boolean
-local function is_unwanted(own)
-  local branch = own ---@type holt.Branch|nil
-  while branch do
-    if branch.group.is_decided then
-      return true
-    end
-    branch = branch.group.parent
-  end
-  return false
-end
-
----Whether the running task is in a `__close` handler. Lua does not tell that behind a tail call, or while an error unwinds.
----@return boolean
-local function is_closing()
-  for level = 2, math.huge do
-    local frame = debug.getinfo(level, "n")
-    if not frame then
-      break
-    elseif frame.namewhat == "metamethod" and frame.name == "close" then
-      return true
-    end
-  end
-  return false
-end
-
----@param account holt.ChannelAccount
----@param change integer
----@param value any
----@return boolean
-local function is_undo(account, change, value)
-  if change > 0 then
-    return account.balance < 0
-  end
-  return account.balance > 0 and rawequal(value, account.last_sent)
-end
-
----Cancel the running task if it is an unwanted branch. It may still clean up: in a `__close` handler, or by undoing a transfer of its
----own, as when it gives back a semaphore's token.
----@param channel any
----@param change integer 1 for a send, -1 for a receive.
----@param value any The one that is about to move.
-function M.before_transfer(channel, change, value)
-  local own = running[core.current()]
-  if not own then
+  if self.is_decided then
     return
   end
-  own.accounts = own.accounts or setmetatable({}, WEAK_KEYS)
-  local account = own.accounts[channel] or { balance = 0 }
-  if is_unwanted(own) and not is_undo(account, change, value) and not is_closing() then
-    return cancel_once(own)
+  for _, branch in ipairs(self.list) do
+    if not branch.current then -- The caller has left before this branch began, so it never runs.
+      branch.task:cancel()
+    end
   end
-  account.balance = account.balance + change
-  if change > 0 then
-    account.last_sent = value
+  cancel_branches(self)
+end
+
+--- Groups --------------------------------------------------------------------------------------------------------------
+
+---@param branch holt.Branch
+---@param f function
+---@param ... any
+local function run(branch, f, ...)
+  branch.current = core.current()
+  running[branch.current] = branch
+  local _ <close> = branch
+  branch.results = table.pack(f(...))
+end
+
+---Run `f(...)` as a branch.
+---@param key any
+---@param f function
+---@param ... any
+---@return holt.Branch
+function Group:start(key, f, ...)
+  local branch = setmetatable({ group = self, key = key }, Branch)
+  branch.task = core.go_quiet(run, branch, f, ...)
+  self.left = self.left + 1
+  self.list[self.left] = branch
+  return branch
+end
+
+---Wait until a branch has decided the call, all have ended, or the time is over.
+---@param timeout? number
+---@return holt.Branch[] branches In the order of their start.
+function Group:await(timeout)
+  core.wait_first(self.gate, timeout)
+  return self.list
+end
+
+---@param is_decisive fun(branch: holt.Branch): boolean Whether the end of this branch decides the call.
+---@return holt.BranchGroup
+function M.group(is_decisive)
+  local group = { list = {}, left = 0, is_decisive = is_decisive, is_decided = false, gate = core.gate(), caller = M.owner() }
+  group.parent = running[core.current()]
+  if group.parent then
+    group.parent.inner = group
   end
-  own.accounts[channel] = account.balance ~= 0 and account or nil
+  return setmetatable(group, Group)
 end
 
 return M

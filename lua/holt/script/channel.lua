@@ -2,12 +2,10 @@
 --
 -- A sender needs a permit of `room`, and a receiver one of `stock`. A value moves only while its own task runs, and after that task
 -- was checked for a cancel. So a call that times out or is canceled has moved nothing, and its permit passes to the next task.
--- A function that has lost a `holt.race` counts as canceled.
 --
 -- A reload closes the channels of the former script that the new one cannot reach, so that no old handler waits in them for ever.
 -- @module holt.script.channel
 local arguments = require("holt.util.arguments")
-local branches = require("holt.script.branches")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
@@ -32,21 +30,15 @@ local M = {}
 local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
 
----@param self holt.ChannelState
----@param permits holt.LocalSemaphore Its `room` or its `stock`.
+---@param permits holt.LocalSemaphore The `room` or the `stock` of a channel.
 ---@param timeout? number
----@param value? any What a sender brings.
 ---@return boolean has_permit
-local function acquire(self, permits, timeout, value)
+local function acquire(permits, timeout)
+  core.before_take()
   if timeout == 0 and not permits:is_free() then
     return false
   elseif not permits:acquire(timeout and core.now() + timeout) then
     return false
-  end
-  if permits == self.room then
-    branches.before_transfer(self, 1, value)
-  else
-    branches.before_transfer(self, -1, self.buffer[self.first])
   end
   local is_wanted, err = pcall(core.raise_if_canceled)
   if not is_wanted then
@@ -91,7 +83,7 @@ function Channel:send(value, opts)
     arguments.refuse("channel:send", "the value is nil; to send an empty value, pass holt.null")
   end
   note_user(self)
-  local has_room = not self.is_closed and acquire(self, self.room, timeout, value)
+  local has_room = not self.is_closed and acquire(self.room, timeout)
   if self.is_closed then
     return fail_closed(self, "channel:send")
   elseif not has_room then
@@ -110,7 +102,7 @@ end
 ---@return holt.Error? err
 local function receive(self, what, timeout)
   note_user(self)
-  local has_value = not is_finished(self) and acquire(self, self.stock, timeout)
+  local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
   elseif not has_value then

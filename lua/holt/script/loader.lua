@@ -100,7 +100,7 @@ function M.require(name, surplus)
   if type(name) ~= "string" then
     error(("bad argument #1 to 'require' (string expected, got %s)"):format(type(name)), 2)
   elseif type(surplus) == "table" and rawget(surplus, "timeout") then
-    options.warn("require: the option 'timeout' is ignored; call require within holt.all, which takes it")
+    options.warn("require: the option 'timeout' is ignored; call require within holt.timeout")
   end
   while true do
     local present = package.loaded[name]

@@ -1,13 +1,8 @@
---- Time and tasks: after, every, all, race, on top of the scheduler's go and gate.
+--- Time and tasks: after and every, on top of the scheduler's go and gate.
 -- @module holt.script.tasks
 local arguments = require("holt.util.arguments")
-local branches = require("holt.script.branches")
-local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local errors = require("holt.errors")
-local invoke = require("holt.script.invoke")
-local log_context = require("holt.script.log_context")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -28,6 +23,8 @@ local function check_seconds(what, seconds, is_zero_allowed)
     error(("%s: seconds must %s, got %s"):format(what, bound, seconds), 3)
   end
 end
+
+M.check_seconds = check_seconds
 
 ---@class holt.Timer
 ---@field private task holt.Task
@@ -170,122 +167,6 @@ function M.every(seconds, f)
   end)
   made.series = series
   return records.tie(record, made, Timer.is_active)
-end
-
-local function check_functions(what, functions)
-  arguments.expect(what, functions, "table", "a list of functions")
-  for i, f in ipairs(functions) do
-    if not callable.is(f) then
-      error(("%s: item %d must be a function, but it is a %s"):format(what, i, type(f)), 3)
-    end
-  end
-  return #functions
-end
-
-local function run_branch(branch, call, record, log_fields, f)
-  local _ <close> = branches.enter(branch)
-  local _ <close> = log_fields and log_context.provide(table.unpack, log_fields)
-  return call(record, f)
-end
-
--- Start each function as a branch of `group`. `on_end(branch, ok, ...)` runs after its task has ended, up to a turn later.
-local function start_all(what, group, call, functions, on_end)
-  core.task_room(what, 2 * #functions) -- none begins when there is no room for all
-  local context = scope.context()
-  local log_fields = log_context.capture()
-  for _, given in ipairs(functions) do
-    local f = callable.to_function(given)
-    local record = records.of_script(nil, "task", what, f, scope.current() or scope.latest)
-    local body = trace.is_on and trace.bind(f) or f
-    local branch = branches.add(group)
-    local task = core.name_task(core.go_quiet(scope.within, context, run_branch, branch, call, record, log_fields, body), "task", f)
-    branch.task = task
-    branch.watcher = go(function()
-      on_end(branch, task:join())
-    end)
-  end
-end
-
--- Call `on_end` for the branches that have returned, but whose watchers have not run yet.
-local function catch_up(group, on_end)
-  for _, branch in ipairs(group.list) do
-    if branch.task:status() == "done" and branch.watcher:status() ~= "done" then
-      on_end(branch, branch.task:join())
-    end
-  end
-end
-
----Run functions side by side and wait for all of them. The first that raises makes all others be canceled.
----@param functions function[]
----@param opts? { timeout?: number }
----@return any[]|nil results The first result of each, by its place; `n` tells how many functions there were.
----@return holt.Error? err What the first failure raised.
-function M.all(functions, opts)
-  local timeout = arguments.timeout_option("holt.all", opts)
-  local left = check_functions("holt.all", functions)
-  local results, failure, gate = { n = left }, nil, core.gate()
-  if left == 0 then
-    return results
-  end
-  local function on_end(branch, ok, value)
-    if branch.group.is_decided then -- A watcher that was woken runs in spite of its cancel, and the caller may own `results` by then.
-      return
-    end
-    left = left - 1
-    if ok then
-      results[branch.index] = value
-    elseif not failure then
-      failure = value
-    end
-    if failure or left == 0 then
-      gate:open()
-    end
-  end
-  local group <close> = branches.group()
-  start_all("holt.all", group, invoke.call, functions, on_end)
-  local is_in_time = gate:wait(timeout)
-  if not is_in_time then
-    catch_up(group, on_end)
-  end
-  if not is_in_time and left > 0 then
-    return errors.fail("timeout", ("holt.all: %d of %d functions have not ended within %g s"):format(left, results.n, timeout))
-  elseif failure then
-    return nil, failure
-  end
-  return results
-end
-
-local function race_results(index, ok, ...)
-  if not ok then
-    return nil, ...
-  end
-  return index, ...
-end
-
----Run functions side by side; the first to end wins, the others are canceled.
----@param functions function[]
----@param opts? { timeout?: number }
----@return integer|nil winner The place of the function that ended first.
----@return any ... Its results, or the error when it raised.
-function M.race(functions, opts)
-  local timeout = arguments.timeout_option("holt.race", opts)
-  if check_functions("holt.race", functions) == 0 then
-    error("holt.race: needs at least one function", 2)
-  end
-  local gate, winner = core.gate(), nil
-  local function decide(branch)
-    if not branch.group.is_decided then
-      winner, branch.group.is_decided = branch, true
-      gate:open()
-    end
-  end
-  local group <close> = branches.group(decide)
-  start_all("holt.race", group, invoke.ask, functions, decide) -- A task that is canceled before it starts closes no branch.
-  gate:wait(timeout)
-  if not winner then
-    return errors.fail("timeout", ("holt.race: no function has ended within %g s"):format(timeout))
-  end
-  return race_results(winner.index, winner.task:join())
 end
 
 options.check_self(Timer, "timer", "cancel is_active")

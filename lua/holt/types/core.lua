@@ -106,6 +106,21 @@ function core.canceler() end
 ---Raise a pending cancel of the running task now, and not at its next wait.
 function core.raise_if_canceled() end
 
+---Raise `canceled` in a task's wait, even if that has been answered. A task that is in no wait runs up to its next wait or take.
+---@param task holt.Task
+---@return boolean is_canceled False if the task has ended.
+function core.force_cancel(task) end
+
+---Call this before a take that may need no wait. It raises a forced cancel.
+function core.before_take() end
+
+---As `gate:wait`. When the gate opens, the caller is the next task to run.
+---@param gate holt.Gate
+---@param timeout? number
+---@return true|nil is_open
+---@return holt.Error? err
+function core.wait_first(gate, timeout) end
+
 ---A function that tells whether the running task has not ended. nil on the main thread.
 ---@return (fun(): boolean)|nil
 function core.lifetime() end

@@ -86,19 +86,28 @@ function holt.started() end
 ---@param f fun(reason: "stop"|"reload")
 function holt.on_stop(f) end
 
----Run functions side by side and wait for all. If one raises an error, the others are canceled, and the error is returned.
----@param functions function[]
----@param options? { timeout?: number } At the time-out the functions are canceled. Default: no limit.
----@return table|nil results A list of their first results, with `n`.
+---Run all functions of a table concurrently, and wait for them. If one raises an error, the others are canceled, and the error is returned.
+---With `defaults = "0.6"` the same holds for a function that returns `nil, err`.
+---@param functions table<any, function> A list, functions by name, or both. The name `n` is refused.
+---@param options? { timeout?: number } At the timeout the functions are canceled. Default: no limit.
+---@return table|nil results The first result of each function, under its key. `n` is the highest index of a function.
 ---@return holt.Error? err
 function holt.all(functions, options) end
 
----Run functions side by side until the first returns or raises; the others are canceled.
----@param functions function[]
----@param options? { timeout?: number } At the time-out the functions are canceled. Default: no limit.
----@return integer|nil winner The index of that function.
+---Run all functions of a table concurrently, until the first returns or raises; the others are canceled. They start in the order of the
+---list, and then in that of their names.
+---@param functions table<any, function> As for `holt.all`.
+---@param options? { timeout?: number } At the timeout the functions are canceled. Default: no limit.
+---@return any winner The key of that function; nil if it has raised an error, or at the timeout.
 ---@return any ... Its results, or the error.
 function holt.race(functions, options) end
+
+---Run `f(...)` in a task of its own, and cancel it after `seconds`. An error that `f` raises is raised again.
+---@param seconds number
+---@param f function
+---@param ... any
+---@return any ... All results of `f`, or nil and the error `timeout`.
+function holt.timeout(seconds, f, ...) end
 
 ---Make a channel, which passes values between the tasks of this process.
 ---@param capacity integer How many values it holds before a sender waits; at least 1.

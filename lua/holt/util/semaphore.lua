@@ -45,7 +45,7 @@ end
 ---@param permits integer
 ---@return holt.LocalSemaphore
 function M.new(permits)
-  return setmetatable({ free = permits, waiters = wait_queue.new() }, Semaphore)
+  return setmetatable({ free = permits, waiters = wait_queue.new(nil, Semaphore.release) }, Semaphore)
 end
 
 return M

@@ -1,7 +1,8 @@
 --- Tasks that wait, oldest first. The owner of the queue wakes a waiter and hands it a result. Any waiter can leave in constant time.
 --
 -- No wake-up is lost: a task that is woken gets its result, even if its deadline or a cancel comes in the same turn of the loop.
--- That cancel is raised at the task's next wait.
+-- That cancel is raised at the task's next wait. Only a forced cancel (holt.script.branches) drops a result. So a queue whose results are
+-- resources, such as permits, has `on_unused` to take them back.
 --
 -- A queue is also a condition variable: a task waits with `wait_until(check)`, and the code that changes what `check` reads calls
 -- `wake_all()`.
@@ -15,6 +16,7 @@ local M = {}
 ---@field first? table
 ---@field package last? table
 ---@field package on_leave? fun()
+---@field package on_unused? fun(result: any, waiter: table)
 local Queue = {}
 Queue.__index = Queue
 
@@ -25,8 +27,12 @@ Queue.__index = Queue
 ---@field result? any
 ---@field err? holt.Error
 ---@field package gate? holt.Gate
+---@field package task? lightuserdata While it is in `revocable`.
+---@field package on_unused? fun(result: any, waiter: table)
 local Waiter = {}
 Waiter.__index = Waiter
+
+local revocable = {} ---@type table<lightuserdata, holt.Waiter> The waiters that are parked in a queue with `on_unused`, by their tasks.
 
 ---Join the end of the queue. A task that waits more than once keeps the waiter in a `<close>` variable.
 ---@param waiter? table With fields for the owner of the queue.
@@ -120,14 +126,25 @@ end
 ---@return any result
 ---@return holt.Error? err
 function Waiter:wait(deadline)
-  if self.queue then
+  local queue = self.queue
+  if queue then
+    local task = queue.on_unused and core.current()
+    if task then
+      revocable[task], self.task, self.on_unused = self, task, queue.on_unused
+    end
     self.gate = self.gate or core.gate()
     self.gate:wait(deadline and math.max(0, deadline - core.now()))
+    if task then
+      revocable[task], self.task = nil, nil
+    end
   end
   return self.result, self.err
 end
 
 function Waiter:__close()
+  if self.task then
+    revocable[self.task], self.task = nil, nil
+  end
   local queue = self.queue
   if queue then
     queue:remove(self)
@@ -135,10 +152,25 @@ function Waiter:__close()
   end
 end
 
+---The task is being canceled by force. It leaves its queue now, or its result goes back, so the next task need not wait for its cleanup.
+---@param task lightuserdata
+function M.revoke(task)
+  local waiter = revocable[task]
+  if not waiter then
+    return
+  end
+  local result = not waiter.queue and waiter.result
+  waiter:__close()
+  if result then
+    waiter.on_unused(result, waiter)
+  end
+end
+
 ---@param on_leave? fun() Runs after a waiter has left without being woken. It must not wait.
+---@param on_unused? fun(result: any, waiter: table) Takes back a result that will not reach its task. It must not wait.
 ---@return holt.WaitQueue
-function M.new(on_leave)
-  return setmetatable({ count = 0, on_leave = on_leave }, Queue)
+function M.new(on_leave, on_unused)
+  return setmetatable({ count = 0, on_leave = on_leave, on_unused = on_unused }, Queue)
 end
 
 return M

@@ -7,7 +7,8 @@
  * - Unknown: nil, err, and err:outcome(timeout) waits for the answer under the same identity.
  * - Refused at once, for the node or the handle is closed: nil, err too, but other tasks run first: a loop
  * around such a call must not hold up the end of the process.
- * - The task is canceled: nobody waits any more; it may be done all the same.
+ * - The task is canceled: nobody waits any more; it may be done all the same. The `cause` of a canceled
+ * pop or reserve has an `outcome`, so that Lua can return what was taken.
  * - The node closes: nil, closed. */
 #include "binding/objects/call.h"
 
@@ -203,6 +204,15 @@ static int push_recalled(lua_State *L) {
   return 3;
 }
 
+static bool is_take(enum shape shape) {
+  return shape == SHAPE_JOB || shape == SHAPE_POP;
+}
+
+/* The shape of an outcome that no caller waits for. */
+static enum shape orphaned(enum shape shape) {
+  return shape == SHAPE_POP ? SHAPE_BYTES : shape;
+}
+
 /* Place 1 of the stack is the box of the object, or the node's table. */
 static int call_finish(lua_State *L, struct holt_wait *wait) {
   struct cluster_call *call = HOLT_CONTAINER(wait, struct cluster_call, wait);
@@ -231,8 +241,8 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
   }
   if (code == HOLT_EUNKNOWN && number != 0)
     return fail_with_outcome(L, node, &blame, shape, number, HOLT_EUNKNOWN);
-  if (code == HOLT_ECLOSED && shape == SHAPE_JOB && number != 0) /* Lua gives back what the reserve gets. */
-    return fail_with_outcome(L, node, &blame, shape, number, code);
+  if (code == HOLT_ECLOSED && is_take(shape) && number != 0) /* Lua gives back what it gets. */
+    return fail_with_outcome(L, node, &blame, orphaned(shape), number, code);
   blame.words = answer;
   if (code == HOLT_ENOTFOUND && strcmp(blame.what, "outcome") == 0)
     blame.words = holt_buf_text("the outcome is not known any more; it may have been done");
@@ -243,15 +253,46 @@ static void call_cancel(struct holt_wait *wait) {
   call_free(HOLT_CONTAINER(wait, struct cluster_call, wait));
 }
 
-/* The operation goes on without its caller: push the error `unknown`, whose outcome tells how it ends. */
+/* outcome() of a call that was answered. Upvalues: the object's box, the shape, the bytes of the answer. */
+static int l_known_outcome(lua_State *L) {
+  struct lua_object *object = *(struct lua_object **)lua_touserdata(L, lua_upvalueindex(1));
+  if (object == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  struct holt_buf answer;
+  answer.data = (const uint8_t *)lua_tolstring(L, lua_upvalueindex(3), &answer.len);
+  struct blame blame = {.what = "outcome", .object = object};
+  return push_answer(L, object->node, &blame, (enum shape)lua_tointeger(L, lua_upvalueindex(2)), answer);
+}
+
+/* Whether the operation has an effect that its caller must hear of, or may still have one. */
+static bool may_have_effect(const struct cluster_call *call) {
+  if (call->is_open) return true;
+  if (call->code == 0) return !call->is_recalled;
+  return call->number != 0 && (call->code == HOLT_EUNKNOWN || call->code == HOLT_ECLOSED);
+}
+
+/* The operation goes on without its caller: push the error `unknown`, whose outcome tells how it ends. Push
+ * nil if it has failed already. */
 static void call_abandon(lua_State *L, struct holt_wait *wait) {
   struct cluster_call *call = HOLT_CONTAINER(wait, struct cluster_call, wait);
+  if (!may_have_effect(call)) {
+    call_free(call);
+    lua_pushnil(L);
+    return;
+  }
   struct blame blame = {.object = call->object};
   struct lua_node *node = call->node;
   uint64_t number = call->request.number;
-  enum shape shape = call->shape;
+  enum shape shape = orphaned(call->shape);
+  bool is_answered = !call->is_open && call->code == 0 && call->object != NULL;
+  struct holt_buf answer = take_answer(L, call);
   call_free(call); /* the box at 1 keeps node and object */
   fail_with_outcome(L, node, &blame, shape, number, HOLT_EUNKNOWN);
+  if (!is_answered) return;
+  lua_pushvalue(L, 1);
+  lua_pushinteger(L, shape);
+  lua_pushlstring(L, answer.len > 0 ? (const char *)answer.data : "", answer.len);
+  lua_pushcclosure(L, l_known_outcome, 3);
+  lua_setfield(L, -2, "outcome");
 }
 
 struct cluster_call *holt__call_new(struct lua_node *node, struct lua_object *object, const char *what,
@@ -272,7 +313,8 @@ struct cluster_call *holt__call_new(struct lua_node *node, struct lua_object *ob
 
 int holt__call_park(lua_State *L, struct cluster_call *call) {
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
-  if (call->shape == SHAPE_BYTES || call->shape == SHAPE_JOB) call->wait.abandon = call_abandon;
+  call->wait.is_take = is_take(call->shape);
+  if (call->wait.is_take || call->shape == SHAPE_BYTES) call->wait.abandon = call_abandon;
   return holt_wait_park(L, &call->wait);
 }
 

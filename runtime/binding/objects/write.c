@@ -42,6 +42,7 @@ static int l_object_write(lua_State *L) {
     return luaL_argerror(L, 2, "not an operation of this kind");
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   enum shape results = shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE;
+  if (op == HOLT_OP_POP) results = SHAPE_POP;
   if (lua_toboolean(L, 7)) results = SHAPE_REVISED;
   lua_settop(L, 6);
   holt_wait_check(L);
@@ -125,7 +126,7 @@ static int l_object_claim(lua_State *L) {
   struct holt_err err;
   bool is_claim;
   if (holt__may_claim(object, &is_claim, &err) != 0) return holt__call_refuse(L, object->node, &err);
-  return apply(L, SHAPE_WRITE, is_claim);
+  return apply(L, SHAPE_POP, is_claim);
 }
 
 void holt__binding_writes(lua_State *L) {

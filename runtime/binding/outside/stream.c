@@ -203,6 +203,7 @@ static int go_read(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
 static int l_stream_read(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
   luaL_argcheck(L, luaL_optinteger(L, 2, 1) > 0, 2, "a number of bytes above 0 was expected");
+  holt_wait_check_take(L);
   return go_read(L, s, 0, holt__deadline(L, 3));
 }
 
@@ -229,6 +230,7 @@ static int go_read_line(lua_State *L, void *owner, int status, uint64_t deadline
 /* stream:read_line(timeout?) */
 static int l_stream_read_line(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
+  holt_wait_check_take(L);
   return go_read_line(L, s, 0, holt__deadline(L, 2));
 }
 

@@ -52,6 +52,7 @@ static int go_read_between(lua_State *L, void *owner, int status, uint64_t deadl
 
 /* stream:read_between(least, most, timeout?): waits for `least` bytes, and takes up to `most` */
 static int l_read_between(lua_State *L) {
+  holt_wait_check_take(L);
   return go_read_between(L, holt__stream_check(L), 0, holt__deadline(L, 4));
 }
 
@@ -80,6 +81,7 @@ static int l_read_until(lua_State *L) {
   size_t len;
   luaL_checklstring(L, 2, &len);
   luaL_argcheck(L, len > 0, 2, "the delimiter is empty");
+  holt_wait_check_take(L);
   s->searched = 0;
   return go_read_until(L, s, 0, holt__deadline(L, 4));
 }

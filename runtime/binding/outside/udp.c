@@ -94,6 +94,7 @@ static int go_receive(lua_State *L, void *owner, int status, uint64_t deadline_m
 /* socket:receive(timeout?) -> data, from, near? | nil, err. Hold the socket in a <close> variable meanwhile.
  */
 static int l_receive(lua_State *L) {
+  holt_wait_check_take(L);
   return go_receive(L, luaL_checkudata(L, 1, SOCKET), 0, holt__deadline(L, 2));
 }
 

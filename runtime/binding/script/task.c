@@ -24,6 +24,7 @@ struct waiter {
   struct holt_list node;
   void *of; /* the struct lua_task of a join */
   bool is_timed_out;
+  bool goes_first; /* Its gate lets it run before all other tasks, also once it has timed out. */
 };
 
 static void waiter_free(struct waiter *waiter) {
@@ -40,7 +41,7 @@ static void waiter_cancel(struct holt_wait *wait) {
 static void waiter_due(void *arg) {
   struct waiter *waiter = arg;
   waiter->is_timed_out = true;
-  holt_list_remove(&waiter->node);
+  if (!waiter->goes_first) holt_list_remove(&waiter->node);
   holt_wait_wake(&waiter->wait);
 }
 
@@ -74,8 +75,13 @@ static uint64_t check_timeout(lua_State *L, int index) {
 
 static void wake_all(struct holt_list *waiters) {
   struct holt_list *node;
-  while ((node = holt_list_shift(waiters)) != NULL)
-    holt_wait_wake(&HOLT_CONTAINER(node, struct waiter, node)->wait);
+  while ((node = holt_list_shift(waiters)) != NULL) {
+    struct waiter *waiter = HOLT_CONTAINER(node, struct waiter, node);
+    if (waiter->goes_first)
+      holt_wait_wake_first(&waiter->wait);
+    else
+      holt_wait_wake(&waiter->wait);
+  }
 }
 
 /* --- sleep ---------------------------------------------------------------------------------------- */
@@ -362,15 +368,25 @@ static int l_task_join(lua_State *L) {
   return holt_wait_park(L, &waiter->wait);
 }
 
-static int l_task_cancel(lua_State *L) {
+static int cancel_by(lua_State *L, void (*cancel)(struct holt_task *)) {
   struct lua_task *self = check_task(L);
   bool could = !self->has_ended;
   if (could) {
     self->is_cancel_asked = true;
-    holt_task_cancel(self->task);
+    holt_task_expect_cancel(self->task);
+    cancel(self->task);
   }
   lua_pushboolean(L, could);
   return 1;
+}
+
+static int l_task_cancel(lua_State *L) {
+  return cancel_by(L, holt_task_cancel);
+}
+
+/* force_cancel(task): see holt_task_force_cancel */
+static int l_force_cancel(lua_State *L) {
+  return cancel_by(L, holt_task_force_cancel);
 }
 
 static int l_task_status(lua_State *L) {
@@ -439,6 +455,12 @@ static int l_call(lua_State *L) {
 /* raise_if_canceled(): a pending cancel of the running task is raised now, and not at its next wait. */
 static int l_raise_if_canceled(lua_State *L) {
   if (holt_wait_is_canceled(L)) holt_wait_check(L);
+  return 0;
+}
+
+/* before_take(): see holt_wait_check_take */
+static int l_before_take(lua_State *L) {
+  holt_wait_check_take(L);
   return 0;
 }
 
@@ -531,7 +553,7 @@ static int gate_finish(lua_State *L, struct holt_wait *wait) {
   return 1;
 }
 
-static int l_gate_wait(lua_State *L) {
+static int wait_at_gate(lua_State *L, bool goes_first) {
   struct lua_gate *gate = holt__check_gate(L, 1);
   uint64_t timeout_ms = check_timeout(L, 2);
   if (gate->is_open) {
@@ -540,8 +562,18 @@ static int l_gate_wait(lua_State *L) {
   }
   holt_wait_check(L);
   struct waiter *waiter = waiter_new(L, gate_finish, timeout_ms);
+  waiter->goes_first = goes_first;
   holt_list_push(&gate->waiters, &waiter->node);
   return holt_wait_park(L, &waiter->wait);
+}
+
+static int l_gate_wait(lua_State *L) {
+  return wait_at_gate(L, false);
+}
+
+/* wait_first(gate, timeout?): as gate:wait; when the gate opens, the caller is the next task to run. */
+static int l_wait_first(lua_State *L) {
+  return wait_at_gate(L, true);
 }
 
 static int doze_finish(lua_State *L, struct holt_wait *wait) {
@@ -692,6 +724,9 @@ void holt_binding_tasks(lua_State *L) {
                                        {"is_in_coroutine", l_is_in_coroutine},
                                        {"canceler", l_canceler},
                                        {"raise_if_canceled", l_raise_if_canceled},
+                                       {"force_cancel", l_force_cancel},
+                                       {"before_take", l_before_take},
+                                       {"wait_first", l_wait_first},
                                        {"lifetime", l_lifetime},
                                        {"limit_run", l_limit_run},
                                        {"abort_if", l_abort_if},

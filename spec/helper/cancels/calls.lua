@@ -77,6 +77,7 @@ function M.shared.node(node)
   return {
     ["holt.sleep"] = function(try) try(function() holt.sleep(1) end) end,
     ["holt.all"] = gated(function() return holt.all { wait_at_gate, wait_at_gate } end),
+    ["holt.timeout"] = gated(function() return holt.timeout(60, wait_at_gate) end),
     ["holt.race"] = gated(function() return holt.race { wait_at_gate, wait_at_gate } end),
     ["Task:join"] = function(try)
       gate:shut()

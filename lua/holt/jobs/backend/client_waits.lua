@@ -239,7 +239,8 @@ end
 ---@param rate? integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; nil: the tasks call `pop`.
 ---@return holt.ClientWaits
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate or POP, waiters = wait_queue.new(), is_busy = false, window = math.huge,
+  local waiters = wait_queue.new(nil, Turn.__close)
+  return setmetatable({ queue = queue, rate = rate or POP, waiters = waiters, is_busy = false, window = math.huge,
     is_rarely_used = false }, Waits)
 end
 

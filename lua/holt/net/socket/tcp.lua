@@ -108,8 +108,10 @@ end
 local function read_count(stream, count, left)
   local pieces = {}
   while count > 0 do
-    local piece, err = stream:read_between(1, count, left())
+    local size = math.min(count, LINE_MAX)
+    local piece, err = stream:read_between(size, size, left()) -- The bytes stay in the stream until all have come, so a cancel loses none.
     if not piece then
+      pieces[#pieces + 1] = stream:read_between(0, size)
       return table.concat(pieces), err
     end
     pieces[#pieces + 1], count = piece, count - #piece

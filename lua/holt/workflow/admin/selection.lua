@@ -5,13 +5,13 @@
 -- A cancel first takes the runs that wait for their keys, because the end of the run before them would let them begin.
 -- A cursor is the list, the number of jobs that are left to take, and the position, joined by dots.
 -- @module holt.workflow.admin.selection
+local concurrent = require("holt.script.concurrent")
 local errors = require("holt.errors")
 local job_listing = require("holt.jobs.listing")
 local listing = require("holt.workflow.admin.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
-local tasks = require("holt.script.tasks")
 
 local M = {}
 
@@ -125,7 +125,7 @@ local function advance(self, selection, progress)
   for i = 1, AT_ONCE do
     workers[i] = work
   end
-  must(tasks.all(workers))
+  must(concurrent.all_own(workers))
   if failure then
     error(failure, 0)
   end

@@ -138,7 +138,7 @@ function Adoption:on_refusal(lane, letter, answer)
   local is_old_cluster = err and OLD_CLUSTER[err.code]
   local has_waited = lane.delays > letter.delays
   if err and not is_old_cluster then
-    command.abandon(err)
+    command.abandon(self.workflow.store.jobs, err)
     self:delay(lane, letter)
   elseif not err and not answer.is_acknowledged then -- Another worker has taken the letter.
     return

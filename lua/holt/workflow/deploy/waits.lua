@@ -9,6 +9,7 @@
 -- @module holt.workflow.deploy.waits
 local audit = require("holt.workflow.deploy.audit")
 local backoff = require("holt.util.backoff")
+local concurrent = require("holt.script.concurrent")
 local core = require("holt.core")
 local digest = require("holt.script.digest")
 local errors = require("holt.errors")
@@ -21,7 +22,6 @@ local replays = require("holt.workflow.engine.replay")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
-local tasks = require("holt.script.tasks")
 local txn = require("holt.objects.txn")
 
 local M = {}
@@ -162,7 +162,7 @@ local function make_pass(self, since, takes_sample)
       end
       range.after = entry.key
     end
-    must(tasks.all(checks))
+    must(concurrent.all_own(checks))
     core.sleep(0)
   until not page.has_more
   return pass

@@ -2,6 +2,7 @@
 -- @module holt.workflow.engine.branches.launch
 local canceling = require("holt.workflow.engine.branches.canceling")
 local clock = require("holt.cluster.clock")
+local concurrent = require("holt.script.concurrent")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.store.keys")
@@ -10,7 +11,6 @@ local queue_values = require("holt.jobs.option_values")
 local spans = require("holt.workflow.spans")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
-local tasks = require("holt.script.tasks")
 local timers = require("holt.workflow.store.timers")
 local txn_jobs = require("holt.jobs.txn")
 local writes = require("holt.workflow.engine.writes")
@@ -98,7 +98,7 @@ function M.choose_job_ids(run, launches)
   if #reads == 1 then
     reads[1]()
   elseif #reads > 1 then
-    must(tasks.all(reads))
+    must(concurrent.all_own(reads))
   end
 end
 

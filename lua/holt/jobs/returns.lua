@@ -1,0 +1,332 @@
+--- What a `pop` or a `reserve` has taken for a caller that waits no more.
+--
+-- - A job is given back, and spends no attempt: holt.jobs.reserve_command does that in a task of `M.go`.
+-- - An item is kept for the node's next `pop` of that queue. To keep the order, that `pop` first waits for the answers that are due.
+-- - No `pop` comes within KEEP, or the node closes: the item is pushed again, at the tail. While that fails, the item is kept.
+-- - A node that closes waits up to LEAVING for all of this, and for its takes in flight. A warning counts the items that may be lost.
+-- @module holt.jobs.returns
+local branches = require("holt.script.branches")
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local object = require("holt.objects.object")
+local registry = require("holt.objects.registry")
+local scope = require("holt.script.scope")
+local wait_queue = require("holt.util.wait_queue")
+
+local M = {}
+
+local PUSH = object.ops("queue").push
+local KEEP = 1 -- seconds
+local LEAVING = 1 -- seconds
+local LATE_ANSWER = 3600 -- the most seconds to wait for an answer that has no caller
+local MAIN = "main" -- in place of a task
+local MAYBE_DONE = lists.set({ "unknown", "not_found", "closed" })
+
+---What one node has yet to return.
+---@class holt.Returns
+---@field node holt.Node
+---@field stocks table<string, holt.ItemStock> By the name of the queue.
+---@field tasks integer Those of `M.go`.
+---@field changed holt.WaitQueue
+---@field closing holt.Gate
+---@field is_closing? boolean
+---@field has_reported? boolean Its close has counted what is left.
+
+---The items of one queue that have reached no task.
+---@class holt.ItemStock
+---@field items { bytes: string }[] The oldest first.
+---@field due integer Pops without a caller, whose answers have not come.
+---@field pushing integer
+
+local of_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.Returns>
+local pops = {} ---@type table<any, holt.Queue> The pops in flight, by their tasks.
+local reserves = {} ---@type table<any, holt.Queue>
+local foreseen = {} ---@type table<any, holt.ItemStock> The pops that count as due, although their tasks have yet to get the cancel.
+
+--- The close of a node -------------------------------------------------------------------------------------------------
+
+---@param takes table<any, holt.Queue>
+---@param node holt.Node
+---@return boolean
+local function has_take(takes, node)
+  for _, queue in pairs(takes) do
+    if queue.node == node then
+      return true
+    end
+  end
+  return false
+end
+
+---@param self holt.Returns
+local function report_rest(self)
+  local counts = {}
+  for name, stock in pairs(self.stocks) do
+    counts[name] = #stock.items + stock.due + stock.pushing
+  end
+  for _, queue in pairs(pops) do
+    if queue.node == self.node then
+      counts[queue.name] = (counts[queue.name] or 0) + 1
+    end
+  end
+  for _, name in ipairs(lists.keys(counts)) do
+    if counts[name] > 0 then
+      local text = "%s: queue '%s': %d popped items may be lost: they have reached no task, and the cluster has not taken them back in time"
+      core.log("warn", text:format(self.node.name, name, counts[name]))
+    end
+  end
+  self.has_reported = true
+end
+
+---@param self holt.Returns
+---@param deadline number
+local function finish(self, deadline)
+  self.is_closing = true
+  self.closing:open()
+  self.changed:wait_until(function()
+    return self.tasks == 0 and not has_take(pops, self.node) and not has_take(reserves, self.node)
+  end, deadline)
+  report_rest(self)
+end
+
+local RETURNS = scope.kind({
+  name = "job",
+  close = function(self)
+    finish(self, core.now() + LEAVING)
+  end,
+})
+
+---@param node holt.Node
+---@return holt.Returns
+local function open(node)
+  local self = of_node[node]
+  if not self then
+    self = { node = node, stocks = {}, tasks = 0, changed = wait_queue.new(), closing = core.gate() }
+    of_node[node] = self
+    scope.add_to(scope.process, RETURNS, self, node)
+  end
+  return self
+end
+
+---@param self holt.Returns
+local function end_task(self)
+  self.tasks = self.tasks - 1
+  self.changed:wake_all()
+end
+
+---Run `f(...)` in a task that the close of the node waits for.
+---@param node holt.Node
+---@param f function
+---@param ... any
+function M.go(node, f, ...)
+  local self = open(node)
+  self.tasks = self.tasks + 1
+  core.go_quiet(function(...)
+    local _ <close> = defer(end_task, self)
+    f(...)
+  end, ...)
+end
+
+---Wait for the outcome of a command, also if its handle is closed meanwhile.
+---@param node holt.Node
+---@param unknown holt.Error
+---@param outcome function The method of that error.
+---@return any result
+---@return any detail
+function M.await_outcome(node, unknown, outcome)
+  while true do
+    local result, detail = outcome(unknown, LATE_ANSWER)
+    local is_cut_off = result == nil and errors.is(detail) and detail.code == "closed"
+    if not is_cut_off or not node:is_open() then
+      return result, detail
+    end
+  end
+end
+
+--- Items ---------------------------------------------------------------------------------------------------------------
+
+---@param queue holt.Queue
+---@return holt.ItemStock
+local function open_stock(queue)
+  local stocks = open(queue.node).stocks
+  stocks[queue.name] = stocks[queue.name] or { items = {}, due = 0, pushing = 0 }
+  return stocks[queue.name]
+end
+
+---@param queue holt.Queue
+---@param stock holt.ItemStock
+local function note_change(queue, stock)
+  local self = of_node[queue.node]
+  local is_empty = #stock.items + stock.due + stock.pushing == 0
+  if is_empty and self.stocks[queue.name] == stock then
+    self.stocks[queue.name] = nil
+  end
+  self.changed:wake_all()
+end
+
+---@param queue holt.Queue
+---@param text string
+---@param err holt.Error
+local function warn(queue, text, err)
+  if not of_node[queue.node].has_reported then
+    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, text, err.message))
+  end
+end
+
+---@param queue holt.Queue
+---@param bytes string
+---@return any ok
+---@return holt.Error? err
+local function push(queue, bytes)
+  local box = object.view(queue, codecs.raw, codecs.raw) -- The handle may be closed by now.
+  local _ <close> = defer(core.object_close, box)
+  local ok, err = core.object_write(box, PUSH, KEEP, nil, bytes)
+  if not ok and err.outcome then
+    return M.await_outcome(queue.node, err, err.outcome)
+  end
+  return ok, err
+end
+
+---@param queue holt.Queue
+---@param stock holt.ItemStock
+---@param item { bytes: string }
+---@param place integer
+local function offer(queue, stock, item, place)
+  table.insert(stock.items, place, item)
+  for _, handle in ipairs(registry.open_objects(queue.node, "queue", queue.name)) do
+    handle.pop_waits:wake_all()
+  end
+end
+
+---Keep an item until a `pop` takes it, or the cluster has it again.
+---@param queue holt.Queue
+---@param stock holt.ItemStock
+---@param item { bytes: string }
+local function keep(queue, stock, item)
+  local self, has_warned = of_node[queue.node], false
+  repeat
+    self.closing:wait(KEEP)
+    if not lists.find(stock.items, item) then
+      return
+    end
+    lists.remove(stock.items, item)
+    stock.pushing = stock.pushing + 1
+    local ok, err = push(queue, item.bytes)
+    stock.pushing = stock.pushing - 1
+    if ok then
+      return
+    elseif MAYBE_DONE[err.code] then
+      return warn(queue, "the item of a canceled pop may be lost, because it could not be pushed again", err)
+    elseif not has_warned then
+      has_warned = true
+      warn(queue, "the item of a canceled pop cannot be pushed again; this node keeps it for its next pop, and tries again", err)
+    end
+    offer(queue, stock, item, 1)
+  until self.is_closing
+end
+
+---@param queue holt.Queue
+---@param stock holt.ItemStock
+---@param await fun(): boolean|nil, any
+local function receive(queue, stock, await)
+  local _ <close> = defer(function() note_change(queue, stock) end)
+  local is_taken, found = await()
+  stock.due = stock.due - 1
+  if is_taken then
+    local item = { bytes = found }
+    offer(queue, stock, item, #stock.items + 1)
+    note_change(queue, stock)
+    keep(queue, stock, item)
+  elseif is_taken == nil and MAYBE_DONE[found.code] then
+    warn(queue, "a canceled pop may have taken an item, which is then lost", found)
+  end
+end
+
+---A pop has lost its caller.
+---@param queue holt.Queue
+---@param await fun(): boolean|nil, any Waits for the answer: true and the bytes of the item, false, or nil and an error.
+function M.expect_item(queue, await)
+  local stock = open_stock(queue)
+  stock.due = stock.due + 1
+  M.go(queue.node, receive, queue, stock, await)
+end
+
+---Whether this node keeps an item of the queue, or may be about to.
+---@param queue holt.Queue
+---@return boolean
+function M.has_item(queue)
+  local self = of_node[queue.node]
+  local stock = self and self.stocks[queue.name]
+  return stock ~= nil and (stock.items[1] ~= nil or stock.due > 0)
+end
+
+---Take the oldest item that this node keeps.
+---@param queue holt.Queue
+---@param timeout number For the answers that are due.
+---@return boolean|nil is_taken
+---@return any item_or_error
+function M.take_item(queue, timeout)
+  local self = of_node[queue.node]
+  local stock = self.stocks[queue.name]
+  if not stock then
+    return false
+  elseif not self.changed:wait_until(function() return stock.items[1] or stock.due == 0 end, core.now() + timeout) then
+    local text = "queue '%s': the cluster has not answered an earlier pop that was canceled; this pop was not sent"
+    return errors.fail("no_quorum", text:format(queue.name))
+  end
+  core.raise_if_canceled()
+  local item = table.remove(stock.items, 1)
+  if not item then
+    return false
+  end
+  return core.object_decode(queue[1], item.bytes)
+end
+
+--- Takes in flight -----------------------------------------------------------------------------------------------------
+
+---@param takes table<any, holt.Queue>
+---@return fun(queue: holt.Queue): any
+local function beginner(takes)
+  return function(queue)
+    local task = core.current() or MAIN
+    if not of_node[queue.node] then
+      open(queue.node)
+    end
+    takes[task] = queue
+    return task
+  end
+end
+
+---The running task sends a pop. Returns the argument of `end_take`.
+M.begin_pop = beginner(pops)
+
+---The same for a reserve.
+M.begin_reserve = beginner(reserves)
+
+---The command has been answered, or the task has left it to `expect_item` or `go`.
+---@param queue holt.Queue
+---@param task any
+---@return boolean is_closing The node has begun its last step.
+function M.end_take(queue, task)
+  local self, stock = of_node[queue.node], foreseen[task]
+  pops[task], reserves[task] = nil, nil
+  if stock then
+    foreseen[task], stock.due = nil, stock.due - 1
+    note_change(queue, stock)
+  elseif self.is_closing then
+    self.changed:wake_all()
+  end
+  return self.is_closing == true
+end
+
+-- The caller of a race runs before its losers get their cancels. Its next pop must not overtake theirs.
+branches.observe_cancels(function(task)
+  if pops[task] then
+    foreseen[task] = open_stock(pops[task])
+    foreseen[task].due = foreseen[task].due + 1
+  end
+end)
+
+return M
