@@ -22,6 +22,7 @@ local CANCEL_AGAIN = 1 -- seconds
 ---@field node holt.Node
 ---@field f function
 ---@field record? holt.HandlerRecord
+---@field scope? holt.Scope The run of the script that has opened it.
 ---@field is_closed? boolean
 ---@field task? holt.Task While the node leads.
 ---@field current? lightuserdata While `f` runs.
@@ -38,10 +39,13 @@ local function run(self, before)
   if before then
     before:wait()
   end
-  scope.await_formers(self.formers or {}, 0)
-  self.formers, self.current = nil, core.current()
+  for _, former in ipairs(self.formers or {}) do
+    scope.changed:wait_until(function() return not former.resource.current end)
+  end
+  local task = assert(core.current())
+  self.formers, self.current, scope.background_runs[task] = nil, task, self.scope
   local _ <close> = defer(function()
-    self.current = nil
+    self.current, scope.background_runs[task] = nil, nil
     scope.changed:wake_all()
   end)
   invoke.call(self.record or records.NONE, self.f)
@@ -152,7 +156,7 @@ function M.on_leader(node, f)
       .. "to run something at one client at a time, hold a lock: node:lock(name, { wait = math.huge, cancel = true })"):format(node.name))
   end
   local self = M.new(node, f)
-  self.record = records.of_script(node, "leader", "on_leader", f)
+  self.record, self.scope = records.of_script(node, "leader", "on_leader", f), scope.current()
   records.tie(self.record, scope.add(ON_LEADER, self, node, ""))
   return self
 end

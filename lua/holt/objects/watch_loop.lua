@@ -10,6 +10,7 @@ local backlog = require("holt.objects.watch_backlog")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local drain = require("holt.script.drain")
+local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -56,19 +57,7 @@ local families = setmetatable({}, { __mode = "v" }) ---@type table<string, holt.
 ---@param self holt.WatchLoop
 ---@return boolean
 local function is_in_for(self)
-  local level = 0
-  while coroutine.status(self.thread) ~= "dead" and debug.getinfo(self.thread, level, "") do
-    for i = 1, math.maxinteger do
-      local name, value = debug.getlocal(self.thread, level, i)
-      if not name then
-        break
-      elseif name == "(for state)" and rawequal(value, self.watch) then
-        return true
-      end
-    end
-    level = level + 1
-  end
-  return false
+  return loop.is_in_for(self.thread, self.watch)
 end
 
 ---@param self holt.WatchLoop

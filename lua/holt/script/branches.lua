@@ -72,6 +72,18 @@ function M.present_owner(owner)
   return owner
 end
 
+---The running task, and then the callers of the calls that it is a branch of, from the inside out.
+---@return lightuserdata[]
+function M.lineage()
+  local tasks = { core.current() }
+  local branch = running[tasks[1]]
+  while branch do
+    tasks[#tasks + 1] = branch.group.caller.task
+    branch = branch.group.parent
+  end
+  return tasks
+end
+
 --- Decisions -----------------------------------------------------------------------------------------------------------
 
 local observers = { wait_queue.revoke } ---@type fun(task: lightuserdata)[]

@@ -6,6 +6,7 @@
 -- A reload closes the channels of the former script that the new one cannot reach, so that no old handler waits in them for ever.
 -- @module holt.script.channel
 local arguments = require("holt.util.arguments")
+local channel_loop = require("holt.script.channel_loop")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
@@ -15,6 +16,8 @@ local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
 
 local M = {}
+
+local WEAK_KEYS = { __mode = "k" }
 
 ---@class holt.ChannelState
 ---@field buffer table<integer, any>
@@ -68,6 +71,7 @@ end
 ---@return holt.Error err
 local function fail_closed(self, what)
   if self.is_retired then
+    channel_loop.await_rounds()
     return errors.fail("closed", what .. ": a reload has closed the channel; to keep it open, put it into holt.stash")
   end
   return errors.fail("closed", what .. ": the channel is closed")
@@ -95,16 +99,29 @@ function Channel:send(value, opts)
   return true
 end
 
+---A loop of the former script leaves the next value to the new loop. The reload cancels its task when that has no other round.
+---@param self holt.ChannelState
+---@param has_permit boolean
+local function await_cancel(self, has_permit)
+  if has_permit then
+    self.stock:release()
+  end
+  core.gate():wait()
+end
+
 ---@param self holt.ChannelState
 ---@param what string
 ---@param timeout? number
+---@param loop? holt.ChannelLoop
 ---@return any value
 ---@return holt.Error? err
-local function receive(self, what, timeout)
+local function receive(self, what, timeout, loop)
   note_user(self)
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
+  elseif loop and loop:is_replaced() then
+    await_cancel(self, has_value)
   elseif not has_value then
     return errors.fail("timeout", ("%s: the channel is still empty after %g s"):format(what, timeout))
   end
@@ -129,13 +146,27 @@ end
 ---@return fun(): any
 function Channel:values(opts)
   local timeout = arguments.timeout("channel:values", opts)
-  return function()
-    local value, err = receive(self, "channel:values", timeout)
+  local loops = setmetatable({}, WEAK_KEYS) ---@type table<thread, holt.ChannelLoop> Several tasks may share the iterator.
+  local function iterator(_, previous)
+    local loop
+    if previous ~= nil then
+      loop = loops[coroutine.running()]
+    elseif debug.getinfo(1, "n").name == "for iterator" then
+      loop = channel_loop.begin(self, iterator, loops)
+    end
+    if loop then
+      loop:end_round()
+    end
+    local value, err = receive(self, "channel:values", timeout, loop)
     if err and err.code ~= "closed" then
       error(err, 0)
     end
+    if loop then
+      loop.is_in_round = value ~= nil
+    end
     return value
   end
+  return iterator
 end
 
 ---@return boolean was_open
@@ -182,7 +213,7 @@ local function each_left_behind(group)
   end
 end
 
-local retired = setmetatable({}, { __mode = "k" }) ---@type table<holt.ResourceGroup, holt.ChannelState[]> Keeps them for the warning.
+local retired = setmetatable({}, WEAK_KEYS) ---@type table<holt.ResourceGroup, holt.ChannelState[]> Keeps them for the warning.
 
 ---@param group holt.ResourceGroup
 ---@param channel holt.ChannelState

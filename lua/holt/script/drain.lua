@@ -10,7 +10,8 @@
 -- - It stops together with others: as above, but it answers calls until all have ended their work, and its nodes close when all have
 --   taken step 5. See holt.script.lockstep.
 -- - A node closes: its resources in every scope, within its `drain_timeout`. The hooks run if it is the last one.
--- - A reload succeeds: the former run. Its background tasks are canceled at once; only work that holds up its successor has a time limit.
+-- - A reload succeeds: the former run. Its idle background tasks are canceled at once; only work that holds up its successor has a
+--   time limit.
 -- - A reload is refused: the new run, from step 4 on.
 -- @module holt.script.drain
 local arguments = require("holt.util.arguments")
@@ -282,6 +283,12 @@ function M.longest_timeout(nodes)
   return longest
 end
 
+---@param entry holt.ScopeEntry
+---@return boolean
+local function is_fed_by_hooks(entry)
+  return entry.kind.is_fed_by_hooks == true
+end
+
 -- Steps 1 to 4.
 ---@param self holt.Drain
 ---@param has_hooks boolean
@@ -290,6 +297,9 @@ local function finish_work(self, has_hooks)
   await_work(self, self.deadline)
   if has_hooks then
     run_hooks(any, "stop", self.is_hurried and 0 or math.max(self.deadline, core.now() + GRACE))
+  end
+  if self.reason == "stop" then
+    await_work(tables.merged(self, { covers = is_fed_by_hooks }), self.deadline)
   end
   local left = name_work(self)
   if left and not self.is_hurried then
@@ -467,6 +477,17 @@ local function of_run(run, reason, timeout)
   end, timeout, "")
 end
 
+---Whether a reload spares this task for work of another kind than this one.
+---@param task lightuserdata
+---@param kind holt.ResourceKind
+---@return boolean
+function M.has_other_work(task, kind)
+  local function is_other(entry)
+    return entry.kind ~= kind and entry.scope.run.state ~= "active"
+  end
+  return each_work(new("reload", is_other, 0, ""), function(busy) return busy == task end) ~= nil
+end
+
 -- Cancel the work that holds up the next run. True: no work is left.
 ---@param self holt.Drain
 ---@return boolean
@@ -478,6 +499,7 @@ local function cancel_overdue(self)
       deadline = core.now() + GRACE
     end
   end
+  cancel_background(self)
   return await_work(self, deadline, cancel_background)
 end
 
@@ -491,6 +513,7 @@ function M.retire(run, timeout)
   stop_intake(self)
   cancel_background(self)
   return core.go(function()
+    cancel_background(self) -- The work of a task may have ended since.
     if not await_work(self, self.deadline, cancel_background) and not cancel_overdue(self) then
       local text = "%g s after the reload the former script is still at work, and keeps its locks and programs until that ends: %s"
       core.log("warn", text:format(self.timeout, name_work(self)))

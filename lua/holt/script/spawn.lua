@@ -1,7 +1,7 @@
 --- Tasks that run the script's code, as resources of a scope.
 --
--- - A task of the top level, or of such a task, is a background task. A reload cancels it at once. A stop lets it run until the nodes are
---   closed, because work under way may need it.
+-- - A task of the top level, or of such a task, is a background task. A reload cancels it as soon as no resource shows it as work. A stop
+--   lets it run until the nodes are closed, because work under way may need it.
 -- - A task that work has started is work, too: a reload lets it finish, and a stop waits for it.
 -- @module holt.script.spawn
 local callable = require("holt.util.callable")

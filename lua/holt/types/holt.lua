@@ -210,7 +210,8 @@ function Channel:send(value, options) end
 ---@return holt.Error? err closed, timeout.
 function Channel:receive(options) end
 
----Receive values in a loop, until the channel is closed and empty.
+---Receive values in a loop, until the channel is closed and empty. A reload lets the round in progress end before the new script's loop
+---receives. With `defaults = "0.6"`, a stop waits until the loop is idle and the channel is empty.
 ---@param options? holt.Timeout For each round; the loop raises `timeout`. Default: no limit.
 ---@return fun(): any
 function Channel:values(options) end

@@ -44,6 +44,26 @@ local function scan(thread, found)
   end
 end
 
+---Whether a `for` statement of this coroutine is looping over this iterator.
+---@param thread thread
+---@param iterator function|table
+---@return boolean
+function M.is_in_for(thread, iterator)
+  local level = 0
+  while status(thread) ~= "dead" and getinfo(thread, level, "") do
+    for i = 1, math.maxinteger do
+      local name, value = getlocal(thread, level, i)
+      if not name then
+        break
+      elseif name == "(for state)" and rawequal(value, iterator) then
+        return true
+      end
+    end
+    level = level + 1
+  end
+  return false
+end
+
 ---Close what the loops that have ended still hold.
 function M.sweep()
   local scanned, found, count = {}, {}, 0

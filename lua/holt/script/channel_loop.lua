@@ -1,0 +1,306 @@
+--- The `for` loops over `channel:values()`, as resources of a scope. A loop is busy during a round: from a value to the next receive.
+--
+-- - A reload spares a background task until its rounds have ended, within `drain_timeout`. The former loops take no further value, and
+--   the new loops over the same channel wait for those rounds.
+-- - With the safe default, a stop waits until the loops are idle and their channels are empty.
+-- - After the hooks, a warning counts the iterations that were cut off. That of a stop also counts the values that are left.
+--
+-- An iterator does not learn of a `break`, a `return` or an error, so a loop counts only while its iterator is on the stack.
+-- @module holt.script.channel_loop
+local branches = require("holt.script.branches")
+local core = require("holt.core")
+local drain = require("holt.script.drain")
+local lists = require("holt.util.lists")
+local loop = require("holt.util.loop")
+local safe_defaults = require("holt.util.safe_defaults")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+---@class holt.ChannelLoopGroup: holt.ResourceGroup
+---@field is_retired? boolean A reload has replaced its run.
+---@field is_given_up? boolean Nothing waits for its loops any more.
+
+---@class holt.ChannelLoop
+---@field channel holt.ChannelState
+---@field iterator function
+---@field thread thread
+---@field task lightuserdata
+---@field is_live fun(): boolean Whether that task has not ended.
+---@field background? lightuserdata The background task that it belongs to, also through `holt.all` or `holt.race`.
+---@field group holt.ChannelLoopGroup
+---@field is_in_round boolean The channel sets it with each value. It stays true if the loop is left during a round.
+---@field is_needed? boolean A reload waits for other work of its task, such as a job, and that work may need further values.
+local Loop = {}
+Loop.__index = Loop
+
+local all = setmetatable({}, { __mode = "k" }) ---@type table<holt.ChannelLoop, true>
+local given_up = {} ---@type table<holt.ChannelLoop, true> They were running when the wait for them ended. A warning is due.
+local has_stop_waited = false
+
+---@param self holt.ChannelLoop
+---@return boolean
+local function is_running(self)
+  return self.is_live() and loop.is_in_for(self.thread, self.iterator)
+end
+
+---@param self holt.ChannelLoop
+---@return boolean
+local function is_busy(self)
+  return self.is_in_round and is_running(self)
+end
+
+---Whether a reload has replaced it.
+---@param self holt.ChannelLoop
+---@return boolean
+local function is_former(self)
+  return self.group.is_retired == true and self.background ~= nil
+end
+
+---The loop has been left, and its successor may be waiting for that.
+---@param self holt.ChannelLoop
+local function forget(self)
+  all[self], self.group.members[self] = nil, nil
+  if self.group.is_retired then
+    scope.changed:wake_all()
+  end
+end
+
+--- The end of a scope --------------------------------------------------------------------------------------------------
+
+---@param self holt.ChannelLoop
+---@param visit holt.WorkVisitor
+---@return boolean?
+local function visit_loop(self, visit)
+  local words = "a loop over the channel of %s"
+  if visit(self.task, words, self.channel.place) then
+    return true
+  end
+  local is_in_branch = is_former(self) and self.background ~= self.task
+  return is_in_branch and visit(self.background, words, self.channel.place)
+end
+
+---@param group holt.ChannelLoopGroup
+---@param visit holt.WorkVisitor
+---@return boolean?
+local function visit_work(group, visit)
+  if group.is_given_up then
+    return false
+  end
+  local is_drained = not group.is_retired and safe_defaults.is_on("stop_drains_channels")
+  for each in pairs(group.members) do
+    local has_work = each.is_in_round and is_former(each)
+    if is_drained then
+      has_work = each.is_in_round or #each.channel > 0
+    end
+    if has_work and not is_running(each) then
+      forget(each)
+    elseif has_work and visit_loop(each, visit) then
+      return true
+    end
+  end
+end
+
+---@param group holt.ChannelLoopGroup
+local function give_up(group)
+  group.is_given_up = true
+  for each in pairs(group.members) do
+    if is_running(each) then
+      given_up[each] = true
+    end
+  end
+  scope.changed:wake_all()
+end
+
+---Count what the loops that were given up have not finished, and forget them.
+---@param group? holt.ChannelLoopGroup Only its loops count, and the values in their channels do not.
+---@return integer rounds
+---@return integer values
+---@return string places Those of their channels.
+local function count_unfinished(group)
+  local rounds, values, channels, places = 0, 0, {}, {}
+  for each in pairs(given_up) do
+    if not group or each.group == group then
+      given_up[each] = nil
+      if each.is_in_round then
+        rounds, places[each.channel.place] = rounds + 1, true
+      end
+      channels[each.channel] = true
+    end
+  end
+  for channel in pairs(group and {} or channels) do
+    if #channel > 0 then
+      values, places[channel.place] = values + #channel, true
+    end
+  end
+  return rounds, values, table.concat(lists.keys(places), ", ")
+end
+
+-- The loops go on while the nodes close, so only the exit knows what is lost.
+local function warn_at_exit()
+  for each in pairs(all) do
+    all[each] = nil
+    if is_running(each) then
+      given_up[each] = true
+    end
+  end
+  local rounds, values, places = count_unfinished()
+  if rounds + values > 0 then
+    local text = "%s: the stop has ended the loops over a channel; iterations that were cut off: %d; values that were left: %d; %s"
+    local advice = has_stop_waited and "raise --drain-timeout" or 'with defaults = "0.6" a stop waits for them'
+    core.log("warn", text:format(places, rounds, values, advice))
+  end
+end
+
+---@param group holt.ChannelLoopGroup
+---@param reason holt.EndReason
+local function warn_of_cut_rounds(group, reason)
+  local rounds, _, places = count_unfinished(group)
+  if rounds > 0 then
+    local cause = reason == "refused" and "the reload has failed" or "drain_timeout is over"
+    core.log("warn", ("%s: %s, and the loops over a channel are canceled; iterations that were cut off: %d"):format(places, cause, rounds))
+  end
+end
+
+local LOOPS = scope.kind({
+  name = "channel",
+  is_weak = true,
+  is_fed_by_hooks = true,
+  drain = function(group, reason)
+    group.is_retired = reason == "reload"
+  end,
+  work = visit_work,
+  overdue = give_up,
+  cancel = function(group, _, reason)
+    if reason == "exit" then
+      warn_at_exit()
+    elseif reason ~= "reload" then
+      has_stop_waited = safe_defaults.is_on("stop_drains_channels")
+      give_up(group)
+    end
+  end,
+  close = function(group, reason)
+    if reason ~= "stop" then
+      warn_of_cut_rounds(group, reason)
+    end
+  end,
+})
+
+--- Rounds --------------------------------------------------------------------------------------------------------------
+
+---The background task that the running code belongs to, and the run that owns it.
+---@return lightuserdata|nil task
+---@return holt.Scope|nil run
+local function find_background()
+  local tasks, context = branches.lineage(), scope.context()
+  local root = tasks[#tasks]
+  local run = scope.background_runs[root]
+  if context and context.role == "task" then
+    run = context.scope
+  end
+  return run and root, run
+end
+
+---Whether the running code is inside a round, also through `holt.all` or `holt.race`.
+---@param group holt.ChannelLoopGroup
+---@return boolean
+local function is_inside_round(group)
+  local tasks = branches.lineage()
+  for each in pairs(group.members) do
+    if lists.find(tasks, each.task) and is_busy(each) then
+      return true
+    end
+  end
+  return false
+end
+
+function Loop:end_round()
+  self.is_in_round = false
+  if self.group.is_retired then
+    scope.changed:wake_all()
+  end
+end
+
+---Whether it must leave the next value to the new script. A loop inside the round of another loop goes on, so that this round can end.
+---@return boolean
+function Loop:is_replaced()
+  if self.is_needed or not is_former(self) then
+    return false
+  elseif is_inside_round(self.group) then
+    return false
+  end
+  self.is_needed = drain.has_other_work(assert(self.background), LOOPS)
+  return not self.is_needed
+end
+
+---A call has found that a reload has closed its channel. If it returned now, it could decide a `holt.race` or `holt.all` against a round
+---in another function of that call. So it waits for the rounds of its background task.
+function M.await_rounds()
+  local background, run = find_background()
+  local group = run and scope.group(run, LOOPS) --[[@as holt.ChannelLoopGroup|nil]]
+  if not group or not group.is_retired then
+    return
+  elseif is_inside_round(group) then
+    return
+  end
+  scope.changed:wait_until(function()
+    for each in pairs(group.members) do
+      if each.background == background and is_busy(each) then
+        return group.is_given_up
+      end
+    end
+    return true
+  end)
+end
+
+--- Beginning -----------------------------------------------------------------------------------------------------------
+
+---Whether a loop of a former run has the channel: its run is still active, or its last round has not ended.
+---@param self holt.ChannelLoop
+---@return boolean
+local function has_predecessor(self)
+  for each in pairs(all) do
+    local group = each.group
+    if each.channel == self.channel and each.background then
+      local has_turn = not group.is_retired or each.is_in_round
+      local is_earlier = scope.precedes(group.scope, self.group.scope) and not group.is_given_up
+      if has_turn and is_earlier and is_running(each) then
+        return true
+      end
+    end
+  end
+  return false
+end
+
+---The running coroutine begins a loop. After a reload, wait for its predecessors.
+---@param channel holt.ChannelState
+---@param iterator function
+---@param loops table<thread, holt.ChannelLoop> Those of the iterator. The new loop takes the place of the one that its coroutine has left.
+---@return holt.ChannelLoop|nil loop nil on the main thread of plain Lua.
+function M.begin(channel, iterator, loops)
+  local task, thread = core.current(), coroutine.running()
+  if not task then
+    return nil
+  elseif loops[thread] then
+    forget(loops[thread])
+  end
+  local background, run = find_background()
+  local group = scope.group(run or scope.current() or scope.process, LOOPS)
+  local self = setmetatable({
+    channel = channel,
+    iterator = iterator,
+    thread = thread,
+    task = task,
+    is_live = core.lifetime(),
+    background = background,
+    group = group,
+    is_in_round = false,
+  }, Loop)
+  all[self], group.members[self], loops[thread] = true, true, self
+  if run and scope.preceding(run)[1] then
+    scope.changed:wait_until(function() return not has_predecessor(self) end)
+  end
+  return self
+end
+
+return M

@@ -1,0 +1,232 @@
+-- Loops over `channel:values()` in a reload and in a stop, in virtual time.
+local test = require("holt.test")
+
+-- A round takes a second. `inbox` and `middle` outlive a reload.
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { %s }
+  local stash = holt.stash
+  stash.inbox, stash.middle, stash.run = stash.inbox or holt.channel(10), stash.middle or holt.channel(1), (stash.run or 0) + 1
+  local inbox, middle, run = stash.inbox, stash.middle, stash.run
+  local function work(value)
+    holt.sleep(1)
+    print(("@ %%s:%%s"):format(run, value))
+  end
+  local function consume(channel)
+    for value in (channel or inbox):values() do work(value) end
+  end
+  %s
+]]
+
+local PLACES = {
+  member = { { name = "a" }, options = "cluster = { members = 1 }," },
+  client = { { name = "a", client = true }, { name = "hub" }, options = "" },
+}
+
+-- Four values come at once. `strike` runs half a second later. Returns "RUN:VALUE" for each finished round, and the warnings.
+local function play(code, strike, options, place)
+  place = PLACES[place or "member"]
+  local nodes, rounds, warnings = { table.unpack(place) }, {}, {}
+  nodes[1].script = test.write("a.lua", SCRIPT:format(place.options .. (options or ""), code))
+  local hub = test.write("hub.lua", "node = require('holt').node { cluster = { members = 1 } }")
+  test.sim("loops", { script = hub, nodes = nodes, seeds = 1 }, function(s)
+    s:run(2)
+    s:eval("a", "for value = 1, 4 do assert(holt.stash.inbox:send(value)) end")
+    s:run(0.5)
+    strike(s)
+    s:run(20)
+    rounds, warnings = {}, {}
+    for line in s:output("a"):gmatch("[^\n]+") do
+      local round = line:match("^@ (%S+)")
+      table.insert(round and rounds or warnings, round or line)
+    end
+  end)
+  return table.concat(rounds, " "), warnings
+end
+
+local function reload(s)
+  assert(s:reload("a"))
+end
+
+local function stop(s)
+  s:stop("a")
+end
+
+local function assert_quiet(expected, rounds, warnings)
+  assert.same({ expected, {} }, { rounds, warnings })
+end
+
+describe("a loop over a channel in a reload", function()
+  local IN_TURN = "1:1 2:2 2:3 2:4"
+
+  local SHAPES = {
+    ["in a task"] = "holt.go(consume)",
+    ["in holt.all"] = "holt.go(holt.all, { consume, function() consume(middle) end })",
+    ["in holt.race beside a channel that the reload closes"] = [[
+      local quit = holt.channel(1)
+      holt.go(holt.race, { function() return quit:receive() end, consume })]],
+    ["in holt.all beside a sender whose channel the reload closes"] = [[
+      local beats = holt.channel(1)
+      holt.go(holt.all, { consume, function() while assert(beats:send(true)) do beats:receive() holt.sleep(0.1) end end })]],
+    ["in on_leader"] = "node:on_leader(function() consume() end)",
+    ["in holt.timeout in on_leader"] = "node:on_leader(function() holt.timeout(600, consume) end)",
+    ["whose rounds call holt.all"] = [[
+      holt.go(function()
+        for value in inbox:values() do holt.all { function() work(value) end } end
+      end)]],
+    ["with an inner loop"] = [[
+      holt.go(function()
+        for value in inbox:values() do
+          local parts <close> = holt.channel(2)
+          assert(parts:send(0.6) and parts:send(0.1) and parts:close())
+          holt.all { function() for part in parts:values() do holt.sleep(part) end end }
+          work(value)
+        end
+      end)]],
+    ["that is left by break, and begun again"] = [[
+      holt.go(function()
+        while true do
+          for value in inbox:values() do work(value) break end
+        end
+      end)]],
+  }
+
+  for shape, code in pairs(SHAPES) do
+    it("ends its round before the new loop receives: " .. shape, function()
+      assert_quiet(IN_TURN, play(code, reload))
+    end)
+  end
+
+  it("does so at a client, and with the defaults of 0.6", function()
+    assert_quiet(IN_TURN, play(SHAPES["in a task"], reload, "defaults = '0.6'", "client"))
+  end)
+
+  it("holds up the new loop for the whole round, also after a second reload", function()
+    local code = "holt.go(function() for value in inbox:values() do holt.sleep(value == 1 and 3 or 0) work(value) end end)"
+    assert_quiet("1:1 3:2 3:3 3:4", play(code, function(s) reload(s) reload(s) end))
+  end)
+
+  it("keeps the values from the new loop while the new top level runs, and if that fails", function()
+    local code = "holt.go(consume) if run == 2 then holt.sleep(1.2) error('planted') end"
+    assert_quiet("1:1 1:2 1:3 1:4", play(code, function(s) assert.is_nil((s:reload("a"))) end))
+  end)
+
+  it("lets the new top level use a channel of its own", function()
+    local code = [[
+      local own = holt.channel(1)
+      local task = holt.go(function() for _ in own:values() do end end)
+      assert(own:send(1) and own:send(2) and own:close() and task:join())
+      holt.go(consume)]]
+    assert_quiet(IN_TURN, play(code, reload))
+  end)
+
+  it("passes each value of a pipeline on once, in order", function()
+    local code = [[
+      holt.go(function() for value in inbox:values() do assert(middle:send(value)) end end)
+      holt.go(consume, middle)]]
+    assert_quiet(IN_TURN, play(code, reload))
+  end)
+
+  for way, statement in pairs({ ["break"] = "break", ["return"] = "return", ["an error"] = "error('planted')" }) do
+    it("is not busy once it is left by " .. way, function()
+      local code = ([[
+        holt.go(function()
+          pcall(function() for value in inbox:values() do work(value) if run == 1 then %s end end end)
+          holt.sleep(2)
+          print("@ " .. run .. ":late")
+        end)]]):format(statement)
+      assert_quiet(IN_TURN, play(code, reload))
+    end)
+  end
+
+  it("goes on for a job that its task holds", function()
+    local code = [[
+      local jobs = node:queue("jobs")
+      holt.go(function()
+        assert(run == 2 or jobs:put(true))
+        local job = jobs:reserve { wait = 60 }
+        for value in inbox:values() do work(value) if value == 4 then break end end
+        print("@ " .. tostring(job:ack()))
+      end)]]
+    assert_quiet("1:1 1:2 1:3 1:4 true", play(code, reload))
+  end)
+
+  it("is canceled after drain_timeout, and a warning counts its round", function()
+    local rounds, warnings = play("holt.go(consume)", reload, "drain_timeout = 0.2")
+    assert.same({ "2:2 2:3 2:4", 1 }, { rounds, #warnings })
+    assert.matches("a.lua:4: .* iterations that were cut off: 1$", warnings[1])
+  end)
+
+  it("is counted if a failed reload cuts off its round", function()
+    local code = "if run == 2 then holt.go(consume) holt.sleep(0.1) error('planted') end"
+    local rounds, warnings = play(code, function(s) assert.is_nil((s:reload("a"))) end)
+    assert.same({ "", 1 }, { rounds, #warnings })
+    assert.matches("the reload has failed, .* iterations that were cut off: 1$", warnings[1])
+  end)
+
+  it("goes on in a kept module, beside the script's new loop", function()
+    local code = "function package.preload.kept() holt.go(consume) end require 'kept' if run == 2 then holt.go(consume) end"
+    assert_quiet("1:1 2:2 1:3 2:4", play(code, reload))
+  end)
+
+  it("is an ordinary background task if it is written with receive", function()
+    assert_quiet("2:2 2:3 2:4", play("holt.go(function() while true do work(inbox:receive()) end end)", reload))
+  end)
+end)
+
+describe("a loop over a channel in a stop", function()
+  local ALL, SAFE = "1:1 1:2 1:3 1:4", "defaults = '0.6',"
+
+  local SHAPES = {
+    ["in a task"] = "holt.go(consume)",
+    ["at the top level"] = "consume()",
+    ["in holt.race"] = "holt.go(holt.race, { consume, function() holt.sleep(600) end })",
+    ["in on_leader"] = "node:on_leader(function() consume() end)",
+  }
+
+  for shape, code in pairs(SHAPES) do
+    it("is counted in one warning, with the values that are left: " .. shape, function()
+      local rounds, warnings = play(code, stop)
+      assert.same({ "", 1 }, { rounds, #warnings })
+      assert.matches("a.lua:4: .* cut off: 1; values that were left: 3; with defaults", warnings[1])
+    end)
+
+    it("empties its channel with the defaults of 0.6: " .. shape, function()
+      assert_quiet(ALL, play(code, stop, SAFE))
+    end)
+  end
+
+  it("empties a pipeline at a client, which can still write", function()
+    local code = [[
+      holt.go(function() for value in middle:values() do work(assert(node:counter("sum"):add(1)) and value) end end)
+      holt.go(function() for value in inbox:values() do assert(middle:send(value)) end end)]]
+    assert_quiet(ALL, play(code, stop, SAFE, "client"))
+  end)
+
+  it("takes what a hook sends", function()
+    local code = "holt.go(consume) holt.on_stop(function() inbox:send('last') end)"
+    assert_quiet(ALL .. " 1:last", play(code, stop, SAFE))
+  end)
+
+  it("needs no warning if a hook waits for it", function()
+    assert_quiet(ALL, play("local task = holt.go(consume) holt.on_stop(function() inbox:close() task:join() end)", stop))
+  end)
+
+  it("ends a reload's round, and then the new loop's", function()
+    assert_quiet("1:1 2:2 2:3 2:4", play("holt.go(consume)", function(s) reload(s) stop(s) end, SAFE))
+  end)
+
+  it("is counted after drain_timeout", function()
+    local rounds, warnings = play("holt.go(consume)", stop, SAFE .. "drain_timeout = 1")
+    assert.equal("1:1", rounds)
+    assert.matches("cut off: 1; values that were left: 2; raise", warnings[#warnings])
+  end)
+
+  it("is neither awaited nor counted once it is left", function()
+    assert_quiet("", play("holt.go(function() for _ in inbox:values() do break end holt.sleep(600) end)", stop, SAFE))
+  end)
+
+  it("goes on when only its node closes", function()
+    assert_quiet(ALL, play("holt.go(consume)", function(s) assert(s:eval("a", "node:close()")) end, SAFE))
+  end)
+end)
