@@ -9,6 +9,8 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local object = require("holt.objects.object")
+local options = require("holt.util.options")
+local safe_defaults = require("holt.util.safe_defaults")
 local semaphore = require("holt.util.semaphore")
 
 local M = {}
@@ -19,6 +21,7 @@ local PAUSE_FACTOR = 4 -- times the duration of an update here: another node nee
 
 ---The options of one update, and its function.
 ---@class holt.Update
+---@field node holt.Node
 ---@field what string For messages.
 ---@field f fun(value: any): any, any
 ---@field deadline number
@@ -78,12 +81,31 @@ local function give_way(updates, deadline)
   end
 end
 
----@param ... any
+---The function has returned `false` and a second value.
+---@param update holt.Update
+---@param reason any
+---@return boolean is_failure
+local function is_refusal(update, reason)
+  local warnings = require("holt.objects.txn.warnings")
+  if not warnings.is_reason(reason) or options.is_own(update.f) then
+    return false
+  elseif safe_defaults.is_on("update_fails", update.node) then
+    return true
+  end
+  warnings.warn_of_results(update.f, update.what .. ": the function returned false and a message, and false is stored; "
+    .. 'return nil and the message to write nothing, or set defaults = "0.6"')
+  return false
+end
+
+---@param update holt.Update
+---@param ... any What its function has returned.
 ---@return "set"|"remove"|"keep"|"fail"
 ---@return any
-local function decision(...)
+local function decision(update, ...)
   local value, err = ...
-  if value ~= nil then
+  if value == false and err and is_refusal(update, err) then
+    return "fail", err
+  elseif value ~= nil then
     return "set", value
   elseif err then
     return "fail", err
@@ -99,7 +121,7 @@ end
 ---@return "set"|"remove"|"keep"|"fail"
 ---@return any
 function M.decide(update, present)
-  return decision(core.unblockable(update.f, present))
+  return decision(update, core.unblockable(update.f, present))
 end
 
 ---Run `write(map, key, update)` when the earlier updates of this key have ended.
@@ -113,7 +135,7 @@ end
 function M.run(map, key, f, opts, write)
   local what = map.kind .. ":update"
   local deadline = core.now() + (opts.timeout or core.cap_timeout(map.timeout))
-  local update = { what = what, f = arguments.handler(what, f), deadline = deadline, fence = opts.fence, ttl = opts.ttl }
+  local update = { node = map.node, what = what, f = arguments.handler(what, f), deadline = deadline, fence = opts.fence, ttl = opts.ttl }
   local updates, _ <close> = join(map, key)
   local turn <close> = updates.turn:acquire(deadline)
   if not turn then

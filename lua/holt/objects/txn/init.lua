@@ -13,6 +13,7 @@ local errors = require("holt.errors")
 local items = require("holt.objects.txn.items")
 local leases = require("holt.objects.txn.leases")
 local options = require("holt.util.options")
+local safe_defaults = require("holt.util.safe_defaults")
 local trace = require("holt.trace")
 local warnings = require("holt.objects.txn.warnings")
 
@@ -47,6 +48,16 @@ local pool, pool_size = {}, 0 -- Empty drafts. A draft whose body raises is left
 
 --- One run ------------------------------------------------------------------------------------------------------------
 
+---The body has returned `nil, err`. With the safe default that is the same as `t:abort(err)`.
+---@param t holt.TxnRun
+---@param body function
+---@param err any
+local function abort_by_default(t, body, err)
+  if safe_defaults.is_on("txn_aborts", t.node) and not options.is_own(t.wrapped or body) then
+    t.abortion = t.abortion or err
+  end
+end
+
 ---@param t holt.TxnRun
 ---@param body function
 ---@param is_optimistic? boolean
@@ -57,6 +68,10 @@ local function run_body(t, body, is_optimistic)
   t.draft = false
   if t.queues then
     items.close_views(t)
+  end
+  local results = t.results
+  if results and results[1] == nil and results[2] then
+    abort_by_default(t, body, results[2])
   end
   local needs_entry = state == "writes" or state == "checks"
   if t.unready then

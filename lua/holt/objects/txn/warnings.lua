@@ -1,6 +1,7 @@
---- Warnings about transactions that probably do not do what the script means. Each is logged once for a line.
+--- Warnings about transactions and updates that probably do not do what the script means. Each is logged once for a line.
 -- @module holt.objects.txn.warnings
 local core = require("holt.core")
+local errors = require("holt.errors")
 local options = require("holt.util.options")
 
 local M = {}
@@ -18,13 +19,32 @@ local function is_failure(results)
   return results[1] == nil and results[2] ~= nil
 end
 
+---Whether a function that has returned `false` and this value probably means a failure, as `pcall` does.
+---@param value any
+---@return boolean
+function M.is_reason(value)
+  return type(value) == "string" or errors.is(value)
+end
+
+---Warn of what a function has returned, unless it is a part of holt.
+---@param f function
+---@param text string
+function M.warn_of_results(f, text)
+  if not options.is_own(f) then
+    options.warn(text, place_of(f))
+  end
+end
+
 ---The writes of a body that has returned `results` are about to be committed.
 ---@param body function
 ---@param results table
 function M.check_commit(body, results)
   if is_failure(results) then
-    local text = "node:txn: the body returned nil and an error, and its writes are committed; call t:abort(err) to write nothing"
-    options.warn(text, place_of(body))
+    M.warn_of_results(body, "node:txn: the body returned nil and an error, and its writes are committed; "
+      .. 'call t:abort(err) to write nothing, or set defaults = "0.6"')
+  elseif results[1] == false and M.is_reason(results[2]) then
+    M.warn_of_results(body, "node:txn: the body returned false and a message, and its writes are committed; "
+      .. "call t:abort(err) to write nothing")
   end
 end
 
