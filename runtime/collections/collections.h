@@ -201,6 +201,10 @@ enum holt_op {
   HOLT_OP_CONFIGURE_MORE,
   HOLT_OP_DECLARE_MORE,
   HOLT_OP_DECLARE_BACK_MORE,
+  HOLT_OP_UPDATE_VALUE, /* key value -> as HOLT_OP_UPDATE, but the entry keeps its expiry */
+  /* ticket; key -> always REFUSED, because the map does not change: see turns.h */
+  HOLT_OP_ASK_TURN,
+  HOLT_OP_END_TURN,
   HOLT_OPS
 };
 
@@ -216,7 +220,8 @@ enum holt_remote_refusal {
   HOLT_REMOTE_FORGOTTEN, /* it was done, but its result is not kept */
 };
 
-/* An entry of a map expires `ttl` milliseconds after this; 0: never. Every other write clears the expiry. */
+/* An entry of a map expires `ttl` milliseconds after this; 0: never. Other writes clear the expiry,
+ * except HOLT_OP_UPDATE_VALUE. */
 enum holt_touch {
   HOLT_TOUCH_WRITTEN = 1, /* only if the operation before this one, of the same command, was done */
 };

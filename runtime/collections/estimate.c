@@ -38,6 +38,7 @@ static bool is_done(const struct holt__op *op, const struct holt_object *object,
   case HOLT_OP_INITIAL:
     return !there && !(object && holt_tree_get(&object->sides[HOLT_SIDE_INITIAL], op->key));
   case HOLT_OP_UPDATE:
+  case HOLT_OP_UPDATE_VALUE:
     return there;
   case HOLT_OP_UPDATE_IF:
   case HOLT_OP_REMOVE_IF:
@@ -54,7 +55,8 @@ static uint64_t change_entry(struct holt__estimate *e, struct holt__target *targ
   const struct holt_item *there = object && is_known ? holt_tree_get(&object->tree, op->key) : NULL;
   if (is_known && !is_done(op, object, there)) return 0;
   target->freed += holt__item_bytes(there);
-  if (there && holt_object_ends_ms(object, op->key) != 0) target->freed += expiry_bytes(op->key);
+  bool clears_expiry = there && op->op != HOLT_OP_UPDATE_VALUE;
+  if (clears_expiry && holt_object_ends_ms(object, op->key) != 0) target->freed += expiry_bytes(op->key);
   if (op->op == HOLT_OP_REMOVE || op->op == HOLT_OP_REMOVE_IF) return 0;
   e->follows_write = true;
   return HOLT__ITEM_BYTES + op->key.len + op->value.len;
@@ -97,6 +99,7 @@ static uint64_t look_at(struct holt__estimate *e, const struct holt__kind *kind,
   case HOLT_OP_SET:
   case HOLT_OP_INSERT:
   case HOLT_OP_UPDATE:
+  case HOLT_OP_UPDATE_VALUE:
   case HOLT_OP_UPDATE_IF:
   case HOLT_OP_REMOVE:
   case HOLT_OP_REMOVE_IF:

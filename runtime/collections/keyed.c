@@ -101,6 +101,12 @@ static void update(struct holt__run *run, struct holt_object *object, const stru
   if (there) put(run, object, op);
 }
 
+static void update_value(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
+  const struct holt_item *there = holt_tree_get(&object->tree, op->key);
+  holt__run_answer(run, there, there);
+  if (there) store(run, object, op->key, op->value);
+}
+
 static void update_if(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   const struct holt_item *there = holt_tree_get(&object->tree, op->key);
   bool is_done = there && holt__item_is(there, op->expected);
@@ -192,6 +198,8 @@ const struct holt__op_type holt__op_remove_if = {{.name = "remove_if",
 
 static const struct holt__op_type TOUCH = {
     {.name = "touch", .op = HOLT_OP_TOUCH, .fields = HOLT_HAS_KEY, .numbers = 2, .version = 2}, touch};
+static const struct holt__op_type UPDATE_VALUE = {
+    {.name = "update_value", .op = HOLT_OP_UPDATE_VALUE, .fields = KEY_VALUE, .version = 7}, update_value};
 static const struct holt__op_type NOTE_REFUSALS = {{.name = "note_refusals",
                                                     .op = HOLT_OP_NOTE_REFUSALS,
                                                     .fields = HOLT_HAS_VALUE,
@@ -214,7 +222,9 @@ static const struct holt__op_type MARK_INITIAL = {
 const struct holt__kind holt__map = {
     .has_past = true,
     .has_initial = true,
-    .ops = {KEYED_OPS, [HOLT_OP_TOUCH] = &TOUCH, [HOLT_OP_NOTE_REFUSALS] = &NOTE_REFUSALS},
+    .ops = {KEYED_OPS, [HOLT_OP_TOUCH] = &TOUCH, [HOLT_OP_NOTE_REFUSALS] = &NOTE_REFUSALS,
+            [HOLT_OP_UPDATE_VALUE] = &UPDATE_VALUE, [HOLT_OP_ASK_TURN] = &holt__op_ask_turn,
+            [HOLT_OP_END_TURN] = &holt__op_end_turn},
     .due = expire,
     .restored = restored};
 const struct holt__kind holt__record = {.has_past = true, .has_initial = true, .ops = {KEYED_OPS}};

@@ -109,6 +109,8 @@ extern const struct holt__kind holt__counter;     /* counter.c */
 extern const struct holt__kind holt__semaphore;   /* semaphore.c */
 extern const struct holt__kind holt__remote_map;  /* remote_map.c */
 
+extern const struct holt__op_type holt__op_ask_turn, holt__op_end_turn; /* turns.c */
+
 /* --- Changing an object (change.c) --------------------------------------------------------------------- */
 
 /* Create an object; none has this name. */

@@ -129,6 +129,23 @@ describe("an update", function()
     assert.same({}, { plain:ttl_of("k"), (sessions:ttl_of("k")) })
   end)
 
+  it("leaves the expiry of an existing entry with keep_ttl, and gives a new entry its time to live", function()
+    local node = cluster.start(1)[1]
+    local map = node:map("m", { ttl = 6000 })
+    assert(map:set("short", 1, { ttl = 600 }))
+    assert(map:set("lasting", 1, { ttl = 0 }))
+    assert.same({ true, 2 }, { map:update("short", plus_one, { keep_ttl = true }) })
+    assert.same({ true, 3 }, { map:update("short", plus_one, { keep_ttl = true, ttl = 9000, fence = 1 }) })
+    assert.same({ true, 2 }, { map:update("lasting", plus_one, { keep_ttl = true }) })
+    assert.same({ true, 1 }, { map:update("new", plus_one, { keep_ttl = true }) })
+    assert.same({ short = 3, lasting = 2, new = 1 }, map:get_all { "short", "lasting", "new" })
+    assert.is_true(map:ttl_of("short") <= 600)
+    assert.is_nil((map:ttl_of("lasting")))
+    assert.is_true(map:ttl_of("new") > 600)
+    assert(map:update("short", function() return nil end, { keep_ttl = true }))
+    assert.is_nil(map:get("short"))
+  end)
+
   it("gets its turn beside a leader that updates the key without a break #slow", function()
     local script = test.write("node.lua", [[
       node = require("holt").node { cluster = { members = 3 } }

@@ -4,7 +4,7 @@
 --
 -- - *Read*: the readers of `core`, such as `core.object_get`. C reads the local state, or calls the backend's `readers`.
 -- - *Submit*: `core.command` and its short forms. The cluster in C proposes the command, or sends it to a member.
--- - *Wait*: for a lock.
+-- - *Wait*: for a lock, or for the turn of an update.
 -- - *Follow*: the changes of an object.
 --
 -- Jobs and schedules add their own fields: see holt.node.layers.
@@ -132,6 +132,18 @@ end
 M.describe = registry.describe
 
 --- Wait and follow ----------------------------------------------------------------------------------------------------
+
+---Whether a turn is out for the only key that the running transaction has read. It costs no round trip.
+---@type fun(map: holt.Map|holt.Object, key: any): boolean
+function M.is_turn_out(map, key)
+  return core.map_turn(map[1], key) ~= false
+end
+
+---Wait for the turn that an update has asked for, and return whether it has come. The key is given as bytes.
+---@type fun(map: holt.Map|holt.Object, key: string, ticket: integer, deadline: number): boolean
+function M.await_turn(map, key, ticket, deadline)
+  return require("holt.objects.turns.waiters").await(map.node, map.name, key, ticket, deadline)
+end
 
 ---A place in a wait queue before that of the log, for a request for a lock. A member waits in the log alone.
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil

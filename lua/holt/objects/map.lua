@@ -43,6 +43,7 @@ local RULES = tables.merged(M.RULES, {
 })
 local WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, ttl = { "seconds" } }
 local SET_RULES = tables.merged(WRITE_RULES, { with_revision = { "boolean" } })
+local UPDATE_RULES = tables.merged(WRITE_RULES, { keep_ttl = { "boolean" } })
 local REMOVE_RULES = tables.merged(object.WRITE_RULES, { with_revision = { "boolean" } })
 local LOOP_RULES = {
   linearizable = { "boolean" },
@@ -186,7 +187,7 @@ end
 ---Replace a value by what `f` makes of it, atomically: true and the new value.
 function Map:update(key, f, opts)
   check_key(self, "update", key)
-  return update.run(self, key, f, options.check("map:update", opts, WRITE_RULES), update.in_txn)
+  return update.run(self, key, f, options.check("map:update", opts, UPDATE_RULES), update.in_txn)
 end
 
 ---Take a key out: true and what was there, or false.

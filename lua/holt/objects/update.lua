@@ -1,8 +1,9 @@
 --- `map:update(key, f)`: read a value, and write what `f` makes of it, unless another writer has come between; then begin again.
 --
--- - The updates of one key through one handle take turns, so that they do not make each other begin again.
--- - The node that has written last reads the new value first, and so would win each race for as long as it has updates. After a time
---   slice of updates without a break it pauses, and the other nodes get their turn.
+-- - The updates of one key through one handle run one after the other, so that they do not make each other begin again.
+-- - Those of different handles and nodes take turns after a conflict: see holt.objects.turns.
+-- - Remote maps and older nodes have no turns. There the node that has written last reads the new value first, and so would win each
+--   race for as long as it has updates. So after a time slice of updates without a break a node pauses.
 -- @module holt.objects.update
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
@@ -18,6 +19,9 @@ local M = {}
 local SLICE = 0.25 -- seconds
 local PAUSE_MIN = 0.02 -- seconds
 local PAUSE_FACTOR = 4 -- times the duration of an update here: another node needs several trips to the leader.
+local NO_TTL = { ttl = 0 }
+
+local turns -- The module is loaded by the first update of a map.
 
 ---The options of one update, and its function.
 ---@class holt.Update
@@ -27,11 +31,12 @@ local PAUSE_FACTOR = 4 -- times the duration of an update here: another node nee
 ---@field deadline number
 ---@field fence? integer
 ---@field ttl? number
+---@field keep_ttl? boolean
 
 ---The updates of one key.
 ---@class holt.KeyUpdates
 ---@field key any
----@field turn holt.LocalSemaphore
+---@field mutex holt.LocalSemaphore
 ---@field count integer Number of those that run or wait.
 ---@field slice_began number
 ---@field last_ended number
@@ -50,7 +55,7 @@ local function join(map, key)
   local own = of_handles[map]
   local updates = own.by_key[key]
   if not updates then
-    updates = { key = key, turn = semaphore.new(1), count = 0, slice_began = 0, last_ended = -math.huge, last_took = 0 }
+    updates = { key = key, mutex = semaphore.new(1), count = 0, slice_began = 0, last_ended = -math.huge, last_took = 0 }
     own.by_key[key] = updates
   elseif updates == own.idle then
     own.idle = nil
@@ -128,17 +133,18 @@ end
 ---@param map table
 ---@param key any
 ---@param f any
----@param opts { timeout?: number, fence?: integer, ttl?: number } Checked.
+---@param opts { timeout?: number, fence?: integer, ttl?: number, keep_ttl?: boolean } Checked.
 ---@param write fun(map: table, key: any, update: holt.Update): ...
 ---@return boolean|nil is_done
 ---@return any value Or the error.
 function M.run(map, key, f, opts, write)
   local what = map.kind .. ":update"
   local deadline = core.now() + (opts.timeout or core.cap_timeout(map.timeout))
-  local update = { node = map.node, what = what, f = arguments.handler(what, f), deadline = deadline, fence = opts.fence, ttl = opts.ttl }
+  local update = { node = map.node, what = what, f = arguments.handler(what, f), deadline = deadline, fence = opts.fence, ttl = opts.ttl,
+    keep_ttl = opts.keep_ttl }
   local updates, _ <close> = join(map, key)
-  local turn <close> = updates.turn:acquire(deadline)
-  if not turn then
+  local permit <close> = updates.mutex:acquire(deadline)
+  if not permit then
     return object.fail(map, "contended", "earlier updates of this key have not ended before the deadline; nothing was written")
   end
   give_way(updates, deadline)
@@ -170,22 +176,39 @@ end
 ---@return boolean|nil is_done
 ---@return any value Or the error.
 function M.in_txn(map, key, update)
-  local is_kept
+  turns = turns or require("holt.objects.turns")
+  local turn <close> = turns.new(map, key)
+  local is_kept, has_written
   local function body(t)
+    t.turn = turn
     local present = or_abort(t, pcall(t.get, t, map, key))
+    if turn:is_needed() then
+      t.unready = turn
+      return
+    end
     local wish, value = M.decide(update, present)
+    has_written = wish == "set"
     if wish == "fail" then
       t:abort(value)
+    elseif wish == "set" and update.keep_ttl and present ~= nil then
+      or_abort(t, pcall(t.set, t, map, key, value, NO_TTL))
+      t.draft:keep_ttl()
     elseif wish == "set" then
       or_abort(t, pcall(t.set, t, map, key, value, { ttl = update.ttl }))
     elseif wish == "remove" then
-      t:remove(map, key)
+      has_written = t:remove(map, key)
+    end
+    if has_written then
+      turn:end_with(t)
     end
     is_kept = wish == "keep"
     return value
   end
   local timeout = math.max(0, update.deadline - core.now())
   local ok, value = map.node:txn(body, { timeout = timeout, fence = update.fence, optimistic = true })
+  if ok and has_written then
+    turn:note_commit()
+  end
   if ok and is_kept then
     return false
   elseif not ok and errors.is_own(value) then

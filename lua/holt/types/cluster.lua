@@ -288,6 +288,7 @@ function Node:release_lock(name, lease, options) end
 function Node:holders(name, options) end
 
 ---Run `body(t)` as an atomic transaction. The body must not wait, and may run several times.
+---With `defaults = "0.6"`, a body that returns `nil, err` aborts it, as `t:abort(err)` does.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.
@@ -414,6 +415,9 @@ function Container:import(given, options) end
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
 
+---@class holt.MapUpdateOptions: holt.MapWriteOptions
+---@field keep_ttl? boolean An existing entry keeps its expiry, and `ttl` applies only to a new entry.
+
 ---@class holt.MapSetOptions: holt.MapWriteOptions
 ---@field with_revision? boolean Return the write's revision as the third result. It may be nil during an upgrade.
 
@@ -506,9 +510,9 @@ function Map:update_if(key, value, expected, options) end
 ---If it returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. `f` may run again, and must not wait.
 ---@param key any
 ---@param f fun(value: any): any, any
----@param options? holt.MapWriteOptions
+---@param options? holt.MapUpdateOptions
 ---@return boolean|nil done
----@return any value The new value. Or the error: contended, fenced, no_quorum, unknown, timeout, closed.
+---@return any value The new value. Or the error: contended, fenced, wrong_version, no_quorum, unknown, timeout, closed.
 function Map:update(key, f, options) end
 
 ---Remove a key. Returns true and the old value, or false if it was absent.

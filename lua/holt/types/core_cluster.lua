@@ -338,6 +338,15 @@ function core.object_item(box, key) end
 ---@return boolean
 function core.lock_has_waiter(box, key) end
 
+---The turn of the updates of a key, as far as this member has applied the log.
+---@param box holt.Box
+---@param key any
+---@param ticket? integer
+---@return integer|false holder Its ticket; false if no turn is out.
+---@return number seconds Until the turn lapses.
+---@return boolean is_queued Whether `ticket` holds the turn, or waits for it.
+function core.map_turn(box, key, ticket) end
+
 ---Whether the cluster has agreed on a version of the shared objects. A client does not know, and says true.
 ---@param node holt.Node
 ---@param version integer

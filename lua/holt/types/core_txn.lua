@@ -122,9 +122,16 @@ function Draft:writes(place) end
 ---@param ttl_ms? integer
 function Draft:set(place, box, key, value, ttl_ms) end
 
+---Let the last operation, which sets an existing entry of a map without a time to live, leave the entry's expiry. Later reads of the
+---draft may miss that write.
+function Draft:keep_ttl() end
+
 ---@param place integer
 ---@param key string
 function Draft:remove(place, key) end
+
+---@return integer count Of the operations so far.
+function Draft:op_count() end
 
 ---Add an operation without a key.
 ---@param place integer

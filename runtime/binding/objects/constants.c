@@ -1,6 +1,7 @@
 /* constants.c - core.constants: the numbers of C that Lua passes or compares, by name. */
 #include "access/secret.h"
 #include "binding/objects/object_impl.h"
+#include "collections/turns.h"
 
 _Static_assert((int)HOLT_REPLY_KEY_CODEC == (int)HOLT_CODEC_RAW, "a handle can open a queue of replies");
 _Static_assert((int)HOLT_REPLY_VALUE_CODEC == (int)HOLT_CODEC_MSGPACK, "a handle can read a reply");
@@ -61,6 +62,7 @@ static const struct {
     {"remote_refusal", "waits", HOLT_REMOTE_WAITS},
     {"remote_refusal", "forgotten", HOLT_REMOTE_FORGOTTEN},
     {"touch", "written", HOLT_TOUCH_WRITTEN},
+    {"turn", "lapse_ms", HOLT_TURN_MS},
 };
 
 void holt__binding_constants(lua_State *L) {

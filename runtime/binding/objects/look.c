@@ -9,6 +9,7 @@
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 #include "collections/range_read.h"
+#include "collections/turns.h"
 #include "jobs/jobs.h"
 
 static int find_item(lua_State *L, struct lua_object *object, struct holt_item **out, struct holt_err *err) {
@@ -73,6 +74,31 @@ static int l_lock_has_waiter(lua_State *L) {
   bool exists = holt__object_find(object, &there, &err) == 0 && there != NULL;
   lua_pushboolean(L, exists && holt_tree_get(&there->sides[HOLT_SIDE_WAITERS], holt_buf(key, len)) != NULL);
   return 1;
+}
+
+/* map_turn(box, key, ticket) -> the holder's ticket, seconds until it lapses, whether `ticket` is queued |
+ * false: no turn is out, or this node has no state */
+static int l_map_turn(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  lua_settop(L, 3);
+  lua_pushboolean(L, 0);
+  struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
+  if (cluster == NULL || !holt_turns_exist(holt_cluster_collections(cluster))) return 1;
+  struct holt_buf key;
+  struct holt_err err;
+  int rc = holt__key_bytes(L, object, 2, &object->node->scratch.parts[0], &key, &err);
+  cluster = rc == 0 ? holt__open_cluster(object->node, NULL) : NULL; /* A codec may have closed the node. */
+  uint64_t now_ms = cluster != NULL ? holt_cluster_clock_ms(cluster) : 0;
+  struct holt_turn turn;
+  if (cluster == NULL ||
+      !holt_turn_find(holt_cluster_collections(cluster), object->name, key, now_ms, &turn)) {
+    lua_settop(L, 4);
+    return 1;
+  }
+  lua_pushinteger(L, (lua_Integer)holt_get_u64(turn.tickets.data));
+  lua_pushnumber(L, (double)(turn.ends_ms - now_ms) / 1000);
+  lua_pushboolean(L, lua_isinteger(L, 3) && holt_turn_place(&turn, (uint64_t)lua_tointeger(L, 3)) >= 0);
+  return 3;
 }
 
 /* cluster_knows(node, version) -> true: the cluster has agreed on that version | nil, err */
@@ -542,6 +568,7 @@ void holt__binding_look(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_get", l_object_get},
                                        {"object_item", l_object_item},
                                        {"lock_has_waiter", l_lock_has_waiter},
+                                       {"map_turn", l_map_turn},
                                        {"cluster_knows", l_cluster_knows},
                                        {"object_peek", l_object_peek},
                                        {"object_expired", l_object_expired},

@@ -281,6 +281,21 @@ static int l_set(lua_State *L) {
   return 0;
 }
 
+/* keep_ttl(): the last operation, which sets an entry that exists, leaves its expiry */
+static int l_keep_ttl(lua_State *L) {
+  struct lua_draft *self = holt__txn_check(L);
+  struct draft *draft = &self->draft;
+  luaL_argcheck(L, draft->op_count > 0, 1, "it has no operation");
+  struct draft_op set = draft->ops[draft->op_count - 1];
+  bool is_map = draft->objects[set.object].handle->kind == HOLT_KIND_MAP;
+  luaL_argcheck(L, is_map && set.shape->op == HOLT_OP_SET, 1, "it does not end with a set of a map");
+  draft->op_count--;
+  struct draft_op *op = add_op(L, self, set.object, HOLT_OP_UPDATE_VALUE);
+  op->key = set.key;
+  op->value = set.value;
+  return 0;
+}
+
 void holt__txn_remove(lua_State *L, struct lua_draft *self, uint8_t object, struct holt_buf key) {
   struct draft_span kept = holt__draft_keep(&self->draft, key);
   add_op(L, self, object, HOLT_OP_REMOVE)->key = kept;
@@ -308,6 +323,12 @@ static int l_operate(lua_State *L) {
     self->has_receipts = true;
   }
   lua_pushinteger(L, (lua_Integer)op->id);
+  return 1;
+}
+
+/* op_count() -> the number of operations so far */
+static int l_op_count(lua_State *L) {
+  lua_pushinteger(L, (lua_Integer)holt__txn_check(L)->draft.op_count);
   return 1;
 }
 
@@ -413,8 +434,10 @@ const luaL_Reg holt__txn_building[] = {{"enter", l_enter},
                                        {"find", l_find},
                                        {"writes", l_writes},
                                        {"set", l_set},
+                                       {"keep_ttl", l_keep_ttl},
                                        {"remove", l_remove},
                                        {"operate", l_operate},
+                                       {"op_count", l_op_count},
                                        {"amend", l_amend},
                                        {"put", l_put},
                                        {"set_context", l_set_context},

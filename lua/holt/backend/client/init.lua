@@ -62,6 +62,13 @@ return {
     return errors.fail("unsupported", ("%s needs a member, and '%s' is a client; run it where a member runs"):format(what, node.name))
   end,
 
+  is_turn_out = function(map)
+    return assert(snapshots.of(map.node)).has_met_turn == true
+  end,
+  await_turn = function(map, key, ticket, deadline)
+    local timeout = math.max(0, deadline - core.now())
+    return ask.wait(map.node, timeout, "turns.await", targets.of(map[1]).text, key, ticket) == true
+  end,
   place = require("holt.backend.client.lock").place,
   watch_lock = require("holt.backend.client.lock").watch,
   watches = function(map)

@@ -41,9 +41,14 @@ end
 ---@param box holt.Box
 ---@param revision integer|nil
 ---@param bytes any
+---@param is_turn_out? boolean The updates of its key take turns.
 ---@return integer|nil revision
 ---@return any value
-local function item_of(box, revision, bytes)
+local function item_of(box, revision, bytes, is_turn_out)
+  local snapshot = is_turn_out and snapshots.of(targets.of(box).node)
+  if snapshot then
+    snapshot.has_met_turn = true
+  end
   if not revision then
     return nil, bytes
   end

@@ -33,6 +33,7 @@ local OPENS_VIEW = { object_pairs = true, object_view = true, queue_view = true 
 ---@field stamps string[]
 ---@field replies table<string, string> By read.
 ---@field views? table<integer, string> The views that it has asked for and no reader has taken: their reads, by id.
+---@field has_met_turn? boolean It has read a key whose updates take turns.
 ---@field failure? holt.Error It has ended: `contended` if the function can run again.
 
 ---@type holt.SnapshotRead|nil

@@ -10,6 +10,7 @@ local modules = {
   producers = "holt.backend.server.producers",
   reads = "holt.backend.server.reads",
   subjects = "holt.backend.server.subjects",
+  turns = "holt.backend.server.turns",
   views = "holt.backend.server.views",
   watches = "holt.backend.server.watches",
 }

@@ -26,6 +26,13 @@ local READERS = {
   object_pairs = views.opener("object_pairs"),
   object_view = views.opener("object_view"),
   queue_view = views.opener("queue_view"),
+  object_item = function(_, _, target, key)
+    local revision, value = core.object_item(target.box, key)
+    if core.map_turn(target.box, key) then
+      return revision, value, true -- An update of the client must queue.
+    end
+    return revision, value
+  end,
   object_past = function(_, _, target, since, prefix)
     return watches.past(target, since, prefix)
   end,
@@ -33,7 +40,7 @@ local READERS = {
     return core.object_jobs(target.box, math.min(count or 0, JOBS_MAX), omits_letters)
   end,
 }
-for name in ("item peek size expired number ttl ends marks old_keys"):gmatch("%S+") do
+for name in ("peek size expired number ttl ends marks old_keys"):gmatch("%S+") do
   local reader = core["object_" .. name]
   READERS["object_" .. name] = function(_, _, target, argument)
     return reader(target.box, argument)

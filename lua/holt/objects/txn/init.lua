@@ -95,7 +95,7 @@ warnings.watch_sends(run_body)
 ---@param timeout number
 ---@return true|nil ok
 ---@return holt.Error? err
-local function await_initial(t, timeout)
+local function await_ready(t, timeout)
   local series = t.series
   series.awaited = series.awaited or {}
   series.awaited[t.unready] = true
@@ -155,7 +155,9 @@ local function run_series(node, body, opts, job)
       is_optimistic = false
       ok, err = core.cluster_wait(node, "barrier", timeout)
     elseif state == "unready" then
-      ok, err = await_initial(t, timeout)
+      ok, err = await_ready(t, timeout)
+    elseif t and t.turn then
+      t.turn:ready(timeout)
     end
     if not ok then
       return cut_short(job, t, err)

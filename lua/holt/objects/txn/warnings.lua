@@ -35,6 +35,17 @@ function M.warn_of_results(f, text)
   end
 end
 
+---A body that has written has returned `false` and a second value.
+---@param what string The call, for the message.
+---@param body function
+---@param value any
+function M.check_false(what, body, value)
+  if M.is_reason(value) then
+    M.warn_of_results(body, what .. ": the body returned false and a message, and its writes are committed; "
+      .. "call t:abort(err) to write nothing")
+  end
+end
+
 ---The writes of a body that has returned `results` are about to be committed.
 ---@param body function
 ---@param results table
@@ -42,9 +53,8 @@ function M.check_commit(body, results)
   if is_failure(results) then
     M.warn_of_results(body, "node:txn: the body returned nil and an error, and its writes are committed; "
       .. 'call t:abort(err) to write nothing, or set defaults = "0.6"')
-  elseif results[1] == false and M.is_reason(results[2]) then
-    M.warn_of_results(body, "node:txn: the body returned false and a message, and its writes are committed; "
-      .. "call t:abort(err) to write nothing")
+  elseif results[1] == false then
+    M.check_false("node:txn", body, results[2])
   end
 end
 

@@ -13,6 +13,7 @@ local replays = require("holt.workflow.engine.replay")
 local spans = require("holt.workflow.spans")
 local step_argument = require("holt.workflow.engine.steps.argument")
 local store = require("holt.workflow.store")
+local txn_warnings = require("holt.objects.txn.warnings")
 local undoing = require("holt.workflow.engine.steps.undoing")
 local unrecorded = require("holt.workflow.engine.steps.unrecorded")
 local workers = require("holt.jobs.worker")
@@ -145,6 +146,20 @@ local function call_step(run, call, record)
   return fill(run, call, record, call_with(call.f, argument))
 end
 
+-- Pass on what the body of a transaction has returned, with a warning if it has written and seems to have failed.
+---@param t any
+---@param call holt.workflow.Call
+---@param op_count integer Of the draft before the body.
+---@param ... any
+---@return any ...
+local function check_answer(t, call, op_count, ...)
+  local first, reason = ...
+  if first == false and t.draft:op_count() > op_count then
+    txn_warnings.check_false("w:txn", call.f, reason)
+  end
+  return ...
+end
+
 -- A transaction writes its record itself, and is then "recorded". After `t:abort` it is "done", and its record has the error.
 ---@return holt.workflow.StepOutcome|"recorded"
 ---@return any why
@@ -155,7 +170,7 @@ local function call_txn(run, call, record)
     keys.note_caller(t, run, call.name)
     local argument, watch = step_argument.new(run, call, 2)
     local _ <close> = watch
-    outcome, why = fill(run, call, record, call_with(call.f, argument, t))
+    outcome, why = fill(run, call, record, check_answer(t, call, t.draft:op_count(), call_with(call.f, argument, t)))
     if outcome ~= "done" then
       t:abort(why)
     end

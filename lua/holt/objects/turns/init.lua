@@ -1,0 +1,113 @@
+--- The turn of one `map:update`. The updates of a contended key write one after the other: see runtime/collections/turns.h.
+--
+-- - An update asks for a turn after a conflict, or before its first try if a turn of its key is out. Otherwise it sends nothing.
+-- - Its write ends the turn. If it does not write, because it fails or is canceled, a command of its own does.
+-- - A turn is advice. So an update that gets none tries without: after any error, after a lapse, and after half of its remaining time.
+-- @module holt.objects.turns
+local core = require("holt.core")
+local object = require("holt.objects.object")
+local txn_objects = require("holt.objects.txn.objects")
+
+local M = {}
+
+local OP = object.ops("map")
+local VERSION = 7
+local LAPSE = core.constants.turn.lapse_ms / 1000 -- seconds
+local NONE = {}
+
+---Close it when the update ends.
+---@class holt.Turn
+---@field package map holt.Map|holt.Object
+---@field package key any
+---@field package state "unasked"|"refused"|"unsure"|"queued"|"ended" With "unsure" the request may have been applied.
+---@field package key_bytes? string
+---@field package ticket? integer
+---@field package held_until? number
+local Turn = {}
+Turn.__index = Turn
+
+---@param self holt.Turn
+---@param op integer
+---@param deadline number
+---@return boolean|nil ok
+---@return any err
+local function submit(self, op, deadline)
+  local ops = { 1, op, false, false, { self.ticket, self.key_bytes } }
+  return object.submit(self.map.node, deadline, false, { self.map[1] }, NONE, ops)
+end
+
+---Join the key's wait queue. A ticket that is there already keeps its place.
+---@param self holt.Turn
+---@param deadline number
+---@return boolean is_queued
+local function ask(self, deadline)
+  self.key_bytes = self.key_bytes or core.object_encode(self.map[1], self.key, true)
+  self.ticket = self.ticket or core.random()
+  if not (self.key_bytes and core.cluster_knows(self.map.node, VERSION)) then
+    self.state = "refused"
+    return false
+  end
+  local is_first = self.state == "unasked"
+  self.state = "unsure"
+  local ok, err = submit(self, OP.ask_turn, deadline)
+  if ok then
+    self.state = "queued"
+  elseif is_first and not err.outcome then
+    self.state = "refused"
+  end
+  return self.state == "queued"
+end
+
+---Whether the update must queue before it tries. Call it in the body of its transaction, after the key was read.
+---@return boolean
+function Turn:is_needed()
+  return self.state == "unasked" and self.map.node.backend.is_turn_out(self.map, self.key)
+end
+
+---Wait until it is worth trying. A holder that a `set` or a transaction has overtaken keeps its turn.
+---@param timeout number The time that the update has left.
+---@return true
+function Turn:ready(timeout)
+  local now = core.now()
+  if self.state == "refused" or now < (self.held_until or now) then
+    return true
+  end
+  local deadline = now + timeout / 2
+  if ask(self, deadline) and self.map.node.backend.await_turn(self.map, self.key_bytes, self.ticket, deadline) then
+    self.held_until = core.now() + LAPSE
+  end
+  return true
+end
+
+---Let the commit of this transaction, which writes the key, end the turn.
+---@param t holt.TxnRun
+function Turn:end_with(t)
+  if self.state == "queued" then
+    local draft, place = txn_objects.enter(t, self.map, "set", txn_objects.KEYED)
+    draft:operate(place, OP.end_turn, nil, nil, self.ticket, self.key_bytes)
+  end
+end
+
+---The transaction of `end_with` has committed.
+function Turn:note_commit()
+  if self.state == "queued" then
+    self.state = "ended"
+  end
+end
+
+function Turn:__close()
+  if self.state == "queued" or self.state == "unsure" then
+    core.go_uncounted(function()
+      submit(self, OP.end_turn, core.now() + self.map.timeout) -- If this fails, the turn lapses.
+    end)
+  end
+end
+
+---@param map holt.Map|holt.Object
+---@param key any
+---@return holt.Turn
+function M.new(map, key)
+  return setmetatable({ map = map, key = key, state = "unasked" }, Turn)
+end
+
+return M
