@@ -82,6 +82,15 @@ static struct holt_writer new_head(struct holt_cluster *c, const struct holt__ne
   return body;
 }
 
+/* A hold that bars a later version than HOLT__FIRST_BARRED_MAX has a second field, behind the scrub. */
+static void write_hold_and_scrub(struct holt_cluster *c, struct holt_writer *body) {
+  uint8_t barred = holt__version_barred(c);
+  bool is_later = barred > HOLT__FIRST_BARRED_MAX;
+  holt_write_u8(body, is_later ? HOLT__FIRST_BARRED_MAX : barred);
+  if (is_later || holt__scrubber_done(c) != 0) holt_write_u64(body, holt__scrubber_done(c));
+  if (is_later) holt_write_u8(body, barred);
+}
+
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   struct holt_writer body = new_head(c, to);
   uint64_t head_hash = holt_hash_bytes(0, body.data, body.len);
@@ -90,8 +99,7 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u8(&body, !holt__rights_are_full(to));
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
-  holt_write_u8(&body, holt__version_barred(c));
-  if (holt__scrubber_done(c) != 0) holt_write_u64(&body, holt__scrubber_done(c));
+  write_hold_and_scrub(c, &body);
   if (holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len)) == 0)
     to->head_hash = head_hash;
   holt_writer_free(&body);
@@ -162,8 +170,9 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
   next->state_bytes_max = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
   next->load = holt_reader_left(in) >= 4 ? holt_read_u32(in) : 0;
   next->barred_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
-  holt__version_note(c, next);
   uint64_t scrubbed = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
+  if (holt_reader_left(in) > 0) next->barred_version = holt_read_u8(in);
+  holt__version_note(c, next);
   bool has_scrubbed = scrubbed != next->scrubbed;
   next->scrubbed = scrubbed;
   if (has_scrubbed) holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);

@@ -47,6 +47,11 @@ static void write_pledge(const struct holt__identity *identity, struct holt_writ
   holt_write_u64(out, identity->pledge.set);
 }
 
+static void write_hold(uint8_t barred, struct holt_writer *out) {
+  if (barred > HOLT__FIRST_BARRED_MAX) holt_write_u8(out, HOLT__FIRST_BARRED_MAX);
+  if (barred != 0) holt_write_u8(out, barred);
+}
+
 static int write_small(struct holt_dir *dir, const char *name, const struct holt_writer *bytes,
                        struct holt_err *err) {
   struct holt_file_op ops[] = {
@@ -74,7 +79,7 @@ int holt__identity_write(struct holt_dir *dir, const struct holt__identity *iden
   holt_write_text8(&bytes, identity->owner);
   holt_write_u32(&bytes, identity->voided_count);
   for (uint32_t i = 0; i < identity->voided_count; i++) holt_write_u64(&bytes, identity->voided_sets[i]);
-  if (identity->barred_version != 0) holt_write_u8(&bytes, identity->barred_version);
+  write_hold(identity->barred_version, &bytes);
   holt_write_u32(&bytes, holt_crc32c(0, bytes.data, bytes.len));
   int rc = write_small(dir, "identity", &bytes, err);
   holt_writer_free(&bytes);
@@ -161,6 +166,7 @@ static int parse(struct holt__identity *identity, uint64_t *id, const char *path
   for (uint32_t i = 0; i < identity->voided_count && !in.failed; i++)
     identity->voided_sets[i] = holt_read_u64(&in);
   if (holt_reader_left(&in) > 4) identity->barred_version = holt_read_u8(&in);
+  if (holt_reader_left(&in) > 4) identity->barred_version = holt_read_u8(&in); /* See write_hold. */
   return in.failed || *id == 0 ? holt_err_set(err, HOLT_ECORRUPT, "%s/identity is damaged", path) : 0;
 }
 
