@@ -11,7 +11,7 @@ local function open(format, name)
 end
 
 describe("a data folder of format", function()
-  for _, format in ipairs({ 1, 2, 3, 4, 5, 6, 7 }) do
+  for _, format in ipairs({ 1, 2, 3, 4, 5, 6, 7, 8 }) do
     describe(tostring(format), function()
       local node
       before_each(function()
@@ -143,9 +143,9 @@ describe("a data folder of format", function()
   end
 end)
 
-for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7, "log" } }) do
+for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7, "log" }, { 8, "snapshot" }, { 8, "log" } }) do
   local format, source = case[1], case[2]
-  describe(("the %s of format %d%s"):format(source, format, format == 7 and " #slow" or ""), function()
+  describe(("the %s of format %d%s"):format(source, format, format >= 7 and " #slow" or ""), function()
     local place = source .. "-"
     local node, notes
     lazy_setup(function()
