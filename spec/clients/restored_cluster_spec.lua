@@ -3,7 +3,7 @@ local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { hold_version = %s, cluster = { members = %d, snapshot_threshold = 50 } }
+  node = holt.node { cluster = { members = %d, snapshot_threshold = 50 } }
   codes, plain, jobs = node:map("codes", { offline = true }), node:map("codes", {}), node:queue("jobs", { visibility = 600 })
   heard = {}
   for _, event in ipairs { "insert", "update", "remove", "resync" } do
@@ -42,7 +42,7 @@ end
 local function scenario(name, options, f)
   it(name, function()
     local count = options.nodes or 1
-    local script = test.write("node.lua", SCRIPT:format(options.is_held or false, count))
+    local script = test.write("node.lua", SCRIPT:format(count))
     local settings = { script = script, nodes = count, clients = 1, seeds = options.seeds or 1, data = options.data }
     local report = test.sim.run(settings, function(s)
       s:ready()
@@ -71,13 +71,6 @@ local function copy_disks(s, count)
     end
     s:run(5)
   end
-end
-
-local function reconnect(s)
-  s:cut("c1")
-  s:run(60)
-  s:heal()
-  catch_up(s)
 end
 
 describe("after a restore of data directories, an offline copy", function()
@@ -113,9 +106,6 @@ describe("after a restore of data directories, an offline copy", function()
         assert.matches(TAKEN, s:output("c1"))
       end)
     end
-    scenario("without a mark takes the entries of a held cluster that " .. case[1], { is_held = true }, function(s, count)
-      takes_the_entries(true, case[2])(s, count)
-    end)
   end
 
   scenario("is readable, and not current, while it is compared", {}, function(s, count)
@@ -157,16 +147,6 @@ describe("an offline copy of a cluster that was not restored", function()
     s:eval("c1", "assert(codes:set('old', 2))")
     catch_up(s)
     assert.equal(0, changes_during_restart(s, count))
-  end)
-
-  scenario("is compared once for each start of a held member, and tells each change", { is_held = true }, function(s, count)
-    assert.equal(1, changes_during_restart(s, count))
-    reconnect(s)
-    assert.equal(1, s:eval("c1", "return comparisons"))
-    s:crash("c1")
-    s:restart("c1")
-    catch_up(s)
-    assert.equal(0, s:eval("c1", "return comparisons"))
   end)
 end)
 

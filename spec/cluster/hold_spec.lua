@@ -85,21 +85,25 @@ describe("a hold", function()
     end)
   end)
 
-  it("refuses an operation of the new version in words, at a member and at a client", function()
+  it("keeps a directory of 0.4.0 at its version, and refuses later features in words, at a member and at a client", function()
     local renew = [[
       local object, lock <close> = require "holt.objects.object", assert(node:lock(node.name))
       local done, err = object.change(node.doors[node.name], "lock", object.ops("semaphore").keep_waiting, nil, { numbers = { 1, 1000 } })
       return done == nil and err.code .. ": " .. err.message]]
-    simulate({ nodes = 3, clients = 1, args = { "hold" } }, function(s)
-      s:ready()
-      for _, name in ipairs({ "n1", "c1" }) do
-        assert.matches("^wrong_version: .*%-%-hold%-version.*holt member lift%-hold", s:eval(name, renew))
-      end
-      assert.is_true(s:eval("n1", LIFT))
-      s:run(1)
-      assert.is_false(s:eval("n1", renew))
-      assert.is_false(s:eval("c1", renew))
-    end)
+    local data, script = test.folder() .. "/data", SINGLE:gsub("members = 1", "name = 'shop', %0")
+    assert(os.execute(("mkdir %s && tar -xJf spec/formats/6.tar.xz -C %s"):format(data, data)))
+    local member = test.start({ name = "keeper", script = script, flags = { "--data", data, "--hold-version" } })
+    local client = test.start({ name = "c", script = script, connect = { member }, listen = false, flags = { "--client" } })
+    for _, node in ipairs({ member, client }) do
+      node:wait_for("node:ready(1)")
+      assert.matches("^wrong_version: .*%-%-hold%-version.*holt member lift%-hold", node:eval(renew))
+    end
+    assert.equal(5, member:eval("node:status().cluster.version"))
+    assert.matches("lift%-hold", member:eval("select(2, node:scrub()).message"))
+    assert.is_true(member:eval(LIFT))
+    assert.equal(NEWEST, member:eval("node:status().cluster.version"))
+    assert.is_false(member:eval(renew))
+    assert.is_false(client:eval(renew))
   end)
 
   it("shows in the shell, which lifts it", function()

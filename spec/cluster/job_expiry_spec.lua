@@ -174,7 +174,7 @@ describe("the unique key of a job", function()
     assert.same({ named, named }, { keys[1][3], keys[2][3] })
   end)
 
-  releases.one("HOLT_PREVIOUS", "lasts through an upgrade, and clients of either release work at members of the other", function(OLD, NEW)
+  releases.one("HOLT_0_4", "lasts through an upgrade, and clients of either release work at members of the other", function(OLD, NEW)
     local member = start(OLD, "m", { flags = { "--data=" .. test.folder() .. "/upgraded" } })
     local old = start(OLD, "old", { args = { "client" }, connect = { member }, listen = false })
     local new = start(NEW, "new", { args = { "client" }, connect = { member }, listen = false })

@@ -73,7 +73,7 @@ describe("an empty node at the address of a stopped member", function()
     assert.equal(cluster_of(n1), cluster_of(n3))
   end)
 
-  releases.one("HOLT_PREVIOUS", "stays out of an older cluster if it would begin alone, and joins it otherwise", function(old, new)
+  releases.one("HOLT_0_4", "stays out of an older cluster if it would begin alone, and joins it otherwise", function(old, new)
     test.executable = old
     local n1, _, address = lose_third()
     test.executable = new

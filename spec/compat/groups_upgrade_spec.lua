@@ -21,7 +21,7 @@ local SCRIPT = [[
 ]]
 
 describe("the place of a group", function()
-  releases.one("HOLT_PREVIOUS", "serves batches here and single entries at an older member in turn", function(OLD, NEW)
+  releases.one("HOLT_0_4", "serves batches here and single entries at an older member in turn", function(OLD, NEW)
     local script = test.write("member.lua", SCRIPT)
     test.executable = OLD
     local old = test.run(script, { name = "old" })

@@ -4,7 +4,8 @@ local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
-local HELD, NEWEST = 5, 6
+local NEWEST = 7
+local WITH_CONTEXTS = 6 -- the first version whose jobs store trace contexts
 local ROUNDS = 3 -- that each client completes between two steps of the upgrade
 
 -- The members work off the jobs, and hold each run open until the end.
@@ -67,12 +68,12 @@ local function contents(folder)
 end
 
 describe("a held upgrade", function()
-  releases.one("HOLT_PREVIOUS", "goes back and up again under load, and loses nothing", function(OLD, NEW)
+  releases.recent("goes back and up again under load, and loses nothing", function(OLD, NEW, HELD)
     local members, tills, acknowledged, starts = {}, {}, {}, 0
     local traces = test.trace() -- The new release traces all its work, and the previous one must read what that leaves behind.
     local function start(name, script, given)
       given.name, given.script, given.flags = name, script, { "--data=" .. data_of(name) }
-      given.env = { HOLT_HOLD_VERSION = "1" } -- The previous release ignores it, so it stays throughout.
+      given.env = { HOLT_HOLD_VERSION = "1" } -- It stays throughout.
       return test.start(given)
     end
     local function begin(till)
@@ -124,6 +125,7 @@ describe("a held upgrade", function()
     for i = 1, 3 do
       members[i] = start("m" .. i, MEMBER, { connect = { members[1], members[2] } })
     end
+    members[1]:wait_for("node:ready(1) and (not node.lift_hold or node:lift_hold())", 60) -- Release 0.5 begins with a hold of its own.
     for i = 1, 2 do -- The second till stays with the previous release.
       tills[i] = start("t" .. i, TILL, { connect = members, listen = false })
       begin(tills[i])
@@ -133,7 +135,7 @@ describe("a held upgrade", function()
     replace(1, NEW)
     local status = members[1]:holt("status")
     status:wait()
-    assert.matches("version  5 of 6; HELD[^\n]*; m2 runs an older holt", status:output())
+    assert.matches(("version  %d of %d; HELD[^\n]*; m2 runs an older holt"):format(HELD, NEWEST), status:output())
     assert.matches("member 'm[23]' runs an older holt", members[1]:eval("select(2, node:lift_hold()).message"))
     replace(2, NEW)
     replace(3, NEW)
@@ -157,7 +159,7 @@ describe("a held upgrade", function()
       return #lists.filter(traces:spans(name), function(span) return span.parent_id end)
     end
     assert.is_true(#traces:spans("send bills") > 0 and count_continued("step pack") > 0)
-    assert.equal(0, count_continued("process bills"))
+    assert.equal(HELD >= WITH_CONTEXTS, count_continued("process bills") > 0)
 
     assert.equal(0, (members[2]:holt("member", "lift-hold"):wait()))
     expect(NEWEST)
@@ -232,7 +234,7 @@ describe("a held upgrade", function()
       assert.is_nil((m1:eval("node:status().cluster.problem")))
     end)
 
-    releases.one("HOLT_PREVIOUS", "follows a majority of such members, which drops the rise", function(OLD)
+    releases.one("HOLT_PREVIOUS", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
       local m1, m2, m3 = start_three()
       m2:pause()
       m3:pause()
@@ -251,7 +253,7 @@ describe("a held upgrade", function()
     end)
   end)
 
-  releases.one("HOLT_PREVIOUS", "leaves the previous release as a client and outside the cluster after the lift", function(OLD)
+  releases.recent("leaves an older release as a client and outside the cluster after the lift", function(OLD, _, version)
     local source = "node = require('holt').node { cluster = { members = 1 } } node:serve('f', math.abs)"
     local member = test.start({ name = "m", script = source })
     member:wait_for("node:status().cluster.version == " .. NEWEST)
@@ -260,7 +262,7 @@ describe("a held upgrade", function()
       local script = ("holt = require 'holt' node = holt.node { %s }"):format(given)
       return test.start({ name = name, script = script, connect = { member }, listen = false })
     end
-    start("joiner", "cluster = { members = 1 }"):wait_output("knows version 5; update its holt")
+    start("joiner", "cluster = { members = 1 }"):wait_output(("knows version %d; update its holt"):format(version))
     start("plain", ""):wait_for("node:call('f', -2) == 2")
     local client = start("client", "cluster = { client = true }")
     client:eval("lock = assert(node:lock('door'))")
@@ -273,7 +275,7 @@ describe("a held upgrade", function()
     client:wait_for("lock ~= nil")
   end)
 
-  releases.one("HOLT_PREVIOUS", "is not needed for the way back while an older member remains", function(OLD, NEW)
+  releases.recent("is not needed for the way back while an older member remains", function(OLD, NEW, HELD)
     local function start(name, connect)
       local script = "node = require('holt').node { cluster = { members = 2 } }"
       return test.start({ name = name, script = script, connect = { connect }, flags = { "--data=" .. data_of(name) } })
@@ -300,7 +302,7 @@ describe("a held upgrade", function()
     new:wait_for("node:status().cluster.version == " .. NEWEST)
   end)
 
-  releases.one("HOLT_PREVIOUS", "is held by the node that takes the place of the last older member", function(OLD, NEW)
+  releases.recent("is held by the node that takes the place of the last older member", function(OLD, NEW, HELD)
     local function start(name, program, given)
       local script = ("node = require('holt').node { cluster = { members = 2, voter = %s } }"):format(name ~= "standby")
       test.executable, given.name = program, name
@@ -319,6 +321,41 @@ describe("a held upgrade", function()
     standby = start("standby", NEW, { connect = first, env = { HOLT_HOLD_VERSION = "1" } })
     standby:wait_for("node:barrier(5)", 30)
     local cluster = first:eval("node:status().cluster")
+    assert.same({ HELD, true }, { cluster.version, cluster.version_held })
+  end)
+
+  releases.recent("is not reported by the older release after the way back, and applies to the next attempt", function(OLD, NEW, HELD)
+    local function status_after_start(program, flag)
+      local script = "node = require('holt').node { cluster = { members = 1 } }"
+      local member = test.start({ name = "m", script = script, program = program, flags = { "--data=" .. data_of("m"), flag } })
+      local cluster = member:eval("assert(node:ready(20) and node:map('m'):set('k', 1)) return node:status().cluster", 30)
+      assert.equal(0, member:stop())
+      return cluster
+    end
+    status_after_start(OLD)
+    assert.is_true(status_after_start(NEW, "--hold-version").version_held)
+    assert.is_falsy(status_after_start(OLD).version_held)
+    local cluster = status_after_start(NEW)
+    assert.same({ HELD, true }, { cluster.version, cluster.version_held })
+  end)
+
+  releases.one("HOLT_0_4", "keeps a leader of 0.5 from raising a cluster of 0.4", function(OLD, NEW, HELD)
+    local release_0_5 = os.getenv("HOLT_PREVIOUS")
+    if not release_0_5 then
+      return pending("HOLT_PREVIOUS names no program")
+    end
+    local function start(name, program, given)
+      given.name, given.program, given.flags = name, program, { "--data=" .. data_of(name) }
+      given.script = "node = require('holt').node { cluster = { members = 2 } }"
+      return test.start(given)
+    end
+    local leader = start("leader", release_0_5, {})
+    local other = start("other", OLD, { connect = { leader } })
+    leader:wait_for("node:ready(1) and node:transfer('leader')", 30)
+    assert.equal(0, other:stop())
+    start("other", NEW, { connect = { leader }, env = { HOLT_HOLD_VERSION = "1" } })
+    leader:wait_for("node:barrier(1) and node:transfer('leader') and node:map('m'):set('k', 1)", 30)
+    local cluster = leader:eval("node:status().cluster")
     assert.same({ HELD, true }, { cluster.version, cluster.version_held })
   end)
 end)

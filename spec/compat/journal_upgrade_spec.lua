@@ -52,7 +52,7 @@ describe("a journal's holder of the older release", function()
     assert.equal(0, centre:eval("return refused"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "confirms nothing for a majority, and is asked nothing, until its upgrade", function(OLD, NEW)
+  releases.one("HOLT_0_4", "confirms nothing for a majority, and is asked nothing, until its upgrade", function(OLD, NEW)
     local OPEN = [[
       node = require("holt").node { cluster = %s }
       log, refused = assert(node:journal("orders", { codec = "json" })), 0

@@ -38,7 +38,7 @@ describe("the waiters of a lock", function()
     end
   end
 
-  releases.one("HOLT_PREVIOUS", "get a lock that one release has detached and the other has released", function(OLD, NEW)
+  releases.one("HOLT_0_4", "get a lock that one release has detached and the other has released", function(OLD, NEW)
     local member = start_member(NEW)
     local old = start_client(OLD, "old", member)
     local RELEASE = "return node:release_lock('door', %q)"
@@ -46,7 +46,7 @@ describe("the waiters of a lock", function()
     assert.is_true(member:eval(RELEASE:format(old:eval("return assert(node:lock('door', { wait = 20 })):detach()"))))
   end)
 
-  releases.one("HOLT_PREVIOUS", "keep their places at an older client, long after their ttl", function(OLD, NEW)
+  releases.one("HOLT_0_4", "keep their places at an older client, long after their ttl", function(OLD, NEW)
     local member = start_member(NEW)
     start_client(OLD, "old", member):eval("line_up(1) return true")
     member:wait_for(WAITERS .. " == 1")
@@ -55,7 +55,7 @@ describe("the waiters of a lock", function()
     assert_turns(member, { "old", "m" })
   end)
 
-  releases.one("HOLT_PREVIOUS", "get their turns at an older member", function(OLD, NEW)
+  releases.one("HOLT_0_4", "get their turns at an older member", function(OLD, NEW)
     local member = start_member(OLD)
     start_client(NEW, "new", member):eval("line_up(2) return true")
     member:wait_for(WAITERS .. " == 1")
@@ -63,7 +63,7 @@ describe("the waiters of a lock", function()
     assert_turns(member, { "new", "m" })
   end)
 
-  releases.one("HOLT_PREVIOUS", "wait during a hold, and get leases when it is lifted", function(OLD, NEW)
+  releases.one("HOLT_0_4", "wait during a hold, and get leases when it is lifted", function(OLD, NEW)
     local data = test.folder() .. "/m"
     local first = start_member(OLD, { data = data })
     first:stop()

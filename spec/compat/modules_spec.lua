@@ -66,7 +66,7 @@ describe("the public names of modules", function()
     assert.same(2, node:eval("runs"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "let `holt workflow check` read the runs of a node of the other release", function(old, new)
+  releases.recent("let `holt workflow check` read the runs of a node of the other release", function(old, new)
     local fitting = test.write("fitting.lua", WORKFLOW:format("charge"))
     local changed = test.write("changed.lua", WORKFLOW:format("bill"))
     for i, programs in ipairs { { old, new }, { new, old } } do

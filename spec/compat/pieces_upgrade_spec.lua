@@ -37,11 +37,11 @@ local function exchange(member_program, client_program)
 end
 
 describe("calls, entries and values that are larger than a piece", function()
-  releases.one("HOLT_PREVIOUS", "pass between a client and a member of the last release", function(OLD, NEW)
+  releases.recent("pass between a client and a member of an older release", function(OLD, NEW)
     exchange(OLD, NEW)
   end)
 
-  releases.one("HOLT_PREVIOUS", "pass between a member and a client of the last release", function(OLD, NEW)
+  releases.recent("pass between a member and a client of an older release", function(OLD, NEW)
     exchange(NEW, OLD)
   end)
 end)

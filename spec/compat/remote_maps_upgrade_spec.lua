@@ -83,7 +83,7 @@ describe("the store of a remote map", function()
   end)
 
   for name, make in pairs(STORES) do
-    releases.one("HOLT_PREVIOUS", "in " .. name .. " serves both releases in turn, and runs no step twice", function(OLD, NEW)
+    releases.one("HOLT_0_4", "in " .. name .. " serves both releases in turn, and runs no step twice", function(OLD, NEW)
       local store, limit_permissions = make()
       local function start(program)
         local flags = { "--data", test.folder() .. "/data", program == NEW and "--hold-version" or nil }

@@ -49,7 +49,7 @@ local function assert_heard(node, count)
 end
 
 describe("a node that traces", function()
-  releases.one("HOLT_PREVIOUS", "reaches older nodes, and nodes behind them, in a graph with a loop", function(OLD, NEW)
+  releases.one("HOLT_0_4", "reaches older nodes, and nodes behind them, in a graph with a loop", function(OLD, NEW)
     local script = test.write("node.lua", SCRIPT)
     local source = run(NEW, script, { name = "source" })
     local hub = run(NEW, script, { name = "hub", connect = source })
@@ -64,7 +64,7 @@ describe("a node that traces", function()
     end
   end)
 
-  releases.one("HOLT_PREVIOUS", "sends what it has kept for a peer that comes back as an older one", function(OLD, NEW)
+  releases.one("HOLT_0_4", "sends what it has kept for a peer that comes back as an older one", function(OLD, NEW)
     local script = test.write("node.lua", SCRIPT)
     local source = run(NEW, script, { name = "source" })
     local ear = run(NEW, script, { name = "ear", connect = source })
@@ -76,7 +76,7 @@ describe("a node that traces", function()
     assert_heard(run(OLD, script, { name = "ear", connect = source }), 10)
   end)
 
-  releases.one("HOLT_PREVIOUS", "sends events and those of emitters to an older member and an older client", function(OLD, NEW)
+  releases.one("HOLT_0_4", "sends events and those of emitters to an older member and an older client", function(OLD, NEW)
     local script = test.write("node.lua", MEMBER)
     local new = run(NEW, script, { name = "new" })
     local listeners = { run(OLD, script, { name = "old", connect = new }), run(OLD, script, { name = "c", client = true, connect = new }) }
@@ -88,7 +88,7 @@ describe("a node that traces", function()
     end
   end)
 
-  releases.one("HOLT_PREVIOUS", "hands the events of a client's group over to an older member", function(OLD, NEW)
+  releases.one("HOLT_0_4", "hands the events of a client's group over to an older member", function(OLD, NEW)
     local script = test.write("node.lua", MEMBER)
     local new = run(NEW, script, { name = "new" })
     run(OLD, script, { name = "old", connect = new })

@@ -29,7 +29,7 @@ local function start(member_program, client_program, own)
 end
 
 describe("the runs that the previous release has ended", function()
-  releases.one("HOLT_PREVIOUS", "are searched and deleted, and its worker reruns them with other keys", function(old, new)
+  releases.one("HOLT_0_4", "are searched and deleted, and its worker reruns them with other keys", function(old, new)
     local member, released = start(new, old, new)
     released:eval(WORK)
     assert.equal("b1 a2 a1", member:eval(IDS:format("state = 'ended', tenant = 'acme', since = 0")))
@@ -40,7 +40,7 @@ describe("the runs that the previous release has ended", function()
     assert.equal("a3 b1", released:eval(IDS:format("state = 'done'")))
   end)
 
-  releases.one("HOLT_PREVIOUS", "are listed by a client of its member, which is refused what needs the index", function(old, new)
+  releases.one("HOLT_0_4", "are listed by a client of its member, which is refused what needs the index", function(old, new)
     local member, client = start(old, new, new)
     member:eval(WORK)
     assert.equal("a1 a2", client:eval(IDS:format("state = 'ended', tenant = 'acme', prefix = 'a'")))

@@ -66,7 +66,7 @@ describe("a run with a large input", function()
 end)
 
 describe("the option key_seed", function()
-  releases.one("HOLT_PREVIOUS", "gives an old worker the same keys, and an old node refuses it from the shell", function(old, new)
+  releases.one("HOLT_0_4", "gives an old worker the same keys, and an old node refuses it from the shell", function(old, new)
     test.executable = old
     local member = test.start { name = "m", script = MEMBER .. [[
       node:workflow("bill", function(w) return w:step("pay", function(step) return step.key end) end)]] }
@@ -82,7 +82,7 @@ describe("the option key_seed", function()
     assert.is_nil(client:eval("bill:get('c')"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "is refused by an old member, if the client only produces", function(old, new)
+  releases.one("HOLT_0_4", "is refused by an old member, if the client only produces", function(old, new)
     local function keys(...)
       local program = test.holt("keys", ..., "--dir", test.folder() .. "/keys", select(2, ...))
       assert.equal(0, program:wait(), program:output())
@@ -119,7 +119,7 @@ local BILL = [[
 ]]
 
 describe("runs with failed attempts, a job and a wait", function()
-  releases.one("HOLT_PREVIOUS", "are read and ended by an old member, after a new client has worked on them", function(old, new)
+  releases.one("HOLT_0_4", "are read and ended by an old member, after a new client has worked on them", function(old, new)
     test.executable = old
     local member = test.start { name = "m", script = MEMBER .. BILL .. "node:queue('sums'):work(function(n) return n + 1 end)" }
     test.executable = new

@@ -13,7 +13,7 @@ local DRIVERS = "spec/http/libraries/conformance"
 local LINTERS = "build/tools/linters/node_modules"
 local OTEL_NODE, OTEL_PYTHON = "build/tools/opentelemetry/node_modules", "build/tools/opentelemetry-python/bin/python"
 local OTEL_MISSING = "OpenTelemetry is not installed: scripts/setup --otel"
-local RELEASED = files.read("scripts/checks/released"):match("\n(%x+)") -- release 0.3; `scripts/check released` covers the last one
+local RELEASE_0_4, RELEASE_0_3 = files.read("scripts/checks/released"):match("\n(%x+)\n(%x+)")
 local PYTHON = { name = "Python", program = "python3", ending = "py", class = "Client" }
 local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "AsyncClient" })
 local NODE = { name = "Node", program = "node", ending = "mjs" }
@@ -233,7 +233,7 @@ for _, library in ipairs { ASYNCIO, NODE } do
     end)
   end)
 
-  releases.one("HOLT_PREVIOUS", library.name .. " sends no traceback to a member that takes none", function(old)
+  releases.one("HOLT_0_4", library.name .. " sends no traceback to a member that takes none", function(old)
     test.executable = old
     prepare()
     serve(library, { "declines" })
@@ -444,7 +444,7 @@ describe("with OpenTelemetry,", function()
   end)
 
   for _, library in ipairs { PYTHON, NODE } do
-    releases.one("HOLT_PREVIOUS", library.name .. " is refused once by a member that takes no context, and goes on without", function(old)
+    releases.one("HOLT_0_4", library.name .. " is refused once by a member that takes no context, and goes on without", function(old)
       if not is_installed(library) then
         return pending(OTEL_MISSING)
       end
@@ -732,16 +732,16 @@ for _, library in ipairs { PYTHON, NODE } do
   end)
 end
 
-describe("the programs of release 0.3,", function()
+local function old_programs(commit)
   before_each(prepare)
 
   for _, age in ipairs { "its own", "the present" } do
     for _, library in ipairs { PYTHON, NODE } do
       it(("with %s library for %s, work unchanged"):format(age, library.name), function()
-        if not has("git cat-file -e " .. RELEASED) then
+        if not has("git cat-file -e " .. commit) then
           return pending("this copy lacks the commit of that release")
         end
-        shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], RELEASED, folder)
+        shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], commit, folder)
         if age == "the present" then
           shell([[rm -r "$1"/{python,node} && cp -r examples/languages/{python,node} "$1"]], folder .. "/examples/languages")
         end
@@ -769,4 +769,8 @@ describe("the programs of release 0.3,", function()
       end)
     end
   end
-end)
+end
+
+-- `scripts/check released` covers the last release.
+describe("the programs of release 0.4,", function() old_programs(RELEASE_0_4) end)
+describe("the programs of release 0.3,", function() old_programs(RELEASE_0_3) end)

@@ -253,7 +253,7 @@ describe("a backup with journals", function()
     assert(not report.failure, report.failure and report.failure.text)
   end)
 
-  releases.one("HOLT_PREVIOUS", "is refused in words by an older node and an older restore", function(OLD, NEW)
+  releases.one("HOLT_0_4", "is refused in words by an older node and an older restore", function(OLD, NEW)
     for name, cluster in pairs({ member = ALONE, plain = NONE }) do
       local _, _, said = on(start(name, name, cluster, { program = OLD }), "backup", path("all"), "--journals")
       assert.matches("older holt", said)

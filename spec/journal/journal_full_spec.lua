@@ -226,7 +226,7 @@ describe("a journal on a real disk", function()
     assert.equal("true\ttrue\n", output, errors)
   end)
 
-  releases.one("HOLT_PREVIOUS", "says that a disk which 0.4.0 has filled needs room once, and then frees it", function(OLD)
+  releases.one("HOLT_0_4", "says that a disk which 0.4.0 has filled needs room once, and then frees it", function(OLD)
     test.write("fill.lua", [[
       local log = assert(require("holt").node { data = "card" }:journal("readings", { codec = "raw" }))
       repeat until not log:emit("Reading", ("x"):rep(20000))

@@ -285,7 +285,7 @@ describe("the audit log", function()
     end
   end)
 
-  releases.one("HOLT_PREVIOUS", "does not disturb the previous release, whose worker ends a run that has canceled_by", function(old, new)
+  releases.one("HOLT_0_4", "does not disturb release 0.4, whose worker ends a run that has canceled_by", function(old, new)
     test.executable = old
     node = test.start { name = "m", script = SCRIPT }
     test.executable = new

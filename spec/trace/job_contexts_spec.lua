@@ -82,7 +82,7 @@ describe("the context of a job", function()
     assert.is_true(long < 0.75 * member:eval(fill:format("")))
   end)
 
-  releases.one("HOLT_PREVIOUS", "is left out at an old member and during a hold, and hidden from an old client", function(OLD, NEW)
+  releases.one("HOLT_0_4", "is left out at an old member and during a hold, and hidden from an old client", function(OLD, NEW)
     local member = start_member(OLD, { HOLT_HOLD_VERSION = "1" })
     local old, new = start_client(OLD, "old", member), start_client(NEW, "new", member)
     assert.same({ "a" }, new:eval("assert(put('a')); return take()"))

@@ -75,7 +75,7 @@ describe("the context of a run", function()
     end
   end)
 
-  releases.one("HOLT_PREVIOUS", "is kept by an old worker, at an old member", function(old, new)
+  releases.one("HOLT_0_4", "is kept by an old worker, at an old member", function(old, new)
     test.executable = old
     local member = start("m", MEMBER)
     test.executable = new
@@ -91,7 +91,7 @@ describe("the context of a run", function()
     assert.equal("done", member:eval("flow:get('r').state"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "is dropped by an old member that acts for a producer", function(old, new)
+  releases.one("HOLT_0_4", "is dropped by an old member that acts for a producer", function(old, new)
     test.executable = new
     local member, client = with_producer(old)
     member:eval("work()")

@@ -57,7 +57,7 @@ describe("w:job at a client", function()
     end)
   end)
 
-  releases.one("HOLT_PREVIOUS", "works with a member that cannot check an id", function(old, new)
+  releases.one("HOLT_0_4", "works with a member that cannot check an id", function(old, new)
     test.executable = old
     local member = test.start { name = "m", script = 'node = require("holt").node { cluster = { members = 1 } }' }
     test.executable = new

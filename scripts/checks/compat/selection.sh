@@ -4,8 +4,8 @@
 # These files are not about public behaviour.
 files_left_out=(
   # They check the repository, its build and its packages.
-  'project/(backend|convention|defaults|figures|guarantees|install|kubernetes|layers|limits_page|package|parts|purity)'
-  'project/(reference|scripts|types)' 'clients/again_all' 'outside/columns'
+  'project/(backend|bytecode|coming_from|convention|defaults|figures|guarantees|install|kubernetes|layers|limits_page|loading)'
+  'project/(package|parts|pod_security|purity|reference|released|scripts|setup|site|types)' 'clients/again_all' 'outside/columns'
   # They need the programs of still earlier releases, with which today's specs run.
   'compat/([a-z_]*upgrade|mixed|verbs|workflow_[a-z]+)'
   # They call the private functions of holt.core, or plant faults in private modules.
@@ -16,7 +16,7 @@ files_left_out=(
 SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
   '^lua/holt/types/' 'tells the editor where the types are'
-  '%(HOLT_OLD' '^the programs of the last release'
+  '%(HOLT_OLD' '%(HOLT_PREVIOUS' '^the programs of release '
 )
 
 # The continuous build has six minutes on two cores for these.
