@@ -1,4 +1,5 @@
 --- What the runtime itself has to say: `on`, `once`, `off` for named events. Each handler runs in a task of its own.
+-- That task begins on a later turn of the loop, so it first checks that `off` has not removed its listener meanwhile.
 -- @module holt.script.emitter
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
@@ -13,8 +14,11 @@ local spawn = require("holt.script.spawn")
 
 local M = {}
 
+local WEAK_KEYS = { __mode = "k" }
+
 ---@class holt.Emitter
 ---@field private handlers table<string, table[]>
+---@field private retired? table<table, true> Listeners that have left without `off`. Calls that have yet to begin keep them alive.
 ---@field private names string[]
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
@@ -39,10 +43,23 @@ local function set_handlers(self, name, list)
   end
 end
 
+-- The listener hears no further event. Its pending calls still run, unless `off` follows.
+local function retire(self, listener)
+  self.retired = self.retired or setmetatable({}, WEAK_KEYS)
+  self.retired[listener] = true
+end
+
 -- Take away the handlers of a run of the script.
 local function forget(self, run)
   for name, list in pairs(self.handlers) do
-    local kept = lists.filter(list, function(handler) return handler.owner ~= run end)
+    local kept = {}
+    for _, handler in ipairs(list) do
+      if handler.owner == run then
+        retire(self, handler)
+      else
+        kept[#kept + 1] = handler
+      end
+    end
     if #kept < #list then
       set_handlers(self, name, kept)
     end
@@ -139,7 +156,19 @@ function Emitter:once(name, f)
   return self
 end
 
----Take a handler away; without `f` all of that name.
+-- Withdraw the pending calls of retired listeners. Returns whether the call of a `once` was among them.
+local function silence_retired(self, name, f)
+  local was_due = false
+  for listener in pairs(self.retired or {}) do
+    if listener.name == name and listener.f == (f or listener.f) then
+      was_due = was_due or listener.is_due == true
+      listener.is_off, self.retired[listener] = true, nil
+    end
+  end
+  return was_due
+end
+
+---Take a handler away; without `f` all of that name. No call of it begins afterwards.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -151,14 +180,29 @@ function Emitter:off(name, f)
   end
   local list = self.handlers[name] or {}
   local first = lists.find_by(list, "f", f)
-  local kept = lists.filter(list, function(handler) return f and handler ~= first end)
+  local kept = {}
+  for _, handler in ipairs(list) do
+    if f == nil or handler == first then
+      handler.is_off = true
+    else
+      kept[#kept + 1] = handler
+    end
+  end
   set_handlers(self, name, kept)
-  return #kept < #list
+  if f and first then
+    return true
+  end
+  return silence_retired(self, name, f) or #kept < #list
 end
 
 ---Take all handlers away, without telling `on_change`.
 ---@param self holt.Emitter
 function M.clear(self)
+  for _, list in pairs(self.handlers) do
+    for _, handler in ipairs(list) do
+      retire(self, handler)
+    end
+  end
   self.handlers = {}
 end
 
@@ -167,8 +211,15 @@ local function take_hearers(self, name)
   local list, hearers, kept = self.handlers[name] or {}, {}, {}
   for _, handler in ipairs(list) do
     local is_silent = handler.owner.state == "preparing"
-    hearers[#hearers + 1] = not is_silent and handler or nil
-    kept[#kept + 1] = (is_silent or not handler.is_once) and handler or nil
+    if not is_silent then
+      hearers[#hearers + 1] = handler
+    end
+    if is_silent or not handler.is_once then
+      kept[#kept + 1] = handler
+    else
+      handler.is_due = true
+      retire(self, handler)
+    end
   end
   if #kept < #list then
     set_handlers(self, name, kept)
@@ -187,11 +238,25 @@ function Emitter:has(name)
   return list ~= nil and #list > 0
 end
 
+-- Call a listener in the task that was made for it.
+---@param listener table
+---@param ... any
+local function call(listener, ...)
+  if not listener.is_off then
+    listener.is_due = nil
+    return spawn.run(listener, listener.f, ...)
+  end
+end
+
 -- Call a listener whose errors must cause no `error` event.
 ---@param listener table
 ---@param tell fun(format: string, ...: any) A function of the log.
 ---@param ... any
 local function call_quietly(listener, tell, ...)
+  if listener.is_off then
+    return
+  end
+  listener.is_due = nil
   local outcome, problem = invoke.try(listener.record, listener.f, ...)
   if outcome == "failed" then
     invoke.log_failure(listener.record, problem)
@@ -220,7 +285,7 @@ function Emitter:fire(name, ...)
     if tell then
       core.go_quiet(call_quietly, handler, tell, ...)
     else
-      core.name_task(core.go(spawn.run, handler, handler.f, ...), "task", handler.f)
+      core.name_task(core.go(call, handler, ...), "task", handler.f)
     end
   end
   return #hearers > 0
@@ -288,7 +353,7 @@ function Emitter:bound(limits)
   end)
   function bound.run(handler, ...)
     local _ <close> = ending
-    spawn.run(handler, handler.f, ...)
+    call(handler, ...)
   end
   self.bounded = bound
 end

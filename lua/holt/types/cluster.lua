@@ -324,7 +324,8 @@ function Shared:ready(options) end
 ---@return self
 function Shared:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name. False if none existed.
+---Remove a handler; without `f`, all handlers of this name. False if none existed. No call of it begins afterwards, not even for an
+---earlier event.
 ---@param name string
 ---@param f? function
 ---@return boolean found

@@ -389,7 +389,8 @@ function Emitter:on(name, f) end
 ---@return self
 function Emitter:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name. False if none existed.
+---Remove a handler; without `f`, all handlers of this name. False if none existed. No call of it begins afterwards, not even for an
+---earlier event.
 ---@param name string
 ---@param f? function
 ---@return boolean found
