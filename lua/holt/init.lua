@@ -9,6 +9,7 @@ local core = require("holt.core") -- It comes first, for it has the bytecode of 
 local arguments = require("holt.util.arguments")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local nodes = require("holt.script.nodes")
 local otlp = require("holt.otlp")
 local reload = require("holt.script.reload")
 local spawn = require("holt.script.spawn")
@@ -104,14 +105,28 @@ local function flush_spans(code)
   return first_exit_code
 end
 
----End the process with this code, after the present turn; what was called last is not gone on with.
+-- The main thread of plain Lua turns the loop itself. Its wait ends the process, and returns only where it cannot wait.
+---@param code any
+local function exit_main_thread(code)
+  core.exit(code)
+  core.sleep(0)
+end
+
+---End the process with this code, after the present turn and the wait for accepted events. The caller does not go on.
 ---@param code? integer
 function M.exit(code)
   if otlp.status() then
     code = flush_spans(code)
   end
+  local has_nodes = next(nodes.open) ~= nil
+  if has_nodes then
+    require("holt.node.exit").await_all()
+  end
   if core.current() == nil then
-    os.exit(code or 0, true) -- the main thread of plain Lua: nobody turns us
+    if has_nodes then
+      pcall(exit_main_thread, code)
+    end
+    os.exit(code or 0, true)
   end
   return core.exit(code)
 end

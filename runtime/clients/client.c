@@ -360,6 +360,7 @@ static bool hand_over(struct holt_cluster *cluster) {
   struct holt_client *c = holt_cluster_owner(cluster);
   c->life = HOLT__CLOSING;
   if (c->state == HOLT__SERVED) {
+    holt_cluster_hold_from(cluster, 0);
     holt__writes_turn(c);
     holt__to_member(c, HOLT__C_BYE);
     enter(c, HOLT__PARTING);
@@ -504,6 +505,10 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   holt__writes_renew(c);
   *out = &c->end;
   return 0;
+}
+
+bool holt_client_has_member(const struct holt_client *c) {
+  return c->state == HOLT__SERVED && !c->view.is_closing;
 }
 
 void holt_client_pin(struct holt_client *c, bool is_pinned) {

@@ -157,6 +157,14 @@ void holt_cluster_submit(struct holt_cluster *cluster, struct holt_cluster_reque
  * value. That is no linearizable "empty": claim only for a caller that goes on to wait for items. */
 void holt_cluster_claim(struct holt_cluster *cluster, struct holt_cluster_request *request,
                         struct holt_buf command, uint64_t timeout_ms);
+/* As holt_cluster_submit, for a command that keeps or returns a lease. It passes holt_cluster_hold_from,
+ * because the loop sends it also while Lua computes. */
+void holt_cluster_submit_upkeep(struct holt_cluster *cluster, struct holt_cluster_request *request,
+                                struct holt_buf command, uint64_t timeout_ms);
+/* The number that the next operation gets. It is never 0. */
+uint64_t holt_cluster_next_number(const struct holt_cluster *cluster);
+/* A client does not send the operations from this number on; their deadlines go on. 0 holds none. */
+void holt_cluster_hold_from(struct holt_cluster *cluster, uint64_t number);
 /* Wait until this node has applied everything that was acknowledged anywhere before the call: what is read
  * here afterwards is linearizable. `answer` is empty. */
 void holt_cluster_barrier(struct holt_cluster *cluster, struct holt_cluster_request *request,

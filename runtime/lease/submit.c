@@ -10,6 +10,6 @@ void holt_lease_submit(struct holt_cluster *cluster, const struct holt_lease_sou
   uint8_t number = holt_command_object(&command, source->kind, source->name, source->options);
   holt_command_op_args(&command, number, op, args);
   holt_command_end(&command);
-  holt_cluster_submit(cluster, request, holt_buf(bytes.data, bytes.len), timeout_ms);
+  holt_cluster_submit_upkeep(cluster, request, holt_buf(bytes.data, bytes.len), timeout_ms);
   holt_writer_free(&bytes);
 }

@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "link/failover.h"
+#include "link/outage.h"
 #include "node/place.h"
 
 #define DRAIN_LOOK_MS 20
@@ -551,6 +552,15 @@ void holt_node_close_within(struct holt_node *node, uint64_t most_ms) {
   node->drain_until_ms =
       holt_env_now_ms(node->env) + (most_ms < node->drain_timeout_ms ? most_ms : node->drain_timeout_ms);
   holt_timer_start(&node->drain, 0);
+}
+
+bool holt_node_hurry_events(struct holt_node *node) {
+  bool has_events = holt_links_await(node->links, node->drain_timeout_ms);
+  for (struct holt_link *link = holt_links_first(node->links); link != NULL && !has_events;
+       link = holt_links_next(node->links, link))
+    has_events = holt_link_is_up(link) && holt_link_has_events(link);
+  if (has_events) holt_links_hurry(node->links);
+  return has_events;
 }
 
 uint64_t holt_node_undelivered(const struct holt_node *node, const char **whom) {

@@ -327,5 +327,14 @@ uint64_t holt_lua_opt_timeout(lua_State *L, int index, const char *what, uint64_
 /* The script asked to end (holt.exit): whoever turns it stops after this turn. */
 void holt_script_exit(struct holt_script *script, int code);
 bool holt_script_is_exiting(const struct holt_script *script, int *code);
+/* Pop a function, and run it in a lasting task. An exit waits for that task, and only lasting tasks run
+ * meanwhile. While there is such a task, a further function is ignored. May raise. */
+void holt_script_linger(lua_State *L);
+/* Whether an exit waits for that task. holt_script_turn does not return meanwhile. */
+bool holt_script_is_lingering(const struct holt_script *script);
+/* Pop `count` values, a function and its arguments, and run it in a lasting task. It has no handle, and must
+ * call no code of the script. May raise. */
+#define HOLT_LASTING_VALUES_MAX 8
+void holt_script_go_lasting(lua_State *L, int count);
 
 #endif /* HOLT_SCRIPT_SCRIPT_H */

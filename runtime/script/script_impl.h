@@ -101,6 +101,7 @@ struct holt_script {
   struct holt_shapes *shapes; /* the state's */
   struct holt_texts *texts;
   bool is_exiting;
+  bool has_linger_task; /* The function of holt_script_linger has not returned. */
   int exit_code;
   struct holt__hooks hooks;
   struct holt__watch watch;
@@ -109,6 +110,16 @@ struct holt_script {
   struct holt__reclaim reclaim;
   struct holt__sampler sampler;
 };
+
+/* --- linger.c ------------------------------------------------------------------------------------- */
+
+static inline bool holt__is_lingering(const struct holt_script *script) {
+  return script->is_exiting && script->has_linger_task;
+}
+/* Forget all that is ready, except the lasting tasks. */
+void holt__linger_drop_work(struct holt_script *script);
+/* Turn the loop for as long as the script lingers. */
+void holt__linger(struct holt_script *script);
 
 /* --- watch.c -------------------------------------------------------------------------------------- */
 

@@ -462,11 +462,14 @@ void holt_script_run_ready(struct holt_script *script) {
   HOLT_ASSERT(!script->is_running);
   struct holt_list batch;
   struct holt_list *node;
+  bool is_lingering = holt__is_lingering(script);
+  if (is_lingering) holt__linger_drop_work(script);
   script->is_running = true;
   holt_list_init(&batch);
   holt_list_move(&batch, &script->ready);
   while ((node = holt_list_shift(&script->first)) != NULL || (node = holt_list_shift(&batch)) != NULL)
     resume(HOLT_CONTAINER(node, struct holt_task, ready));
+  if (is_lingering) holt__linger_drop_work(script);
   holt_list_move(&batch, &script->sources);
   while ((node = holt_list_shift(&batch)) != NULL) {
     struct holt_script_source *source = HOLT_CONTAINER(node, struct holt_script_source, node);
@@ -486,6 +489,7 @@ bool holt_script_turn(struct holt_script *script, bool wait) {
   bool is_alive = holt_env_turn(script->env, wait && !holt_script_has_ready(script));
   bool has_run = holt_script_has_ready(script); /* and may have started what keeps the loop alive */
   holt_script_run_ready(script);
+  if (script->is_exiting) holt__linger(script);
   if (outer != NULL) holt__watch_enter(script, outer);
   if (script->watch.host_hook != NULL) holt__watch_give_back(script);
   return is_alive || has_run;

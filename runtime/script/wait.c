@@ -136,11 +136,11 @@ void holt__wait_block(lua_State *L, struct holt_wait *wait) {
   HOLT_ASSERT(may_turn(script));
   while (!wait->is_woken) {
     bool is_alive = holt_script_turn(script, true);
-    if (wait->is_woken) return;
     if (script->is_exiting) {
       wait->cancel(wait);
       end_process(L, script->exit_code);
     }
+    if (wait->is_woken) return;
     if (!is_alive) {
       wait->cancel(wait);
       holt_lua_raise(L, HOLT_ECANNOTBLOCK,

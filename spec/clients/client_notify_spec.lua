@@ -1,4 +1,5 @@
 -- `notify` at a client, which sends without a round trip while it knows subscribers.
+local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -102,6 +103,78 @@ describe("notify at a client", function()
       local code = "for n = 2, 4 do assert(news:notify('sport', n)) end node:close() holt.sleep(0) return news:stats()"
       local stats = s:eval("c1", code)
       assert.same({ 4, 0 }, { stats.sent, stats.dropped })
+    end)
+  end)
+
+  for _, event in ipairs({ "sport", "weather" }) do -- The client has a lease only on the first.
+    it(("delivers the events of '%s' before a later write, also to a distant node"):format(event), function()
+      simulate(function(s)
+        s:eval("c2", "assert(news:subscribe(..., hear))", event)
+        s:eval("c1", "assert(node:map('session'):set('is', 'open'))")
+        s:eval("n1", "node:map('runs'):on('insert', function() at_write = #heard end) return")
+        s:delay(0.05, "c2", "n1")
+        local count = event == "sport" and 500 or 1
+        s:eval("c1", ("for n = 1, %d do assert(news:notify(%q, n)) end assert(node:map('runs'):set('last', 1))"):format(count, event))
+        assert.equal(count, s:eval("c2", "#heard"))
+        assert.equal(event == "sport" and 501 or 1, s:eval("n1", "at_write"))
+      end)
+    end)
+  end
+
+  it("does not let each write wait for a frozen subscriber", function()
+    simulate(function(s)
+      s:eval("c2", "assert(news:subscribe('sport', hear))")
+      s:pause("c2")
+      s:eval("c1", "assert(news:notify('sport', 2)) assert(node:map('runs'):set('last', 2))")
+      assert.is_true(s:eval("c1", "assert(news:notify('sport', 3)) return (node:map('runs'):set('last', 3, { timeout = 0.1 }))"))
+    end)
+  end)
+
+  it("lets a write pass the events that follow it", function()
+    simulate(function(s)
+      s:delay(0.05, "c1", "n1")
+      s:eval("c1", "holt.go(function() while true do assert(news:notify('sport', 2)) holt.sleep(0.01) end end) return")
+      assert.is_true(s:eval("c1", "holt.sleep(0.2) return (node:map('runs'):set('last', 1))"))
+    end)
+  end)
+
+  it("does not hold up the renewal of a lock while the script computes", function()
+    local address = "127.0.0.1:" .. test.free_port()
+    local member <close> = holt.node({ name = "member", listen = address, cluster = { members = 1 } })
+    local client <close> = holt.node({ name = "client", connect = address, cluster = { client = true } })
+    assert(member:ready(10) and client:ready(10))
+    local lock <close> = assert(client:lock("door", { ttl = 0.6 }))
+    core.client_hold_writes(client, core.client_next_write(client)) -- A round that cannot run holds them like this.
+    local _, err = client:map("runs"):set("last", 1, { timeout = 1.5 })
+    core.client_hold_writes(client, nil)
+    assert.same({ "busy", true }, { err.code, lock:is_held() })
+  end)
+
+  it("fails at its timeout while the client has no member", function()
+    simulate(function(s)
+      s:stop("n1")
+      s:run(0.1)
+      assert.equal("no_quorum", s:eval("c1", "select(2, news:notify('sport', 2)).code"))
+      assert.same({}, s:eval("c1", "lost"))
+    end)
+  end)
+
+  it("waits for a member that comes back in time", function()
+    simulate(function(s)
+      s:eval("c1", "assert(news:subscribe('sport', hear))")
+      s:stop("n1")
+      s:run(0.1)
+      s:at(s:now() + 1, function() s:restart("n1") end)
+      assert.is_true(s:eval("c1", "waits(news.notify, news, 'sport', 2)"))
+      s:wait_until("the event", function() return s:eval("c1", "heard[1]") == 2 end)
+    end)
+  end)
+
+  it("fails once its member has left a question unanswered", function()
+    simulate(function(s)
+      s:pause("n1")
+      local code = "assert(news:notify('sport', 2)) holt.sleep(1.1) return (news:notify('sport', 3)) or false"
+      assert.is_false(s:eval("c1", code))
     end)
   end)
 

@@ -330,6 +330,7 @@ function verb.run(values, arguments, rest)
     end
     term.say("the script raised an error: %s%s", message, script_lines(raised.traceback, message))
     otlp.flush()
+    require("holt.node.exit").await_notifications()
     return 1
   elseif type(raised) == "table" and raised.nodes and not context.nodes[1] then -- what the script returned
     term.stop(2, "%s is a topology file; start its nodes with: holt up %s", path, path)

@@ -194,6 +194,15 @@ function core.exit(code) end
 ---@return integer|nil
 function core.exit_code() end
 
+---Run `f` in a lasting task. An exit waits for that task, and only lasting tasks run meanwhile.
+---@param f function
+function core.linger(f) end
+
+---Run `f` in a lasting task, which goes on while an exit waits. It must call no code of the script.
+---@param f function
+---@param ... any Seven at most.
+function core.go_lasting(f, ...) end
+
 -- Errors, log, system -----------------------------------------------------------------------------------------------
 
 ---Make an error table of a table with code and message.

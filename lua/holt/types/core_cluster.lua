@@ -114,6 +114,20 @@ function core.client_notify(node, bytes) end
 ---@param is_pinned boolean
 function core.client_pin(node, is_pinned) end
 
+---Whether a member serves this client, and has not said that it closes.
+---@param node holt.Node
+---@return boolean
+function core.client_has_member(node) end
+
+---@param node holt.Node
+---@return integer number That of its next write.
+function core.client_next_write(node) end
+
+---The client does not send its writes from this number on, except those that keep or return a lease.
+---@param node holt.Node
+---@param number? integer Without one, no write is held.
+function core.client_hold_writes(node, number) end
+
 ---It rises when the cluster of this client has gone back or was replaced, so that earlier revisions and fences have lost their meaning.
 ---@param node holt.Node
 ---@return integer era

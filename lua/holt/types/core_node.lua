@@ -187,6 +187,17 @@ function core.node_cancel_work(node, run, are_requests, spared) end
 ---@param is_held boolean
 function core.node_hold(node, is_held) end
 
+---Whether events wait for a peer that is linked or may connect soon. If so, the peers are asked to acknowledge at once.
+---@param node table
+---@return boolean
+function core.node_hurry_events(node) end
+
+---Drop the events that peers have not acknowledged.
+---@param node table
+---@return integer count
+---@return string whom The names of the peers, for a message.
+function core.node_give_up_events(node) end
+
 ---Until `node_end_start` or the time-out, events that were kept for the node wait for its handlers. Call it before the first link.
 ---@param node table
 ---@param timeout number
@@ -241,6 +252,10 @@ function core.node_call_patiently(node, subject, timeout, request) end
 ---@return true|nil ok
 ---@return holt.Error? err
 function core.node_post(node, subject, timeout, callback, context, request) end
+
+---Run the callbacks of the posted calls that have ended.
+---@param node table
+function core.node_take_answers(node) end
 
 ---@param node table
 ---@param timeout number

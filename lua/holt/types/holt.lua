@@ -135,7 +135,8 @@ function holt.array(t) end
 ---@return any? data
 function holt.require(name) end
 
----End the process at once. With tracing on, it first sends the queued spans, for at most two seconds.
+---End the process without a graceful shutdown. It waits up to two seconds until the events of `node:emit` and `emitter:notify` are
+---acknowledged, and no code of the script runs meanwhile. With tracing on, it first sends the queued spans, for at most two seconds.
 ---@param code? integer 0 to 255. Default 0.
 function holt.exit(code) end
 

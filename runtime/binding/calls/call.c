@@ -262,6 +262,13 @@ static int l_post(lua_State *L) {
   return call_by(L, POST);
 }
 
+/* take_answers(node): run the callbacks of the posted calls that have ended. An exit needs this, because it
+ * has stopped the node's source. */
+static int l_take_answers(lua_State *L) {
+  holt__answers_run(holt__check_node(L, 1));
+  return 0;
+}
+
 /* frame_max(node) -> bytes of the largest frame body | nil when closed */
 static int l_frame_max(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
@@ -271,10 +278,9 @@ static int l_frame_max(lua_State *L) {
 }
 
 void holt__binding_calls(lua_State *L) {
-  static const luaL_Reg functions[] = {{"node_call", l_call},
-                                       {"node_call_patiently", l_call_patiently},
-                                       {"node_post", l_post},
-                                       {"node_frame_max", l_frame_max},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"node_call", l_call},           {"node_call_patiently", l_call_patiently},
+      {"node_post", l_post},           {"node_take_answers", l_take_answers},
+      {"node_frame_max", l_frame_max}, {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }

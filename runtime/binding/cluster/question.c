@@ -183,6 +183,28 @@ static int l_pin(lua_State *L) {
   return 0;
 }
 
+/* client_has_member(node) -> see holt_client_has_member */
+static int l_has_member(lua_State *L) {
+  struct holt_client *client = open_client(L);
+  lua_pushboolean(L, client != NULL && holt_client_has_member(client));
+  return 1;
+}
+
+/* client_next_write(node) -> the number that its next write gets; 0 once it is closed */
+static int l_next_write(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  lua_pushinteger(L, cluster != NULL ? (lua_Integer)holt_cluster_next_number(cluster) : 0);
+  return 1;
+}
+
+/* client_hold_writes(node, number | nil): see holt_cluster_hold_from */
+static int l_hold_writes(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  uint64_t number = (uint64_t)luaL_optinteger(L, 2, 0);
+  if (cluster != NULL) holt_cluster_hold_from(cluster, number);
+  return 0;
+}
+
 /* client_era(node) -> see holt_client_era; 0 at a member */
 static int l_era(lua_State *L) {
   struct holt_client *client = open_client(L);
@@ -205,6 +227,9 @@ void holt__binding_questions(lua_State *L) {
                                        {"client_may_produce", l_may_produce},
                                        {"client_notify", l_notify},
                                        {"client_pin", l_pin},
+                                       {"client_has_member", l_has_member},
+                                       {"client_next_write", l_next_write},
+                                       {"client_hold_writes", l_hold_writes},
                                        {"client_era", l_era},
                                        {"client_cluster_name", l_client_cluster_name},
                                        {NULL, NULL}};

@@ -80,6 +80,23 @@ static int l_withdraw(lua_State *L) {
   return 0;
 }
 
+/* hurry_events(node) -> see holt_node_hurry_events */
+static int l_hurry_events(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_pushboolean(L, node->node != NULL && holt_node_hurry_events(node->node));
+  return 1;
+}
+
+/* give_up_events(node) -> count, names: see holt_links_give_up */
+static int l_give_up_events(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  char whom[HOLT_WHOM_MAX] = "";
+  uint64_t count = node->node != NULL ? holt_links_give_up(holt_node_links(node->node), whom) : 0;
+  lua_pushinteger(L, (lua_Integer)count);
+  lua_pushstring(L, whom);
+  return 2;
+}
+
 static bool is_handler(const struct holt_task *task) {
   if (holt_dispatch_event_of(task) != NULL) return true;
   return holt__handles_request(task) || holt_inbox_is_call(task);
@@ -110,6 +127,8 @@ void holt__binding_work(lua_State *L) {
                                        {"node_cancel_work", l_cancel_work},
                                        {"node_hold", l_hold},
                                        {"node_withdraw", l_withdraw},
+                                       {"node_hurry_events", l_hurry_events},
+                                       {"node_give_up_events", l_give_up_events},
                                        {"is_handler", l_is_handler},
                                        {"event", l_event},
                                        {"node_count_backlogs", l_count_backlogs},

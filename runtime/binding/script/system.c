@@ -182,6 +182,22 @@ static int l_exit(lua_State *L) {
   return holt_wait_park(L, wait);
 }
 
+/* linger(f): see holt_script_linger */
+static int l_linger(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  holt_script_linger(L);
+  return 0;
+}
+
+/* go_lasting(f, ...): see holt_script_go_lasting */
+static int l_go_lasting(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  luaL_argcheck(L, lua_gettop(L) <= HOLT_LASTING_VALUES_MAX, 2, "too many arguments");
+  holt_script_go_lasting(L, lua_gettop(L));
+  return 0;
+}
+
 /* exit_code() -> the code that exit was called with, or nil */
 static int l_exit_code(lua_State *L) {
   int code = 0;
@@ -372,6 +388,8 @@ void holt_binding_system(lua_State *L) {
                                        {"turn", l_turn},
                                        {"exit", l_exit},
                                        {"exit_code", l_exit_code},
+                                       {"linger", l_linger},
+                                       {"go_lasting", l_go_lasting},
                                        {"watch", l_watch},
                                        {"on_slow", l_on_slow},
                                        {"on_grace", l_on_grace},

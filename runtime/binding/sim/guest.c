@@ -149,7 +149,7 @@ void holt_guest_step(struct holt_guest *guest) {
     holt_sim_script(guest->env, false);
   }
   leave(guest);
-  if (!holt_script_is_exiting(guest->script, &code)) return;
+  if (!holt_script_is_exiting(guest->script, &code) || holt_script_is_lingering(guest->script)) return;
   mail(guest, HOLT_MAIL_EXIT, holt_buf(&(uint8_t){(uint8_t)code}, 1));
   holt_guest_free(guest, false);
 }

@@ -38,9 +38,27 @@ bool holt_cluster_has_unsent(const struct holt_cluster *c) {
   return !holt_list_is_empty(&c->requests->unsent);
 }
 
+uint64_t holt_cluster_next_number(const struct holt_cluster *c) {
+  return c->requests->next_seq;
+}
+
+void holt_cluster_hold_from(struct holt_cluster *c, uint64_t number) {
+  c->requests->held_from = number;
+  if (holt_cluster_has_unsent(c)) holt_cluster_stir(c);
+}
+
+/* The oldest unsent operation that is not held, or NULL. */
+static struct holt__op *first_sendable(struct holt__requests *r) {
+  for (struct holt_list *at = r->unsent.next; at != &r->unsent; at = at->next) {
+    struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
+    if (r->held_from == 0 || op->seq < r->held_from || op->is_upkeep) return op;
+  }
+  return NULL;
+}
+
 bool holt_cluster_take_op(struct holt_cluster *c, struct holt_cluster_op *out) {
-  if (!holt_cluster_has_unsent(c)) return false;
-  struct holt__op *op = HOLT_CONTAINER(c->requests->unsent.next, struct holt__op, queue);
+  struct holt__op *op = first_sendable(c->requests);
+  if (op == NULL) return false;
   uint64_t low = out->low != 0 ? out->low : holt__outbox_lowest(c), now = holt__cluster_now(c);
   if (op->code != 0 || !holt__outbox_admit(c, op, low)) return false;
   bool is_first = op->tries_open == 1;

@@ -94,6 +94,13 @@ void holt_cluster_submit(struct holt_cluster *c, struct holt_cluster_request *re
   c->requests->has_too_large = true;
 }
 
+void holt_cluster_submit_upkeep(struct holt_cluster *c, struct holt_cluster_request *request,
+                                struct holt_buf command, uint64_t timeout_ms) {
+  uint64_t seq = c->requests->next_seq;
+  holt_cluster_submit(c, request, command, timeout_ms);
+  ((struct holt__op *)holt_map_get(&c->requests->op_by_seq, seq))->is_upkeep = true;
+}
+
 uint64_t holt__op_relay(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf head,
                         struct holt_buf rest, uint64_t timeout_ms) {
   struct holt__op *op = op_new(c, request, head, rest, timeout_ms);

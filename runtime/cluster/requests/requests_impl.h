@@ -23,6 +23,7 @@ struct holt__op {
   bool is_claimed;         /* one of the open tries is a CLAIM; at a client: its first try may be */
   bool is_relayed;         /* for a client: see holt__op_relay */
   bool is_forgotten;       /* no caller waits for its outcome */
+  bool is_upkeep;          /* It passes holt_cluster_hold_from. */
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */
@@ -61,6 +62,7 @@ struct holt__requests {
 
   /* operations.c */
   uint64_t next_seq;
+  uint64_t held_from;           /* See holt_cluster_hold_from. */
   struct holt_list ops, unsent; /* struct holt__op, by `node` and by `queue` */
   struct holt_map op_by_seq;
   size_t op_count;

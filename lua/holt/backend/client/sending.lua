@@ -3,7 +3,9 @@
 -- - Each event goes to the subscribers of an answer that was asked for after its call, so it misses none whose `subscribe` has returned.
 -- - `notify` does not wait for that answer while the client holds a lease on the event (holt.backend.server.subscriber_leases).
 --   The client's own subscribers get the event at once. For other nodes it joins a *round*, which asks once for all events of one name.
--- - Any other call first waits for the rounds before it, to keep the order.
+-- - It does wait while the client has no member, or a round is overdue. So its caller learns of an outage.
+-- - Any other call waits for the rounds before it, to keep the order. holt.backend.client.write_order does that for writes.
+-- - Rounds run in lasting tasks, which go on during `holt.exit`.
 -- @module holt.backend.client.sending
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
@@ -15,11 +17,13 @@ local sending = require("holt.objects.emitter.sending")
 local snapshots = require("holt.backend.client.snapshot")
 local subscriptions = require("holt.objects.emitter.subscriptions")
 local trace = require("holt.trace")
+local write_order = require("holt.backend.client.write_order")
 
 local M = {}
 
 local LEASE = 30 -- seconds; a lease that was used meanwhile is renewed
 local ROUND_BYTES = 1024 * 1024
+local OVERDUE = 1 -- seconds after which a round shows that the member is silent, or that the script does not let it run
 
 ---@class holt.EventLease
 ---@field emitter holt.SharedEmitter
@@ -33,6 +37,8 @@ local ROUND_BYTES = 1024 * 1024
 ---@field contexts? table<integer, string> The trace context of an event, under the index of its bytes.
 ---@field size integer
 ---@field pending holt.PendingEvents
+---@field overdue_at number
+---@field hold holt.WriteHold
 ---@field has_begun? boolean
 ---@field over holt.Gate
 
@@ -91,58 +97,95 @@ local function other_nodes(receivers)
   return lists.filter(receivers, function(receiver) return receiver.outbox end)
 end
 
+---@class holt.Lookup
+---@field over holt.Gate
+---@field receivers holt.Receiver[] Other nodes; after a failure, those that were known before.
+---@field err? holt.Error
+
 -- Ask which other nodes subscribe to a lease's event. The handle may have been closed since its `notify`.
 ---@param lease holt.EventLease
----@return { receivers: holt.Receiver[], err?: holt.Error }
-local function look_up(lease)
+---@param lookup holt.Lookup
+local function look_up(lease, lookup)
+  local _ <close> = defer(lookup.over.open, lookup.over)
   local self, receivers = lease.emitter, {}
   local list, err = ask.call(self.node, self.timeout, "emitters.list", self.name, self.agreement, { event = lease.event })
   if not list then
     forget(lease)
-    return { receivers = other_nodes(lease.receivers), err = err }
+    lookup.receivers, lookup.err = other_nodes(lease.receivers), err
+    return
   end
   for i = 1, #list, 4 do
     table.insert(receivers, subscriptions.receiver(self.node, list[i + 1], list[i + 2] or nil))
   end
-  lease.receivers = receivers
-  return { receivers = other_nodes(receivers) }
+  lease.receivers, lookup.receivers = receivers, other_nodes(receivers)
+end
+
+-- Ask for the leases of a round side by side, and wait for all answers.
+---@param items any[]
+---@return table<holt.EventLease, holt.Lookup> by_lease
+---@return holt.Lookup[] in_order
+local function look_up_all(items)
+  local by_lease, in_order = {}, {}
+  for i = 1, #items, 2 do
+    local lease = items[i]
+    if not by_lease[lease] then
+      by_lease[lease] = { over = core.gate(), receivers = {} }
+      table.insert(in_order, by_lease[lease])
+      core.go_lasting(look_up, lease, by_lease[lease])
+    end
+  end
+  for _, lookup in ipairs(in_order) do
+    lookup.over:wait()
+  end
+  return by_lease, in_order
 end
 
 ---@param node holt.Node
 ---@param round holt.Round
 ---@param turn? holt.Gate Opens when the round before it is over.
 local function run(node, round, turn)
-  local items, asked = round.items, {}
   local _ <close> = defer(function()
     if last_rounds[node] == round then
       last_rounds[node] = nil
     end
-    reports.settle(round.pending, #items // 2)
+    round.hold:release()
+    reports.settle(round.pending, #round.items // 2)
     round.over:open()
   end)
   if turn then
     turn:wait()
   end
   round.has_begun = true
-  for i = 1, #items, 2 do
-    asked[items[i]] = asked[items[i]] or core.go_uncounted(look_up, items[i])
-  end
-  local answers, contexts = {}, round.contexts
+  local items, contexts = round.items, round.contexts
+  local lookups, in_order = look_up_all(items)
   for i = 1, #items, 2 do
     local lease = items[i]
-    local answer = answers[lease] or select(2, assert(asked[lease]:join()))
-    answers[lease] = answer
-    if answer.err then
-      for _, receiver in ipairs(answer.receivers) do
-        reports.drop(lease.emitter, lease.event, receiver.name, answer.err)
+    local lookup = lookups[lease]
+    if lookup.err then
+      for _, receiver in ipairs(lookup.receivers) do
+        reports.drop(lease.emitter, lease.event, receiver.name, lookup.err)
       end
     elseif contexts then
       local _ <close> = trace.within(contexts[i + 1])
-      sending.notify_all(lease.emitter, answer.receivers, lease.event, items[i + 1])
+      sending.notify_all(lease.emitter, lookup.receivers, lease.event, items[i + 1])
     else
-      sending.notify_all(lease.emitter, answer.receivers, lease.event, items[i + 1])
+      sending.notify_all(lease.emitter, lookup.receivers, lease.event, items[i + 1])
     end
   end
+  for _, lookup in ipairs(in_order) do
+    round.hold:extend(lookup.receivers)
+  end
+end
+
+---@param node holt.Node
+---@return holt.Round
+local function begin_round(node)
+  local before = last_rounds[node]
+  local round = { items = {}, size = 0, pending = reports.begin(node), over = core.gate() }
+  round.overdue_at, round.hold = core.now() + OVERDUE, write_order.hold(node)
+  core.go_lasting(run, node, round, before and before.over)
+  last_rounds[node] = round
+  return round
 end
 
 ---@param lease holt.EventLease
@@ -154,10 +197,7 @@ local function join_round(lease, bytes, size)
   if round and not round.has_begun then
     round.pending.count = round.pending.count + 1
   else
-    local before = round
-    round = { items = {}, size = 0, pending = reports.begin(node), over = core.gate() }
-    last_rounds[node] = round
-    core.go(run, node, round, before and before.over)
+    round = begin_round(node)
   end
   local items = round.items
   items[#items + 1] = lease
@@ -205,6 +245,17 @@ local function has_room(lease, size)
   return size <= ROUND_BYTES and receivers[1] ~= nil
 end
 
+-- Whether the member can be expected to answer a round soon.
+---@param node holt.Node
+---@return boolean
+local function is_answering(node)
+  local round = last_rounds[node]
+  if round and core.now() >= round.overdue_at then
+    return false
+  end
+  return core.client_has_member(node)
+end
+
 ---Wait until the events that `notify` has taken so far are on their way.
 ---@param node holt.Node
 ---@param timeout? number
@@ -219,14 +270,12 @@ end
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
 function M.notify(self, event, bytes)
   local lease, size = leases[self] and leases[self][event], #event + #bytes + outbox.EVENT_COST
-  if lease and has_room(lease, size) then
+  if lease and has_room(lease, size) and is_answering(self.node) then
     return notify_under(lease, bytes, size)
   end
   local may_wait = not snapshots.of(self.node) -- In the body of a transaction only a question can wait.
-  if may_wait then
-    M.await_rounds(self.node)
-  end
-  local receivers, err = subscriptions.receivers(self, event)
+  local before = last_rounds[self.node]
+  local receivers, err = subscriptions.receivers(self, event) -- This comes first, so that an outage costs one timeout.
   if not receivers then
     return nil, err
   elseif not receivers[1] then
@@ -237,7 +286,16 @@ function M.notify(self, event, bytes)
   if lease and not may_wait and last_rounds[self.node] then
     return notify_under(lease, bytes, size)
   end
-  return sending.notify_all(self, receivers, event, bytes)
+  if before and may_wait then
+    before.over:wait()
+  end
+  local has_receivers, problem = sending.notify_all(self, receivers, event, bytes)
+  local write_hold <close> = write_order.hold(self.node)
+  write_hold:extend(receivers)
+  if not has_receivers then
+    return nil, problem
+  end
+  return true
 end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...

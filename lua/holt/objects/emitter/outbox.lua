@@ -28,6 +28,7 @@ local BATCH_BYTES = 256 * 1024
 local EVENT_COST = 256 -- bytes of memory that an event takes beside its name and its values
 local CALL_COST = 1536 -- bytes of memory that a call takes beside its events
 local STALLED = 1 -- seconds without an answer, with a full box
+local SILENT = 0.25 -- seconds without an answer after which a client's writes do not wait for the node
 
 M.SUBJECT = "_holt.emitter.%016x"
 M.EVENT_COST = EVENT_COST
@@ -39,6 +40,10 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---@field package bytes integer
 ---@field package waiters holt.WaitQueue
 ---@field package answers integer How many have come.
+---@field package posted integer The events of `notify` that were sent.
+---@field package settled integer Those of them that were answered, or given up.
+---@field package progress? holt.WaitQueue It is woken when `settled` rises.
+---@field package silent_at? integer The value of `answers` when the node was last found silent.
 ---@field package is_stalled? boolean
 ---@field package takes_batches? boolean
 ---@field package batch? holt.Batch It has not been sent yet.
@@ -110,6 +115,18 @@ local function end_call(self, size, answer, takes_batches)
   end
 end
 
+-- So many events of `notify` were answered, or given up.
+---@param self holt.Outbox
+---@param pending holt.PendingEvents
+---@param count integer
+local function settle(self, pending, count)
+  self.settled = self.settled + count
+  if self.progress then
+    self.progress:wake_all(true)
+  end
+  reports.settle(pending, count)
+end
+
 -- Make a call. It waits for a route and for room on it, within `timeout`. `on_end` must call `end_call`.
 local function post(self, request, context, timeout, on_end)
   self.bytes = self.bytes + CALL_COST
@@ -131,7 +148,7 @@ local function post_one(self, batch, number, event, bytes, size)
     elseif is_heard == nil then
       reports.drop(emitter, event, to, err)
     end
-    reports.settle(pending, 1)
+    settle(self, pending, 1)
   end)
 end
 
@@ -167,7 +184,7 @@ local function on_batch_reply(self, batch, heard, refused, takes_batches)
       end
     end
   end
-  reports.settle(batch.pending, #events // 2)
+  settle(self, batch.pending, #events // 2)
 end
 
 ---@param self holt.Outbox
@@ -178,6 +195,7 @@ local function flush(self)
   end
   self.batch = nil
   local emitter, events = batch.emitter, batch.events
+  self.posted = self.posted + #events // 2
   if #events == 2 then
     return post_one(self, batch, 1, events[1], events[2], batch.size)
   end
@@ -185,6 +203,19 @@ local function flush(self)
   post(self, { emitter.name, false, false, false, events }, contexts, emitter.timeout, function(...)
     on_batch_reply(self, batch, ...)
   end)
+end
+
+---Wait until the node has answered the events of `notify` so far. A node that falls silent is not waited for until it answers again.
+function Outbox:await_answers()
+  flush(self)
+  local posted = self.posted
+  self.progress = self.progress or wait_queue.new()
+  while self.settled < posted and self.silent_at ~= self.answers do
+    local answers = self.answers
+    if not self.progress:wait(core.now() + SILENT) then
+      self.silent_at = answers
+    end
+  end
 end
 
 ---Send an event of `notify`, as soon as there is room.
@@ -228,7 +259,7 @@ function Outbox:notify(emitter, to, event, bytes, timeout)
     self.batch.contexts = { context }
   end
   if self.takes_batches and self.bytes > size then
-    core.go_uncounted(flush, self)
+    core.go_lasting(flush, self)
   else
     flush(self)
   end
@@ -296,7 +327,7 @@ function M.of(node, id)
   node.outboxes = node.outboxes or setmetatable({}, { __mode = "v" })
   local self = node.outboxes[id]
   if not self then
-    self = setmetatable({ node = node, subject = M.SUBJECT:format(id), bytes = 0, answers = 0 }, Outbox)
+    self = setmetatable({ node = node, subject = M.SUBJECT:format(id), bytes = 0, answers = 0, posted = 0, settled = 0 }, Outbox)
     self.waiters = wait_queue.new(function() admit(self) end)
     node.outboxes[id] = self
   end

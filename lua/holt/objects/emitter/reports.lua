@@ -2,6 +2,7 @@
 --
 -- - That wait comes after the hooks of `holt.on_stop`, which may notify too, and ends with `drain_timeout`.
 -- - It also ends when no event has been answered for a second, so that an absent subscriber does not hold up a stop.
+-- - holt.node.exit has the wait of `holt.exit`.
 -- @module holt.objects.emitter.reports
 local core = require("holt.core")
 local drain = require("holt.script.drain")
@@ -15,6 +16,7 @@ local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for on
 
 ---@class holt.PendingEvents: holt.ResourceGroup
 ---@field count integer Events in flight, counted for each subscriber.
+---@field dropped? integer Events that the node's emitters have dropped so far.
 ---@field progress? holt.WaitQueue While the node closes, it is woken at each answer.
 
 ---@class holt.Node
@@ -66,6 +68,10 @@ end
 ---@param name string Of the node.
 ---@param err holt.Error
 function M.drop(emitter, event, name, err)
+  local pending = emitter.node.pending_events
+  if pending then
+    pending.dropped = (pending.dropped or 0) + 1
+  end
   emitter.dropped = emitter.dropped + 1
   if emitter.events:fire("dropped", event, name, err) then
     return

@@ -1,0 +1,66 @@
+--- A client's writes do not overtake the events of its earlier `notify`.
+--
+-- A *hold* keeps all later writes in the client. It ends when its events are sent, and each subscribed node has answered or is silent.
+-- @module holt.backend.client.write_order
+local core = require("holt.core")
+
+local M = {}
+
+---@class holt.WriteHold
+---@field package node holt.Node
+---@field package first_write integer The number of the first write that it keeps back.
+---@field package count integer Its owner, and the nodes whose answers it awaits. At 0 it has ended.
+---@field package after? holt.WriteHold
+local Hold = {}
+Hold.__index = Hold
+
+---@class holt.Node
+---@field first_write_hold? holt.WriteHold
+---@field last_write_hold? holt.WriteHold
+
+---Keep back the writes that begin from now on.
+---@param node holt.Node
+---@return holt.WriteHold
+function M.hold(node)
+  local hold = setmetatable({ node = node, first_write = core.client_next_write(node), count = 1 }, Hold)
+  if node.first_write_hold then
+    node.last_write_hold.after = hold
+  else
+    node.first_write_hold = hold
+    core.client_hold_writes(node, hold.first_write)
+  end
+  node.last_write_hold = hold
+  return hold
+end
+
+---Its owner has sent the events, or a node has answered them.
+function Hold:release()
+  local node = self.node
+  self.count = self.count - 1
+  while node.first_write_hold and node.first_write_hold.count == 0 do
+    node.first_write_hold = node.first_write_hold.after
+  end
+  core.client_hold_writes(node, node.first_write_hold and node.first_write_hold.first_write)
+end
+
+Hold.__close = Hold.release
+
+---@param hold holt.WriteHold
+---@param box holt.Outbox
+local function await_answers(hold, box)
+  local _ <close> = hold
+  box:await_answers()
+end
+
+---The hold lasts until these nodes have answered the events that are in their outboxes.
+---@param receivers holt.Receiver[]
+function Hold:extend(receivers)
+  for _, receiver in ipairs(receivers) do
+    if receiver.outbox then
+      self.count = self.count + 1
+      core.go_lasting(await_answers, self, receiver.outbox)
+    end
+  end
+end
+
+return M

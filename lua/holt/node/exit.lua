@@ -1,0 +1,80 @@
+--- A process that exits first waits for the events that its nodes have accepted.
+--
+-- No code of the script runs during that wait (runtime/script/linger.c). So no listener can hear of a loss, and a warning counts it.
+-- @module holt.node.exit
+local core = require("holt.core")
+local nodes = require("holt.script.nodes")
+
+local M = {}
+
+local TIMEOUT = 2 -- seconds
+local POLL = 0.005 -- seconds
+
+---@param node holt.Node
+---@return boolean
+local function has_notifications(node)
+  core.node_take_answers(node)
+  return node.pending_events ~= nil and node.pending_events.count > 0
+end
+
+---The number of events of `emitter:notify` that are in flight or were dropped.
+---@param node holt.Node
+---@return integer in_flight
+---@return integer dropped
+local function count_notifications(node)
+  local pending = node.pending_events or {}
+  return pending.count or 0, pending.dropped or 0
+end
+
+---@param node holt.Node
+---@param count integer
+---@param what string
+local function warn(node, count, what)
+  if count > 0 then
+    core.log("warn", ("%s: it exits, and %d events %s have not been acknowledged"):format(node.name, count, what))
+  end
+end
+
+---@param includes_emit boolean
+local function await_events(includes_emit)
+  if not core.exit_code() then
+    return -- The exit was refused.
+  end
+  local open, dropped_before, deadline = nodes.all(), {}, core.now() + TIMEOUT
+  for _, node in ipairs(open) do
+    dropped_before[node] = select(2, count_notifications(node))
+  end
+  while core.now() < deadline do
+    local is_waiting = false
+    for _, node in ipairs(open) do
+      local has_emitted = includes_emit and core.node_hurry_events(node)
+      if has_notifications(node) or has_emitted then
+        is_waiting = true
+      end
+    end
+    if not is_waiting then
+      break
+    end
+    core.sleep(POLL)
+  end
+  for _, node in ipairs(open) do
+    local in_flight, dropped = count_notifications(node)
+    warn(node, in_flight + dropped - dropped_before[node], "of emitter:notify")
+    if includes_emit then
+      local count, whom = core.node_give_up_events(node)
+      warn(node, count, "to " .. whom)
+    end
+  end
+end
+
+---The exit that follows in this turn waits for the events of `node:emit` and `emitter:notify`.
+function M.await_all()
+  core.linger(function() await_events(true) end)
+end
+
+---It waits only for the events of `emitter:notify`, which a client may not have begun to send.
+function M.await_notifications()
+  core.linger(function() await_events(false) end)
+end
+
+return M

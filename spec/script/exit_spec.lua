@@ -1,0 +1,138 @@
+-- `holt.exit` waits for accepted events, and runs no code of the script meanwhile.
+local holt = require("holt")
+local test = require("holt.test")
+
+local function numbers(count)
+  local list = {}
+  for n = 1, count do
+    list[n] = n
+  end
+  return list
+end
+
+describe("holt.exit", function()
+  local SCRIPT = [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 2 } }
+    news, heard = node:emitter("news"), {}
+    function hear(value) heard[#heard + 1] = value end
+    function notify(n) assert(news:notify("sport", n)) end
+    function emit(n) assert(node:emit("sport", n)) end
+    function send_and_exit(send, code)
+      for n = 1, 100 do send(n) end
+      holt.exit(code)
+    end
+  ]]
+
+  local function simulate(f)
+    local options = { script = test.write("node.lua", SCRIPT), nodes = 2, clients = 1, seeds = 1, errors = "ignore" }
+    test.sim("two members and a client", options, function(s)
+      s:ready()
+      s:eval("n1", "assert(news:subscribe('sport', hear)) node:on('sport', hear) assert(node:flush())")
+      s:eval("n2", "assert(node:barrier())")
+      f(s)
+    end)
+  end
+
+  local function await_exit(s, name)
+    s:wait_until("the exit", function() return select(2, s:state(name)) ~= nil end, { timeout = 3 })
+    return (select(2, s:state(name)))
+  end
+
+  for _, name in ipairs({ "n2", "c1" }) do
+    for _, send in ipairs({ "notify", "emit" }) do
+      it(("delivers the events of %s at %s"):format(send, name), function()
+        simulate(function(s)
+          s:delay(0.05)
+          s:eval(name, ("holt.after(0.1, send_and_exit, %s, 3) return"):format(send))
+          assert.equal(3, await_exit(s, name))
+          assert.same(numbers(100), s:eval("n1", "heard"))
+          assert.is_nil(s:output(name):find("not been acknowledged"))
+        end)
+      end)
+    end
+
+    it("runs no code of the script while it waits at " .. name, function()
+      simulate(function(s)
+        s:eval(name, [[
+          local function tell() if exit_time and holt.now() > exit_time then print("it runs") end end
+          node:on("weather", tell)
+          assert(news:subscribe("weather", tell))
+          node:map("users"):on("update", tell)
+          holt.go(function() while true do holt.sleep(0.03) tell() end end)
+          assert(node:flush())
+        ]])
+        s:eval("n1", [[holt.go(function()
+          while true do
+            node:emit("weather")
+            news:notify("weather")
+            holt.go(function() node:map("users"):set("ada", holt.now()) end)
+            holt.sleep(0.07)
+          end
+        end) return]])
+        s:delay(0.1)
+        s:eval(name, [[holt.after(1, function()
+          notify(1)
+          notify(2)
+          holt.go(function() print("it runs") end)
+          holt.after(0, function() print("it runs") end)
+          exit_time = holt.now()
+          holt.exit(0)
+        end) return]])
+        assert.equal(0, await_exit(s, name))
+        assert.same({ 1, 2 }, s:eval("n1", "heard"))
+        assert.is_nil(s:output(name):find("it runs"))
+      end)
+    end)
+  end
+
+  for send, words in pairs({ notify = "100 events of emitter:notify", emit = "100 events to 'n1'" }) do
+    it(("gives up the events of %s that a frozen node does not acknowledge, and counts them"):format(send), function()
+      simulate(function(s)
+        s:pause("n1")
+        s:eval("n2", ("holt.after(0.01, send_and_exit, %s, 3) return"):format(send))
+        assert.equal(3, await_exit(s, "n2"))
+        assert.matches(words, s:output("n2"), 1, true)
+      end)
+    end)
+  end
+
+  it("lets the script go on after a wrong code", function()
+    simulate(function(s)
+      assert.is_false(s:eval("c1", "notify(1) notify(2) local ok = pcall(holt.exit, 256) holt.sleep(3) return ok"))
+    end)
+  end)
+end)
+
+describe("the events of a client's notify", function()
+  local function expect_all(start, ending, code)
+    local address, heard = "127.0.0.1:" .. test.free_port(), {}
+    local member <close> = holt.node({ name = "member", listen = address, cluster = { members = 1 } })
+    assert(member:emitter("news"):subscribe("sport", function(number) table.insert(heard, number) end))
+    local program = start(([[
+      local holt = require "holt"
+      local node = holt.node { connect = %q, cluster = { client = true } }
+      local function send() for n = 1, 100 do assert(node:emitter("news"):notify("sport", n)) end end
+      assert(node:ready(10))
+      %s
+      print("goes on")
+    ]]):format(address, ending))
+    assert.same({ code, "" }, { (program:wait()), program:output("stdout") })
+    assert.same(numbers(100), heard)
+  end
+
+  it("arrive if the main thread of plain Lua exits", function()
+    expect_all(test.lua, "send() holt.exit(3)", 3)
+  end)
+
+  it("arrive if a task of plain Lua exits, and the main thread does not go on", function()
+    expect_all(test.lua, "local sent = holt.channel(1) holt.go(function() send() sent:send(1) holt.exit(3) end) sent:receive()", 3)
+  end)
+
+  it("arrive if the top level raises an error", function()
+    local function run(source)
+      return test.holt("run", test.write("cron.lua", source), "--control", "none")
+    end
+    expect_all(run, "send() error('it fails')", 1)
+  end)
+end)
