@@ -98,15 +98,18 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
       end)
     end
 
-    it("pushes its item again when the node stops", function()
-      simulate(function(s, eval)
-        eval("fill(rides, 3) cancel_in_flight(function() return rides:pop() end)")
-        s:stop(subject)
-        s:run(3)
-        assert.same({ 2, 3, 1 }, s:eval("n1", "return numbers(function() return rides:pop() end)"))
-        assert.not_matches("warning", s:output(subject))
+    for how, finish in pairs({ stops = "", exits = "holt.exit(0)" }) do
+      it("pushes its item again when the node " .. how, function()
+        simulate(function(s, eval)
+          eval("fill(rides, 3) holt.go(function() cancel_in_flight(function() return rides:pop() end) " .. finish .. " end)")
+          s:run(0.1)
+          s:stop(subject)
+          s:run(3)
+          assert.same({ 2, 3, 1 }, s:eval("n1", "return numbers(function() return rides:pop() end)"))
+          assert.not_matches("warning", s:output(subject))
+        end)
       end)
-    end)
+    end
 
     it("keeps its item while the cluster is out of reach", function()
       simulate(function(s, eval)

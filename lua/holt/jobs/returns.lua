@@ -4,6 +4,7 @@
 -- - An item is kept for the node's next `pop` of that queue. To keep the order, that `pop` first waits for the answers that are due.
 -- - No `pop` comes within KEEP, or the node closes: the item is pushed again, at the tail. While that fails, the item is kept.
 -- - A node that closes waits up to LEAVING for all of this, and for its takes in flight. A warning counts the items that may be lost.
+-- - `holt.exit` waits too (holt.node.exit), so the tasks of `M.go` are lasting ones.
 -- @module holt.jobs.returns
 local branches = require("holt.script.branches")
 local codecs = require("holt.objects.codecs")
@@ -29,11 +30,13 @@ local MAYBE_DONE = lists.set({ "unknown", "not_found", "closed" })
 ---@class holt.Returns
 ---@field node holt.Node
 ---@field stocks table<string, holt.ItemStock> By the name of the queue.
----@field tasks integer Those of `M.go`.
+---@field tasks integer Those of `M.go` that have not ended.
 ---@field changed holt.WaitQueue
 ---@field closing holt.Gate
 ---@field is_closing? boolean
 ---@field has_reported? boolean Its close has counted what is left.
+local Returns = {}
+Returns.__index = Returns
 
 ---The items of one queue that have reached no task.
 ---@class holt.ItemStock
@@ -41,10 +44,13 @@ local MAYBE_DONE = lists.set({ "unknown", "not_found", "closed" })
 ---@field due integer Pops without a caller, whose answers have not come.
 ---@field pushing integer
 
-local of_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.Returns>
+---@class holt.Node
+---@field returns? holt.Returns From its first take on.
+
 local pops = {} ---@type table<any, holt.Queue> The pops in flight, by their tasks.
 local reserves = {} ---@type table<any, holt.Queue>
-local foreseen = {} ---@type table<any, holt.ItemStock> The pops that count as due, although their tasks have yet to get the cancel.
+local losers = {} ---@type table<any, holt.Queue> The takes whose tasks have yet to get a forced cancel.
+local foreseen = {} ---@type table<any, holt.ItemStock> The pops among them, which already count as due.
 
 --- The close of a node -------------------------------------------------------------------------------------------------
 
@@ -60,8 +66,20 @@ local function has_take(takes, node)
   return false
 end
 
----@param self holt.Returns
-local function report_rest(self)
+---Whether a task that has lost a race has yet to hand over its take.
+---@return boolean
+function Returns:has_loser()
+  return has_take(losers, self.node)
+end
+
+---The node ends: push the kept items now.
+function Returns:hurry()
+  self.is_closing = true
+  self.closing:open()
+end
+
+---Warn of the items that have not gone back.
+function Returns:report_rest()
   local counts = {}
   for name, stock in pairs(self.stocks) do
     counts[name] = #stock.items + stock.due + stock.pushing
@@ -83,12 +101,11 @@ end
 ---@param self holt.Returns
 ---@param deadline number
 local function finish(self, deadline)
-  self.is_closing = true
-  self.closing:open()
+  self:hurry()
   self.changed:wait_until(function()
     return self.tasks == 0 and not has_take(pops, self.node) and not has_take(reserves, self.node)
   end, deadline)
-  report_rest(self)
+  self:report_rest()
 end
 
 local RETURNS = scope.kind({
@@ -101,10 +118,10 @@ local RETURNS = scope.kind({
 ---@param node holt.Node
 ---@return holt.Returns
 local function open(node)
-  local self = of_node[node]
+  local self = node.returns
   if not self then
-    self = { node = node, stocks = {}, tasks = 0, changed = wait_queue.new(), closing = core.gate() }
-    of_node[node] = self
+    self = setmetatable({ node = node, stocks = {}, tasks = 0, changed = wait_queue.new(), closing = core.gate() }, Returns)
+    node.returns = self
     scope.add_to(scope.process, RETURNS, self, node)
   end
   return self
@@ -123,7 +140,7 @@ end
 function M.go(node, f, ...)
   local self = open(node)
   self.tasks = self.tasks + 1
-  core.go_quiet(function(...)
+  core.go_lasting(function(...)
     local _ <close> = defer(end_task, self)
     f(...)
   end, ...)
@@ -158,7 +175,7 @@ end
 ---@param queue holt.Queue
 ---@param stock holt.ItemStock
 local function note_change(queue, stock)
-  local self = of_node[queue.node]
+  local self = queue.node.returns
   local is_empty = #stock.items + stock.due + stock.pushing == 0
   if is_empty and self.stocks[queue.name] == stock then
     self.stocks[queue.name] = nil
@@ -170,7 +187,7 @@ end
 ---@param text string
 ---@param err holt.Error
 local function warn(queue, text, err)
-  if not of_node[queue.node].has_reported then
+  if not queue.node.returns.has_reported then
     core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, text, err.message))
   end
 end
@@ -205,7 +222,7 @@ end
 ---@param stock holt.ItemStock
 ---@param item { bytes: string }
 local function keep(queue, stock, item)
-  local self, has_warned = of_node[queue.node], false
+  local self, has_warned = queue.node.returns, false
   repeat
     self.closing:wait(KEEP)
     if not lists.find(stock.items, item) then
@@ -257,7 +274,7 @@ end
 ---@param queue holt.Queue
 ---@return boolean
 function M.has_item(queue)
-  local self = of_node[queue.node]
+  local self = queue.node.returns
   local stock = self and self.stocks[queue.name]
   return stock ~= nil and (stock.items[1] ~= nil or stock.due > 0)
 end
@@ -268,7 +285,7 @@ end
 ---@return boolean|nil is_taken
 ---@return any item_or_error
 function M.take_item(queue, timeout)
-  local self = of_node[queue.node]
+  local self = queue.node.returns
   local stock = self.stocks[queue.name]
   if not stock then
     return false
@@ -291,7 +308,7 @@ end
 local function beginner(takes)
   return function(queue)
     local task = core.current() or MAIN
-    if not of_node[queue.node] then
+    if not queue.node.returns then
       open(queue.node)
     end
     takes[task] = queue
@@ -310,8 +327,8 @@ M.begin_reserve = beginner(reserves)
 ---@param task any
 ---@return boolean is_closing The node has begun its last step.
 function M.end_take(queue, task)
-  local self, stock = of_node[queue.node], foreseen[task]
-  pops[task], reserves[task] = nil, nil
+  local self, stock = queue.node.returns, foreseen[task]
+  pops[task], reserves[task], losers[task] = nil, nil, nil
   if stock then
     foreseen[task], stock.due = nil, stock.due - 1
     note_change(queue, stock)
@@ -323,6 +340,7 @@ end
 
 -- The caller of a race runs before its losers get their cancels. Its next pop must not overtake theirs.
 branches.observe_cancels(function(task)
+  losers[task] = pops[task] or reserves[task]
   if pops[task] then
     foreseen[task] = open_stock(pops[task])
     foreseen[task].due = foreseen[task].due + 1

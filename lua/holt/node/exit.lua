@@ -1,4 +1,4 @@
---- A process that exits first waits for the events that its nodes have accepted.
+--- A process that exits first waits for the events that its nodes have accepted, and for what canceled takes give back.
 --
 -- No code of the script runs during that wait (runtime/script/linger.c). So no listener can hear of a loss, and a warning counts it.
 -- @module holt.node.exit
@@ -43,12 +43,16 @@ local function await_events(includes_emit)
   local open, dropped_before, deadline = nodes.all(), {}, core.now() + TIMEOUT
   for _, node in ipairs(open) do
     dropped_before[node] = select(2, count_notifications(node))
+    if node.returns then
+      node.returns:hurry()
+    end
   end
   while core.now() < deadline do
     local is_waiting = false
     for _, node in ipairs(open) do
       local has_emitted = includes_emit and core.node_hurry_events(node)
-      if has_notifications(node) or has_emitted then
+      local is_returning = node.returns and node.returns.tasks > 0
+      if has_notifications(node) or has_emitted or is_returning then
         is_waiting = true
       end
     end
@@ -60,6 +64,9 @@ local function await_events(includes_emit)
   for _, node in ipairs(open) do
     local in_flight, dropped = count_notifications(node)
     warn(node, in_flight + dropped - dropped_before[node], "of emitter:notify")
+    if node.returns then
+      node.returns:report_rest()
+    end
     if includes_emit then
       local count, whom = core.node_give_up_events(node)
       warn(node, count, "to " .. whom)
@@ -69,6 +76,11 @@ end
 
 ---The exit that follows in this turn waits for the events of `node:emit` and `emitter:notify`.
 function M.await_all()
+  for _, node in ipairs(nodes.all()) do
+    if node.returns and node.returns:has_loser() then
+      pcall(core.sleep, 0) -- The caller of a race runs before its losers. The exit goes on even if it cannot wait.
+    end
+  end
   core.linger(function() await_events(true) end)
 end
 

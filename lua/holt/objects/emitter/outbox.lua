@@ -328,7 +328,10 @@ function M.of(node, id)
   local self = node.outboxes[id]
   if not self then
     self = setmetatable({ node = node, subject = M.SUBJECT:format(id), bytes = 0, answers = 0, posted = 0, settled = 0 }, Outbox)
-    self.waiters = wait_queue.new(function() admit(self) end)
+    self.waiters = wait_queue.new(function() admit(self) end, function(_, waiter)
+      self.bytes = self.bytes - waiter.size
+      admit(self)
+    end)
     node.outboxes[id] = self
   end
   return self
